@@ -53,6 +53,18 @@ export const latestFirst = (versions: readonly ChangeEvent[]): Versions =>
 export const losersOf = ([winner, ...others]: Versions): readonly ChangeEvent[] =>
   others.filter((one) => !isSameFile(one.file, winner.file));
 
+/** Marks a change as one that has the text of `source`, so that it gives way to an edit of that text. */
+export const withContentOf = (source: ChangeEvent, change: ChangeEvent): ChangeEvent => ({
+  ...change,
+  contentClock: source.contentClock ?? source.clock,
+});
+
+/** Marks a change that was found on the disk, if only its date or permissions are new. */
+export const markIfTouched = (change: ChangeEvent, known: Versions | undefined): ChangeEvent => {
+  const source = change.type === 'METADATA' ? known?.find(({ file }) => isSameContent(file, change.file)) : undefined;
+  return source === undefined ? change : withContentOf(source, change);
+};
+
 /** Whether somebody has edited the text of `one`, which has only got other permissions or another date meanwhile. */
 const isEdited = ({ contentClock, file }: ChangeEvent, versions: Versions): boolean =>
   contentClock !== undefined &&
@@ -63,7 +75,7 @@ const isEdited = ({ contentClock, file }: ChangeEvent, versions: Versions): bool
 export const rivalsOf = (versions: Versions): readonly ChangeEvent[] =>
   versions.filter((one) => !isEdited(one, versions));
 
-/** The file that stands, also with the permissions that somebody has given to an older text of it. */
+/** The file that stands. It is executable, or private, if the edit or a touched version of the older text is. */
 export const withPermissionsOf = (versions: Versions, { file }: ChangeEvent): FileMetadata => {
   const touched = versions.filter((one) => isEdited(one, versions)).map((one) => one.file);
   return {

@@ -248,9 +248,11 @@ const endOfGit = async (replica: Replica): Promise<void> => {
 const decide = (world: ActorWorld, { replica, strategy }: Site, record: FileRecord): void => {
   const { path, versions } = record;
   const rivals = rivalsOf(versions);
+  // A module is asked also about an edit and a touch: regions of earlier releases ask it, and keep no copy of the edit.
+  const hasNothingToFork = strategy === 'fork' && rivals.length === 1;
   // Whoever deletes or empties a file means what was seen, and no change of somebody else. A repository needs its files under
   // their names.
-  if (strategy === 'lww' || repositoryOf(path) !== undefined || rivals.length === 1)
+  if (strategy === 'lww' || repositoryOf(path) !== undefined || hasNothingToFork)
     replica.choose(record, rivals.find(hasText) ?? rivals.find(({ file }) => file.kind !== 'deleted') ?? versions[0]);
   else if (strategy === 'fork') replica.fork(record);
   else {

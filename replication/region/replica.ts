@@ -40,10 +40,12 @@ import {
   forked,
   latestFirst,
   losersOf,
+  markIfTouched,
   passedOn,
   replaces,
   rivalsOf,
   type Versions,
+  withContentOf,
   withPermissionsOf,
 } from '../messages/versions.ts';
 import {
@@ -136,7 +138,7 @@ export class Replica {
       return undefined;
     }
     const clock = this.#nextClock(known === undefined ? {} : baseOf(known), known);
-    const made = this.#changeOf(withPermissions(found.file, known), known, clock);
+    const made = markIfTouched(this.#changeOf(withPermissions(found.file, known), known, clock), known?.versions);
     // Not as a deletion, which would wait for the file in its place.
     const change: ChangeEvent = found.isInTheWay === true ? { ...made, type: 'UPDATE' } : made;
     if (known !== undefined) {
@@ -174,9 +176,7 @@ export class Replica {
     const madeMs = timeOf(file, type, this.#clock.now());
     const replaced = (known?.versions ?? []).filter((one) => covers(clock, one.clock)).map((one) => one.updatedAt);
     const updatedAt = nextTime(replaced.reduce<HybridTime | undefined>(latest, undefined), this.region, madeMs);
-    const source = type === 'METADATA' ? known?.versions.find((one) => isSameContent(one.file, file)) : undefined;
-    const brought = source === undefined ? {} : { contentClock: source.contentClock ?? source.clock };
-    return { type, region: this.region, clock, updatedAt, file, ...brought };
+    return { type, region: this.region, clock, updatedAt, file };
   }
 
   /** Stores a new set of versions, and notes whether somebody must decide, and whether the disk lacks the winner. */
@@ -399,8 +399,11 @@ export class Replica {
     // Git writes most of its files itself, and nobody can decide about them.
     const isForPeople = repositoryOf(path) === undefined || isGitBranch(path);
     const isConflict = rivalsOf(versions).length > 1;
-    if (chosen === versions[0] && isForPeople && isConflict) this.settle(record, versions);
-    else this.#make(decided(versions, this.region, withPermissionsOf(versions, chosen)));
+    const change = decided(versions, this.region, withPermissionsOf(versions, chosen));
+    // Whoever made the edit may have saved again meanwhile, and that beats this change too.
+    if (!isConflict) this.#make(withContentOf(chosen, change));
+    else if (chosen === versions[0] && isForPeople) this.settle(record, versions);
+    else this.#make(change);
   }
 
   /** Gives every text but the chosen one a place beside it, the same in every region, until somebody deletes it there. */

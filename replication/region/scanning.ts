@@ -126,6 +126,7 @@ class Scan {
     await this.#pace.step();
     const { disk, placed: placedStamps, replica } = this.#site;
     const seen = path === '' ? undefined : disk.look(path);
+    if (seen === undefined) this.#forget(path);
     if (seen?.kind === 'link' && this.#isCover(path)) return;
     const placed = placedStamps.get(path);
     const known = this.#references.get(path)?.stamp ?? replica.records.stampOf(path);
@@ -143,6 +144,11 @@ class Scan {
       if (file !== undefined) await this.#takeFile({ file, stamp: seen.stamp });
     } else if (seen === undefined && known === undefined && disk.isGone(path)) this.#noteBusy(path);
     if (path === '' || seen?.kind === 'folder') await this.folder(path);
+  }
+
+  #forget(path: string): void {
+    this.#site.busy.delete(path);
+    this.#site.unread.delete(path);
   }
 
   /** Whether a link has taken the place of a file or folder that is elsewhere now. */
@@ -332,11 +338,8 @@ class Scan {
       // Nobody seems to be writing it by then. The others take their pieces between those that are read.
       if (at === handedMin && (await this.#isTakenEarly(path, size)))
         pace = new Pace(this.#world.clock, this.#signal, 0);
-      const piece = this.#readPiece(path, at, Math.min(pieceBytes, size - at));
-      if (piece === undefined) {
-        this.#site.unread.set(path, seen.stamp);
-        return undefined;
-      }
+      const piece = this.#readPiece(path, seen, at, Math.min(pieceBytes, size - at));
+      if (piece === undefined) return undefined;
       hashes.push(hashOf(piece));
       if (size <= inlineBytesMax) data = piece;
       else dropPiece(piece);
@@ -348,7 +351,7 @@ class Scan {
       await pace.step();
     }
     const hash = contentHash(hashes);
-    busy.delete(path);
+    this.#forget(path);
     if (isLog && !(await this.#isAsAtOneMoment(path, size, hash))) return undefined;
     if (data === undefined) noteBase(this.#site, path, hash, hashes);
     return { ...file, hash, ...(data === undefined ? {} : { data }) };
@@ -380,13 +383,16 @@ class Scan {
     return this.#hasOfferedEarly;
   }
 
-  #readPiece(path: string, at: number, length: number): Uint8Array | undefined {
+  #readPiece(path: string, { stamp }: Seen, at: number, length: number): Uint8Array | undefined {
     const { disk } = this.#site;
     try {
       return disk.read(path, at, length);
     } catch (error) {
       if (disk.isGone(path)) this.#noteBusy(path);
-      else this.refuse(path, `cannot be read: ${errorText(error)}`);
+      else {
+        this.#site.unread.set(path, stamp);
+        this.refuse(path, `cannot be read: ${errorText(error)}`);
+      }
       return undefined;
     }
   }

@@ -16,10 +16,11 @@ import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../../test/support/temporary.ts';
 import { treeOf } from '../../test/support/trees.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
+import { decideAll, detect, fetch } from '../region/receiving.ts';
 import { unpackBranches } from '../region/repositories.ts';
 import { scanAll } from '../region/scanning.ts';
 import type { FolderSite } from '../region/site.ts';
-import { conflictsOf } from '../region/status.ts';
+import { conflictsOf, resolve } from '../region/status.ts';
 import { clock, decidingPair } from './support/members.ts';
 
 /** As if it were written now, by a clock that is so far off. */
@@ -85,6 +86,40 @@ it('an edit stands beside a later change of date or permissions, which is no con
     expect(statSync(join(folder, 'secret')).mode & 0o077).toBe(0);
   }
   for (const { site } of [pair.eu, pair.us]) expect(conflictsOf(site.replica)).toEqual([]);
+});
+
+it('so does the next edit, of which whoever touched the file has not heard yet', async () => {
+  const { here, there, eu, us, turn, exchangeAll } = decidingPair();
+  write(here, 'plan', 'old');
+  await exchangeAll();
+  write(there, 'plan', 'edited');
+  await turn(us);
+  write(there, 'plan', 'edited again');
+  await clock.advance(60_000);
+  write(here, 'plan', 'old');
+  await turn(eu);
+  await turn(eu);
+  await exchangeAll();
+  expect([treeOf(here), treeOf(there)]).toEqual([{ plan: 'edited again' }, { plan: 'edited again' }]);
+});
+
+it('a text that somebody has chosen stays, when the other one is edited meanwhile', async () => {
+  const { here, there, eu, us, turn, exchangeAll } = decidingPair();
+  write(here, 'plan', 'by eu');
+  await turn(eu);
+  write(there, 'plan', 'by us');
+  await turn(us);
+  await turn(us);
+  // The text of us is heard of here, and not yet on the disk.
+  await fetch(eu.world, eu.site);
+  await detect(eu.world, eu.site);
+  await decideAll(eu.world, eu.site);
+  await resolve(eu.site.replica, 'plan', 'eu');
+  write(there, 'plan', 'by us, saved again');
+  await scanAll(us.world, us.site as FolderSite, new AbortController().signal);
+  await exchangeAll();
+  expect(Object.values(treeOf(here))).toEqual(expect.arrayContaining(['by eu', 'by us, saved again']));
+  expect(treeOf(there)).toEqual(treeOf(here));
 });
 
 it('a text that nobody else has read stays beside the file, also when its permissions have changed since', async () => {

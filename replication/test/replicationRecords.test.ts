@@ -6,9 +6,20 @@ import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { openTables } from '../../runtime/store/tables.ts';
 import type { Row, Tables } from '../../runtime/world.ts';
 import { temporaryDirectory } from '../../test/support/temporary.ts';
+import { fromWire } from '../messages/change.ts';
 import { History } from '../region/history.ts';
 import { Records, schema } from '../region/records.ts';
 import { openReplica } from '../region/replica.ts';
+
+it.each([
+  ['no mark, as releases write it', [], undefined],
+  ['a mark of its content', ['#content eu=1 us-2=1700000000000'], { eu: 1, 'us-2': 1_700_000_000_000 }],
+  ['a malformed one', ['#content eu=', '#content', '#content eu=-1'], undefined],
+])('a stored change opens with %s', (_what, marks, contentClock) => {
+  const change = fromWire([3, 'eu', { eu: 2 }, 5, 0, 'plan', 0, 1, 'a'.repeat(64), null, 5, false, marks]);
+  expect(change).toMatchObject({ region: 'eu', clock: { eu: 2 }, file: { path: 'plan' } });
+  expect([change.contentClock, change.spares]).toEqual([contentClock, undefined]);
+});
 
 it('what is due, in conflict or below a folder is found without reading every file', () => {
   const tables = openTables(':memory:', { clock: createVirtualClock({ startMs: 0 }), schema });

@@ -1,5 +1,5 @@
 /** A strategy of the user's own decides conflicts. */
-import { writeFileSync } from 'node:fs';
+import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../../test/support/temporary.ts';
@@ -26,6 +26,20 @@ it.each([
   ['leaves it to the last change if it chooses none', '({ ...versions[1] })', ['short', 'longer, and older']],
 ])('a module %s', async (_does, choice, expected) => {
   expect(await decidedBy(`export const choose = (path, versions) => ${choice};`)).toEqual(expected);
+});
+
+it('a module also decides between an edit and a touch, as in regions of earlier releases; the edit is kept', async () => {
+  const { here, there, exchangeAll } = decidingPair({
+    name: 'largest',
+    choose: (_path, versions) => versions.toSorted((a, b) => b.size - a.size)[0],
+  });
+  writeFileSync(join(here, 'a'), 'longer, and older');
+  await exchangeAll();
+  writeFileSync(join(there, 'a'), 'short');
+  chmodSync(join(here, 'a'), 0o755);
+  await exchangeAll();
+  expect(Object.values(treeOf(here)).sort()).toEqual(['short', 'x longer, and older']);
+  expect(treeOf(there)).toEqual(treeOf(here));
 });
 
 it('what is no strategy is named', async () => {
