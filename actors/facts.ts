@@ -167,7 +167,7 @@ export const toleratedNow = (world: Pick<NodeActorWorld, 'facts' | 'config'>): r
 };
 
 /** @throws NotSynchronizedError, EpochNotToleratedError */
-export const checkEpoch = (world: Pick<NodeActorWorld, 'facts' | 'config'>, epoch: number): void => {
+export const assertEpochTolerated = (world: Pick<NodeActorWorld, 'facts' | 'config'>, epoch: number): void => {
   const tolerated = toleratedNow(world);
   if (tolerated.length === 0) throw new NotSynchronizedError();
   if (!tolerated.includes(epoch)) throw new EpochNotToleratedError(epoch, tolerated);

@@ -31,7 +31,7 @@ import {
 } from './jetStream.ts';
 import type { JetStreamAccess } from './jetStreamConnection.ts';
 import { Lease } from './lease.ts';
-import { pause } from './waiting.ts';
+import { sleep } from './waiting.ts';
 import { Writer } from './writer.ts';
 
 export interface PlaceOptions {
@@ -254,7 +254,7 @@ export class ActorPlace {
 
   /** Before another try. */
   pause(): Promise<void> {
-    return pause(this.#options.clock, retryMs);
+    return sleep(this.#options.clock, retryMs);
   }
 
   /** Gives the lease back and leaves. */
@@ -313,7 +313,7 @@ const watchState = (kv: KV, key: string, clock: BusClock, onStored: PlaceOptions
   const followAll = async (): Promise<void> => {
     while (!isOver) {
       await follow().catch(() => undefined);
-      if (!isOver) await pause(clock, retryMs);
+      if (!isOver) await sleep(clock, retryMs);
     }
   };
   void followAll();

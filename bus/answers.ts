@@ -8,12 +8,12 @@ import type { VerbSpec, Verbs } from '../protocol/declaration.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import type {
   BusClock,
+  BusRefusal,
   Format,
   Frame,
   FrameHandler,
   HeaderList,
   OwnSubject,
-  Refusal,
   RequestHandler,
   Transport,
   Unsubscribe,
@@ -36,7 +36,7 @@ import {
   type Endpoint,
   endpointOf,
   type ServiceIdentity,
-  type Way,
+  type VerbRoute,
 } from './discovery.ts';
 import { BadRequestError, errorReply, UnknownVerbError } from './errors.ts';
 import { wasToAny } from './repeats.ts';
@@ -46,7 +46,7 @@ import { checkDotted, inboxRoot, nameless, type SenderReader, type Subjects, sen
 export const requestsInFlightMax = 1_024;
 const nsPerMs = 1_000_000;
 
-interface Served extends Readonly<Record<Way, Endpoint | undefined>> {
+interface Served extends Readonly<Record<VerbRoute, Endpoint | undefined>> {
   readonly verb: string;
   /** Undefined for a verb of a program's own, which checks its requests itself. */
   readonly spec: VerbSpec | undefined;
@@ -78,7 +78,7 @@ interface AnswersOptions {
   readonly service: ServiceIdentity;
   /** Whether this node takes requests to `any` when it is ready (validators). */
   readonly sharesAny: boolean;
-  readonly refuse: (refusal: Refusal) => void;
+  readonly refuse: (refusal: BusRefusal) => void;
 }
 
 export class Answers {
@@ -104,7 +104,7 @@ export class Answers {
     if (this.#served.has(verb))
       throw new IsochronError('VERB_TAKEN', 409, `${verb} is already answered`, { details: { verb } });
     checkDotted('verb', verb);
-    const at = (way: Way): Endpoint => endpointOf(way, subjects, verb, own);
+    const at = (way: VerbRoute): Endpoint => endpointOf(way, subjects, verb, own);
     const onOwn = own?.subject === undefined ? undefined : at('own');
     const any = spec?.any && sharesAny ? at('any') : undefined;
     this.#served.set(verb, { verb, spec, handler, direct: at('direct'), any, own: onOwn });
@@ -156,7 +156,7 @@ export class Answers {
     subscribe(`${discoveryRoot}>`, undefined, (frame) => this.#onDiscovery(frame));
   }
 
-  #onAsk(frame: Frame, read: SenderReader, way: Way): void {
+  #onAsk(frame: Frame, read: SenderReader, way: VerbRoute): void {
     const { headers, subject } = frame;
     const reply = this.#replyOf(frame);
     if (reply === undefined) return;

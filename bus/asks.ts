@@ -3,7 +3,7 @@
  * publish and subscribe. The client library's own `request()` takes four times as long under load.
  */
 import type { Verbs } from '../protocol/declaration.ts';
-import { type Question, type Verb, type VerbReply, verbs } from '../protocol/verbs.ts';
+import { type GivenRequest, type Verb, type VerbReply, verbs } from '../protocol/verbs.ts';
 import type { AskOptions, Bus, BusClock, BusRandom, Frame, Transport } from './bus.ts';
 import { checkSize, contentTypeHeader, decodeFrame, encodePayload, frameFormat, headerList } from './codec.ts';
 import { Deadlines, type Timed } from './deadlines.ts';
@@ -251,7 +251,7 @@ export const askVerb = async <V extends Verb>(
   bus: Asker,
   to: string,
   verb: V,
-  request: Question<V>,
+  request: GivenRequest<V>,
   options?: AskOptions,
 ): Promise<VerbReply<V>> => {
   const reply = await bus.ask(to, verb, request, options);

@@ -158,7 +158,7 @@ type RefusalReason =
   | 'closed';
 
 /** One such message, for logs. */
-export interface Refusal {
+export interface BusRefusal {
   readonly reason: RefusalReason;
   readonly subject: string;
   readonly error?: unknown;

@@ -14,13 +14,13 @@ import type {
   BusMessage,
   BusMetrics,
   BusRandom,
+  BusRefusal,
   BusStatus,
   Frame,
   FrameHandler,
   HeaderList,
   MessageHandler,
   OwnSubject,
-  Refusal,
   RequestHandler,
   SendOptions,
   Transport,
@@ -63,7 +63,7 @@ export interface BusOptions {
   readonly random: BusRandom;
   readonly metrics?: BusMetrics;
   /** Called for everything that was not sent or not delivered; `bus_refused_total` counts it in any case. */
-  readonly onRefused?: (refusal: Refusal) => void;
+  readonly onRefused?: (refusal: BusRefusal) => void;
   /** Version (SemVer) and description for service discovery (ADR-32). */
   readonly service?: { readonly version: string; readonly description?: string };
   /** Received messages that may wait while the event loop is busy; further ones are dropped. Default: 65 536. */
@@ -267,7 +267,7 @@ export class BusCore implements Bus {
     }
   }
 
-  #refuse(refusal: Refusal): void {
+  #refuse(refusal: BusRefusal): void {
     this.#options.metrics?.count('bus_refused_total', { reason: refusal.reason });
     this.#options.onRefused?.(refusal);
   }

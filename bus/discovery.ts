@@ -30,7 +30,7 @@ interface EndpointStats {
 }
 
 /** Where a verb is asked: at this node, at any ready validator, or on a subject of its own. */
-export type Way = 'direct' | 'any' | 'own';
+export type VerbRoute = 'direct' | 'any' | 'own';
 
 export interface Endpoint {
   readonly name: string;
@@ -45,7 +45,7 @@ export const discoveryKinds = ['PING', 'INFO', 'STATS'] as const;
 type DiscoveryKind = (typeof discoveryKinds)[number];
 
 /** @throws BusNameError */
-export const endpointOf = (way: Way, subjects: Subjects, verb: string, own: OwnSubject = {}): Endpoint => {
+export const endpointOf = (way: VerbRoute, subjects: Subjects, verb: string, own: OwnSubject = {}): Endpoint => {
   const name = verb.replace('.', '-');
   const summary = own.summary === undefined ? {} : { summary: own.summary };
   const stats = { requests: 0, errors: 0, lastError: '', processingNs: 0 };

@@ -10,7 +10,7 @@ import { headers } from 'nats';
 import type { BusClock } from './bus.ts';
 import { ignoreMissing, type Stores } from './jetStream.ts';
 import { endsWithin } from './waiting.ts';
-import type { Message, Writer } from './writer.ts';
+import type { StreamWrite, Writer } from './writer.ts';
 
 export interface EraserOptions extends Stores {
   readonly stream: string;
@@ -123,7 +123,7 @@ export class Eraser {
   }
 
   /** The message to write anew; undefined if it is gone, or already behind the filler. */
-  async #copyOf(subject: string, last: number): Promise<Message | undefined> {
+  async #copyOf(subject: string, last: number): Promise<StreamWrite | undefined> {
     const { manager, stream } = this.#options;
     const message = await manager.streams.getMessage(stream, { last_by_subj: subject });
     if (message === null || message.seq > last) return undefined;

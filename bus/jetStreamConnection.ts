@@ -14,7 +14,7 @@ import { BusDeniedError, BusUnavailableError } from './errors.ts';
 import { connectorOf, type ServerLogin } from './natsLogin.ts';
 import { installReader } from './natsPrivate.ts';
 import { checkServers } from './servers.ts';
-import { pause } from './waiting.ts';
+import { sleep } from './waiting.ts';
 
 /** The part of it that actors may use, through World. */
 export interface JetStreamAccess {
@@ -78,7 +78,7 @@ export class SharedJetStream implements JetStreamAccess {
         return await connectJetStream(this.#options);
       } catch (error) {
         if (!isPassing(error)) throw error;
-        await pause(this.#clock, reconnectMs);
+        await sleep(this.#clock, reconnectMs);
       }
     }
     throw new BusUnavailableError('the node has ended');

@@ -4,9 +4,9 @@ import type { BusClock } from './bus.ts';
 import { noCluster } from './findPrograms.ts';
 import { requestTimeoutMs } from './jetStream.ts';
 import { connectJetStream, type JetStreamAccess } from './jetStreamConnection.ts';
-import { dueHeader, recordsOf, subjectOf } from './shardStreams.ts';
+import { dueHeader, recordsOf, shardSetSubjectOf } from './shardStreams.ts';
 import { messagesIn } from './streamReader.ts';
-import { pause } from './waiting.ts';
+import { sleep } from './waiting.ts';
 
 /** Something as it is stored. */
 export interface KeptItem {
@@ -76,9 +76,11 @@ export const servedAmong = async (
   const connection = await jetStream.open();
   const served = new Set<string>();
   const heard = names.map((name) =>
-    connection.subscribe(`${subjectOf({ cluster: noCluster, name })}.beat`, { callback: () => void served.add(name) }),
+    connection.subscribe(`${shardSetSubjectOf({ cluster: noCluster, name })}.beat`, {
+      callback: () => void served.add(name),
+    }),
   );
-  await pause(clock, listenMs);
+  await sleep(clock, listenMs);
   for (const subscription of heard) subscription.unsubscribe();
   return [...served];
 };

@@ -10,7 +10,7 @@ import {
   storesOf,
   writeOnce,
 } from './jetStream.ts';
-import { type ShardPlace, subjectOf } from './shardStreams.ts';
+import { type ShardPlace, shardSetSubjectOf } from './shardStreams.ts';
 
 /** When there are more, the oldest go. */
 export interface LetterLimits {
@@ -41,7 +41,7 @@ export class LetterStream {
   }
 
   #subjectOf(token: string): string {
-    return `${subjectOf(this.#place)}.letters.${token}`;
+    return `${shardSetSubjectOf(this.#place)}.letters.${token}`;
   }
 
   get #stores(): Promise<Stores> {

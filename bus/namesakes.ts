@@ -30,7 +30,7 @@ export interface NamesakeOptions {
   readonly onNamesake: (tree: string, namespace: string) => void;
 }
 
-export interface Place {
+export interface ProgramPlace {
   /** The name of the actors at the server, with the namespace. */
   readonly name: string;
   /** Empty for the first service. */
@@ -49,7 +49,7 @@ const wordsMax = 500;
 const separator = '=';
 
 /** Finds the place of this service, and takes one if it has none. @throws the errors of the server */
-export const findPlace = async (options: NamesakeOptions): Promise<Place> => {
+export const findPlace = async (options: NamesakeOptions): Promise<ProgramPlace> => {
   const { cluster, kind, name, tree, onNamesake } = options;
   const connection = await options.jetStream.open();
   const subject = `iso.v1.${cluster}.${kind}.${name}.namesake`;

@@ -1,7 +1,7 @@
 /** Old steps of actors with keys, in a stream of their own, from which the server removes what is too old. */
 import type { JetStreamManager } from '@nats-io/jetstream';
 import { makeShared, noneIfMissing, removeEach, type Stores, storesOf } from './jetStream.ts';
-import { type ShardPlace, subjectOf } from './shardStreams.ts';
+import { type ShardPlace, shardSetSubjectOf } from './shardStreams.ts';
 import { messagesIn } from './streamReader.ts';
 
 const nanosPerMs = 1e6;
@@ -54,7 +54,7 @@ export class PastStream {
   }
 
   #subjectOf(name: string): string {
-    return `${subjectOf(this.#place)}.past.${name}`;
+    return `${shardSetSubjectOf(this.#place)}.past.${name}`;
   }
 
   #open(): Promise<Stores> {

@@ -8,7 +8,7 @@
 import type { StreamState } from '@nats-io/jetstream';
 import type { Msg } from 'nats';
 import { noneIfMissing, type Stores } from './jetStream.ts';
-import { readStored, recordsOf, type ShardSet, shardCount, streamOf, subjectOf } from './shardStreams.ts';
+import { readStored, recordsOf, type ShardSet, shardCount, shardSetSubjectOf, streamOf } from './shardStreams.ts';
 import { readStream, type StreamReading } from './streamReader.ts';
 
 /** Who is told of records. */
@@ -72,7 +72,7 @@ export class RecordReader {
 
   async #findRemoved(number: number, { subjects }: KnownShard, hearer: RecordHearer): Promise<void> {
     const { streams } = this.#stores.manager;
-    const all = { subjects_filter: `${subjectOf(this.#set)}.${number}.>` };
+    const all = { subjects_filter: `${shardSetSubjectOf(this.#set)}.${number}.>` };
     const info = await streams.info(streamOf(this.#set, number), all).catch(noneIfMissing);
     const there = info?.state.subjects ?? {};
     const prefix = recordsOf(this.#set, number);

@@ -4,8 +4,8 @@ import { compareBytes } from '../protocol/bytes.ts';
 import type { BusClock } from './bus.ts';
 import { copyHeader } from './erasing.ts';
 import type { Stores } from './jetStream.ts';
-import { readStored, recordOf, type ShardSet } from './shardStreams.ts';
-import { pause } from './waiting.ts';
+import { readStored, recordSubjectOf, type ShardSet } from './shardStreams.ts';
+import { sleep } from './waiting.ts';
 
 /** How often to look whether a record that was sent was also stored, and the time between, ms. */
 const looksMax = 10;
@@ -42,7 +42,7 @@ export class RecordWatchers {
     const callback = (_: unknown, { data, headers }: Msg): void => {
       if (data.length > 0 && headers?.has(copyHeader) !== true) this.#tell(watcher, data);
     };
-    const subscription = this.#connection.subscribe(recordOf(this.#set, token), { callback });
+    const subscription = this.#connection.subscribe(recordSubjectOf(this.#set, token), { callback });
     this.#watchers.add(watcher);
     return () => {
       this.#watchers.delete(watcher);
@@ -81,7 +81,7 @@ export class RecordWatchers {
       if (stored !== undefined && (sent === undefined || (stored && compareBytes(stored.data, sent) === 0))) return;
       // After a restart of the server its streams are missing for a while; such a look does not count.
       if (stored !== undefined) tries++;
-      await pause(this.#clock, lookMs);
+      await sleep(this.#clock, lookMs);
     }
   }
 }

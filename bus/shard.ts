@@ -21,15 +21,15 @@ import {
   claimOf,
   dueHeader,
   readStored,
-  recordOf,
+  recordSubjectOf,
   recordsOf,
   type ShardPlace,
   type ShardSet,
+  shardSetSubjectOf,
   streamOf,
-  subjectOf,
 } from './shardStreams.ts';
 import { readStream, storedMsOf } from './streamReader.ts';
-import { type Hearer, Writer } from './writer.ts';
+import { type WaitingProgram, Writer } from './writer.ts';
 
 /** What the clock of the writer showed, Unix ms. */
 const clockHeader = 'Isochron-Clock';
@@ -112,7 +112,7 @@ export class Shard {
     const shared = { ...stores, clock, stream: this.#stream };
     const { acks, id, mayWrite } = claim;
     this.#writer = new Writer({ ...shared, acks, holder, id, mayWrite, name: place.name }, lastSeq);
-    this.#eraser = new Eraser({ ...shared, subject: `${subjectOf(place)}.${number}`, writer: this.#writer });
+    this.#eraser = new Eraser({ ...shared, subject: `${shardSetSubjectOf(place)}.${number}`, writer: this.#writer });
   }
 
   /**
@@ -254,7 +254,7 @@ export class Shard {
    * @param hearer another program that waits for it
    * @throws LeaseLostError when another program has claimed the shard, or nobody knows whether it is stored
    */
-  async write(token: string, { data, dueMs, isLess = false }: NewRecord, hearer?: Hearer): Promise<void> {
+  async write(token: string, { data, dueMs, isLess = false }: NewRecord, hearer?: WaitingProgram): Promise<void> {
     const headers = natsHeaders();
     if (dueMs !== undefined) {
       const { clock, id } = this.#claim;
@@ -265,7 +265,7 @@ export class Shard {
     try {
       // The mark comes first: if this program dies after the write, the next holder still erases the old bytes.
       if (isLess) await this.#eraser.mark();
-      const subject = recordOf(this.#place, token);
+      const subject = recordSubjectOf(this.#place, token);
       const number = await this.#writer.write(subject, data ?? new Uint8Array(), headers, hearer);
       if (data === undefined) await this.#remove(number);
       if (isLess) this.#eraser.begin();

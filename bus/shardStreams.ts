@@ -32,21 +32,21 @@ export const shardOf = (token: string): number => crc32(token) % shardCount;
 
 export const streamOf = ({ cluster, name }: ShardSet, number: number): string =>
   `isochron-${cluster}-keyed-${name}-${number}`;
-export const subjectOf = ({ cluster, name }: ShardSet): string => `iso.v1.${cluster}.keyed.${name}`;
+export const shardSetSubjectOf = ({ cluster, name }: ShardSet): string => `iso.v1.${cluster}.keyed.${name}`;
 /** Requests to the program that holds the shard. */
-export const askOf = (set: ShardSet, number: number): string => `${subjectOf(set)}.ask.${number}`;
+export const askOf = (set: ShardSet, number: number): string => `${shardSetSubjectOf(set)}.ask.${number}`;
 /** Who holds the shard. */
-export const claimOf = (set: ShardSet, number: number): string => `${subjectOf(set)}.${number}.claim`;
+export const claimOf = (set: ShardSet, number: number): string => `${shardSetSubjectOf(set)}.${number}.claim`;
 /** Beginning of the subjects of all records in a shard. */
-export const recordsOf = (set: ShardSet, number: number): string => `${subjectOf(set)}.${number}.of.`;
-export const recordOf = (set: ShardSet, token: string): string => recordsOf(set, shardOf(token)) + token;
+export const recordsOf = (set: ShardSet, number: number): string => `${shardSetSubjectOf(set)}.${number}.of.`;
+export const recordSubjectOf = (set: ShardSet, token: string): string => recordsOf(set, shardOf(token)) + token;
 
 /** When the actor of a record has to be awake, Unix ms. */
 export const dueHeader = 'Isochron-Due';
 
 /** The message with a record; null if there is none. */
 export const readStored = async (set: ShardSet, { manager }: Stores, token: string): Promise<StoredMsg | null> => {
-  const subject = { last_by_subj: recordOf(set, token) };
+  const subject = { last_by_subj: recordSubjectOf(set, token) };
   const message = await manager.streams.getMessage(streamOf(set, shardOf(token)), subject);
   return message?.data.length === 0 ? null : message;
 };
@@ -55,7 +55,7 @@ export const addStream = (manager: JetStreamManager, place: ShardPlace, number: 
   makeShared(() =>
     manager.streams.add({
       name: streamOf(place, number),
-      subjects: [`${subjectOf(place)}.${number}.>`],
+      subjects: [`${shardSetSubjectOf(place)}.${number}.>`],
       max_msgs_per_subject: 1,
       num_replicas: place.jetStream.replicas,
     }),

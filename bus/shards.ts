@@ -23,7 +23,7 @@ import { RecordReader } from './recordReader.ts';
 import { RecordWatchers } from './recordWatchers.ts';
 import { ServerClock } from './serverClock.ts';
 import { Shard } from './shard.ts';
-import { askOf, openStores, type ShardPlace, shardOf, subjectOf } from './shardStreams.ts';
+import { askOf, openStores, type ShardPlace, shardOf, shardSetSubjectOf } from './shardStreams.ts';
 
 export interface ShardsOptions extends ShardPlace {
   /** Whether this program holds some of them. */
@@ -83,11 +83,11 @@ export class Shards {
     this.#connection = connection;
     this.#stores = stores;
     this.id = toHex(random.bytes(idBytes));
-    this.#acks = new Acks(connection, subjectOf(options), this.id, clock);
+    this.#acks = new Acks(connection, shardSetSubjectOf(options), this.id, clock);
     this.#clock = new ServerClock(clock);
     this.#measureAtMs = clock.elapsed() + measureEveryMs;
     this.#watchers = new RecordWatchers(options, connection, stores, clock);
-    const subject = `${subjectOf(options)}.beat`;
+    const subject = `${shardSetSubjectOf(options)}.beat`;
     const [onChange, onBack] = [(): void => this.#share(), (): void => this.#makeAllSure()];
     this.#programs = new LivingPrograms({ connection, subject, id: this.id, version, clock, onChange, onBack });
     if (takesPart) this.#programs.join();
@@ -126,7 +126,7 @@ export class Shards {
     return data;
   }
 
-  /** Resolves when the server has stored a write that a holder has named (`Hearer`). @throws AskTimeoutError */
+  /** Resolves when the server has stored a write that a holder has named (`WaitingProgram`). @throws AskTimeoutError */
   async stored(name: string): Promise<void> {
     await this.#acks.stored(name, requestTimeoutMs).catch(() => {
       throw new AskTimeoutError(this.#options.name, 'keyed', requestTimeoutMs);

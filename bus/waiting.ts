@@ -1,7 +1,7 @@
 /** Waiting as promises. runtime/clock/timing.ts has more of it, for actors. */
 import type { BusClock } from './bus.ts';
 
-export const pause = (clock: Pick<BusClock, 'after'>, delayMs: number): Promise<void> =>
+export const sleep = (clock: Pick<BusClock, 'after'>, delayMs: number): Promise<void> =>
   new Promise((resolve) => void clock.after(delayMs, resolve));
 
 /** Whether the work ends within that time, however it ends. It goes on in any case. */

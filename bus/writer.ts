@@ -24,7 +24,7 @@ import type { Acks } from './acks.ts';
 import type { BusClock } from './bus.ts';
 import { LeaseLostError } from './errors.ts';
 import { isOvertaken, isStreamMissing } from './jetStream.ts';
-import { pause } from './waiting.ts';
+import { sleep } from './waiting.ts';
 
 export interface WriterOptions {
   readonly js: JetStreamClient;
@@ -47,16 +47,16 @@ export interface WriterOptions {
   readonly mayWrite: () => boolean;
 }
 
-export interface Message {
+export interface StreamWrite {
   readonly subject: string;
   readonly data: Uint8Array;
   readonly headers?: MsgHdrs | undefined;
   /** Who waits for it. */
-  readonly hearer?: Hearer | undefined;
+  readonly hearer?: WaitingProgram | undefined;
 }
 
 /** Another program that waits for a write. */
-export interface Hearer {
+export interface WaitingProgram {
   readonly program: string;
   /** Called when the write begins, with the name under which that program hears from the server that it is stored. */
   readonly begins: (name: string) => void;
@@ -97,12 +97,12 @@ export class Writer {
    * @throws LeaseLostError when this writer is over: look at what is stored, and write with a new one. Any other error of
    * the server means that it did not take this message.
    */
-  write(subject: string, data: Uint8Array, headers?: MsgHdrs, hearer?: Hearer): Promise<number> {
+  write(subject: string, data: Uint8Array, headers?: MsgHdrs, hearer?: WaitingProgram): Promise<number> {
     return this.#inTurn(() => this.#write({ subject, data, headers, hearer }));
   }
 
   /** The same for a message that depends on what is stored: `make` is called when its turn has come. */
-  writeLater(make: () => Promise<Message | undefined>): Promise<number | undefined> {
+  writeLater(make: () => Promise<StreamWrite | undefined>): Promise<number | undefined> {
     return this.#inTurn(async () => {
       const message = await make();
       return message && this.#write(message);
@@ -115,7 +115,7 @@ export class Writer {
     return written;
   }
 
-  async #write({ subject, data, headers = natsHeaders(), hearer }: Message): Promise<number> {
+  async #write({ subject, data, headers = natsHeaders(), hearer }: StreamWrite): Promise<number> {
     const { clock, mayWrite } = this.#options;
     const id = `${this.#options.id}.${++this.#count}`;
     headers.set(writeHeader, id);
@@ -129,7 +129,7 @@ export class Writer {
         cause = error;
         return this.#find(id);
       });
-      if (number === undefined) await pause(clock, retryMs);
+      if (number === undefined) await sleep(clock, retryMs);
       else {
         this.#last = number;
         if (mayWrite()) return number;
@@ -138,7 +138,12 @@ export class Writer {
     return this.#end(cause);
   }
 
-  async #send(subject: string, data: Uint8Array, headers: MsgHdrs, hearer: Hearer | undefined): Promise<number> {
+  async #send(
+    subject: string,
+    data: Uint8Array,
+    headers: MsgHdrs,
+    hearer: WaitingProgram | undefined,
+  ): Promise<number> {
     const { acks, holder, id, js, subject: place } = this.#options;
     if (acks === undefined || hearer === undefined || holder === undefined) {
       const expect = place === undefined ? { lastSequence: this.#last } : { lastSubjectSequence: this.#last };

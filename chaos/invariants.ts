@@ -7,7 +7,7 @@ import { hostBudget } from '../cluster/host/hostSystem.ts';
 import { natsServerName } from '../cluster/view.ts';
 import { toHex } from '../protocol/bytes.ts';
 import { Members, type Snapshot } from '../protocol/membership/types.ts';
-import { type Beacon, type Coordinator, type Heartbeat, rankOf } from '../protocol/messages.ts';
+import { type Beacon, type CoordinatorMessage, type Heartbeat, rankOf } from '../protocol/messages.ts';
 import type { TreeNode } from '../protocol/supervisor/verbs.ts';
 import { decodeMessage, verifyMessage } from '../protocol/wire.ts';
 import { defineSupervisor } from '../runtime/supervisor/tree.ts';
@@ -39,7 +39,7 @@ export interface ChaosInvariant {
   readonly watch: (run: ChaosView, broken: (what: string, node?: string) => void) => ChaosWatcher;
 }
 
-type HeadMessage = Beacon | Coordinator | Heartbeat;
+type HeadMessage = Beacon | CoordinatorMessage | Heartbeat;
 
 /** Decodes and verifies a broadcast as every node does. Returns the message, or the reason to refuse it. */
 export const openBroadcast = (

@@ -208,7 +208,7 @@ export type Completes = 'cluster' | 'directory' | 'file' | 'node';
 
 export const text = (placeholder: string, completes?: Completes) =>
   ({ kind: 'text', placeholder, ...(completes === undefined ? {} : { completes }) }) as const;
-export const count = (min: number, max: number) => ({ kind: 'count', min, max }) as const;
+export const countBetween = (min: number, max: number) => ({ kind: 'count', min, max }) as const;
 export const choice = (...choices: readonly string[]) => ({ kind: 'choice', choices }) as const;
 export const duration = { kind: 'duration' } as const;
 

@@ -51,7 +51,7 @@ export const runCommandLine = async (argv: readonly string[], surroundings: Surr
 
 // ── Parse ───────────────────────────────────────────────────────────────────
 
-export interface Call {
+export interface CommandCall {
   readonly spec: CommandSpec;
   readonly args: Arguments;
 }
@@ -59,7 +59,7 @@ export interface Call {
 interface Invocation {
   readonly globals: Arguments;
   /** A command, or the text of the help or the version. */
-  readonly asked: Call | { readonly text: string };
+  readonly asked: CommandCall | { readonly text: string };
 }
 
 /**
@@ -69,7 +69,7 @@ interface Invocation {
 export const parseCommandLine = (argv: readonly string[]): Invocation => {
   checkWords(argv);
   let text = '';
-  let call: Call | undefined;
+  let call: CommandCall | undefined;
   const program = new Command('isochron')
     .description(
       'Keeps clocks, members and a leader in agreement on machines that lose power and network.\n`isochron up` starts a cluster on this machine, `isochron help up` explains the command.',
@@ -142,7 +142,7 @@ const withInputLast = (argv: readonly string[]): readonly string[] => {
 /** Puts a message such as `error: unknown command 'pss'\n(Did you mean ps?)` on one line. */
 const oneLine = (message: string): string => message.replace(/^error: /, '').replace(/\s*\n\s*/g, ' ');
 
-const commandOf = (spec: CommandSpec, onCall: (call: Call) => void): Command => {
+const commandOf = (spec: CommandSpec, onCall: (call: CommandCall) => void): Command => {
   const { args = [], examples = {}, options = [] } = spec;
   const shown = Object.entries(examples).map(([command, does]) => `  ${command}\n      ${does}`);
   const command = new Command(spec.name)
@@ -243,7 +243,7 @@ const placeholderOf = (value: ValueSpec): string => {
 // ── Run ─────────────────────────────────────────────────────────────────────
 
 const runCall = async (
-  { spec, args }: Call,
+  { spec, args }: CommandCall,
   globals: Arguments,
   output: Output,
   { env, cwd, stdin, signal, onCall }: Surroundings,

@@ -1,10 +1,10 @@
 /** The address of actors by key, or of jobs. */
 import { askVerb } from '../bus/asks.ts';
-import { type Address, addressOf, type Connection, findInTree } from '../cluster/connect.ts';
+import { type ActorAddress, addressOf, type Connection, findInTree } from '../cluster/connect.ts';
 import { soon } from './command.ts';
 
 /** They may be named without a program, such as `order`: all programs that have them give the same answer. */
-export const keyedAddress = async ({ bus, nodes }: Connection, text: string): Promise<Address> => {
+export const keyedAddress = async ({ bus, nodes }: Connection, text: string): Promise<ActorAddress> => {
   const given = addressOf(text);
   if (!given.isBare || nodes.some(({ name }) => name === text)) return given;
   const ids = await Promise.all(

@@ -2,7 +2,7 @@
  * Connects an inspected program with the page's server: one open request brings events for its actors, and reports go
  * out in batches. While there is no server it tries again and again, and remembers only which actors there are.
  */
-import type { Program, ProgramEnd, ProgramMessage } from '../protocol/programs/reports.ts';
+import type { Program, ProgramEndReport, ProgramMessage } from '../protocol/programs/reports.ts';
 import { Recorder } from '../runtime/inspect/recorder.ts';
 import type { Sanitize } from '../runtime/inspect/reportWriter.ts';
 import { isOwnIn, isOwnSocket, socketFiles } from '../runtime/inspect/socketUsers.ts';
@@ -89,7 +89,7 @@ export class InspectLink {
     later(Math.max(gatherMs, this.#reportedAtMs + reportMs - performance.now()), () => void this.#report());
   }
 
-  async #report(end?: ProgramEnd): Promise<void> {
+  async #report(end?: ProgramEndReport): Promise<void> {
     this.#hasWork = false;
     this.#reportedAtMs = performance.now();
     const body = this.#next(end);
@@ -104,7 +104,7 @@ export class InspectLink {
   }
 
   /** The next report; undefined when there is nothing new. */
-  #next(end: ProgramEnd | undefined): string | undefined {
+  #next(end: ProgramEndReport | undefined): string | undefined {
     const part = this.#recorder.take();
     if (part === undefined && (end === undefined || end.code === this.#ended)) return undefined;
     this.#ended = end?.code;

@@ -187,7 +187,7 @@ export const observe = async (caller: Caller): Promise<Observation> => {
 
 // ── Who answers for an id ───────────────────────────────────────────────────
 
-export interface Address {
+export interface ActorAddress {
   readonly id: string;
   /** The node that answers, or `host`. */
   readonly to: string;
@@ -201,7 +201,7 @@ const pathPart = /^[\w:-]{1,128}$/;
  * Names are unique within a node, so a path through its tree, as `tree` prints it, may also be given.
  * @throws UnknownIdError for a malformed id
  */
-export const addressOf = (id: string): Address => {
+export const addressOf = (id: string): ActorAddress => {
   const [node = '', ...path] = id.split('/');
   const isWellFormed = isName(node) && path.every((part) => pathPart.test(part));
   if (!isWellFormed || (path.length > 0 && node !== 'host' && reservedNames.has(node))) throw new UnknownIdError(id);
@@ -219,7 +219,7 @@ export type Connection = Pick<OperatorConnection, 'bus' | 'nodes'>;
  */
 export const askAbout = async <V extends Verb>(
   connection: Connection,
-  address: Address,
+  address: ActorAddress,
   verb: V,
   request: VerbRequest<V>,
   options?: AskOptions,
@@ -252,7 +252,7 @@ export const withoutHost = (nodes: Connection['nodes'], ids: readonly string[], 
 
 const explained = async (
   { bus, nodes }: Connection,
-  { id, to }: Address,
+  { id, to }: ActorAddress,
   error: unknown,
   verb: Verb,
 ): Promise<unknown> => {

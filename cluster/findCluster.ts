@@ -67,7 +67,7 @@ export interface FoundCluster {
  */
 export const findCluster = (
   { cwd, env, globals }: Pick<Caller, 'cwd' | 'env' | 'globals'>,
-  records = new Records(env),
+  records = new ClusterRecords(env),
 ): FoundCluster => {
   const url = globals.nats ?? env.ISOCHRON_NATS;
   const clusterAt = (dir: string): FoundCluster => {
@@ -96,11 +96,11 @@ export class NoClusterError extends UsageError {
 }
 
 /** `--dir` may also be the name of a running cluster, unless there is a directory of that name. */
-const dirNamed = (records: Records, dir: string, name: string): string =>
+const dirNamed = (records: ClusterRecords, dir: string, name: string): string =>
   existsSync(dir) ? dir : (records.running().find((one) => clusterIn(one.dir) === name)?.dir ?? dir);
 
 /** @param url one, or several with commas between them */
-const runningAt = (records: Records, url: string): FoundCluster | undefined => {
+const runningAt = (records: ClusterRecords, url: string): FoundCluster | undefined => {
   const urls = urlsIn(url).map(normalized);
   const record = records.running().find(({ nats }) => nats !== null && urls.includes(normalized(nats)));
   return record && { dir: record.dir, nats: url, record };
@@ -124,7 +124,7 @@ const clustersBelow = (cwd: string): readonly string[] => {
   }
 };
 
-const onlyRunning = (records: Records, cwd: string): FoundCluster => {
+const onlyRunning = (records: ClusterRecords, cwd: string): FoundCluster => {
   const running = records.running();
   const [only] = running;
   if (only?.nats == null) {
@@ -142,7 +142,11 @@ const onlyRunning = (records: Records, cwd: string): FoundCluster => {
 };
 
 /** Whether a command without `--dir` finds that cluster, whatever folder it is called in. */
-const isFoundWithoutDir = ({ cwd, env }: Pick<Caller, 'cwd' | 'env'>, dir: string, records: Records): boolean => {
+const isFoundWithoutDir = (
+  { cwd, env }: Pick<Caller, 'cwd' | 'env'>,
+  dir: string,
+  records: ClusterRecords,
+): boolean => {
   try {
     const globals = { dir: undefined, nats: undefined, yes: false };
     return records.live().length <= 1 && findCluster({ cwd, env, globals }, records).dir === dir;
@@ -156,7 +160,7 @@ export const commandFor = (
   context: Pick<Caller, 'cwd' | 'env'>,
   dir: string,
   words: readonly string[],
-  records = new Records(context.env),
+  records = new ClusterRecords(context.env),
 ): string => commandText(isFoundWithoutDir(context, dir, records) ? words : [...words, '--dir', dir]);
 
 // ── Records of running clusters ─────────────────────────────────────────────
@@ -200,7 +204,7 @@ const homeOf = ({ HOME: home }: Env): string => {
 };
 
 /** Reading a record whose process has ended removes it. */
-export class Records {
+export class ClusterRecords {
   readonly #directory: string;
   readonly #isUp: (pid: number) => boolean;
 

@@ -2,9 +2,11 @@
  * Reads the log files of a cluster, `<dir>/logs/<node>.ndjson` and the rotated `<node>.<n>.ndjson`, merged by time, and
  * follows them. Files are identified by inode, so the rest of a file is still read after rotation has renamed it.
  */
+
 import { closeSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { FileError, systemCodeOf } from './errors.ts';
+import type { LogLine } from './view.ts';
 
 const logLevelNames = ['debug', 'info', 'warn', 'error'] as const;
 
@@ -17,12 +19,6 @@ export interface LogFilter {
   readonly level: LogLevelName;
   /** Unix ms. */
   readonly sinceMs: number;
-}
-
-export interface LogLine {
-  readonly timeMs: number;
-  /** The raw line without its newline. */
-  readonly text: string;
 }
 
 /** Reads the existing lines of a log folder, then the new ones. */

@@ -15,7 +15,7 @@ export interface Span {
   toMs: number;
 }
 
-export interface Change {
+export interface TimelineChange {
   readonly atMs: number;
   readonly text: string;
 }
@@ -34,15 +34,15 @@ const changesMax = 500;
 const gapMs = 90_000;
 
 /** As JSON, from `up` to a page that is opened later. */
-export interface Past {
+export interface TimelinePast {
   readonly spans: readonly (readonly [node: string, spans: readonly Span[]])[];
-  readonly changes: readonly Change[];
+  readonly changes: readonly TimelineChange[];
   readonly spreads?: readonly Spread[];
 }
 
 export class Timeline {
   readonly #spans = new Map<string, Span[]>();
-  #changes: readonly Change[] = [];
+  #changes: readonly TimelineChange[] = [];
   #spreads: readonly Spread[] = [];
   #last: ClusterView | undefined;
 
@@ -52,7 +52,7 @@ export class Timeline {
   }
 
   /** Newest first. */
-  get changes(): readonly Change[] {
+  get changes(): readonly TimelineChange[] {
     return this.#changes;
   }
 
@@ -60,12 +60,12 @@ export class Timeline {
     return this.#spreads;
   }
 
-  get past(): Past {
+  get past(): TimelinePast {
     return { spans: [...this.#spans], changes: this.#changes, spreads: this.#spreads };
   }
 
   /** What happened before the first view that was added. */
-  begin({ spans, changes, spreads = [] }: Past): void {
+  begin({ spans, changes, spreads = [] }: TimelinePast): void {
     this.#spreads = [...spreads, ...this.#spreads];
     for (const [name, past] of spans) this.#spans.set(name, [...past, ...(this.#spans.get(name) ?? [])]);
     this.#changes = [...this.#changes, ...changes].slice(0, changesMax);

@@ -18,6 +18,13 @@ export interface TimedEpoch extends EpochReply {
   readonly atMs: number;
 }
 
+/** A line of the log of a node. */
+export interface LogLine {
+  readonly timeMs: number;
+  /** The raw line, which is JSON, without its newline. */
+  readonly text: string;
+}
+
 export interface NodeView {
   readonly name: string;
   /** Undefined when the membership is unknown. */
@@ -103,7 +110,10 @@ export const skewOf = (view: ClusterView, node: NodeView): number | null => {
 };
 
 /** The current epoch and its phase (0 … 1), computed from the node's last answer. */
-export const epochAt = (epoch: TimedEpoch, nowMs: number): { readonly epoch: number; readonly phase: number } => {
+export const epochAndPhaseAt = (
+  epoch: TimedEpoch,
+  nowMs: number,
+): { readonly epoch: number; readonly phase: number } => {
   const { epochStartMs, epochDurationMs, offsetMs, atMs } = epoch;
   const whenAnswered = (atMs + offsetMs - epochStartMs) / epochDurationMs;
   // On another machine the local clock differs, so the phase is unknown.
@@ -141,7 +151,7 @@ export const disagreements = (view: ClusterView, withCodes = true): readonly str
       problem:
         node.epoch === undefined ? whyAbsent(node, withCodes) : disagreementOf(view, node, reference, { head, term }),
     }));
-  return [...(head === null ? ['no head'] : []), ...divisions(view), ...together(found)];
+  return [...(head === null ? ['no head'] : []), ...divisions(view), ...problemSentences(found)];
 };
 
 interface Problem {
@@ -155,7 +165,7 @@ const namedMax = 5;
 const plurals: Readonly<Record<string, string>> = { is: 'are', does: 'do', follows: 'follow', counts: 'count' };
 
 /** A sentence for each node; for many with the same problem `697 nodes are not connected: device-2, device-3 …`. */
-export const together = (found: readonly Problem[]): readonly string[] => {
+export const problemSentences = (found: readonly Problem[]): readonly string[] => {
   const groups = new Map<string, { readonly names: string[]; readonly problems: string[] }>();
   for (const { name, problem } of found) {
     if (problem === undefined) continue;
@@ -322,7 +332,7 @@ export const healthOf = (view: ClusterView): Health => {
 export const restartsOf = ({ process, tree }: NodeView): number => process?.restarts ?? tree?.restarts ?? 0;
 
 /** The status that `host` reports, or `silent` for a running node that does not answer. */
-export const statusOf = (node: NodeView): string => {
+export const nodeStatusOf = (node: NodeView): string => {
   const { process, tree } = node;
   if (process !== undefined && process.status !== 'running') return process.status;
   if (isAnswering(node)) return tree?.status ?? process?.status ?? 'running';
@@ -355,7 +365,7 @@ const nodeChanges = (was: NodeView | undefined, is: NodeView): string[] => {
   if (was === undefined) return [`${is.name} joined the membership`];
   const isKnown = [was, is].every(({ process, tree }) => process !== undefined || tree !== undefined);
   const restarts = isKnown ? restartsOf(is) - restartsOf(was) : 0;
-  const ended = endings(is.name, statusOf(was), statusOf(is), restarts, is.process);
+  const ended = endings(is.name, nodeStatusOf(was), nodeStatusOf(is), restarts, is.process);
   return [...ended, ...synchronization(was, is)];
 };
 

@@ -3,7 +3,7 @@ import { existsSync, statSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { resolve } from 'node:path';
 import { membersFact } from '../actors/facts.ts';
-import { type Held, heldSnapshot } from '../actors/membership/held.ts';
+import { type HeldSnapshot, heldSnapshot } from '../actors/membership/held.ts';
 import { nodeMetrics } from '../actors/metricsTable.ts';
 import {
   createNodeIdentity,
@@ -312,7 +312,7 @@ export const followCertificates = ({ config, dir }: NodeFiles, { log }: NodeWorl
 };
 
 /** Stores the share together with the membership: the next start checks that both name the same key. */
-const storeShare = (files: NodeFiles, { envelope, snapshot }: Held): void => {
+const storeShare = (files: NodeFiles, { envelope, snapshot }: HeldSnapshot): void => {
   const share = shareIn(snapshot, files);
   if (share === undefined) return;
   const { matShare, membership } = nodePaths(files.dir);

@@ -11,7 +11,7 @@
 import { existsSync } from 'node:fs';
 import { open, stat } from 'node:fs/promises';
 import { type ByteStream, isCapture, openCapture } from './csi/capture.ts';
-import { unreadable } from './csi/firstBytes.ts';
+import { whyNoCapture } from './csi/firstBytes.ts';
 import { openDevice } from './device.ts';
 import { iqCsi } from './iq/iqCsi.ts';
 import { openSamples, type SourceWorld, sampleFileOf } from './iq/open.ts';
@@ -68,7 +68,7 @@ const isSigmf = (path: string): boolean => /\.sigmf-(meta|data)$/.test(path);
  * that look like a capture, but makes no samples of a text or a packed file.
  */
 const otherThanSamples = (head: Buffer, path: string, options: string): SourceError | undefined => {
-  const reason = unreadable(head);
+  const reason = whyNoCapture(head);
   const isOne = (reason !== undefined || !/[?&]type=/.test(options)) && isCapture(head);
   const [, field = ''] = /^\?([^=&]*)/.exec(options) ?? [];
   if (isOne)

@@ -125,6 +125,10 @@ export interface CaptureCounts {
   damaged: Record<string, number>;
 }
 
+/** Records that could not be used. */
+export const damagedIn = ({ damaged }: Readonly<CaptureCounts>): number =>
+  Object.values(damaged).reduce((sum, count) => sum + count, 0);
+
 /** A source of CSI frames, from a file, a stream or samples. */
 export interface CsiSource {
   readonly format: CsiFormat;
@@ -151,7 +155,7 @@ export interface SourceClock {
 }
 
 /** Resolves after `delayMs`, or at once when `signal` aborts. */
-export const pause = (clock: SourceClock, delayMs: number, signal: AbortSignal): Promise<void> =>
+export const pauseSource = (clock: SourceClock, delayMs: number, signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => {
     if (signal.aborted) return resolve();
     const done = (): void => {

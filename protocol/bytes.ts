@@ -195,7 +195,7 @@ export const readMac = (text: string): string | undefined => {
 };
 
 /** `02:00:5e:10:00:01` of 12 hex digits. */
-export const macText = (mac: string): string => mac.replace(/(..)(?=.)/g, '$1:');
+export const macWithColons = (mac: string): string => mac.replace(/(..)(?=.)/g, '$1:');
 
 /** Why no radio can send from that address: it stands for a group of radios (IEEE 802), or for none. Else undefined. */
 export const faultOfMac = (mac: string): string | undefined => {

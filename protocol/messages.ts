@@ -330,8 +330,8 @@ export type UnsignedMessage = { [M in MessageName]: Body<M> }[MessageName];
 export type RadioMessage = { [M in MessageName]: Body<M> & Signed }[MessageName];
 
 export type ElectionMessage = Body<'election'> & Signed;
-export type Answer = Body<'answer'> & Signed;
-export type Coordinator = Body<'coordinator'> & Signed;
+export type ElectionAnswer = Body<'answer'> & Signed;
+export type CoordinatorMessage = Body<'coordinator'> & Signed;
 export type Heartbeat = Body<'heartbeat'> & Signed;
 export type Gossip = Body<'gossip'> & Signed;
 export type GossipDigest = Body<'gossip_digest'> & Signed;

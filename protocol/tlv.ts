@@ -31,7 +31,7 @@ export class WireError extends IsochronError {
 }
 
 /** Bytes of type and length. */
-export const headerBytes = 3;
+export const tlvHeaderBytes = 3;
 
 /** Every read names its field, so that errors report field and offset. Byte fields are views of the input, never copies. */
 export class WireReader {
@@ -277,13 +277,13 @@ export class WireWriter {
   }
 
   #header(type: number): number {
-    const start = this.#take(headerBytes);
+    const start = this.#take(tlvHeaderBytes);
     this.#view.setUint8(start, type);
     return start;
   }
 
   #fillLength(start: number, following: number): void {
-    this.#view.setUint16(start + 1, this.#at - start - headerBytes + following);
+    this.#view.setUint16(start + 1, this.#at - start - tlvHeaderBytes + following);
   }
 
   #take(size: number): number {

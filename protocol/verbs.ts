@@ -31,7 +31,7 @@ export type VerbReply<V extends Verb> = z.infer<(typeof verbs)[V]['reply']>;
 /** Accepts read-only arrays and objects, because nobody changes an argument. */
 type Given<T> = unknown extends T ? T : { readonly [K in keyof T]: Given<T[K]> };
 /** A request and a reply as the sender passes them. */
-export type Question<V extends Verb> = Given<VerbRequest<V>>;
-export type Answer<V extends Verb> = Given<VerbReply<V>>;
+export type GivenRequest<V extends Verb> = Given<VerbRequest<V>>;
+export type GivenReply<V extends Verb> = Given<VerbReply<V>>;
 
 export const isVerb = (text: string): text is Verb => Object.hasOwn(verbs, text);

@@ -21,7 +21,7 @@ import {
   writeFields,
   writer,
 } from './messages.ts';
-import { headerBytes, WireError, WireReader } from './tlv.ts';
+import { tlvHeaderBytes, WireError, WireReader } from './tlv.ts';
 
 // ── Encoding ────────────────────────────────────────────────────────────────
 
@@ -52,7 +52,7 @@ export const encodeDigestInput = (config: Omit<FeatureConfig, 'digest'>): Uint8A
   writer.reset();
   writer.open(nestedTypes.featureConfig, configName);
   writeFields(config, digested);
-  return writer.written(headerBytes);
+  return writer.written(tlvHeaderBytes);
 };
 
 // ── Decoding ────────────────────────────────────────────────────────────────

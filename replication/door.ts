@@ -2,7 +2,10 @@
 import type { FolderHub, FolderOptions } from './program/page.ts';
 
 export { replicationCommands } from './commands/list.ts';
-export type { Answers, Question } from './program/questions.ts';
+export type { RegionAnswers, RegionQuestion } from './program/questions.ts';
+export type { FolderNews } from './region/news.ts';
+export type { RestorePreview } from './region/rewinding.ts';
+export type { Conflict, ConflictVersion, RegionStatus, ShownVersion } from './region/status.ts';
 
 /** Answers the folders' page of `isochron viz`. @throws FileError when one of the folders is not replicated */
 export const openFolderHub = async (options: FolderOptions): Promise<FolderHub> =>

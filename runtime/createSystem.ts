@@ -29,7 +29,7 @@ import {
   type PoolDefinition,
   type SupervisorDefinition,
 } from './supervisor/tree.ts';
-import { checkNesting, checkTree } from './supervisor/treeCheck.ts';
+import { checkNesting, checkSupervisor } from './supervisor/treeCheck.ts';
 import {
   type BlastRadius,
   type ChildCounts,
@@ -86,7 +86,7 @@ type Parent = string | SupervisorDefinition;
  */
 export const createSystem = async (options: CreateSystemOptions): Promise<ActorSystem> => {
   if (isModuleLoading()) throw new DefinitionError(options.tree.name, 'module', startsAgain);
-  checkTree(options.tree);
+  checkSupervisor(options.tree);
   checkNesting(options.tree);
   const { world, close } = await worldFor(options);
   const uninstall = options.attributeErrors === false ? doNothing : attributeStrays();

@@ -16,7 +16,7 @@ import type {
 } from 'xstate';
 import type { Bus, BusMessage, BusRequest } from '../bus/bus.ts';
 import type { Topic } from '../protocol/topics.ts';
-import type { Answer, Verb, VerbRequest } from '../protocol/verbs.ts';
+import type { GivenReply, Verb, VerbRequest } from '../protocol/verbs.ts';
 import { type CalendarTime, checkTimes, type Times, type TimesIn } from './calendar.ts';
 import { DefinitionError } from './errors.ts';
 import type { Fact, FactReader } from './facts.ts';
@@ -122,8 +122,8 @@ export interface Stated {
   readonly of: (snapshot: unknown) => unknown;
 }
 /** Passed to `states`, so that the snapshot has the type of the machine. */
-export type State<S> = <T>(fact: Fact<T>, of: (snapshot: S) => T | undefined) => Stated;
-const stateOf: State<unknown> = (fact, of) => ({ fact: fact as Fact<unknown>, of });
+export type StateFact<S> = <T>(fact: Fact<T>, of: (snapshot: S) => T | undefined) => Stated;
+const stateOf: StateFact<unknown> = (fact, of) => ({ fact: fact as Fact<unknown>, of });
 
 /** A fact that an actor hears, as an event of its machine; `undefined` delivers nothing. */
 interface HeardFact<E extends AnyEventObject> {
@@ -161,7 +161,7 @@ export const noticesOf = ((of: string | { readonly name: string }, event: HeardN
 })) as unknown as NoticesOf;
 
 /** Decodes and checks a message and turns it into an event. It may read the snapshot and must change nothing. */
-export type Receiver<M extends AnyStateMachine, T extends Topic> = (
+export type MessageReceiver<M extends AnyStateMachine, T extends Topic> = (
   message: BusMessage<T>,
   snapshot: SnapshotFrom<M>,
 ) => EventFromLogic<M> | Refusal | undefined;
@@ -170,21 +170,21 @@ export type Answerer<M extends AnyStateMachine, V extends Verb> = (
   snapshot: SnapshotFrom<M>,
   request: BusRequest<VerbRequest<V>>,
   about: About,
-) => Answer<V> | Promise<Answer<V>>;
+) => GivenReply<V> | Promise<GivenReply<V>>;
 
 /** An answer that needs the machine: the request becomes an event, and a later state gives the reply. */
 export interface EventAnswer<M extends AnyStateMachine, V extends Verb> {
   /** The event that the request becomes. */
   readonly event: (request: BusRequest<VerbRequest<V>>) => EventFromLogic<M>;
   /** Called after that event and every later one; `undefined` means not yet. If it throws, the reply is that error. */
-  readonly reply: (snapshot: SnapshotFrom<M>, request: BusRequest<VerbRequest<V>>) => Answer<V> | undefined;
+  readonly reply: (snapshot: SnapshotFrom<M>, request: BusRequest<VerbRequest<V>>) => GivenReply<V> | undefined;
   /** Time for the reply, ms; after that the asker gets DEADLINE_EXCEEDED. */
   readonly withinMs: number;
 }
 
 /** Conditional for the same reason as `EffectsOf`: literal `type`s need no `as const`. */
 export type ReceiversOf<M extends AnyStateMachine> = M extends AnyStateMachine
-  ? { readonly [T in Topic]?: Receiver<M, T> }
+  ? { readonly [T in Topic]?: MessageReceiver<M, T> }
   : never;
 /** Answers with the requests and replies of the verb table: `answers: (world): AnswersOf<typeof machine> => ({ … })`. */
 export type AnswersOf<M extends AnyStateMachine> = M extends AnyStateMachine
@@ -226,7 +226,7 @@ export interface ActorDefinition<M extends AnyStateMachine, W = ActorWorld> {
   /** Messages of the bus that it takes: each is decoded and verified, and becomes an event. */
   readonly receives?: (world: W) => ReceiversOf<M>;
   readonly hears?: (world: W) => readonly HearsEntry<EventFromLogic<NoInfer<M>>>[];
-  readonly states?: (state: State<SnapshotFrom<NoInfer<M>>>) => readonly Stated[];
+  readonly states?: (state: StateFact<SnapshotFrom<NoInfer<M>>>) => readonly Stated[];
   readonly answers?: (world: W) => AnyAnswersOf<M>;
   /** Verbs and messages of the program's own: `serves: ({ answer, hear }) => [answer(price, …)]`. */
   readonly serves?: (on: Serving<NoInfer<M>>, world: W) => readonly Served[];

@@ -20,9 +20,9 @@ import {
 import { errorText } from '../protocol/errors.ts';
 import { isPromiseLike } from './clock/timing.ts';
 import { placeholdersOf } from './define.ts';
-import { type Preview, previewOf } from './preview.ts';
+import { type EventPreview, previewEvent } from './preview.ts';
 import type { Scope } from './scope.ts';
-import { isActive, MachineState, type Restoring, snapshotOf } from './store/machineState.ts';
+import { isActive, MachineState, type StateToRestore, snapshotOf } from './store/machineState.ts';
 import { UnrestorableError } from './store/restore.ts';
 import { board } from './watchdog/watchdogBoard.ts';
 import type { Clock } from './world.ts';
@@ -75,7 +75,7 @@ export class Engine {
   readonly #host: EngineHost;
   readonly #clock: Clock;
   /** Undefined once the state is restored. */
-  #restoring: Restoring | undefined;
+  #restoring: StateToRestore | undefined;
   #state: MachineState | undefined;
   #emissions: Subscription | undefined;
 
@@ -83,7 +83,7 @@ export class Engine {
    * Starts nothing: `start()` enters the initial state, and fails if the machine's context factory threw.
    * @throws UnrestorableError when the machine has no such state
    */
-  constructor(machine: AnyStateMachine, input: unknown, clock: Scope, host: EngineHost, restoring?: Restoring) {
+  constructor(machine: AnyStateMachine, input: unknown, clock: Scope, host: EngineHost, restoring?: StateToRestore) {
     this.#host = host;
     this.#clock = clock;
     this.#restoring = restoring;
@@ -159,8 +159,8 @@ export class Engine {
   }
 
   /** `machine` is the definition's own, without this engine's effects. @throws what the machine throws */
-  preview(machine: AnyStateMachine, event: AnyEventObject): Preview {
-    return previewOf(this.#actor, machine, this.view(), event);
+  preview(machine: AnyStateMachine, event: AnyEventObject): EventPreview {
+    return previewEvent(this.#actor, machine, this.view(), event);
   }
 
   /** Its machine gets nothing until the returned function is called. */

@@ -4,7 +4,7 @@ import { shownError } from './log/redact.ts';
 import { type CommandRefusal, describeExit, type ExitReason } from './supervisor/model.ts';
 
 /** One fault of a definition. */
-export interface Fault {
+export interface DefinitionFault {
   /** Where it is, such as `children[2].backoff.jitter`. */
   readonly path: string;
   /** The rest of a sentence that begins with the path. */
@@ -13,16 +13,21 @@ export interface Fault {
 
 /** The definition of an actor or a tree is wrong. Found before anything starts; names every fault. */
 export class DefinitionError extends IsochronError {
-  readonly faults: readonly Fault[];
+  readonly faults: readonly DefinitionFault[];
 
-  constructor(actor: string, field: string, message: string, faults: readonly Fault[] = [{ path: field, message }]) {
+  constructor(
+    actor: string,
+    field: string,
+    message: string,
+    faults: readonly DefinitionFault[] = [{ path: field, message }],
+  ) {
     const texts = faults.map((fault) => `${fault.path} ${fault.message}`);
     super('DEFINITION_INVALID', 500, `${actor}: ${texts.join('; ')}`, { details: { actor, field, faults: texts } });
     this.faults = faults;
   }
 
   /** One error for all `faults` of a definition; pass at least one. */
-  static of(name: string, faults: readonly Fault[]): DefinitionError {
+  static of(name: string, faults: readonly DefinitionFault[]): DefinitionError {
     const [first = { path: '', message: '' }] = faults;
     return new DefinitionError(name, first.path, first.message, faults);
   }

@@ -21,15 +21,15 @@ import {
   type StartOptions,
   type Surroundings,
 } from './instanceParts.ts';
-import { type Hearer, Listening } from './listening.ts';
+import { Listening, type ListeningIncarnation } from './listening.ts';
 import { shownError } from './log/redact.ts';
-import { checked } from './own/verbs.ts';
-import type { Preview } from './preview.ts';
+import { checkedBySchema } from './own/verbs.ts';
+import type { EventPreview } from './preview.ts';
 import { PutOffEvents } from './putOffEvents.ts';
 import type { Observer, RuntimeWorld } from './runtimeWorld.ts';
-import type { Held, Scope, ScopeOwner } from './scope.ts';
+import type { HeldResources, Scope, ScopeOwner } from './scope.ts';
 import type { StateSaver } from './store/durable.ts';
-import type { Restoring } from './store/machineState.ts';
+import type { StateToRestore } from './store/machineState.ts';
 import { type PersistedState, UnrestorableError } from './store/restore.ts';
 import type { ExitReason } from './supervisor/model.ts';
 import type { Unit, UnitHooks, UnitView } from './supervisor/tree.ts';
@@ -41,7 +41,7 @@ import type { Clock } from './world.ts';
  */
 type InstancePhase = 'trying' | 'unfit' | 'running' | 'stopping' | 'ended' | 'crashed';
 
-export class Instance implements Unit, Hearer, EngineHost, ScopeOwner {
+export class Instance implements Unit, ListeningIncarnation, EngineHost, ScopeOwner {
   readonly id: string;
   readonly definition: AnyDefinition;
   /** The event being handled, for crash reports. */
@@ -108,7 +108,7 @@ export class Instance implements Unit, Hearer, EngineHost, ScopeOwner {
   }
 
   /** On trial until it has started: if its machine cannot continue from the state, it starts afresh. */
-  #restored(restoring: Restoring): InstanceParts | undefined {
+  #restored(restoring: StateToRestore): InstanceParts | undefined {
     try {
       const parts = createParts(this, this.#around, restoring);
       this.#phase = 'trying';
@@ -169,7 +169,7 @@ export class Instance implements Unit, Hearer, EngineHost, ScopeOwner {
     const { accepts } = this.definition;
     if (accepts === undefined) return event;
     try {
-      const found = checked(accepts, event);
+      const found = checkedBySchema(accepts, event);
       if (isPromiseLike(found)) throw new TypeError('the schema of events must answer at once');
       return found as AnyEventObject;
     } catch (error) {
@@ -217,7 +217,7 @@ export class Instance implements Unit, Hearer, EngineHost, ScopeOwner {
   }
 
   /** What an event would do now; changes nothing. @throws PreviewError */
-  preview(event: AnyEventObject): Preview {
+  preview(event: AnyEventObject): EventPreview {
     try {
       return this.#parts.engine.preview(this.definition.machine, event);
     } catch (error) {
@@ -253,7 +253,7 @@ export class Instance implements Unit, Hearer, EngineHost, ScopeOwner {
   }
 
   /** What is still held: all zero after the exit. */
-  get held(): Held {
+  get held(): HeldResources {
     return this.#parts.scope.held;
   }
 

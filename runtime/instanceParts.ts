@@ -4,12 +4,12 @@ import { runAs } from './attribution.ts';
 import { type AnyDefinition, checkEffects } from './define.ts';
 import { type Effects, Engine, type EngineHost } from './engine.ts';
 import { UnitStateError } from './errors.ts';
-import type { Hearer, ListeningParts } from './listening.ts';
+import type { ListeningIncarnation, ListeningParts } from './listening.ts';
 import { nobody, type Reach, recipientsOf } from './recipient.ts';
 import type { RuntimeWorld } from './runtimeWorld.ts';
 import { Scope, type ScopeOwner } from './scope.ts';
 import { StateSaver } from './store/durable.ts';
-import { type Restoring, renewed } from './store/machineState.ts';
+import { renewed, type StateToRestore } from './store/machineState.ts';
 import type { PersistedState } from './store/restore.ts';
 import type { UnitHooks } from './supervisor/tree.ts';
 import type { Log } from './world.ts';
@@ -42,7 +42,7 @@ export interface Surroundings extends Pick<StartOptions, 'inbox' | 'key' | 'keyF
   readonly log: Log;
 }
 
-type Incarnation = Hearer &
+type Incarnation = ListeningIncarnation &
   EngineHost &
   ScopeOwner & {
     /** It starts from a stored state: work that begins now has begun before. */
@@ -59,7 +59,7 @@ const needsWorld = (definition: AnyDefinition): boolean =>
   (definition.effects ?? definition.input) !== undefined || listens(definition);
 
 /** @throws the errors of the definition; UnrestorableError when the machine has no such state. Then nothing is held */
-export const createParts = (owner: Incarnation, around: Surroundings, restoring?: Restoring): InstanceParts => {
+export const createParts = (owner: Incarnation, around: Surroundings, restoring?: StateToRestore): InstanceParts => {
   const { definition } = owner;
   const scope = new Scope(around.world.clock, owner);
   try {

@@ -13,7 +13,7 @@ import { type ActorWorld, type AnyDefinition, type HearsEntry, type Refusal, ref
 import type { Engine, MachineView } from './engine.ts';
 import { DefinitionError, UnitStateError } from './errors.ts';
 import { type BurstLog, oncePerBurst } from './log/logBurst.ts';
-import { type About, checked, type OwnMessage, type OwnVerb, type Served, serving } from './own/verbs.ts';
+import { type About, checkedBySchema, type OwnMessage, type OwnVerb, type Served, serving } from './own/verbs.ts';
 import { noteSource } from './recipient.ts';
 import type { RuntimeWorld } from './runtimeWorld.ts';
 import type { Scope } from './scope.ts';
@@ -35,7 +35,7 @@ export interface ListeningParts {
 }
 
 /** The incarnation that listens. */
-export interface Hearer extends Attributed {
+export interface ListeningIncarnation extends Attributed {
   readonly definition: AnyDefinition;
   guard(run: () => void): void;
   /** Takes an event that was heard. */
@@ -55,11 +55,11 @@ const nameOf = (which: string | { readonly name: string }): string => (typeof wh
 const concernOf = (name: string): string => name.slice(0, name.indexOf('.'));
 
 export class Listening {
-  readonly #hearer: Hearer;
+  readonly #hearer: ListeningIncarnation;
   readonly #parts: ListeningParts;
   #refusals: BurstLog | undefined;
 
-  constructor(hearer: Hearer, parts: ListeningParts) {
+  constructor(hearer: ListeningIncarnation, parts: ListeningParts) {
     this.#hearer = hearer;
     this.#parts = parts;
   }
@@ -106,7 +106,7 @@ export class Listening {
         this.#receive(
           name,
           (one, snapshot) => {
-            const payload = checked(schema, one.payload);
+            const payload = checkedBySchema(schema, one.payload);
             if (isPromiseLike(payload)) throw new TypeError('a schema of a message must answer at once');
             return receiver({ ...one, payload }, snapshot);
           },
@@ -174,7 +174,7 @@ export class Listening {
     };
     const handler = (request: BusRequest): unknown => {
       if (own.request === undefined) return handle(request);
-      const payload = checked(own.request, request.payload);
+      const payload = checkedBySchema(own.request, request.payload);
       if (!isPromiseLike(payload)) return handle({ ...request, payload });
       return payload.then((later) => handle({ ...request, payload: later }));
     };

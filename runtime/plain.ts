@@ -14,10 +14,10 @@ const depthMax = 12;
  * Plain data of the same shape: bigints become text, functions `{type: name}`, maps and sets arrays, values below the
  * depth limit `'…'`. Bytes stay bytes: the codec writes them as hex.
  */
-export const plain = (value: unknown, depth = 0): unknown => {
+export const plainData = (value: unknown, depth = 0): unknown => {
   if (typeof value === 'string') return withoutSecrets(value);
   if (typeof value === 'bigint') return value.toString();
-  const inner = (one: unknown): unknown => plain(one, depth + 1);
+  const inner = (one: unknown): unknown => plainData(one, depth + 1);
   if (typeof value === 'function') {
     // XState's `and`, `or` and `not` hold the guards that they combine.
     const guards = 'guards' in value && Array.isArray(value.guards) && depth < depthMax ? value.guards : undefined;
@@ -70,7 +70,7 @@ export const plainDefinition = (config: unknown): unknown =>
   plainWithin(config, definitionBytesMax, definitionDepthMax).value;
 
 /**
- * Plain data of the same shape, as `plain` makes it, with `'…'` for cycles and for what exceeds `bytesMax`. Bytes become
+ * Plain data of the same shape, as `plainData` makes it, with `'…'` for cycles and for what exceeds `bytesMax`. Bytes become
  * hex, objects with `toJSON` what that returns, and elements of a page their tag. It never throws, whatever getters and
  * proxies do.
  */

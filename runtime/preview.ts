@@ -6,7 +6,7 @@ import type { AnyActorRef, AnyEventObject, AnyStateMachine, SnapshotStatus } fro
 import { plainWithin } from './plain.ts';
 import { apartFrom, microstepsOf, type Taken } from './xstatePrivate.ts';
 
-export interface Preview {
+export interface EventPreview {
   readonly value: unknown;
   readonly tags: string[];
   readonly status: SnapshotStatus;
@@ -18,7 +18,7 @@ export interface Preview {
 }
 
 /** What the machine gives, as far as it is shown. */
-type Next = Pick<Preview, 'value' | 'status'> & { readonly tags: ReadonlySet<string>; readonly error: unknown };
+type Next = Pick<EventPreview, 'value' | 'status'> & { readonly tags: ReadonlySet<string>; readonly error: unknown };
 
 interface ListedAction {
   readonly type: string;
@@ -32,12 +32,12 @@ const paramsBytesMax = 2_048;
  * `like` is any actor of the same copy of XState: nothing happens to it.
  * @throws what the machine throws, as it would if the event were sent
  */
-export const previewOf = (
+export const previewEvent = (
   like: AnyActorRef,
   machine: AnyStateMachine,
   view: { readonly context: unknown },
   event: AnyEventObject,
-): Preview => {
+): EventPreview => {
   const listed: ListedAction[] = [];
   const scope = apartFrom(like, (action) => listed.push(action));
   const snapshot = { ...view, context: copyOf(view.context) };
@@ -54,7 +54,7 @@ export const previewOf = (
 const isAhead = ({ type, params }: ListedAction): boolean =>
   type !== 'xstate.raise' || (params as { readonly delay?: number }).delay !== undefined;
 
-const actionShown = ({ type, params }: ListedAction): Preview['actions'][number] =>
+const actionShown = ({ type, params }: ListedAction): EventPreview['actions'][number] =>
   params === undefined ? { type } : { type, params: plainWithin(params, paramsBytesMax).value };
 
 /**

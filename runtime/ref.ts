@@ -5,7 +5,7 @@ import { deadline } from './clock/timing.ts';
 import type { MachineView } from './engine.ts';
 import { ActorEndedError, UnitStateError } from './errors.ts';
 import { checkWhole } from './isolation/carry.ts';
-import { type RequestOptions, type RequestOutcome, request } from './keyed/requests.ts';
+import { type RequestOptions, type RequestOutcome, requestByKey } from './keyed/requests.ts';
 import type { Sent } from './mailbox.ts';
 import type { Notice, NoticeListener } from './notices.ts';
 import type { Recipient } from './recipient.ts';
@@ -96,7 +96,7 @@ class Ref<M extends AnyStateMachine> implements ActorRef<M> {
   async request(event: EventFromLogic<M>, options: RequestOptions = {}): Promise<RequestOutcome> {
     const keyed = this.#tree.byKey(this.id);
     if (keyed === undefined) throw new UnitStateError(this.id, noKey);
-    return request(keyed, event as AnyEventObject, options, this.#tree.clock);
+    return requestByKey(keyed, event as AnyEventObject, options, this.#tree.clock);
   }
 
   async snapshot(): Promise<View<M>> {

@@ -15,7 +15,7 @@ export interface ScopeOwner {
 }
 
 /** How much an incarnation still holds. */
-export interface Held {
+export interface HeldResources {
   readonly timers: number;
   readonly subscriptions: number;
   readonly effects: number;
@@ -46,7 +46,7 @@ export class Scope implements Clock {
     return this.#open;
   }
 
-  get held(): Held {
+  get held(): HeldResources {
     return {
       timers: this.#timers?.size ?? 0,
       subscriptions: this.#releases?.size ?? 0,

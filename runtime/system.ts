@@ -9,7 +9,7 @@ import { gaugeUnits, type UnitReading } from './metrics/metricsActor.ts';
 import { refTo } from './ref.ts';
 import { RunningTree, type TreeOptions } from './runningTree.ts';
 import type { ExitReason } from './supervisor/model.ts';
-import { statusOf } from './supervisor/views.ts';
+import { childStatusOf } from './supervisor/views.ts';
 import { type AboutProcess, serveVerbs } from './systemVerbs.ts';
 
 export interface SystemOptions extends TreeOptions, AboutProcess {
@@ -105,7 +105,7 @@ export class System extends RunningTree {
     for (const child of this.directory.children.values()) {
       const state = child.supervisor.state.children.get(child.name);
       const { restarts = 0 } = state ?? {};
-      const status = state === undefined ? 'stopped' : statusOf(state);
+      const status = state === undefined ? 'stopped' : childStatusOf(state);
       const { depth, oldestMs } = child.mailbox;
       const inside = child.current?.unit?.view().mailbox ?? 0;
       yield { id: child.id, status, restarts, mailbox: depth + inside, oldestMs, deadLetters: child.deadLetters };

@@ -6,7 +6,7 @@ import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { BusRequest, RequestHandler } from '../bus/bus.ts';
 import type { VerbSpec } from '../protocol/declaration.ts';
 import type { PastStep } from '../protocol/supervisor/verbs.ts';
-import { type Answer, type Verb, type VerbRequest, verbs } from '../protocol/verbs.ts';
+import { type GivenReply, type Verb, type VerbRequest, verbs } from '../protocol/verbs.ts';
 import { audit } from './audit.ts';
 import type { MachineView } from './engine.ts';
 import { NoStateError, NotOperableError, UnitStateError } from './errors.ts';
@@ -16,7 +16,7 @@ import { IsolatedUnit } from './isolation/isolatedUnit.ts';
 import type { KeyFound } from './keyed/keyIndex.ts';
 import { tokenOf } from './keyed/record.ts';
 import { KeptLetters, LetterNotFoundError } from './keyed/requests.ts';
-import { plain, plainDefinition, plainWithin } from './plain.ts';
+import { plainData, plainDefinition, plainWithin } from './plain.ts';
 import type { RunningTree } from './runningTree.ts';
 import { type ChildCommand, SupervisorUnit } from './supervisor/supervisor.ts';
 import { hasNoMachine } from './supervisor/tree.ts';
@@ -27,7 +27,7 @@ import type { Log, World } from './world.ts';
 const historyBytesMax = 900_000;
 
 type Handlers = {
-  readonly [V in Verb]?: (request: BusRequest<VerbRequest<V>>) => Answer<V> | Promise<Answer<V>>;
+  readonly [V in Verb]?: (request: BusRequest<VerbRequest<V>>) => GivenReply<V> | Promise<GivenReply<V>>;
 };
 
 /** What a process tells of itself with its tree; asked for each `supervisor.tree`. */
@@ -62,7 +62,12 @@ export const serveVerbs = (
       const { total, actors } = await tree.actorsOf(id).reading.keys(wanted);
       const keys = actors.map(({ key }) => key);
       if (!details) return { total, keys };
-      return { total, keys, actors: plain(actors) as readonly KeyFound[], states: tree.actorsOf(id).reading.states };
+      return {
+        total,
+        keys,
+        actors: plainData(actors) as readonly KeyFound[],
+        states: tree.actorsOf(id).reading.states,
+      };
     },
     'actor.history': async ({ payload: { id, key, ...wanted } }) => {
       const steps = await tree.actorsOf(id).reading.history(tokenAndKey(tree, id, key)[0], wanted);
@@ -135,10 +140,10 @@ const send = async (
 const snapshot = async (
   tree: RunningTree,
   { id, key, wakes = true }: VerbRequest<'actor.snapshot'>,
-): Promise<Answer<'actor.snapshot'>> => {
+): Promise<GivenReply<'actor.snapshot'>> => {
   const { name, operable } = machineOf(tree, id);
   const shown = ({ value, tags, context }: MachineView) => ({
-    ...{ id, actor: name, value, tags: [...tags], context: plain(context), operable: [...operable] },
+    ...{ id, actor: name, value, tags: [...tags], context: plainData(context), operable: [...operable] },
   });
   if (key === undefined) return shown(await tree.look(id));
   const [token] = tokenAndKey(tree, id, key);

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { commandGroups, globalOptions, parseValue } from '../cli/command.ts';
-import { type Call, parseCommandLine } from '../cli/commandLine.ts';
+import { type CommandCall, parseCommandLine } from '../cli/commandLine.ts';
 import { cliPage } from '../cli/docs.ts';
 import { manifest } from '../cli/manifest.ts';
 import { parseDuration } from '../cli/times.ts';
@@ -10,7 +10,7 @@ import { UsageError } from '../cluster/errors.ts';
 import { version } from '../runtime/version.ts';
 
 const parse = (...argv: string[]) => parseCommandLine(argv);
-const called = (...argv: string[]): Call => {
+const called = (...argv: string[]): CommandCall => {
   const { asked } = parse(...argv);
   if ('text' in asked) throw new Error(`no call: ${asked.text}`);
   return asked;

@@ -4,13 +4,13 @@ import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ClusterUnavailableError, FileError, UsageError } from '../cluster/errors.ts';
-import { type ClusterRecord, findCluster, Records, stateDirectory } from '../cluster/findCluster.ts';
+import { type ClusterRecord, ClusterRecords, findCluster, stateDirectory } from '../cluster/findCluster.ts';
 import { encodeNkeyPublic } from '../protocol/nkeys.ts';
 import { temporaryDirectory } from './support/temporary.ts';
 
 let root: string;
 let env: Record<string, string>;
-let records: Records;
+let records: ClusterRecords;
 /** Processes that run, as far as the records know. */
 let running: Set<number>;
 
@@ -18,7 +18,7 @@ beforeEach(() => {
   root = temporaryDirectory();
   env = { XDG_STATE_HOME: join(root, 'state') };
   running = new Set([process.pid]);
-  records = new Records(env, (pid) => running.has(pid));
+  records = new ClusterRecords(env, (pid) => running.has(pid));
 });
 
 const recordOf = (dir: string, more: Partial<ClusterRecord> = {}): ClusterRecord => ({
@@ -78,7 +78,7 @@ describe('a record', () => {
     const record = recordOf(join(root, 'a'));
     records.claim({ ...record, pid: 999_999 });
     let claimed = false;
-    const slow = new Records(env, (pid) => {
+    const slow = new ClusterRecords(env, (pid) => {
       if (pid === 999_999 && !claimed) {
         claimed = true;
         records.claim(record);

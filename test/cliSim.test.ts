@@ -4,8 +4,15 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parseCommandLine } from '../cli/commandLine.ts';
 import { run as replay } from '../cli/commands/replay.ts';
-import { choose, type Pool, Progress, run as sim } from '../cli/commands/sim.ts';
-import { failureLines, runDocument, scenarioJson, summaryDocument, summaryLines, Tally } from '../cli/sim/results.ts';
+import { choose, type ScenarioRunner, SimulationProgress, run as sim } from '../cli/commands/sim.ts';
+import {
+  failureLines,
+  RunTally,
+  runDocument,
+  runsSummaryDocument,
+  scenarioJson,
+  summaryLines,
+} from '../cli/sim/results.ts';
 import { namedKeys } from '../cli/terminal.ts';
 import { momentText, parseMoment } from '../cli/times.ts';
 import { drawScenario } from '../simulation/fuzz.ts';
@@ -106,7 +113,7 @@ describe('what came out', () => {
   const late = { promise: 'everyone is back', what: 'two heads', node: '*', atMs: 360_000 };
 
   it('is summed up', () => {
-    const tally = new Tally();
+    const tally = new RunTally();
     for (const seed of [1, 2]) tally.add(result(seed));
     const summed = { tally, firstSeed: 1, asked: 2, realMs: 600 };
     expect(summaryLines(summed, unpainted)).toEqual([
@@ -126,7 +133,7 @@ describe('what came out', () => {
       '  broken        1× everyone is back',
       '  broken        2× no two heads',
     ]);
-    expect(summaryDocument({ ...summed, asked: 5 })).toEqual({
+    expect(runsSummaryDocument({ ...summed, asked: 5 })).toEqual({
       summary: {
         runs: 3,
         failed: 1,
@@ -154,8 +161,8 @@ describe('what came out', () => {
   });
 
   it('is seen while it goes on', () => {
-    const tally = new Tally();
-    const progress = new Progress(4, tally);
+    const tally = new RunTally();
+    const progress = new SimulationProgress(4, tally);
     progress.begin(1, 100_000);
     progress.begin(2, 100_000);
     progress.update(1, { virtualMs: 50_000 });
@@ -177,7 +184,7 @@ it('a failure that is still being shrunk when Ctrl-C comes is told, with the sho
     result: await runScenario(parseScenario({ durationMs: 1_000, network: { loss: 1 }, seed: 3 })),
     shortest: parseScenario({ durationMs: 777, seed: 3 }),
   };
-  const pool: Pool = {
+  const pool: ScenarioRunner = {
     run: (_order, onNews) => {
       onNews?.({ virtualMs: 1_000, failed });
       return new Promise(() => {});

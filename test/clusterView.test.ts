@@ -6,16 +6,16 @@ import { Timeline } from '../cluster/timeline.ts';
 import {
   changesBetween,
   disagreements,
-  epochAt,
+  epochAndPhaseAt,
   headOf,
   healthOf,
   isAgreed,
   leadsMsOf,
   type NodeView,
+  nodeStatusOf,
   problemsOf,
   serversDown,
   skewOf,
-  statusOf,
 } from '../cluster/view.ts';
 import {
   childOf,
@@ -70,9 +70,9 @@ describe('skew', () => {
 
 describe('the epoch now', () => {
   it('goes on from what the node answered', () => {
-    expect(epochAt(epochOf(), nowMs)).toEqual({ epoch: 7, phase: 0.5 });
-    expect(epochAt(epochOf(), nowMs + 2 * epochDurationMs)).toEqual({ epoch: 9, phase: 0.5 });
-    expect(epochAt(epochOf({ offsetMs: 1_000 }), nowMs).phase).toBeCloseTo(0.7);
+    expect(epochAndPhaseAt(epochOf(), nowMs)).toEqual({ epoch: 7, phase: 0.5 });
+    expect(epochAndPhaseAt(epochOf(), nowMs + 2 * epochDurationMs)).toEqual({ epoch: 9, phase: 0.5 });
+    expect(epochAndPhaseAt(epochOf({ offsetMs: 1_000 }), nowMs).phase).toBeCloseTo(0.7);
   });
 
   it('is never before the answer, and its phase within the epoch, whatever the clocks', () => {
@@ -80,7 +80,7 @@ describe('the epoch now', () => {
       fc.integer({ min: -1e9, max: 1e9 }),
       fc.integer({ min: -100_000, max: 100_000 }),
       (offsetMs, laterMs) => {
-        const { epoch, phase } = epochAt(epochOf({ offsetMs }), nowMs + laterMs);
+        const { epoch, phase } = epochAndPhaseAt(epochOf({ offsetMs }), nowMs + laterMs);
         expect(epoch).toBeGreaterThanOrEqual(7);
         expect(phase).toBeGreaterThanOrEqual(0);
         expect(phase).toBeLessThanOrEqual(1);
@@ -203,7 +203,7 @@ describe('the status of a node', () => {
     ['running', nodeOf('a', { process: undefined })],
     ['silent', { ...silentNode('a'), process: undefined }],
   ])('is %s', (status, node) => {
-    expect(statusOf(node)).toBe(status);
+    expect(nodeStatusOf(node)).toBe(status);
   });
 });
 

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { commandText, programText, shellWord } from '../cluster/commandText.ts';
-import { commandFor, Records } from '../cluster/findCluster.ts';
+import { ClusterRecords, commandFor } from '../cluster/findCluster.ts';
 import { writeCluster } from './support/clusterFiles.ts';
 import { temporaryDirectory } from './support/temporary.ts';
 
@@ -36,7 +36,7 @@ describe('a command about a cluster', () => {
   const setting = () => {
     const root = temporaryDirectory();
     const env = { XDG_STATE_HOME: join(root, 'state') };
-    const records = new Records(env, () => true);
+    const records = new ClusterRecords(env, () => true);
     const claim = (dir: string) =>
       records.claim({
         dir,

@@ -3,11 +3,11 @@ import { copyFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { restore } from '../actors/delivery/backups.ts';
+import { restoreDeliveries } from '../actors/delivery/backups.ts';
 import { Turns } from '../actors/delivery/deliveries.ts';
-import { move } from '../actors/delivery/desk.ts';
-import { Records } from '../actors/delivery/records.ts';
-import { schema } from '../actors/delivery/schema.ts';
+import { moveDelivery } from '../actors/delivery/desk.ts';
+import { DeliveryRecords } from '../actors/delivery/records.ts';
+import { deliverySchema } from '../actors/delivery/schema.ts';
 import { answers, upkeep } from '../actors/delivery/service.ts';
 import type { DealerOptions } from '../client/delivery/dealer.ts';
 import { toHex, utf8 } from '../protocol/bytes.ts';
@@ -50,14 +50,14 @@ test('a restored backup gives the shares of then to the keys of now, and can be 
     await writeFile(placed, copy());
     await replace(copy);
   };
-  const { saved } = await restore(await desk(), { backup });
-  const whole = openTables(placed, { clock, schema });
-  expect(new Records(whole).client('alice')).toEqual(key);
+  const { saved } = await restoreDeliveries(await desk(), { backup });
+  const whole = openTables(placed, { clock, schema: deliverySchema });
+  expect(new DeliveryRecords(whole).client('alice')).toEqual(key);
   whole.close();
   // Only the present keys are in `secrets`.
   expect(await secretOf(old)).toBe('old');
   expect([records.hasBackup(since), records.client('alice')]).toEqual([false, key]);
-  await restore(await desk(), { backup: saved! });
+  await restoreDeliveries(await desk(), { backup: saved! });
   expect(await secretOf(since)).toBe('since');
   tables.close();
 });
@@ -70,10 +70,10 @@ test('a backup of another validator is refused before anything changes, and open
   const ours = await own.share('ours');
   mkdirSync(join(own.dir, 'backups'));
   copyFileSync(join(other.dir, 'backups', backup), join(own.dir, 'backups', backup));
-  await expect(restore(await own.desk(), { backup })).rejects.toMatchObject({ code: 'KEY_MISMATCH' });
+  await expect(restoreDeliveries(await own.desk(), { backup })).rejects.toMatchObject({ code: 'KEY_MISMATCH' });
   expect([await own.secretOf(ours), own.world.backups!.names()]).toEqual(['ours', [backup]]);
   writeFileSync(join(own.dir, 'backups', 'kex.key'), `${toHex(other.kexSecret)}\n`);
-  await restore(await own.desk(), { backup });
+  await restoreDeliveries(await own.desk(), { backup });
   expect(await own.secretOf(theirs, other.secrets)).toBe('theirs');
   for (const { tables } of [other, own]) tables.close();
 });
@@ -91,12 +91,12 @@ test('deliveries that are gone are a loss, until a backup is restored or somebod
   for (let look = 0; look < 2; look++)
     await expect(next.desk().then(({ keys }) => keys.checkLoss())).rejects.toThrow('isochron delivery restore');
   await expect(upkeep(await next.desk())).rejects.toMatchObject({ code: 'STORE_UNREADABLE' });
-  await restore(await next.desk(), { backup });
+  await restoreDeliveries(await next.desk(), { backup });
   await upkeep(await next.desk());
   expect(await next.secretOf(id, first.secrets)).toBe('secret');
   next.tables.close();
   const last = begin();
-  await restore(await last.desk(), { backup: 'none' });
+  await restoreDeliveries(await last.desk(), { backup: 'none' });
   await upkeep(await last.desk());
   expect((await last.desk()).records.counts()).toMatchObject({ PENDING: 0 });
   last.tables.close();
@@ -109,9 +109,9 @@ test('deliveries of earlier versions go on, and those versions can read what thi
   const sent = before.records.deliveryTo('alice', id)!;
   const proof = new Uint8Array(32).fill(7);
   const delivered = await tables.write(() =>
-    move(before, sent, { type: 'share.requested' }, { encryptedShare: proof, sealedAt: 1, proof }),
+    moveDelivery(before, sent, { type: 'share.requested' }, { encryptedShare: proof, sealedAt: 1, proof }),
   );
-  await tables.write(() => move(before, delivered, { type: 'share.proven' }));
+  await tables.write(() => moveDelivery(before, delivered, { type: 'share.proven' }));
   // What a file of version 0.1.0 has.
   const added = ['dealing', 'reshare', 'part', 'retired', 'proof', 'signed_key', 'name', 'event'];
   const later = ['sealing', 'manifest', 'arriving', 'evidence', 'circle', 'mark'];
@@ -128,7 +128,7 @@ test('deliveries of earlier versions go on, and those versions can read what thi
   const overdue = world.metrics.families().find(({ name }) => name === 'delivery_proofs_overdue');
   expect(overdue).toMatchObject({ series: [{ value: 1 }] });
   tables.close();
-  const old = openTables(file, { clock, schema });
+  const old = openTables(file, { clock, schema: deliverySchema });
   expect(old.rows('SELECT count(*) FROM delivery')).toEqual([[2]]);
   old.close();
 });

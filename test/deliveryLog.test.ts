@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { decode, encode } from 'cbor-x';
 import { expect, test } from 'vitest';
 import { deliveryCommands } from '../actors/delivery/commands.ts';
-import { addLaterTables, Records } from '../actors/delivery/records.ts';
-import { schema } from '../actors/delivery/schema.ts';
+import { addLaterTables, DeliveryRecords } from '../actors/delivery/records.ts';
+import { deliverySchema } from '../actors/delivery/schema.ts';
 import { toBase64 } from '../protocol/bytes.ts';
 import { approvalBytes } from '../protocol/delivery/seal.ts';
 import { nkeySigner } from '../protocol/nkeys.ts';
@@ -34,12 +34,15 @@ const site = () => {
     putCopy: async () => undefined,
   };
   const validator = () => {
-    const own = openTables(join(temporaryDirectory(), 'delivery.sqlite'), { clock: createClock(), schema });
+    const own = openTables(join(temporaryDirectory(), 'delivery.sqlite'), {
+      clock: createClock(),
+      schema: deliverySchema,
+    });
     const commands = deliveryCommands('lab', system.publicKey);
     const options = { assertWriter: () => undefined, areKnown: () => areKnown };
     const onRefused = (reason: string): void => void refused.push(reason);
     const tables = new SharedTables({ own, log, version: 1, random, commands, onRefused, ...options });
-    return { records: new Records(tables), tables };
+    return { records: new DeliveryRecords(tables), tables };
   };
   const sign = (clientId: string, publicKey: Uint8Array, seed = admin.seed) => {
     const [replaced, challenge] = [new Uint8Array(), random.bytes(16)];

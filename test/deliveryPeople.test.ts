@@ -1,6 +1,6 @@
 /** Who may have shares, and who did what with them, on the disk of one validator: people and validators leave, years pass. */
 import { expect, test } from 'vitest';
-import { restore } from '../actors/delivery/backups.ts';
+import { restoreDeliveries } from '../actors/delivery/backups.ts';
 import { holders, registerClient, removeClient } from '../actors/delivery/clients.ts';
 import { eventsIn, trimEvents } from '../actors/delivery/log.ts';
 import { answers } from '../actors/delivery/service.ts';
@@ -89,7 +89,7 @@ test('when a validator leaves, what the others keep has another key, and older b
   expect(tables.row("SELECT 1 FROM meta WHERE name = 'former_disk_key'")).toBeUndefined();
   expect(() => keys.open(before!.keptShare!, before!.deliveryId)).toThrow();
   expect(await secretOf(id)).toBe('secret');
-  await restore(await desk(), { backup });
+  await restoreDeliveries(await desk(), { backup });
   expect(await secretOf(id)).toBe('secret');
   tables.close();
 });
@@ -103,7 +103,7 @@ test('the log of who did what outlives a restore, and the oldest go when there a
   const { held } = await sign('alice', newKey(), true);
   expect(held).toBeUndefined();
   await removeClient(await desk(), { client_id: 'bob', by: 'ada' });
-  await restore(await desk(), { backup, by: 'ada' });
+  await restoreDeliveries(await desk(), { backup, by: 'ada' });
   const did = () => eventsIn(tables, {}).events.map((one) => [one.did, one.client_id || one.more].join(' '));
   expect(did()).toEqual([
     ...['registered alice', 'registered bob', 'shared any 2 of alice, bob', 'named key of the safe'],

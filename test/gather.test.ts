@@ -14,7 +14,7 @@ import {
   mergePresence,
   readyValidator,
 } from '../cluster/gather.ts';
-import { type ClusterView, headOf, isAgreed, type NodeView, statusOf } from '../cluster/view.ts';
+import { type ClusterView, headOf, isAgreed, type NodeView, nodeStatusOf } from '../cluster/view.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import type { SightState } from '../protocol/membership/verbs.ts';
 import type { Role } from '../protocol/roles.ts';
@@ -158,7 +158,7 @@ describe('gathering', () => {
 
   it('shows a dead node as such and the others whole', async () => {
     const view = await lab(without('validator-1')).gather({ trees: true });
-    expect(view.nodes.map((node) => [node.name, statusOf(node), node.trouble?.code])).toEqual([
+    expect(view.nodes.map((node) => [node.name, nodeStatusOf(node), node.trouble?.code])).toEqual([
       ['validator-1', 'silent', 'NO_RESPONDERS'],
       ['validator-2', 'running', undefined],
       ['device-1', 'running', undefined],
@@ -190,7 +190,7 @@ describe('gathering', () => {
     const view = await lab(without('host')).gather({ trees: true });
     expect(view.host).toBeUndefined();
     expect(view.hostTrouble?.code).toBe('NO_RESPONDERS');
-    expect(view.nodes.map(statusOf)).toEqual(['running', 'running', 'running']);
+    expect(view.nodes.map(nodeStatusOf)).toEqual(['running', 'running', 'running']);
   });
 
   it('as host itself asks nobody for what it knows', async () => {

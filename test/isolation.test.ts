@@ -9,7 +9,7 @@ import { processExit, threadExit } from '../runtime/isolation/childProcess.ts';
 import { findDefinition } from '../runtime/isolation/guest.ts';
 import { sharedOptions } from '../runtime/isolation/link.ts';
 import type { ToGuest, ToHost } from '../runtime/isolation/messages.ts';
-import { plain } from '../runtime/plain.ts';
+import { plainData } from '../runtime/plain.ts';
 import { StoreError } from '../runtime/store/storeErrors.ts';
 
 const unexpectedExit = { type: 'error', code: 'UNEXPECTED_EXIT', message: expect.stringContaining('process.exit()') };
@@ -131,7 +131,7 @@ test('one function changes nothing beside it, and reading it says what is missin
   expect([news.at, news.sizes, news.list[0]]).toEqual([new Date(5), new Map([['a', 1n]]), /a/g]);
   expect(news.self).toBe(news);
   expect(() => news.list[1]).toThrow('list.1 is a function: it cannot leave the thread or process of its actor');
-  expect(plain(news.list)).toMatchObject([{}, { message: expect.stringContaining('list.1') }]);
+  expect(plainData(news.list)).toMatchObject([{}, { message: expect.stringContaining('list.1') }]);
 });
 
 test('it goes through several threads, and a map of functions is missing as a whole', () => {

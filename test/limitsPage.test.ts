@@ -7,9 +7,9 @@ import { askTimeoutMaxMs } from '../bus/asks.ts';
 import { outboxMessagesMax } from '../bus/core.ts';
 import { fleetBytesMax } from '../cli/commands/enrol.ts';
 import { manifest } from '../cli/manifest.ts';
-import { bytesMax } from '../cluster/files/read.ts';
+import { clusterFileBytesMax } from '../cluster/files/read.ts';
 import { lineBytesMax } from '../cluster/logReader.ts';
-import { recordBytesMax } from '../hardware/csi/capture.ts';
+import { captureRecordBytesMax } from '../hardware/csi/capture.ts';
 import { secretBytesMax, sharesMax } from '../protocol/delivery/limits.ts';
 import { payloadBytesMax } from '../protocol/ledger/block.ts';
 import { membersMax } from '../protocol/membership/types.ts';
@@ -50,8 +50,8 @@ it.each([
   ['a block of the ledger', kib(payloadBytesMax)],
   ['a request to the service beside a node', kib(serviceBodyBytesMax)],
   ['`hardware --listen`', seconds(captureMsMax)],
-  ['one record of a capture', kib(recordBytesMax)],
+  ['one record of a capture', kib(captureRecordBytesMax)],
   ['a line of a log', kib(lineBytesMax)],
-  ['a file, or standard input, that somebody gives to a command', kib(bytesMax)],
+  ['a file, or standard input, that somebody gives to a command', kib(clusterFileBytesMax)],
   ['a list of devices for `enrol`', kib(fleetBytesMax)],
 ])('%s: at most %s', (what, limit) => expect(page).toMatch(new RegExp(`^\\| ${what} \\| ${limit}\\b`, 'm')));

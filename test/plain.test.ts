@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { and, createMachine, not } from 'xstate';
-import { plain, plainWithin } from '../runtime/plain.ts';
+import { plainData, plainWithin } from '../runtime/plain.ts';
 
 test('what an actor holds becomes data that JSON and CBOR know', () => {
   const named = () => 1;
@@ -15,7 +15,7 @@ test('what an actor holds becomes data that JSON and CBOR know', () => {
     error: new RangeError('no'),
     none: null,
   };
-  expect(plain(held)).toEqual({
+  expect(plainData(held)).toEqual({
     big: '18446744073709551616',
     named: { type: 'named' },
     map: [['a', 1]],
@@ -30,13 +30,13 @@ test('what an actor holds becomes data that JSON and CBOR know', () => {
 test('a cycle ends', () => {
   const cycle: { self?: unknown } = {};
   cycle.self = cycle;
-  expect(JSON.stringify(plain(cycle))).toContain('…');
+  expect(JSON.stringify(plainData(cycle))).toContain('…');
 });
 
 test('a definition keeps the parts of guards, and the names of machines in it', () => {
   const isReady = () => true;
   const definition = { guard: and([isReady, not('isLate')]), invoke: { src: createMachine({ id: 'inner' }) } };
-  expect(plain(definition)).toEqual({
+  expect(plainData(definition)).toEqual({
     guard: { type: 'and', guards: [{ type: 'isReady' }, { type: 'not', guards: ['isLate'] }] },
     invoke: { src: { type: 'inner' } },
   });
@@ -48,12 +48,12 @@ test('the login in an error is not shown, nor in a text that was made from one',
   const said = 'cannot reach nats://[redacted]@127.0.0.1:4222';
   const { value } = plainWithin(held, 10_000);
   expect(value).toMatchObject({ error: { message: 'no stock', cause: { message: said } }, reason: said });
-  expect(plain({ error: cause, reason: cause.message })).toEqual({
+  expect(plainData({ error: cause, reason: cause.message })).toEqual({
     error: { name: 'Error', message: said },
     reason: said,
   });
   for (const bytesMax of [10_000, 300, 60, 45])
-    expect(JSON.stringify([plain(held), plainWithin(held, bytesMax).value])).not.toContain('sesame');
+    expect(JSON.stringify([plainData(held), plainWithin(held, bytesMax).value])).not.toContain('sesame');
 });
 
 test('an error brings its stack, and errors that cause each other end', () => {

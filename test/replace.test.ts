@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { run as init } from '../cli/commands/init.ts';
-import { move, replace } from '../cli/commands/replace.ts';
+import { moveServer, replaceNode } from '../cli/commands/replace.ts';
 import { clusterPaths } from '../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../cluster/files/nodeFiles.ts';
 import { readWholeCluster } from '../cluster/files/readCluster.ts';
@@ -16,7 +16,7 @@ const hosts = ['v1.example.com', 'v2.example.com', 'v3.example.com'];
 let dir: string;
 
 /** Runs a command in that directory, and returns what it prints. */
-const run = async (command: typeof move, values: Parameters<typeof argumentsOf>[0]): Promise<string> => {
+const run = async (command: typeof moveServer, values: Parameters<typeof argumentsOf>[0]): Promise<string> => {
   const { context, terminal, release } = commandContext({ globals: { dir, yes: true } });
   await command(context, argumentsOf(values));
   await release();
@@ -43,7 +43,7 @@ const certificateOf = (name: string) =>
 
 describe('move', () => {
   it('leaves the old address of a server in no file, and gives it a certificate for the new one', async () => {
-    const said = await run(move, { node: 'validator-1', address: 'v9.example.com' });
+    const said = await run(moveServer, { node: 'validator-1', address: 'v9.example.com' });
     expect(said.replaceAll('\n', ' ')).toMatch(
       /copy server\.json, cert\.pem and cert\.key from .*start it there anew: .*isochron node validator-1/,
     );
@@ -65,9 +65,15 @@ describe('move', () => {
   });
 
   it('says of a device that nobody looks for its address, and refuses what is none', async () => {
-    await expect(run(move, { node: 'device-1', address: 'v9.example.com' })).rejects.toThrow('has no nats-server');
-    await expect(run(move, { node: 'validator-1', address: 'nats://v9.example.com:4222' })).rejects.toThrow('expected');
-    await expect(run(move, { node: 'validator-1', address: 'v9 example' })).rejects.toThrow('expected an address');
+    await expect(run(moveServer, { node: 'device-1', address: 'v9.example.com' })).rejects.toThrow(
+      'has no nats-server',
+    );
+    await expect(run(moveServer, { node: 'validator-1', address: 'nats://v9.example.com:4222' })).rejects.toThrow(
+      'expected',
+    );
+    await expect(run(moveServer, { node: 'validator-1', address: 'v9 example' })).rejects.toThrow(
+      'expected an address',
+    );
   });
 });
 
@@ -75,7 +81,7 @@ describe('replace', () => {
   it('writes a lost directory anew, with other keys, the same MAC and the same server', async () => {
     const before = await memberOf('validator-3');
     rmSync(clusterPaths(dir).node('validator-3'), { recursive: true });
-    await run(replace, { node: 'validator-3' });
+    await run(replaceNode, { node: 'validator-3' });
     const after = await memberOf('validator-3');
     expect(after).toMatchObject({ mac: before.mac, addresses: before.addresses, revoked: [], rank: 4 });
     expect(after.peerId).not.toBe(before.peerId);
@@ -84,16 +90,16 @@ describe('replace', () => {
 
   it('keeps the keys that are here, so that the ledger knows the validator, unless they are revoked', async () => {
     const before = await memberOf('validator-2');
-    await run(replace, { node: 'validator-2' });
+    await run(replaceNode, { node: 'validator-2' });
     expect(await memberOf('validator-2')).toMatchObject({ peerId: before.peerId, revoked: [] });
-    await run(replace, { node: 'validator-2', revoke: true });
+    await run(replaceNode, { node: 'validator-2', revoke: true });
     const after = await memberOf('validator-2');
     expect(after.revoked).toEqual([before.peerId, before.natsKey]);
     expect(after.peerId).not.toBe(before.peerId);
   });
 
   it('takes a new address at the same time', async () => {
-    await run(replace, { node: 'validator-2', server: 'tls://v8.example.com:4333' });
+    await run(replaceNode, { node: 'validator-2', server: 'tls://v8.example.com:4333' });
     expect((await memberOf('validator-2')).addresses).toContain('/dns4/v8.example.com/tcp/4333');
     expect(readFileSync(clusterPaths(dir).config, 'utf8')).not.toContain('v2.example.com');
   });

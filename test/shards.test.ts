@@ -9,7 +9,7 @@ import type { Stores } from '../bus/jetStream.ts';
 import { RecordReader } from '../bus/recordReader.ts';
 import { ServerClock } from '../bus/serverClock.ts';
 import { Shard } from '../bus/shard.ts';
-import { streamOf, subjectOf } from '../bus/shardStreams.ts';
+import { shardSetSubjectOf, streamOf } from '../bus/shardStreams.ts';
 import { Shards, type ShardsOptions } from '../bus/shards.ts';
 import { createClock } from '../runtime/clock/clock.ts';
 import { delay } from '../runtime/clock/timing.ts';
@@ -433,7 +433,7 @@ test('a program that did not hear the server for a moment goes on with the shard
 
 test('a server that does not answer removes no actor from the lists', async () => {
   const place = { cluster: 'local', name: 'counter' };
-  const subjects = ['a', 'b'].map((name) => `${subjectOf(place)}.0.of.${name}`);
+  const subjects = ['a', 'b'].map((name) => `${shardSetSubjectOf(place)}.0.of.${name}`);
   let send: (error: unknown, message: object) => void = () => undefined;
   const subscribe = (_: string, { callback }: { callback: typeof send }) => {
     send = callback;

@@ -3,10 +3,10 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type AnyStateMachine, and, assign, createMachine, fromPromise, not, or, type StateNode } from 'xstate';
 import { allMachines } from '../cli/allMachines.ts';
-import { plain, plainDefinition } from '../runtime/plain.ts';
+import { plainData, plainDefinition } from '../runtime/plain.ts';
 import { activePaths, isTaken, transitionsOf } from '../visualizer/chart/activity.ts';
 import { mermaidOf } from '../visualizer/chart/mermaid.ts';
-import { planOf } from '../visualizer/chart/plan.ts';
+import { chartPlanOf } from '../visualizer/chart/plan.ts';
 import { readStatechart, type Statechart, within } from '../visualizer/chart/statechart.ts';
 
 const work = fromPromise(async () => 1);
@@ -93,7 +93,7 @@ describe.each(Object.entries({ ...allMachines, shop }))('%s', (name, machine) =>
     const expected = sorted(asXStateReads(machine));
     expect(expected.length).toBeGreaterThan(2);
     expect(sorted(asRead(readStatechart(machine.config, name)))).toEqual(expected);
-    expect(sorted(asRead(readStatechart(plain(machine.config), name)))).toEqual(expected);
+    expect(sorted(asRead(readStatechart(plainData(machine.config), name)))).toEqual(expected);
   });
 });
 
@@ -110,14 +110,14 @@ test('guards have names: combined ones are spelled out, short ones without a nam
   };
   const expected = ['isOpen and (not isLate or isVip)', expect.stringMatching(/^event\.mode === .card.$/), 'inline'];
   // As the command line reads it, as nodes send it, and as programs report it.
-  for (const definition of [config, plain(config), plainDefinition(config)])
+  for (const definition of [config, plainData(config), plainDefinition(config)])
     expect(readStatechart(definition, 'door').root.transitions.map(({ guard }) => guard)).toEqual(expected);
 });
 
 test('a target is told by a name that no other state has; actions without a name are left out', () => {
   const failed = { on: { back: '#ask' }, entry: () => {} };
   const states = { ask: { id: 'ask', on: { a: 'a' } }, a: failed, b: failed, c: failed, d: { states: { ask: {} } } };
-  const text = planOf(readStatechart({ id: 'm', initial: 'ask', states }, 'm')).root.children.flatMap(({ rows }) =>
+  const text = chartPlanOf(readStatechart({ id: 'm', initial: 'ask', states }, 'm')).root.children.flatMap(({ rows }) =>
     rows.map(({ line }) => line.map((run) => run.text).join('')),
   );
   expect(text).toEqual(['back → m.ask', 'back → m.ask', 'back → m.ask']);
@@ -128,7 +128,7 @@ test('what names no state is shown as written', () => {
     { states: { a: { on: { go: 'nowhere', cut: ['#x.y', 'b'] }, states: '…' }, b: {} } },
     'odd',
   );
-  const text = planOf(chart).root.children.flatMap(({ rows }) =>
+  const text = chartPlanOf(chart).root.children.flatMap(({ rows }) =>
     rows.map(({ line }) => line.map((run) => run.text).join('')),
   );
   expect(text).toEqual(['go → nowhere', 'cut → #x.y', '…']);
@@ -161,7 +161,7 @@ test('nothing in a definition makes it fail, and only what is no object is refus
   })).value;
   fc.assert(
     fc.property(fc.dictionary(fc.constantFrom(...keys), odd), (definition) => {
-      expect(planOf(readStatechart(definition, 'odd')).root.children).toBeDefined();
+      expect(chartPlanOf(readStatechart(definition, 'odd')).root.children).toBeDefined();
     }),
     { numRuns: 300 },
   );
@@ -189,7 +189,7 @@ test('a state value names the active states, and what each event would do in the
 });
 
 test('a transition taken is found among the lines', () => {
-  const { links } = planOf(readStatechart(shop.config, 'shop'));
+  const { links } = chartPlanOf(readStatechart(shop.config, 'shop'));
   const taken = [{ from: 'closed', to: ['open'], event: 'key' }];
   expect(links.filter((link) => isTaken(link, taken)).map(({ from, to }) => [from, to])).toEqual([['closed', 'open']]);
 });

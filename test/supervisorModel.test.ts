@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type Command, refusalOf } from '../runtime/supervisor/commands.ts';
+import { commandRefusalOf, type SupervisorCommand } from '../runtime/supervisor/commands.ts';
 import { decide } from '../runtime/supervisor/decide.ts';
 import type {
   ChildRules,
@@ -18,7 +18,7 @@ import type {
   SupervisorInput,
   SupervisorRules,
 } from '../runtime/supervisor/model.ts';
-import { copyOf, initialState, type SupervisorState } from '../runtime/supervisor/state.ts';
+import { copyOfState, initialState, type SupervisorState } from '../runtime/supervisor/state.ts';
 import { countChildren } from '../runtime/supervisor/views.ts';
 import { type Fates, SupervisorModel } from './supervisorModel.ts';
 import { child } from './support/decisions.ts';
@@ -257,23 +257,23 @@ const take = (model: SupervisorModel, decided: Decided, next: Step): void => {
     default: {
       const command = commandOf(next);
       if (setsFree(model, command)) return;
-      expect(refusalOf(decided.state, command), command.type).toBe(model.command(command));
+      expect(commandRefusalOf(decided.state, command), command.type).toBe(model.command(command));
       decided.input(command);
     }
   }
 };
 
 /** Whether a group that waits becomes independent: its members then start side by side, which no plain model tells. */
-const setsFree = ({ rules, children }: SupervisorModel, command: Command): boolean =>
+const setsFree = ({ rules, children }: SupervisorModel, command: SupervisorCommand): boolean =>
   command.type === 'command.change' &&
   command.rules.strategy === 'one_for_one' &&
   rules.strategy !== 'one_for_one' &&
   children.some(({ pid }) => pid === 'queued');
 
 type Commanding = Extract<Step, { type: `command.${string}` }>;
-const commandOf = (next: Commanding): Command => {
+const commandOf = (next: Commanding): SupervisorCommand => {
   if ('rules' in next && 'id' in next) return { type: 'command.add', rules: child(next.id, next.rules) };
-  return next as Command;
+  return next as SupervisorCommand;
 };
 
 /** `toEqual` explains a difference, but takes long to find none. */
@@ -295,8 +295,8 @@ test.each(strategies)('%s: decide does what a plain transcription of the OTP rul
         const decided = new Decided(rules, world, 0.25);
         const compare = () => {
           // What is kept for quick answers is what a new count gives.
-          same(decided.state.children.counts, copyOf(decided.state).children.counts);
-          expect(decided.state.children.isSettled).toBe(copyOf(decided.state).children.isSettled);
+          same(decided.state.children.counts, copyOfState(decided.state).children.counts);
+          expect(decided.state.children.isSettled).toBe(copyOfState(decided.state).children.isSettled);
           same(decided.log.splice(0), model.log.splice(0));
           same(seenIn(decided), seenInModel(model));
         };

@@ -1,29 +1,35 @@
 import { expect, test } from 'vitest';
 import { assign, createActor, createMachine, fromPromise, SimulatedClock, setup } from 'xstate';
 import { plainDefinition } from '../runtime/plain.ts';
+import type { ReportedTransition } from '../visualizer/chart/activity.ts';
 import { readStatechart } from '../visualizer/chart/statechart.ts';
 import { readCondition } from '../visualizer/page/actor/condition.ts';
-import { draftOf } from '../visualizer/page/actor/eventDraft.ts';
-import { bytesMax, History, stepsMax } from '../visualizer/page/actor/history.ts';
+import { eventDraftOf } from '../visualizer/page/actor/eventDraft.ts';
+import { StepHistory, stepsBytesMax, stepsMax } from '../visualizer/page/actor/history.ts';
 import {
   filterOf,
-  messagesIn,
-  outcomeOf,
   reenters,
   runningDelays,
+  sequenceMessagesIn,
+  stepOutcomeOf,
   stopAt,
-  takenIn,
+  takenBetweenSteps,
   unknownSender,
 } from '../visualizer/page/actor/readSteps.ts';
 import { pageText, readTrace, testText, traceText } from '../visualizer/page/actor/trace.ts';
 import { pairsOf } from '../visualizer/page/programs/compare.ts';
-import type { Envelope, Taken } from '../visualizer/page/source.ts';
+import type { InspectionEnvelope } from '../visualizer/page/source.ts';
 import { eventText, valueText } from '../visualizer/page/text.ts';
 
 const failure = { type: 'xstate.error.actor.0.shop.busy', error: { message: 'no network' } };
 const snapshotOf = (value: unknown, context: unknown) => ({ value, context, tags: [], status: 'active' });
 
-const step = (type: string, value: unknown, context: unknown = {}, rest: Partial<Envelope> = {}): Envelope => ({
+const step = (
+  type: string,
+  value: unknown,
+  context: unknown = {},
+  rest: Partial<InspectionEnvelope> = {},
+): InspectionEnvelope => ({
   type: '@xstate.snapshot',
   atMs: 0,
   event: { type },
@@ -31,8 +37,8 @@ const step = (type: string, value: unknown, context: unknown = {}, rest: Partial
   ...rest,
 });
 
-const stepsOf = (...envelopes: readonly Envelope[]) => {
-  const history = new History();
+const stepsOf = (...envelopes: readonly InspectionEnvelope[]) => {
+  const history = new StepHistory();
   for (const envelope of envelopes) history.add(envelope);
   return history.steps;
 };
@@ -52,7 +58,7 @@ const chart = readStatechart(
   },
   'asker',
 );
-const taken = (event: string, from: string, to: string): readonly Taken[] => [{ event, from, to: [to] }];
+const taken = (event: string, from: string, to: string): readonly ReportedTransition[] => [{ event, from, to: [to] }];
 
 test('what did not change between two steps is the same object', () => {
   const [first, second] = stepsOf(
@@ -66,11 +72,11 @@ test('what did not change between two steps is the same object', () => {
 });
 
 test('the newest steps are kept, and fewer of them when they are large', () => {
-  const history = new History();
+  const history = new StepHistory();
   for (let i = 0; i < stepsMax + 10; i += 1) history.add(step('tick', 'on', { i }));
   expect(history.steps.length).toBe(stepsMax);
   expect(history.steps.at(-1)?.number).toBe(stepsMax + 10);
-  const text = 'x'.repeat(bytesMax / 10);
+  const text = 'x'.repeat(stepsBytesMax / 10);
   for (let i = 0; i < 12; i += 1) history.add(step('grow', 'on', { text: `${text}${i}` }));
   expect(history.steps.length).toBeLessThan(6);
   expect(history.steps.at(-1)?.event?.type).toBe('grow');
@@ -90,7 +96,11 @@ test('a context that was left out is filled in when it arrives', () => {
 });
 
 test('a state that is read again is a step only when something has changed that nobody told of', () => {
-  const read = (n: number): Envelope => ({ type: '@xstate.actor', atMs: 9, snapshot: snapshotOf('on', { n }) });
+  const read = (n: number): InspectionEnvelope => ({
+    type: '@xstate.actor',
+    atMs: 9,
+    snapshot: snapshotOf('on', { n }),
+  });
   const steps = stepsOf(step('a', 'on', { n: 1 }), read(1), read(2));
   expect(steps.map(({ event, snapshot }) => [event?.type, snapshot.context])).toEqual([
     ['a', { n: 1 }],
@@ -130,8 +140,8 @@ test('a named delay counts down once it has ended before', () => {
 
 test('the transition is concluded from the chart when a node does not tell it', () => {
   const [idle, asked, nothing] = stepsOf(step('start', 'idle'), step('ask', 'waiting'), step('note', 'waiting'));
-  expect(takenIn(chart, idle, asked)).toEqual([{ event: 'ask', from: 'idle', to: ['waiting'] }]);
-  expect(takenIn(chart, asked, nothing)).toEqual([]);
+  expect(takenBetweenSteps(chart, idle, asked)).toEqual([{ event: 'ask', from: 'idle', to: ['waiting'] }]);
+  expect(takenBetweenSteps(chart, asked, nothing)).toEqual([]);
 });
 
 test('a sequence shows work that begins and ends, and says when a sender is not known', () => {
@@ -140,7 +150,7 @@ test('a sequence shows work that begins and ends, and says when a sender is not 
     step('ask', 'waiting', {}, { source: 'shop' }),
     step('xstate.done.actor.0.(machine).waiting', 'idle'),
   );
-  const told = messagesIn('asker', chart, steps).map(({ from, to, text }) => `${from} → ${to}: ${text}`);
+  const told = sequenceMessagesIn('asker', chart, steps).map(({ from, to, text }) => `${from} → ${to}: ${text}`);
   expect(told).toEqual([
     `${unknownSender} → asker: start`,
     'shop → asker: ask',
@@ -152,7 +162,7 @@ test('a sequence shows work that begins and ends, and says when a sender is not 
 test('a delay is called in steps and sequence as in the chart', () => {
   const steps = stepsOf(step('ask', 'waiting'), step('xstate.after.1000.asker.waiting', 'idle'));
   expect(eventText(steps[1]?.event)).toBe('after 1 s');
-  expect(messagesIn('asker', chart, steps).find(({ kind }) => kind === 'timer')?.text).toBe('after 1 s');
+  expect(sequenceMessagesIn('asker', chart, steps).find(({ kind }) => kind === 'timer')?.text).toBe('after 1 s');
 });
 
 test('a trace opens as it was saved, and a wrong line is named', () => {
@@ -310,9 +320,9 @@ test('a step says which guard decided, and when nobody handled its event', () =>
   );
   const go = (branch: number) => step('go', 'b', {}, { taken: [{ event: 'go', from: 'a', to: ['b'], branch }] });
   const first = { type: '@xstate.actor', atMs: 0, snapshot: snapshotOf('a', {}) };
-  const outcome = (next: Envelope) => {
+  const outcome = (next: InspectionEnvelope) => {
     const [before, after] = stepsOf(first, next);
-    return after && outcomeOf(shop, before, after);
+    return after && stepOutcomeOf(shop, before, after);
   };
   expect([0, 1].map((branch) => outcome(go(branch))?.text)).toEqual(['[isBig]', '[else]']);
   expect(outcome(step('late', 'a', {}, { taken: [] }))).toEqual({ kind: 'ignored', text: 'not handled' });
@@ -341,9 +351,9 @@ test('steps are found by what people read, and hidden by it', () => {
 });
 
 test('fields of an event are checked while they are written', () => {
-  expect(draftOf('ask', '{"n": 1}')).toEqual({ event: { type: 'ask', n: 1 } });
-  expect(draftOf('ask', '[1]')).toEqual({ trouble: 'The fields must be an object, such as {"term": 5}.' });
-  expect(draftOf('ask', '{"n"')).toMatchObject({ trouble: expect.stringContaining('no JSON yet') });
+  expect(eventDraftOf('ask', '{"n": 1}')).toEqual({ event: { type: 'ask', n: 1 } });
+  expect(eventDraftOf('ask', '[1]')).toEqual({ trouble: 'The fields must be an object, such as {"term": 5}.' });
+  expect(eventDraftOf('ask', '{"n"')).toMatchObject({ trouble: expect.stringContaining('no JSON yet') });
 });
 
 test('the short text of a large value reads only its beginning', () => {

@@ -3,7 +3,7 @@ import type * as fs from 'node:fs';
 import { mkdirSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { Draft } from '../cluster/files/write.ts';
+import type { FileDraft } from '../cluster/files/write.ts';
 import { temporaryDirectory } from './support/temporary.ts';
 
 /** The power goes before the call of that number; nothing works after it, and what was not synced is lost. */
@@ -34,14 +34,14 @@ const { completeChange, undoing, writeTogether, writeWhole } = await import('../
 afterAll(() => vi.resetModules());
 
 let dir: string;
-const draftOf = (name: string, content: string, isShared = false): Draft => ({
+const draftOf = (name: string, content: string, isShared = false): FileDraft => ({
   file: join(dir, name),
   content,
   mode: 0o644,
   isShared,
 });
 const names = ['keys/admin.nk', 'membership.json', 'nodes/a/membership.json', 'nodes/b/membership.json'];
-const change = (content: string): readonly Draft[] => names.map((name, at) => draftOf(name, content, at > 0));
+const change = (content: string): readonly FileDraft[] => names.map((name, at) => draftOf(name, content, at > 0));
 const contents = (): readonly string[] => names.map((name) => readFileSync(join(dir, name), 'utf8'));
 
 /** Whether the power went during `work`. */

@@ -11,11 +11,11 @@ import type { Backups } from '../../runtime/store/backups.ts';
 import type { Tables } from '../../runtime/world.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { keepSealings } from './deposits.ts';
-import { type Desk, move } from './desk.ts';
+import { type Desk, moveDelivery } from './desk.ts';
 import { givenKeys } from './keys.ts';
 import { note } from './log.ts';
-import { addLaterTables, Records } from './records.ts';
-import { schema, tablesName } from './schema.ts';
+import { addLaterTables, DeliveryRecords } from './records.ts';
+import { deliverySchema, deliveryTablesName } from './schema.ts';
 
 const dayMs = 86_400_000;
 /** Number of backups that are kept of each kind. */
@@ -26,10 +26,10 @@ export const lostElsewhere = '-lost-elsewhere';
 
 /** Names sort by time. */
 const nameAt = (ms: number, end = ''): string =>
-  `${tablesName}-${new Date(ms).toISOString().replace(/[-:]|\.\d+/g, '')}${end}.sqlite`;
+  `${deliveryTablesName}-${new Date(ms).toISOString().replace(/[-:]|\.\d+/g, '')}${end}.sqlite`;
 
-export const namesOf = ({ backups }: Pick<NodeActorWorld, 'backups'>): readonly string[] =>
-  (backups?.names() ?? []).filter((name) => name.startsWith(`${tablesName}-`));
+export const backupNamesOf = ({ backups }: Pick<NodeActorWorld, 'backups'>): readonly string[] =>
+  (backups?.names() ?? []).filter((name) => name.startsWith(`${deliveryTablesName}-`));
 
 /** Empty for a daily one. */
 const endOf = (name: string): string | undefined => name.match(/Z(.*)\.sqlite$/)?.[1];
@@ -40,7 +40,7 @@ export const backUp = async (desk: Desk): Promise<void> => {
   // No backup while there are no deliveries: the first one would otherwise wait a day for its backup.
   if (records.list({}, 1).length === 0) return;
   // Backups from the future do not count: the clock was ahead for a while, and daily backups must go on.
-  const daily = namesOf(world).filter((name) => endOf(name) === '' && name <= nameAt(now()));
+  const daily = backupNamesOf(world).filter((name) => endOf(name) === '' && name <= nameAt(now()));
   if (world.backups === undefined || (daily.at(-1) ?? '') > nameAt(now() - dayMs)) return;
   await saveBackup(world, desk.tables);
 };
@@ -57,7 +57,7 @@ export const saveBackup = async (
   for (let ms = clock.now(); backups.names().includes(name); name = nameAt(ms, end)) ms += 1_000;
   await backups.write(name, tables.copy());
   log.info('delivery_backup', { name });
-  const same = namesOf(world).filter((one) => endOf(one) === end);
+  const same = backupNamesOf(world).filter((one) => endOf(one) === end);
   for (const old of same.slice(0, -kept)) backups.remove(old);
   removeFormerKeys(backups);
   return name;
@@ -69,7 +69,7 @@ const removeFormerKeys = (backups: Backups): void => {
   const oldest =
     backups
       .names()
-      .filter((name) => name.startsWith(`${tablesName}-`))
+      .filter((name) => name.startsWith(`${deliveryTablesName}-`))
       .map(timeOf)
       .sort()[0] ?? '';
   for (const name of backups.names()) if (name.startsWith('former-') && timeOf(name) < oldest) backups.remove(name);
@@ -81,13 +81,13 @@ const removeFormerKeys = (backups: Backups): void => {
 const nothing = 'none';
 
 /** Lists the backups; with a name, that one replaces all deliveries, and the present ones become a backup first. */
-export const restore = async (
+export const restoreDeliveries = async (
   desk: Desk,
   { backup, by }: VerbRequest<'delivery.restore'>,
 ): Promise<VerbReply<'delivery.restore'>> => {
   const { keys, tables, world } = desk;
   const { backups, log } = world;
-  const names = [...namesOf(world)].reverse();
+  const names = [...backupNamesOf(world)].reverse();
   if (backup === undefined || backups === undefined) return { backups: names };
   if (backup === nothing && keys.isLost) {
     await keys.acceptLoss();
@@ -98,7 +98,7 @@ export const restore = async (
     const found = names.length === 0 ? 'there are none' : `there are ${names.join(', ')}`;
     throw new DeliveryError('BACKUP_UNKNOWN', `there is no backup of the deliveries called ${backup}; ${found}`);
   }
-  const draft = await backups.open(backup, schema);
+  const draft = await backups.open(backup, deliverySchema);
   try {
     await addLaterTables(draft);
     await takeShares(desk, draft, await openerOf(desk, backups, backup, draft));
@@ -111,9 +111,9 @@ export const restore = async (
     const saved = keys.isLost ? undefined : await saveBackup(world, tables, beforeRestore);
     await tables.restore(() => draft.copy());
     log.warn('delivery_restored', { name: backup, saved });
-    const named = new Records(tables).namesOf(forgotten.map((one) => one.backup_id));
+    const named = new DeliveryRecords(tables).namesOf(forgotten.map((one) => one.backup_id));
     return {
-      ...{ backups: [...namesOf(world)].reverse(), restored: backup },
+      ...{ backups: [...backupNamesOf(world)].reverse(), restored: backup },
       ...(saved === undefined ? {} : { saved }),
       ...(forgotten.length === 0 ? {} : { forgotten, ...named }),
     };
@@ -126,7 +126,7 @@ export const restore = async (
 const forgottenBy = (tables: Tables, draft: Tables) => {
   const sql = `SELECT backup_id, next_id FROM retired WHERE next_id IS NOT NULL
     UNION SELECT backup_id, next_id FROM reshare WHERE next_id IS NOT NULL`;
-  const records = new Records(draft);
+  const records = new DeliveryRecords(draft);
   return tables
     .rows(sql)
     .map(([old, next]) => ({ backup_id: String(old), next_backup_id: String(next) }))
@@ -146,7 +146,7 @@ const openerOf = async ({ keys }: Desk, backups: Backups, name: string, draft: T
 
 /** Encrypts the shares of a backup with the key of this disk. */
 const takeShares = async ({ keys }: Desk, draft: Tables, open: ShareOpener): Promise<void> => {
-  const records = new Records(draft);
+  const records = new DeliveryRecords(draft);
   for (let after: number | undefined = 0; after !== undefined; )
     after = await draft.write((): number | undefined => {
       const shares = records.keptShares(after);
@@ -182,13 +182,13 @@ const joined: readonly unknown[] = ['client', 'signed_key', 'name', 'event'];
  */
 const keepKeys = (desk: Desk, draft: Tables): void => {
   const { tables } = desk;
-  const records = new Records(draft);
+  const records = new DeliveryRecords(draft);
   for (const [name, publicKey] of tables.rows('SELECT client_id, public_key FROM client')) {
     const before = records.client(String(name));
     if (before === undefined || equalBytes(before.publicKey, publicKey as Uint8Array)) continue;
     const reason = 'the client has another key now';
     for (const sent of records.list({ clientId: before.clientId, status: 'DELIVERED' }, -1))
-      move({ ...desk, records, tables: draft }, sent, { type: 'share.rejected', reason });
+      moveDelivery({ ...desk, records, tables: draft }, sent, { type: 'share.rejected', reason });
   }
   const named = tables.rows("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'").flat();
   for (const table of named.filter((name) => !restored.includes(name))) {

@@ -17,11 +17,11 @@ import { DeliveryError } from '../../protocol/delivery/limits.ts';
 import type { Holder } from '../../protocol/delivery/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { runCommand } from './commands.ts';
-import { type Desk, isFormer, move, report } from './desk.ts';
+import { type Desk, isFormer, moveDelivery, report } from './desk.ts';
 import { note } from './log.ts';
 import { overdueMs } from './proofs.ts';
-import { type Client, type Delivery, isOverdue } from './records.ts';
-import { advance, endOf } from './resharing.ts';
+import { type Delivery, isOverdue, type RegisteredClient } from './records.ts';
+import { advance, backupEndOf } from './resharing.ts';
 
 /**
  * Anybody who steers the cluster may register a new client. Another key for a known one needs the signature of an
@@ -64,7 +64,7 @@ export const registerClient = async (
         });
       const sent = isSame ? [] : records.list({ clientId, status: 'DELIVERED' }, failedAtOnce);
       const reason = 'the client has another key now';
-      failed.push(...sent.map((one) => move(desk, one, { type: 'share.rejected', reason })));
+      failed.push(...sent.map((one) => moveDelivery(desk, one, { type: 'share.rejected', reason })));
       if (sent.length === failedAtOnce) return false;
       records.putClient({ clientId, publicKey, isApproved: signed !== undefined }, desk.now());
       if (signed !== undefined) records.putSignedKey(signed);
@@ -87,10 +87,14 @@ const heldBy = (desk: Desk, clientId: string, status: 'CONFIRMED' | 'FAILED'): s
   desk.records
     .list({ clientId, status }, -1)
     .map(({ backupId }) => backupId)
-    .filter((backupId) => endOf(desk, backupId) === undefined);
+    .filter((backupId) => backupEndOf(desk, backupId) === undefined);
 
 /** A name that an operator has taken is free for an administrator until a share is made for it. */
-const assertReplaceable = ({ records }: Desk, asked: VerbRequest<'delivery.register'>, before: Client): void => {
+const assertReplaceable = (
+  { records }: Desk,
+  asked: VerbRequest<'delivery.register'>,
+  before: RegisteredClient,
+): void => {
   const { approval, client_id: clientId, replace = false } = asked;
   const isFree = approval !== undefined && !before.isApproved && records.list({ clientId }, 1).length === 0;
   if (!replace && !isFree)
@@ -102,7 +106,7 @@ const assertReplaceable = ({ records }: Desk, asked: VerbRequest<'delivery.regis
     );
 };
 
-const isUnchanged = (now: Client | undefined, before: Client | undefined): boolean =>
+const isUnchanged = (now: RegisteredClient | undefined, before: RegisteredClient | undefined): boolean =>
   now === before || (now !== undefined && before !== undefined && equalBytes(now.publicKey, before.publicKey));
 
 /** Deliveries that end in one transaction; the node has other work too. */
@@ -121,7 +125,7 @@ export const removeClient = async (
       throw new DeliveryError('CLIENT_UNKNOWN', `no client is registered as '${clientId}'`);
     const reason = 'the client was removed';
     for (const status of ['PENDING', 'DELIVERED'] as const)
-      for (const one of records.list({ clientId, status }, -1)) move(desk, one, { type: 'time.over', reason });
+      for (const one of records.list({ clientId, status }, -1)) moveDelivery(desk, one, { type: 'time.over', reason });
     if (!records.wasRemoved(clientId)) records.removeClient(clientId, now());
     note(desk, { did: 'removed', client_id: clientId, who: by });
     // Its proofs are no longer awaited.

@@ -266,7 +266,7 @@ export const sealedFor = ({ tables }: Desk, delivery: Delivery, publicKey: Uint8
   return { encryptedShare: delivery.encryptedShare, sealedAt: delivery.sealedAt ?? 0, proof: null };
 };
 
-export const systemKeyOf = ({ tables, world }: Desk, { deliveryId }: Pick<Delivery, 'deliveryId'>) => {
+export const depositSystemKeyOf = ({ tables, world }: Desk, { deliveryId }: Pick<Delivery, 'deliveryId'>) => {
   const sealing = sealingOf(tables, deliveryId);
   return sealing === undefined
     ? {}

@@ -10,7 +10,13 @@ import type { Tables } from '../../runtime/world.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { ServerKeys } from './keys.ts';
 import { note } from './log.ts';
-import { addLaterTables, type Change, type Client, type Delivery, Records } from './records.ts';
+import {
+  addLaterTables,
+  type Delivery,
+  type DeliveryChange,
+  DeliveryRecords,
+  type RegisteredClient,
+} from './records.ts';
 import { Approvals, Signers } from './signers.ts';
 
 const dayMs = 86_400_000;
@@ -32,7 +38,7 @@ const reasonOf = {
 export interface Desk {
   readonly world: NodeActorWorld;
   readonly tables: Tables;
-  readonly records: Records;
+  readonly records: DeliveryRecords;
   readonly keys: ServerKeys;
   readonly signers: Signers;
   readonly approvals: Approvals;
@@ -49,7 +55,7 @@ export const openDesk = async (world: NodeActorWorld, tables: Tables): Promise<D
   const now = (): number => Math.floor(clock.now());
   const approvals = new Approvals(world);
   await addLaterTables(tables, approvals.generation);
-  const records = new Records(tables);
+  const records = new DeliveryRecords(tables);
   const keys = await ServerKeys.open(world, tables, now());
   const curve = openCurve();
   const signers = new Signers({
@@ -86,7 +92,7 @@ export const clientsOf = (desk: Desk, to: readonly string[], isStrict: boolean):
 };
 
 /** Refuses two clients with the same key: its owner could open the shares of both. */
-const assertOwnKeys = (clients: readonly (Client | undefined)[]): void => {
+const assertOwnKeys = (clients: readonly (RegisteredClient | undefined)[]): void => {
   const names = new Map<string, string>();
   for (const { clientId, publicKey } of clients.filter((one) => one !== undefined)) {
     const key = toHex(publicKey);
@@ -101,11 +107,11 @@ const assertOwnKeys = (clients: readonly (Client | undefined)[]): void => {
  * Whether the administrator who signed this key has handed over since. Such a key may belong to somebody else, so it
  * has to be compared again.
  */
-export const isFormer = ({ approvals, records }: Desk, { clientId, isApproved }: Client): boolean =>
+export const isFormer = ({ approvals, records }: Desk, { clientId, isApproved }: RegisteredClient): boolean =>
   isApproved && records.generationOf(clientId) < approvals.generation;
 
 /** @throws DeliveryError for a client that gets nothing new until an administrator has confirmed its key */
-export const assertConfirmed = (desk: Desk, client: Client): void => {
+export const assertConfirmed = (desk: Desk, client: RegisteredClient): void => {
   if (!isFormer(desk, client)) return;
   const { clientId } = client;
   const reason = `a former administrator has signed the key of ${clientId}; confirm it with: isochron delivery register ${clientId}`;
@@ -116,7 +122,12 @@ export const assertConfirmed = (desk: Desk, client: Client): void => {
  * Moves a delivery on, within `tables.write`.
  * @throws DeliveryError when that event is not for its state
  */
-export const move = (desk: Desk, delivery: Delivery, event: ShareEvent, sent?: Change['sent']): Delivery => {
+export const moveDelivery = (
+  desk: Desk,
+  delivery: Delivery,
+  event: ShareEvent,
+  sent?: DeliveryChange['sent'],
+): Delivery => {
   const { status, retryCount, lastError } = delivery;
   const next = deliveryStep(status, { retryCount, lastError }, event);
   if (next.value === status)
@@ -146,7 +157,7 @@ const stepNames: Partial<Record<DeliveryStatus, string>> = {
 
 export const endLate = (desk: Desk, delivery: Delivery): Delivery => {
   const reason = delivery.status === 'PENDING' ? reasonOf.PENDING : reasonOf.DELIVERED;
-  return move(desk, delivery, { type: 'time.over', reason });
+  return moveDelivery(desk, delivery, { type: 'time.over', reason });
 };
 
 /** Tells log and metrics where a delivery has come, once that is on disk. */

@@ -23,11 +23,11 @@ import { openSealed } from '../../protocol/identity/seal.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { membersFact } from '../facts.ts';
 import { runCommand } from './commands.ts';
-import { reportShared, sealedFor, sealingOf, storeDealing, systemKeyOf } from './deposits.ts';
-import { assertConfirmed, clientsOf, type Desk, move, report } from './desk.ts';
+import { depositSystemKeyOf, reportShared, sealedFor, sealingOf, storeDealing } from './deposits.ts';
+import { assertConfirmed, clientsOf, type Desk, moveDelivery, report } from './desk.ts';
 import { keepProof } from './proofs.ts';
-import { type Client, type Delivery, recordOf } from './records.ts';
-import { advance, endOf, invite, openReshareOf, resharableOf } from './resharing.ts';
+import { type Delivery, deliveryRecordOf, type RegisteredClient } from './records.ts';
+import { advance, backupEndOf, inviteHolder, openReshareOf, resharableOf } from './resharing.ts';
 
 /**
  * The verb of earlier programs, which send the secret itself. Each share is sealed for its holder at once, and this node
@@ -72,7 +72,7 @@ const openSecret = ({ world }: Desk, sealed: Uint8Array): Uint8Array => {
 /** @throws DeliveryError */
 export const handOut = async (desk: Desk, asked: ShareRequest): Promise<ShareReply> => {
   const publicKey = fromBase64(asked.client_public_key);
-  const check = (): Client => desk.signers.check('request', asked, [asked.backup_id, publicKey], publicKey);
+  const check = (): RegisteredClient => desk.signers.check('request', asked, [asked.backup_id, publicKey], publicKey);
   const client = introduced(desk, check, publicKey, asked.backup_id);
   const { delivery, isNew, reply } = await desk.tables.write(() =>
     sealAndSign(desk, client, asked.backup_id, asked.nonce),
@@ -83,7 +83,12 @@ export const handOut = async (desk: Desk, asked: ShareRequest): Promise<ShareRep
 };
 
 /** A holder that has made its own key learns here what to sign: its name and the cluster. @throws DeliveryError */
-const introduced = ({ records, world }: Desk, check: () => Client, publicKey: Uint8Array, backupId: string): Client => {
+const introduced = (
+  { records, world }: Desk,
+  check: () => RegisteredClient,
+  publicKey: Uint8Array,
+  backupId: string,
+): RegisteredClient => {
   try {
     return check();
   } catch (error) {
@@ -101,7 +106,7 @@ const batchBytesMax = 600_000;
 /** Each share as if it were asked for alone, in one transaction. @throws DeliveryError for the whole request */
 export const handOutSeveral = async (desk: Desk, asked: BatchRequest): Promise<BatchReply> => {
   const publicKey = fromBase64(asked.client_public_key);
-  const check = (): Client => desk.signers.check('batch', asked, [publicKey, ...asked.backup_ids], publicKey);
+  const check = (): RegisteredClient => desk.signers.check('batch', asked, [publicKey, ...asked.backup_ids], publicKey);
   const client = introduced(desk, check, publicKey, asked.backup_ids[0] ?? '');
   let bytes = 0;
   const sendNext = (backupId: string): ReturnType<typeof sealAndSign> => {
@@ -133,7 +138,7 @@ export const handOutSeveral = async (desk: Desk, asked: BatchRequest): Promise<B
  * Seals a share within the transaction that stores it. Its answer is signed while the disk writes, which saves that time,
  * and leaves after both. Answers of one transaction are signed together: to wake a thread for each takes longer.
  */
-const sealAndSign = (desk: Desk, client: Client, backupId: string, nonce: string) => {
+const sealAndSign = (desk: Desk, client: RegisteredClient, backupId: string, nonce: string) => {
   const sent = sealOne(desk, client, backupId);
   const reply = Promise.resolve().then(() => signAnswer(desk, sent.delivery, nonce));
   // If the transaction or another answer fails, this promise is dropped; its rejection must not count as unhandled.
@@ -142,10 +147,10 @@ const sealAndSign = (desk: Desk, client: Client, backupId: string, nonce: string
 };
 
 /** A client that lost the answer gets the same bytes again; after a failure it begins the next attempt. */
-const sealOne = (desk: Desk, client: Client, backupId: string): { delivery: Delivery; isNew: boolean } => {
+const sealOne = (desk: Desk, client: RegisteredClient, backupId: string): { delivery: Delivery; isNew: boolean } => {
   const found = desk.records.deliveryTo(client.clientId, backupId);
   if (found === undefined) {
-    const delivery = invite(desk, client, backupId);
+    const delivery = inviteHolder(desk, client, backupId);
     if (delivery === undefined) throw unknownDelivery(desk, client, backupId);
     return { delivery, isNew: false };
   }
@@ -160,11 +165,11 @@ const sealOne = (desk: Desk, client: Client, backupId: string): { delivery: Deli
   }
   assertConfirmed(desk, client);
   const begun = found.status === 'FAILED' ? beginAgain(desk, found) : found;
-  return { delivery: move(desk, begun, { type: 'share.requested' }, seal(desk, begun, client)), isNew: true };
+  return { delivery: moveDelivery(desk, begun, { type: 'share.requested' }, seal(desk, begun, client)), isNew: true };
 };
 
-const unknownDelivery = (desk: Desk, { clientId }: Client, backupId: string): DeliveryError => {
-  const ended = endOf(desk, backupId);
+const unknownDelivery = (desk: Desk, { clientId }: RegisteredClient, backupId: string): DeliveryError => {
+  const ended = backupEndOf(desk, backupId);
   if (ended !== undefined) return new DeliveryError('WRONG_STATE', ended);
   return desk.records.hasBackup(backupId)
     ? new DeliveryError('DELIVERY_UNKNOWN', `'${clientId}' holds no share of backup ${backupId}`)
@@ -179,13 +184,13 @@ const beginAgain = (desk: Desk, failed: Delivery): Delivery => {
       status: 'FAILED',
     });
   }
-  return move(desk, failed, { type: 'delivery.retried' });
+  return moveDelivery(desk, failed, { type: 'delivery.retried' });
 };
 
 /** After this many further attempts, an operator has to look. */
 const retriesMax = 5;
 
-const seal = (desk: Desk, delivery: Delivery, { publicKey }: Client) => {
+const seal = (desk: Desk, delivery: Delivery, { publicKey }: RegisteredClient) => {
   const { curve, keys, world } = desk;
   const sealed = sealedFor(desk, delivery, publicKey);
   if (sealed !== undefined) return sealed;
@@ -215,7 +220,7 @@ const signAnswer = async (desk: Desk, delivery: Delivery, nonce: string): Promis
     server_key_until: untilMs,
     server_key_proof: toBase64(proof),
     algorithm: sealAlgorithm,
-    ...systemKeyOf(desk, delivery),
+    ...depositSystemKeyOf(desk, delivery),
   };
 };
 
@@ -249,7 +254,7 @@ export const takeConfirmation = async (desk: Desk, said: Confirmation): Promise<
     }
     if (found.status === 'CONFIRMED' && isReceived)
       throw new DeliveryError('WRONG_STATE', `this is not the share that '${client.clientId}' has confirmed`);
-    const delivery = move(desk, found, eventOf(isReceived, isProven, reason));
+    const delivery = moveDelivery(desk, found, eventOf(isReceived, isProven, reason));
     if (sealing === undefined && found.proof === null && isProven) desk.records.setProof(found, proof);
     return { delivery, isNew: true };
   });
@@ -280,11 +285,11 @@ const eventOf = (isReceived: boolean, isProven: boolean, reason: string) => {
 export const statusFor = async (desk: Desk, query: StatusQuery): Promise<DeliveryRecord> => {
   const client = desk.signers.check('status', query, [query.delivery_id]);
   // Reads within a write, so that the answer has only what is on disk.
-  return desk.tables.write(() => recordOf(ownDelivery(desk, client, query.delivery_id)));
+  return desk.tables.write(() => deliveryRecordOf(ownDelivery(desk, client, query.delivery_id)));
 };
 
 /** @throws DeliveryError */
-const ownDelivery = ({ records }: Desk, { clientId }: Client, deliveryId: string): Delivery => {
+const ownDelivery = ({ records }: Desk, { clientId }: RegisteredClient, deliveryId: string): Delivery => {
   const found = records.delivery(deliveryId);
   if (found?.clientId === clientId) return found;
   throw new DeliveryError('DELIVERY_UNKNOWN', `'${clientId}' has no delivery ${deliveryId}`);

@@ -20,7 +20,7 @@ import { lostElsewhere, saveBackup } from './backups.ts';
 import { deliveryCommands } from './commands.ts';
 import { type Desk, openDesk } from './desk.ts';
 import { Others } from './others.ts';
-import { schema, tablesName } from './schema.ts';
+import { deliverySchema, deliveryTablesName } from './schema.ts';
 import { removeBackups } from './upgrade.ts';
 
 const stream = 'delivery';
@@ -62,7 +62,7 @@ export const openKeeping = (world: NodeActorWorld, onUsed: () => void): Keeping 
   if (openTables === undefined)
     throw new DeliveryError('DELIVERY_AWAY', 'this node keeps nothing, so it delivers nothing');
   const tables = (): Tables => {
-    const opened = openTables(tablesName, schema);
+    const opened = openTables(deliveryTablesName, deliverySchema);
     onUsed();
     return opened;
   };
@@ -301,7 +301,7 @@ class SharedKeeping implements Keeping {
     const own = this.#openOwn();
     const changes = await JetStreamLog.open({ connection: await open(), name: stream, replicas }).catch(away);
     const tables = new SharedTables({
-      ...{ own, log: reporting(changes), version: schema.length, random },
+      ...{ own, log: reporting(changes), version: deliverySchema.length, random },
       commands: deliveryCommands(identity.cluster, config.systemKey),
       areKnown: () => this.#others.areSpeaking(),
       onRefused: (reason) => log.error('delivery_entry_refused', { reason }),

@@ -16,8 +16,8 @@ import type { Tables } from '../../runtime/world.ts';
 import { membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { runCommand } from './commands.ts';
-import { Records } from './records.ts';
-import { tablesName } from './schema.ts';
+import { DeliveryRecords } from './records.ts';
+import { deliveryTablesName } from './schema.ts';
 
 const dayMs = 86_400_000;
 
@@ -97,7 +97,7 @@ export class ServerKeys {
    */
   async endFormerDisk(): Promise<void> {
     if (this.#formerKey === undefined) return;
-    const records = new Records(this.#tables);
+    const records = new DeliveryRecords(this.#tables);
     let moved = 0;
     const again = (text: Uint8Array, place: string): Uint8Array | undefined => {
       if (this.#formerKey === undefined || !opens(this.#formerKey, text, place)) return undefined;
@@ -145,7 +145,7 @@ export class ServerKeys {
     if (this.isLost)
       throw new StoreError(
         'STORE_UNREADABLE',
-        `${tablesName}.sqlite`,
+        `${deliveryTablesName}.sqlite`,
         'it is new, but this validator had deliveries. Put the old file back, restore a backup with isochron delivery restore, or go on without them with isochron delivery restore none',
       );
   }
@@ -269,7 +269,7 @@ const openDisk = async (world: KeyWorld, tables: Tables) => {
   if (diskKey === undefined)
     throw new DeliveryError(
       'KEY_MISMATCH',
-      `${tablesName}.sqlite was encrypted for another kex.key: copy that one into backups/`,
+      `${deliveryTablesName}.sqlite was encrypted for another kex.key: copy that one into backups/`,
     );
   if (world.store.get(keptKey) !== true) world.store.put(keptKey, true);
   return { diskKey, isFormer: own === undefined };
@@ -289,7 +289,8 @@ export const givenKeys = async (backups: Backups | undefined): Promise<readonly 
 const beginDisk = async ({ backups, random, store }: KeyWorld, tables: Tables): Promise<void> => {
   // Only the public half of this key is kept. So from now on only the `kex.key` of this node can compute the disk key.
   const { publicKey } = createAgreer(random.bytes(32));
-  const isLost = store.get(keptKey) === true || backups?.names().some((name) => name.startsWith(tablesName)) === true;
+  const isLost =
+    store.get(keptKey) === true || backups?.names().some((name) => name.startsWith(deliveryTablesName)) === true;
   await tables.write(() => {
     runCommand(tables, 'meta.diskKey', publicKey);
     if (isLost) runCommand(tables, 'meta.add', lostName, none);

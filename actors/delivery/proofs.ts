@@ -12,14 +12,14 @@ import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { runCommand } from './commands.ts';
 import type { Desk } from './desk.ts';
 import { note } from './log.ts';
-import { type Delivery, isOverdue, recordOf } from './records.ts';
-import { endOf } from './resharing.ts';
+import { type Delivery, deliveryRecordOf, isOverdue } from './records.ts';
+import { backupEndOf } from './resharing.ts';
 
 /** A proof is overdue after this time, ms: people may be on holiday for two weeks. */
 export const overdueMs: number = 14 * 86_400_000;
 
 /** Asks holders for new proofs. One that still owes an earlier proof owes it since that time. @throws DeliveryError */
-export const verify = async (
+export const askForProofs = async (
   desk: Desk,
   { backup_id: backupId = '', by }: VerbRequest<'delivery.verify'>,
 ): Promise<VerbReply<'delivery.verify'>> => {
@@ -39,7 +39,7 @@ export const verify = async (
 
 /** Within `tables.write`. @throws DeliveryError when nobody needs that share any more */
 export const keepProof = (desk: Desk, { backupId, clientId, number }: Delivery): void => {
-  const ended = endOf(desk, backupId);
+  const ended = backupEndOf(desk, backupId);
   if (ended !== undefined) throw new DeliveryError('WRONG_STATE', `${ended}; delete this share`);
   runCommand(desk.tables, 'proof.keep', number, desk.now());
   note(desk, { did: 'proven', backup_id: backupId, client_id: clientId, who: clientId });
@@ -54,9 +54,9 @@ export const listedOf = (desk: Desk, delivery: Delivery): DeliveryRecord => {
   const [askedAt, provenAt] =
     tables.row('SELECT asked_at, proven_at FROM proof WHERE delivery = ?', delivery.number) ?? [];
   return {
-    ...recordOf(delivery),
+    ...deliveryRecordOf(delivery),
     ...(typeof askedAt === 'number' ? { asked_at: askedAt } : {}),
     ...(typeof provenAt === 'number' ? { proven_at: provenAt } : {}),
-    ...(endOf(desk, delivery.backupId) === undefined ? {} : { is_replaced: true }),
+    ...(backupEndOf(desk, delivery.backupId) === undefined ? {} : { is_replaced: true }),
   };
 };

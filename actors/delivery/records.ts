@@ -49,7 +49,7 @@ const deliveryOf = (row: Row): Delivery => {
 };
 
 /** A delivery as others may see it. */
-export const recordOf = (delivery: Delivery): DeliveryRecord => ({
+export const deliveryRecordOf = (delivery: Delivery): DeliveryRecord => ({
   delivery_id: delivery.deliveryId,
   client_id: delivery.clientId,
   backup_id: delivery.backupId,
@@ -61,7 +61,7 @@ export const recordOf = (delivery: Delivery): DeliveryRecord => ({
   last_error: delivery.lastError,
 });
 
-export interface Client {
+export interface RegisteredClient {
   readonly clientId: string;
   readonly publicKey: Uint8Array;
   /** Whether an administrator has signed that this is the key of this client. */
@@ -102,7 +102,7 @@ export interface Filter {
 }
 
 /** What one step of its statechart changes in a row. */
-export interface Change {
+export interface DeliveryChange {
   readonly status: DeliveryStatus;
   readonly context: DeliveryContext;
   /** When its state ends by itself. */
@@ -119,14 +119,14 @@ export const isOverdue = 'asked_at <= ? AND coalesce(proven_at, 0) < asked_at';
 const isRemoved = ([publicKey]: Row): boolean => (publicKey as Uint8Array).length === 0;
 
 /** Every method that changes something runs within `tables.write`. */
-export class Records {
+export class DeliveryRecords {
   readonly #tables: Tables;
 
   constructor(tables: Tables) {
     this.#tables = tables;
   }
 
-  client(clientId: string): Client | undefined {
+  client(clientId: string): RegisteredClient | undefined {
     const row = this.#tables.row('SELECT public_key, registered_at FROM client WHERE client_id = ?', clientId);
     if (row === undefined || isRemoved(row)) return undefined;
     return { clientId, publicKey: row[0] as Uint8Array, isApproved: Number(row[1]) >= 0 };
@@ -194,12 +194,12 @@ export class Records {
    * A key without approval has a negative time. So keys of versions that knew no approvals stay as good as before, those
    * versions can open the tables, and whoever copies the row copies the mark.
    */
-  putClient({ clientId, publicKey, isApproved }: Client, now: number): void {
+  putClient({ clientId, publicKey, isApproved }: RegisteredClient, now: number): void {
     runCommand(this.#tables, 'client.put', clientId, publicKey, isApproved ? now : -now);
   }
 
   /** Whether it is known what an administrator signed for this key. Earlier versions did not keep it. */
-  isSignedKey({ clientId, publicKey }: Pick<Client, 'clientId' | 'publicKey'>): boolean {
+  isSignedKey({ clientId, publicKey }: Pick<RegisteredClient, 'clientId' | 'publicKey'>): boolean {
     const sql = 'SELECT 1 FROM signed_key WHERE client_id = ? AND public_key = ?';
     return this.#tables.row(sql, clientId, publicKey) !== undefined;
   }
@@ -273,7 +273,7 @@ export class Records {
   }
 
   /** Moves a delivery to its next state. A confirmed share is deleted here: only its holder has it then. */
-  move({ number }: Delivery, { status, context, dueAt, sent }: Change, now: number): void {
+  move({ number }: Delivery, { status, context, dueAt, sent }: DeliveryChange, now: number): void {
     const { retryCount, lastError } = context;
     const step = [status, retryCount, lastError, dueAt] as const;
     if (status === 'CONFIRMED') runCommand(this.#tables, 'delivery.confirm', ...step, now, null, null, number);

@@ -5,7 +5,7 @@
  */
 import { concatBytes, fromBase64 } from '../../protocol/bytes.ts';
 import { invitationBytes, markBytes } from '../../protocol/delivery/circle.ts';
-import { DeliveryError, partBytes, ShareError, sharesMin } from '../../protocol/delivery/limits.ts';
+import { DeliveryError, resharePartBytes, ShareError, sharesMin } from '../../protocol/delivery/limits.ts';
 import {
   arePointsOf,
   idOfReshared,
@@ -24,7 +24,7 @@ import { checkCircle, circleOf, openCircle } from './circles.ts';
 import { runCommand } from './commands.ts';
 import { clientsOf, type Desk, newId, stateMs } from './desk.ts';
 import { note } from './log.ts';
-import type { Client, Delivery } from './records.ts';
+import type { Delivery, RegisteredClient } from './records.ts';
 
 export interface Reshare {
   readonly backupId: string;
@@ -49,7 +49,7 @@ export const openReshareOf = ({ tables }: Desk, backupId: string): string | unde
   runningOf(tables, 'WHERE backup_id = ?', backupId).find(({ nextId }) => nextId === null)?.reshareId;
 
 /** Why nobody gets or needs a share of this backup any more; undefined while it is in force. */
-export const endOf = ({ tables }: Desk, backupId: string): string | undefined => {
+export const backupEndOf = ({ tables }: Desk, backupId: string): string | undefined => {
   const row = tables.row('SELECT next_id FROM retired WHERE backup_id = ?', backupId);
   if (row === undefined) return undefined;
   return row[0] === null ? `backup ${backupId} was given up` : `backup ${row[0]} has replaced ${backupId}`;
@@ -136,7 +136,7 @@ const begin = async (desk: Desk, backupId: string, { by, circle, threshold, to }
   const signed = circle === undefined ? undefined : openCircle(desk, circle);
   const reshareId = signed?.document.reshare_id ?? newId(desk);
   await tables.write(() => {
-    const ended = endOf(desk, backupId);
+    const ended = backupEndOf(desk, backupId);
     if (ended !== undefined) throw new DeliveryError('WRONG_STATE', ended);
     const kept = resharableOf(tables, backupId);
     if (kept === undefined)
@@ -198,7 +198,7 @@ const retire = ({ now, tables }: Desk, backupId: string, nextId: string | null):
 // ── What the old holders give ───────────────────────────────────────────────
 
 /** Tells a holder in the place of a share who gets the new ones. @throws DeliveryError when nobody needs this holder */
-export const invite = (desk: Desk, client: Client, reshareId: string): Delivery | undefined => {
+export const inviteHolder = (desk: Desk, client: RegisteredClient, reshareId: string): Delivery | undefined => {
   const { curve, now, records, tables, world } = desk;
   const [one] = runningOf(tables, 'WHERE reshare_id = ?', reshareId);
   if (one === undefined) return undefined;
@@ -222,7 +222,7 @@ export const invite = (desk: Desk, client: Client, reshareId: string): Delivery 
 };
 
 /** The share that a holder can split. @throws DeliveryError */
-const takingPart = ({ records, tables }: Desk, { clientId }: Client, { backupId, nextId }: Reshare) => {
+const takingPart = ({ records, tables }: Desk, { clientId }: RegisteredClient, { backupId, nextId }: Reshare) => {
   const held = records.deliveryTo(clientId, backupId);
   if (held?.status !== 'CONFIRMED')
     throw new DeliveryError('DELIVERY_UNKNOWN', `'${clientId}' has no share of backup ${backupId} to split`);
@@ -353,7 +353,8 @@ const partsOf = (tables: Tables, { backupId, reshareId }: Reshare): readonly Par
     )
     .map(([place, client_id, points, sealed]) => ({ place, client_id, points, sealed }) as Part);
 
-const partAt = (sealed: Uint8Array, at: number): Uint8Array => sealed.subarray(at * partBytes, (at + 1) * partBytes);
+const partAt = (sealed: Uint8Array, at: number): Uint8Array =>
+  sealed.subarray(at * resharePartBytes, (at + 1) * resharePartBytes);
 
 const replace = async (desk: Desk, one: Reshare, nextId: string): Promise<void> => {
   const { tables, world } = desk;

@@ -14,10 +14,10 @@
  * one before. Backups may end in `-before-restore` or `-lost-elsewhere`; `former-<time>.key` beside them is an earlier
  * `kex.key`, kept until all that it opens is encrypted anew.
  */
-export const tablesName = 'delivery';
+export const deliveryTablesName = 'delivery';
 
 /** One entry for each version of the tables; a released one never changes. */
-export const schema: readonly string[] = [
+export const deliverySchema: readonly string[] = [
   `
   CREATE TABLE client (
     client_id TEXT PRIMARY KEY, public_key BLOB NOT NULL, registered_at INTEGER NOT NULL

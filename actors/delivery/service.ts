@@ -5,25 +5,25 @@
 import { toBase64 } from '../../protocol/bytes.ts';
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
 import { type DeliveryRecord, deliveriesListedMax, type deliveryVerbs } from '../../protocol/delivery/verbs.ts';
-import type { Answer, VerbReply, VerbRequest } from '../../protocol/verbs.ts';
+import type { GivenReply, VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 import type { HistogramSeries } from '../../runtime/world.ts';
-import { backUp, restore } from './backups.ts';
+import { backUp, restoreDeliveries } from './backups.ts';
 import { holders, registerClient, removeClient } from './clients.ts';
 import { runCommand } from './commands.ts';
 import { forgetUnfinished, keysOf, reseal, secretOf, takeDeposit } from './deposits.ts';
-import { type Desk, endLate, move, report, stateMs } from './desk.ts';
+import { type Desk, endLate, moveDelivery, report, stateMs } from './desk.ts';
 import { createBackup, handOut, handOutSeveral, statusFor, takeConfirmation } from './handing.ts';
 import { eventsIn, note, trimEvents } from './log.ts';
-import { countOverdue, listedOf, overdueMs, verify } from './proofs.ts';
-import { type Delivery, type Filter, recordOf } from './records.ts';
+import { askForProofs, countOverdue, listedOf, overdueMs } from './proofs.ts';
+import { type Delivery, deliveryRecordOf, type Filter } from './records.ts';
 import { advance, contribute, reshare } from './resharing.ts';
 import { seenSecrets } from './upgrade.ts';
 
 type ServedVerb = Exclude<keyof typeof deliveryVerbs, 'delivery.follow' | 'delivery.ready' | 'delivery.upgrade'>;
 
 export const answers: {
-  readonly [V in ServedVerb]: (desk: Desk, asked: VerbRequest<V>) => Answer<V> | Promise<Answer<V>>;
+  readonly [V in ServedVerb]: (desk: Desk, asked: VerbRequest<V>) => GivenReply<V> | Promise<GivenReply<V>>;
 } = {
   'delivery.register': registerClient,
   'delivery.create': createBackup,
@@ -37,7 +37,7 @@ export const answers: {
   'delivery.contribute': contribute,
   'delivery.reshare': reshare,
   'delivery.secret': secretOf,
-  'delivery.verify': verify,
+  'delivery.verify': askForProofs,
   'delivery.remove': removeClient,
   'delivery.holders': holders,
   'delivery.list': (desk, asked) => list(desk, asked),
@@ -45,7 +45,7 @@ export const answers: {
   'delivery.name': (desk, asked) => nameBackup(desk, asked),
   'delivery.retry': (desk, asked) => retry(desk, asked),
   'delivery.repair': (desk, asked) => repair(desk, asked),
-  'delivery.restore': restore,
+  'delivery.restore': restoreDeliveries,
   'delivery.profile': (desk) => profile(desk),
 };
 
@@ -94,10 +94,10 @@ const retry = async (
     const found = desk.records.delivery(deliveryId);
     if (found === undefined) throw new DeliveryError('DELIVERY_UNKNOWN', `there is no delivery ${deliveryId}`);
     note(desk, { did: 'retried', backup_id: found.backupId, client_id: found.clientId, who: by });
-    return move(desk, found, { type: 'delivery.retried' });
+    return moveDelivery(desk, found, { type: 'delivery.retried' });
   });
   report(desk, begun);
-  return recordOf(begun);
+  return deliveryRecordOf(begun);
 };
 
 /** @throws DeliveryError */

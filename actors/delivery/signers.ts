@@ -12,7 +12,7 @@ import { decodeNkeyPublic } from '../../protocol/nkeys.ts';
 import type { Clock } from '../../runtime/world.ts';
 import { clusterNow, membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
-import type { Client, KeyApproval } from './records.ts';
+import type { KeyApproval, RegisteredClient } from './records.ts';
 
 // ── Requests of clients ─────────────────────────────────────────────────────
 
@@ -38,7 +38,7 @@ export class Signers {
     request: SignedRequest,
     about: readonly (string | Uint8Array)[],
     publicKey?: Uint8Array,
-  ): Client {
+  ): RegisteredClient {
     const { client_id, nonce, timestamp, signature } = request;
     const { clock, cluster, curve, clientOf } = this.#options;
     const now = Math.floor(clock.now());
@@ -81,7 +81,7 @@ interface SignersOptions {
   readonly cluster: string;
   readonly curve: Curve;
   readonly clock: Pick<Clock, 'elapsed' | 'now'>;
-  readonly clientOf: (clientId: string) => Client | undefined;
+  readonly clientOf: (clientId: string) => RegisteredClient | undefined;
 }
 
 type SignedRequest = SignedFields & { readonly signature: string };

@@ -7,7 +7,7 @@ import { isParts } from '../../protocol/delivery/reshare.ts';
 import { readShare } from '../../protocol/delivery/share.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { namesOf, saveBackup } from './backups.ts';
+import { backupNamesOf, saveBackup } from './backups.ts';
 import { putSealing } from './deposits.ts';
 import type { Desk } from './desk.ts';
 
@@ -56,7 +56,7 @@ export const sealKept = async (desk: Desk): Promise<number> => {
 
 /** On every validator. */
 export const removeBackups = (world: NodeActorWorld): void => {
-  for (const name of namesOf(world)) world.backups?.remove(name);
+  for (const name of backupNamesOf(world)) world.backups?.remove(name);
 };
 
 /** @param forget Makes the log anew and deletes the backups of the other validators; returns those that were away. */

@@ -26,7 +26,14 @@ import { bitsOfVector } from '../../protocol/radio/quantise.ts';
 import { audit } from '../../runtime/audit.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 import type { AnswersOf } from '../../runtime/define.ts';
-import { checkEpoch, clockFact, configFact, membersFact, NotSynchronizedError, validityOf } from '../facts.ts';
+import {
+  assertEpochTolerated,
+  clockFact,
+  configFact,
+  membersFact,
+  NotSynchronizedError,
+  validityOf,
+} from '../facts.ts';
 import { agreedBits, answerAgree, type ChannelName, testChannel } from '../radio/links.ts';
 import { refuseNonce } from '../signedMessages.ts';
 import { NotConfiguredError } from '../time/epoch.ts';
@@ -143,7 +150,7 @@ const checked = (world: NodeActorWorld, now: number | null, { from, payload }: B
   const isAllowed = member?.role === 'validator' || (member?.role === 'device' && toHex(member.mac) === deviceMac);
   if (member === undefined || !isAllowed) throw denied(from, deviceMac);
   if (now === null) throw new NotSynchronizedError();
-  checkEpoch(world, epoch);
+  assertEpochTolerated(world, epoch);
   return member;
 };
 
@@ -238,7 +245,7 @@ export const keyAnswers = (world: NodeActorWorld): AnswersOf<typeof keyRotationM
       const fromOthers = await askOthers(world, 'keys.derive', request);
       if (fromOthers !== undefined) return replyOf(world, fromOthers, member);
       // The machine may have slept for epochs while the leader was asked.
-      checkEpoch(world, wanted.epoch);
+      assertEpochTolerated(world, wanted.epoch);
       const { epoch, deviceMac, nonce, channel, features } = wanted;
       const known = ring.madeFor(epoch, deviceMac);
       const isOfNoUse = channel !== undefined && known?.channel !== channel;

@@ -6,18 +6,18 @@ import { equalBytes } from '../../protocol/crypto.ts';
 import { errorText } from '../../protocol/errors.ts';
 import {
   blockHash,
+  blockHeaderBytes,
   decodeBlock,
   findLinkFault,
   HeaderRow,
   headerAt,
-  headerBytes,
   noStateRoot,
 } from '../../protocol/ledger/block.ts';
 import { decodeProven, findProofFault, type ProvenHeader } from '../../protocol/ledger/certificate.ts';
 import type { Announced, ChainHead } from './chain.ts';
 import type { SyncContext } from './context.ts';
 import { LocalFaultError, PeerFaultError } from './errors.ts';
-import { missingOf, type Segment } from './segment.ts';
+import { type BlockSegment, missingOf } from './segment.ts';
 
 /**
  * Applies an announced block if it follows the last one here.
@@ -42,7 +42,7 @@ export const takeAnnounced = (
     throw new PeerFaultError('bad_blocks', `the proof is for another block of height ${header.height}`);
   }
   decided(proven, block.payload);
-  applySegments(context, [{ headers: bytes.subarray(0, headerBytes), payloads: block.payload }], proven);
+  applySegments(context, [{ headers: bytes.subarray(0, blockHeaderBytes), payloads: block.payload }], proven);
   return 'applied';
 };
 
@@ -57,7 +57,7 @@ type Applying = Pick<
  * @throws LocalFaultError when the state differs from the one that the chain agreed on, or the disk fails; then nothing
  * has changed
  */
-export const applySegments = (context: Applying, given: readonly Segment[], end?: ChainHead): void => {
+export const applySegments = (context: Applying, given: readonly BlockSegment[], end?: ChainHead): void => {
   const { blocks, state, supplier, monitor, clock, progress } = context;
   const { height } = blocks;
   const segments = given.map((segment) => missingOf(segment, height)).filter(({ headers }) => headers.length > 0);
@@ -86,7 +86,7 @@ export const applySegments = (context: Applying, given: readonly Segment[], end?
 
 const execute = (
   state: NonNullable<SyncContext['state']>,
-  { headers, payloads }: Segment,
+  { headers, payloads }: BlockSegment,
   undo: (() => void)[],
 ): void => {
   const { count } = new HeaderRow(headers);

@@ -4,12 +4,12 @@
  *
  * Its format is at the head of `blockStore.ts`.
  */
-import { headerBytes } from '../../protocol/ledger/block.ts';
+import { blockHeaderBytes } from '../../protocol/ledger/block.ts';
 import { crcOf } from '../../runtime/store/storeEntries.ts';
 import type { Store, StoreValue } from '../../runtime/world.ts';
 import { ByteCache } from './byteCache.ts';
 import type { BlockRange } from './chain.ts';
-import { inParts, join, type Segment, sizeOf } from './segment.ts';
+import { type BlockSegment, inParts, joinSegments, sizeOf } from './segment.ts';
 
 /** Small blocks are added to the last entry up to this size. */
 const mergedBytesMax = 32_768;
@@ -27,7 +27,7 @@ type Place = {
 interface BlockEntry {
   /** Height of its first block. */
   readonly start: number;
-  readonly segment: Segment;
+  readonly segment: BlockSegment;
 }
 
 /** Entries that are ready to be stored. Long ranges are in the bulk file already, where nothing refers to them yet. */
@@ -38,20 +38,20 @@ interface PreparedEntries {
   readonly values: Readonly<Record<string, StoreValue>>;
 }
 
-const isSegment = (value: StoreValue | undefined): value is StoreValue & Segment =>
+const isSegment = (value: StoreValue | undefined): value is StoreValue & BlockSegment =>
   typeof value === 'object' && value !== null && 'headers' in value && 'payloads' in value;
 const isPlace = (value: StoreValue | undefined): value is Place =>
   typeof value === 'object' && value !== null && 'at' in value && 'crc' in value;
 
 /** The height after the last block of an entry. */
-const endOf = (start: number, headers: Uint8Array): number => start + headers.length / headerBytes;
+const endOf = (start: number, headers: Uint8Array): number => start + headers.length / blockHeaderBytes;
 
 export class BlockEntries {
   readonly #store: Store;
   readonly #prefix: string;
   /** The first height of each entry, ascending. */
   readonly #starts: number[];
-  readonly #cache = new ByteCache<number, Segment>(cachedBytesMax, sizeOf);
+  readonly #cache = new ByteCache<number, BlockSegment>(cachedBytesMax, sizeOf);
   /** Where the next long range goes in the bulk file. */
   #bulkEnd: number;
   /** Whether all entries were read since the start, and none was missing or damaged since. */
@@ -76,14 +76,16 @@ export class BlockEntries {
   // ── Writing ───────────────────────────────────────────────────────────────
 
   /** Prepares blocks from a height on. They join the last entry if it ends before them and has room. */
-  prepare(from: number, segments: readonly Segment[]): PreparedEntries {
+  prepare(from: number, segments: readonly BlockSegment[]): PreparedEntries {
     // Without a bulk file, long ranges are in several entries.
     const parts = this.#store.bulk === undefined ? segments.flatMap(inParts) : segments;
     const entries: BlockEntry[] = [];
     let start = from;
     for (const segment of parts) {
       const before = entries.length === 0 ? this.#mergeable(start, sizeOf(segment)) : undefined;
-      entries.push(before === undefined ? { start, segment } : { ...before, segment: join(before.segment, segment) });
+      entries.push(
+        before === undefined ? { start, segment } : { ...before, segment: joinSegments(before.segment, segment) },
+      );
       start = endOf(start, segment.headers);
     }
     return { entries, ...this.#placed(entries) };
@@ -181,7 +183,7 @@ export class BlockEntries {
     if (begin <= end) yield { from: begin, to: end };
   }
 
-  #read(start: number): Segment | undefined {
+  #read(start: number): BlockSegment | undefined {
     const stored = this.#store.get(this.#keyOf(start));
     if (isSegment(stored)) return stored;
     if (!isPlace(stored)) return undefined;

@@ -42,7 +42,7 @@ export const readRow = (format: BlockFormat, blocks: readonly Uint8Array[], from
 };
 
 /** A block that is trusted. @throws PeerFaultError for bytes that are no block */
-export const headOf = (format: BlockFormat, block: Uint8Array): ChainHead => {
+export const chainHeadOf = (format: BlockFormat, block: Uint8Array): ChainHead => {
   const [header] = readRow(format, [block]);
   return { header: { ...(header as BlockHeader), parent: noStateRoot } };
 };

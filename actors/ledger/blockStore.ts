@@ -12,12 +12,12 @@ import { concatBytes } from '../../protocol/bytes.ts';
 import {
   type Block,
   type BlockHeader,
+  type BlockLink,
   blockHash,
+  blockHeaderBytes,
   encodeHeader,
   HeaderRow,
   headerAt,
-  headerBytes,
-  type Link,
 } from '../../protocol/ledger/block.ts';
 import { decodeProven, encodeProven, type ProvenHeader } from '../../protocol/ledger/certificate.ts';
 import { headersMax, replyBytesMax } from '../../protocol/ledger/verbs.ts';
@@ -25,7 +25,7 @@ import type { Store, StoreValue } from '../../runtime/world.ts';
 import { BlockEntries } from './blockEntries.ts';
 import type { BlockRange, ChainHead } from './chain.ts';
 import { MissingBlockError } from './errors.ts';
-import type { Segment } from './segment.ts';
+import type { BlockSegment } from './segment.ts';
 
 /** What is stored together with new blocks, in one transaction. */
 export interface Along {
@@ -37,7 +37,7 @@ export interface Along {
 export class BlockStore {
   readonly #store: Store;
   readonly #prefix: string;
-  readonly #origin: Link;
+  readonly #origin: BlockLink;
   readonly #entries: BlockEntries;
   /** Lowest height that should be here. */
   #begin: number;
@@ -68,7 +68,7 @@ export class BlockStore {
   }
 
   /** What the next block must follow. */
-  get link(): Link {
+  get link(): BlockLink {
     const last = this.#last;
     return last === undefined
       ? this.#origin
@@ -96,8 +96,8 @@ export class BlockStore {
    * Adds verified blocks that follow the last one, at least one.
    * @throws StoreError; then nothing has changed
    */
-  append(segments: readonly Segment[], { end, entries = {} }: Along = {}): void {
-    const last = segments.at(-1)?.headers.slice(-headerBytes) ?? new Uint8Array();
+  append(segments: readonly BlockSegment[], { end, entries = {} }: Along = {}): void {
+    const last = segments.at(-1)?.headers.slice(-blockHeaderBytes) ?? new Uint8Array();
     const added = this.#entries.prepare(this.height + 1, segments);
     this.#store.putAll({ ...entries, ...added.values, ...this.#endValues(last, end) });
     this.#entries.keep(added);
@@ -148,8 +148,8 @@ export class BlockStore {
     const end = Math.min(to, from + max - 1, this.height);
     for (let next = from; next <= end; ) {
       const { start, headers } = this.#entries.findHeaders(next) ?? missing(next);
-      const upTo = Math.min(end, start + headers.length / headerBytes - 1);
-      parts.push(headers.subarray((next - start) * headerBytes, (upTo - start + 1) * headerBytes));
+      const upTo = Math.min(end, start + headers.length / blockHeaderBytes - 1);
+      parts.push(headers.subarray((next - start) * blockHeaderBytes, (upTo - start + 1) * blockHeaderBytes));
       next = upTo + 1;
     }
     return joined(parts);
@@ -222,7 +222,7 @@ export class BlockStore {
     return this.#entries.findLost({ from: this.#begin, to: this.height });
   }
 
-  repair(from: number, segment: Segment): void {
+  repair(from: number, segment: BlockSegment): void {
     const found = this.#entries.prepare(from, [segment]);
     this.#store.putAll(found.values);
     this.#entries.keep(found);

@@ -13,11 +13,11 @@ import { envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { Members, type Snapshot } from '../../protocol/membership/types.ts';
 import { verifySnapshot } from '../../protocol/membership/verify.ts';
 import { clusterNow, configFact, epochNow, headFact } from '../facts.ts';
-import { type Held, heldSnapshot, openSnapshot } from '../membership/held.ts';
+import { type HeldSnapshot, heldSnapshot, openSnapshot } from '../membership/held.ts';
 import { revocations } from '../tokens/revocations.ts';
 import type { NodeActorWorld } from '../world.ts';
 import type { KeyValueMachine } from './keyValue.ts';
-import type { Draft } from './rounds.ts';
+import type { BlockDraft } from './rounds.ts';
 import type { KnownSets } from './validatorSets.ts';
 
 /** Revocations in one block; the others follow in the next epoch. */
@@ -29,15 +29,15 @@ const revokedPrefix = 'revoked.';
 const envelopeBytesMax = 400_000;
 
 /** The membership in force on this node. @throws MembershipError */
-export const presentMembership = (world: NodeActorWorld): Held => heldSnapshot(world) ?? openSnapshot(world);
+export const presentMembership = (world: NodeActorWorld): HeldSnapshot => heldSnapshot(world) ?? openSnapshot(world);
 
 /** A membership of this cluster from elsewhere, whatever its age. @throws MembershipError */
-export const readMembership = ({ config, identity }: NodeActorWorld, envelope: unknown): Held => ({
+export const readForeignMembership = ({ config, identity }: NodeActorWorld, envelope: unknown): HeldSnapshot => ({
   envelope,
   snapshot: verifySnapshot(envelope, { systemKey: config.systemKey, clusterId: identity.cluster }),
 });
 
-export const validatorsOf = (snapshot: Pick<Snapshot, 'members'>): readonly LedgerValidator[] =>
+export const ledgerValidatorsOf = (snapshot: Pick<Snapshot, 'members'>): readonly LedgerValidator[] =>
   new Members(snapshot).validators.map(({ peerKey }) => ({ key: peerKey, power: 1 }));
 
 const encode = (value: object | number): Uint8Array => utf8(JSON.stringify(value));
@@ -46,7 +46,7 @@ const encode = (value: object | number): Uint8Array => utf8(JSON.stringify(value
 const newsOf = (
   world: NodeActorWorld,
   state: KeyValueMachine,
-  { envelope, snapshot }: Held,
+  { envelope, snapshot }: HeldSnapshot,
 ): Map<string, Uint8Array | null> => {
   const news = new Map<string, Uint8Array | null>();
   const put = (key: string, value: Uint8Array): void => {
@@ -81,7 +81,11 @@ const outdated = (world: NodeActorWorld, state: KeyValueMachine): readonly strin
   return state.keys(revokedPrefix).filter((key) => !known.has(key.slice(revokedPrefix.length)));
 };
 
-export const draftOf = (world: NodeActorWorld, state: KeyValueMachine, sets: KnownSets): Draft | undefined => {
+export const blockDraftOf = (
+  world: NodeActorWorld,
+  state: KeyValueMachine,
+  sets: KnownSets,
+): BlockDraft | undefined => {
   const epoch = epochNow(world);
   if (epoch === undefined) return undefined;
   const membership = presentMembership(world);
@@ -94,14 +98,14 @@ export const draftOf = (world: NodeActorWorld, state: KeyValueMachine, sets: Kno
     payload,
     stateRoot: state.rootAfter(payload),
     timeMs: Math.floor(clusterNow(world)),
-    nextSet: nextSet(sets, validatorsOf(membership.snapshot)),
+    nextSet: nextSet(sets, ledgerValidatorsOf(membership.snapshot)),
   };
 };
 
 const validatorsSchema = z.array(z.object({ name: z.string(), key: z.string() }));
 
 /** The validators that a block has brought; undefined if it left them as they were. */
-export const validatorsIn = (payload: Uint8Array): readonly LedgerValidator[] | undefined => {
+export const validatorsInBlock = (payload: Uint8Array): readonly LedgerValidator[] | undefined => {
   const entry = decodeDelta(payload).get('validators');
   if (entry == null) return undefined;
   return validatorsSchema.parse(JSON.parse(fromUtf8(entry))).map(({ key }) => ({ key: fromHex(key), power: 1 }));
@@ -128,7 +132,7 @@ export const judgeBlock = (
     const fault = findContentFault(world, state, delta);
     if (fault !== undefined) return fault;
     // `findContentFault` has made sure that the head has the same membership.
-    const next = nextSet(sets, validatorsOf(presentMembership(world).snapshot));
+    const next = nextSet(sets, ledgerValidatorsOf(presentMembership(world).snapshot));
     return equalBytes(next.hash, header.nextSet) ? undefined : 'wrong_validators';
   } catch (error) {
     if (error instanceof IsochronError) return 'malformed';

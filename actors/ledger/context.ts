@@ -8,10 +8,10 @@ import { originOf } from '../../protocol/ledger/block.ts';
 import type { LedgerValidator } from '../../protocol/ledger/certificate.ts';
 import { parseSyncConfig, type SyncConfig, type SyncConfigInput } from '../../protocol/ledger/config.ts';
 import type { Clock, Log, Metrics, Random, Store } from '../../runtime/world.ts';
-import { headOf } from './blockFormat.ts';
+import { chainHeadOf } from './blockFormat.ts';
 import { BlockStore } from './blockStore.ts';
 import type { BlockFormat, ConsensusLink, Database, PeerLink, StateMachine } from './chain.ts';
-import { bytesOf } from './errors.ts';
+import { blockBytesOf } from './errors.ts';
 import { Feed } from './feed.ts';
 import { SyncPeerManager } from './peers.ts';
 import { Downloads, SyncPerformanceMonitor, type SyncProgress, SyncProgressTracker } from './progress.ts';
@@ -97,7 +97,7 @@ export const createContext = (options: ChainOptions, world: ChainWorld): SyncCon
   const blocks = new BlockStore(store, originOf(chain));
   const sets = new KnownSets(store, format === undefined ? validators : undefined);
   if (format !== undefined && after !== undefined && blocks.height === 0) {
-    blocks.restart(headOf(format, bytesOf('after', after)));
+    blocks.restart(chainHeadOf(format, blockBytesOf('after', after)));
   }
   const supplier = new Supplier({
     ...{ blocks, sets, state, clock, hasOwnBlocks: format !== undefined },
@@ -123,7 +123,7 @@ export const createContext = (options: ChainOptions, world: ChainWorld): SyncCon
   };
 };
 
-export const isWhole = ({ blocks: { last }, state }: Pick<SyncContext, 'blocks' | 'state'>): boolean =>
+export const isStateAtLastBlock = ({ blocks: { last }, state }: Pick<SyncContext, 'blocks' | 'state'>): boolean =>
   last === undefined || state === undefined || equalBytes(last.stateRoot, state.root);
 
 /** Forgets a damaged ledger, except for the votes: whoever forgets those could vote twice. */

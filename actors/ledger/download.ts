@@ -4,7 +4,7 @@
  * fault of its sender. The payloads are applied in order.
  */
 import { equalBytes } from '../../protocol/crypto.ts';
-import { blockHash, findPayloadFault, findRowFault, HeaderRow, headerBytes } from '../../protocol/ledger/block.ts';
+import { blockHash, blockHeaderBytes, findPayloadFault, findRowFault, HeaderRow } from '../../protocol/ledger/block.ts';
 import type { SyncConfig } from '../../protocol/ledger/config.ts';
 import { headersMax, replyBytesMax } from '../../protocol/ledger/verbs.ts';
 import { delay } from '../../runtime/clock/timing.ts';
@@ -13,8 +13,8 @@ import type { BlockRange, ChainHead, PeerId } from './chain.ts';
 import type { SyncContext } from './context.ts';
 import { NoPeerError, PeerFaultError, UselessReplyError } from './errors.ts';
 import { blame, fetchFromPeers } from './fetch.ts';
-import { evidenceOf, haltOn } from './heads.ts';
-import type { Segment } from './segment.ts';
+import { haltOn, headEvidenceOf } from './heads.ts';
+import type { BlockSegment } from './segment.ts';
 
 // ── Headers ─────────────────────────────────────────────────────────────────
 
@@ -55,7 +55,7 @@ export class MissingHeaders {
     const { height, hash } = this.#context.blocks.link;
     this.#hashes.set(height, hash);
     this.#expect(target.header.height, blockHash(target.header), target);
-    await inOrder(
+    await workInOrder(
       {
         items: this.#gaps(target.header.height, height),
         atOnce: piecesAtOnce,
@@ -76,7 +76,7 @@ export class MissingHeaders {
     for (const piece of this.#pieces.values()) {
       if (height < piece.from || height > piece.to) continue;
       piece.row ??= this.#load(piece);
-      return new HeaderRow(piece.row.bytes.subarray((height - piece.from) * headerBytes));
+      return new HeaderRow(piece.row.bytes.subarray((height - piece.from) * blockHeaderBytes));
     }
     throw new UselessReplyError(`there is no header of block ${height}`);
   }
@@ -133,7 +133,12 @@ export class MissingHeaders {
   #expect(height: number, hash: Uint8Array, target: ChainHead, row?: HeaderRow): void {
     const known = this.#hashes.get(height);
     if (known !== undefined && !equalBytes(known, hash)) {
-      haltOn(this.#context, target.header.height, evidenceOf(target), row?.bytes.slice(0, headerBytes) ?? known);
+      haltOn(
+        this.#context,
+        target.header.height,
+        headEvidenceOf(target),
+        row?.bytes.slice(0, blockHeaderBytes) ?? known,
+      );
     }
     this.#hashes.set(height, hash);
   }
@@ -159,7 +164,7 @@ export class MissingHeaders {
 const storedKey = ({ to }: BlockRange): string => `${storedPrefix}${to}`;
 const lengthOf = ({ from, to }: BlockRange): number => to - from + 1;
 const headersOf = (range: BlockRange) =>
-  ({ range, question: { want: 'headers', ...range }, bytes: lengthOf(range) * headerBytes }) as const;
+  ({ range, question: { want: 'headers', ...range }, bytes: lengthOf(range) * blockHeaderBytes }) as const;
 
 /** @throws PeerFaultError unless the row ends with the block of this hash, and each is the parent of the next */
 const checkRow = ({ sets }: SyncContext, row: HeaderRow, range: BlockRange, hash: Uint8Array): void => {
@@ -188,7 +193,7 @@ interface Planned {
 const planFirst = (row: HeaderRow, countMax: number, share = 1): Planned => {
   const count = countWithin(row, Math.min(row.count, countMax), replyBytesMax * share);
   const from = row.height(0);
-  return { range: { from, to: from + count - 1 }, row: new HeaderRow(row.bytes.subarray(0, count * headerBytes)) };
+  return { range: { from, to: from + count - 1 }, row: new HeaderRow(row.bytes.subarray(0, count * blockHeaderBytes)) };
 };
 
 function* planRanges(context: SyncContext, headers: MissingHeaders, to: number, blocksMax: number): Generator<Planned> {
@@ -204,14 +209,14 @@ function* planRanges(context: SyncContext, headers: MissingHeaders, to: number, 
 const countWithin = (row: HeaderRow, countMax: number, bytesMax: number): number => {
   let bytes = 0;
   for (let i = 0; i < countMax; i++) {
-    bytes += row.payloadBytes(i) + headerBytes;
+    bytes += row.payloadBytes(i) + blockHeaderBytes;
     if (bytes > bytesMax && i > 0) return i;
   }
   return countMax;
 };
 
-const fetchPayloads = (context: SyncContext, { range, row }: Planned, signal: AbortSignal): Promise<Segment> => {
-  const verify = (payloads: Uint8Array): Segment => {
+const fetchPayloads = (context: SyncContext, { range, row }: Planned, signal: AbortSignal): Promise<BlockSegment> => {
+  const verify = (payloads: Uint8Array): BlockSegment => {
     const fault = findPayloadFault(row, payloads);
     if (fault?.reason === 'wrong_length') throw new UselessReplyError('only some of these payloads');
     if (fault !== undefined) throw new PeerFaultError('bad_blocks', `${fault.reason} at height ${fault.height}`);
@@ -231,19 +236,19 @@ export interface Goal {
 }
 
 /** How much it gets at once. */
-export type Pace = Pick<SyncConfig, 'blockBatchSize' | 'parallelDownloadLimit' | 'validationPipelineSize'>;
+export type DownloadPace = Pick<SyncConfig, 'blockBatchSize' | 'parallelDownloadLimit' | 'validationPipelineSize'>;
 
 /** Downloads and applies everything up to `to`. @throws NoPeerError, LocalFaultError; what was applied before stays */
 export const downloadBlocks = async (
   context: SyncContext,
   headers: MissingHeaders,
   { to, proven }: Goal,
-  pace: Pace,
+  pace: DownloadPace,
   signal: AbortSignal,
 ): Promise<void> => {
   const { blocks, downloads } = context;
   downloads.begin(to - blocks.height);
-  await inOrder(
+  await workInOrder(
     {
       items: planRanges(context, headers, to, pace.blockBatchSize),
       atOnce: pace.parallelDownloadLimit,
@@ -320,7 +325,10 @@ interface OrderedWork<T, R> {
 }
 
 /** Resolves when all results are taken. The first failure ends all work, and rejects when its turn comes. */
-export const inOrder = async <T, R>({ items, atOnce, waiting, work, take }: OrderedWork<T, R>, signal: AbortSignal) => {
+export const workInOrder = async <T, R>(
+  { items, atOnce, waiting, work, take }: OrderedWork<T, R>,
+  signal: AbortSignal,
+) => {
   const controller = new AbortController();
   const both = AbortSignal.any([signal, controller.signal]);
   const queue: Pending<R>[] = [];

@@ -11,7 +11,7 @@ export class SyncArgumentError extends IsochronError {
 }
 
 /** A block as databases give it. @throws SyncArgumentError for what has no bytes */
-export const bytesOf = (field: string, value: unknown): Uint8Array => {
+export const blockBytesOf = (field: string, value: unknown): Uint8Array => {
   if (value instanceof Uint8Array) return value;
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
   throw new SyncArgumentError(field, `a block must be a Uint8Array, got ${value === null ? 'null' : typeof value}`);

@@ -18,7 +18,7 @@ import {
 } from './errors.ts';
 import { faultOfPeers } from './failure.ts';
 
-export interface Wanted<T> {
+export interface WantedBlocks<T> {
   readonly question: Question;
   readonly range: BlockRange;
   /** Length of the reply as far as it is known: with a limit of the bandwidth it is waited for. */
@@ -35,7 +35,11 @@ export interface Wanted<T> {
 const busyMsMin = 50;
 
 /** Asks the best peer, or the next one when that fails. @throws NoPeerError, LocalFaultError, ConflictError */
-export const fetchFromPeers = async <T>(context: SyncContext, wanted: Wanted<T>, signal: AbortSignal): Promise<T> => {
+export const fetchFromPeers = async <T>(
+  context: SyncContext,
+  wanted: WantedBlocks<T>,
+  signal: AbortSignal,
+): Promise<T> => {
   const { peers, downloads, config, clock } = context;
   const { range, isFit = (peer: PeerId) => peers.hasBlocks(peer, range) } = wanted;
   const failed = new Set<PeerId>();
@@ -62,11 +66,11 @@ export const fetchFromPeers = async <T>(context: SyncContext, wanted: Wanted<T>,
 const fetchFrom = async <T>(
   context: SyncContext,
   peer: PeerId,
-  wanted: Wanted<T> & { readonly isRepeated: boolean },
+  wanted: WantedBlocks<T> & { readonly isRepeated: boolean },
   signal: AbortSignal,
 ): Promise<{ readonly value: T } | undefined> => {
   const { question, range, bytes: expected = 0, verify, isRepeated } = wanted;
-  const { ask = (one: PeerId, within: AbortSignal) => request(context, one, question, within) } = wanted;
+  const { ask = (one: PeerId, within: AbortSignal) => requestFromPeer(context, one, question, within) } = wanted;
   const { peers, downloads, monitor, clock, config } = context;
   let received = 0;
   let startedMs = clock.elapsed();
@@ -105,7 +109,7 @@ const fetchFrom = async <T>(
 const bytesMaxOf = ({ want }: Question): number => (want === 'chunk' ? 1_048_576 : replyBytesMax + 131_072);
 
 /** Asks a peer. @throws PeerFaultError for a reply that cannot be one, PeerAwayError, the errors of the link */
-export const request = async (
+export const requestFromPeer = async (
   { link, peers, config, clock, inflate }: SyncContext,
   peer: PeerId,
   question: Question,

@@ -6,7 +6,7 @@ import { delay } from '../../runtime/clock/timing.ts';
 import type { Clock } from '../../runtime/world.ts';
 import { readRow } from './blockFormat.ts';
 import type { SyncContext } from './context.ts';
-import { bytesOf, PeerFaultError, SyncArgumentError } from './errors.ts';
+import { blockBytesOf, PeerFaultError, SyncArgumentError } from './errors.ts';
 import { notFinal, type OwnBlocks } from './ownBlocks.ts';
 
 /** Any source of blocks, such as the cursor of a query. */
@@ -38,7 +38,7 @@ export const fill = async (context: SyncContext, own: OwnBlocks, given: GivenBlo
 async function* batchesOf(given: GivenBlocks, blocksMax: number, clock: Clock): AsyncGenerator<readonly Uint8Array[]> {
   let [batch, bytes]: [Uint8Array[], number] = [[], 0];
   for await (const one of given) {
-    const block = bytesOf('blocks', one);
+    const block = blockBytesOf('blocks', one);
     if (batch.length >= blocksMax || (batch.length > 0 && bytes + block.length > replyBytesMax)) {
       yield batch;
       // Peers and timers have their turn.

@@ -16,7 +16,7 @@ import type { Question } from '../../protocol/ledger/verbs.ts';
 import type { ChainHead, PeerId } from './chain.ts';
 import type { SyncContext } from './context.ts';
 import { ConflictError, PeerAwayError, PeerFaultError } from './errors.ts';
-import { blame, request } from './fetch.ts';
+import { blame, requestFromPeer } from './fetch.ts';
 
 /** Also peers that are not in use: among a few, one liar could hide the end of the chain. */
 export const headsToAsk = ({ peers, config }: SyncContext): number =>
@@ -64,7 +64,7 @@ export const askProven = async <T extends ChainHead>(
   const startedMs = clock.elapsed();
   peers.asked(peer);
   try {
-    const head = await read(await request(context, peer, question, signal), peer);
+    const head = await read(await requestFromPeer(context, peer, question, signal), peer);
     const durationMs = clock.elapsed() - startedMs;
     peers.recordPeerPerformance(peer, { bytes: 0, durationMs, isUseful: true });
     monitor.recordPeerLatency(durationMs, peer);
@@ -102,7 +102,7 @@ export const readProven = async (
 const learnSets = async (context: SyncContext, peer: PeerId, signal: AbortSignal): Promise<void> => {
   const { chain, sets } = context;
   const known = sets.newest.number;
-  const changes = decodeSetChanges(await request(context, peer, { want: 'sets', after: known }, signal));
+  const changes = decodeSetChanges(await requestFromPeer(context, peer, { want: 'sets', after: known }, signal));
   for (const change of changes) {
     const fault = sets.learn(chain, change);
     if (fault !== undefined) throw new PeerFaultError('bad_proof', `${fault} for validator set ${change.set.number}`);
@@ -117,10 +117,10 @@ export const checkAgainst = (context: SyncContext, proven: ChainHead, others: re
   const own = context.blocks.headerAt(height);
   const known = [...(own === undefined ? [] : [{ header: own }]), ...others];
   const other = known.find(({ header }) => header.height === height && !equalBytes(blockHash(header), hash));
-  if (other !== undefined) haltOn(context, height, evidenceOf(proven), evidenceOf(other));
+  if (other !== undefined) haltOn(context, height, headEvidenceOf(proven), headEvidenceOf(other));
 };
 
-export const evidenceOf = ({ header, proof }: ChainHead): Uint8Array =>
+export const headEvidenceOf = ({ header, proof }: ChainHead): Uint8Array =>
   proof === undefined ? encodeHeader(header) : encodeProven({ header, proof });
 
 /** The proofs of two final blocks of one height, which name those who signed both. */

@@ -29,21 +29,21 @@ import { StoreError } from '../../runtime/store/storeErrors.ts';
 import { actor, type ChildDefinition, defineSupervisor, supervisor } from '../../runtime/supervisor/tree.ts';
 import type { StoreValue } from '../../runtime/world.ts';
 import { clockFact, headFact, membersFact } from '../facts.ts';
-import type { Held } from '../membership/held.ts';
+import type { HeldSnapshot } from '../membership/held.ts';
 import { defineNodeActor, type NodeActorWorld, type NodeWorld } from '../world.ts';
 import { takeAnnounced } from './apply.ts';
 import type { PeerLink } from './chain.ts';
 import {
-  draftOf,
+  blockDraftOf,
   judgeBlock,
+  ledgerValidatorsOf,
   nextSet,
   presentMembership,
-  readMembership,
-  validatorsIn,
-  validatorsOf,
+  readForeignMembership,
+  validatorsInBlock,
 } from './content.ts';
 import type { SyncContext } from './context.ts';
-import { createContext, dropLedger, isWhole } from './context.ts';
+import { createContext, dropLedger, isStateAtLastBlock } from './context.ts';
 import { KeyValueMachine } from './keyValue.ts';
 import { type Elector, Proposer, Voter } from './rounds.ts';
 import { type SyncAnswers, SyncRun, syncActors } from './sync.ts';
@@ -83,7 +83,7 @@ class ClusterLedger {
     const options = {
       ...{ link, consensus, chain: identity.cluster, state: this.state, compression: rawDeflate },
       prepare: (signal: AbortSignal) => this.#findOrigin(signal),
-      validators: validatorsOf(this.origin.snapshot),
+      validators: ledgerValidatorsOf(this.origin.snapshot),
       config: world.config.parameters.ledger,
     };
     this.context = createContext(options, world);
@@ -109,7 +109,7 @@ class ClusterLedger {
       sets,
       electors: () => this.#electors(),
       index: () => sets.newest.indexOf(this.#ownKey()),
-      draft: () => draftOf(world, this.state, sets),
+      draft: () => blockDraftOf(world, this.state, sets),
     });
   }
 
@@ -122,7 +122,7 @@ class ClusterLedger {
   async decide(term: number): Promise<void> {
     const { sets } = this.context;
     if (!this.voter.participates) return;
-    if (this.voter.lock === undefined && draftOf(this.#world, this.state, sets) === undefined) return;
+    if (this.voter.lock === undefined && blockDraftOf(this.#world, this.state, sets) === undefined) return;
     const view = Math.max(this.voter.nextView, term * viewsPerTerm);
     if (termOfView(view) !== term) return;
     const decided = await this.#proposer.decide(view);
@@ -151,14 +151,14 @@ class ClusterLedger {
   #learnSet(proven: ProvenHeader, payload: Uint8Array): void {
     const { sets, chain } = this.context;
     if (equalBytes(proven.header.nextSet, sets.newest.hash)) return;
-    const validators = validatorsIn(payload);
+    const validators = validatorsInBlock(payload);
     if (validators !== undefined) sets.learn(chain, { proven, set: nextSet(sets, validators) });
   }
 
   /** The membership whose validators decide on the first block. */
-  get origin(): Held {
+  get origin(): HeldSnapshot {
     const stored = this.#world.store.get(originKey);
-    return stored === undefined ? presentMembership(this.#world) : readMembership(this.#world, stored);
+    return stored === undefined ? presentMembership(this.#world) : readForeignMembership(this.#world, stored);
   }
 
   /**
@@ -169,15 +169,15 @@ class ClusterLedger {
     const { blocks, sets } = this.context;
     if (blocks.height > 0) return;
     const { bus } = this.#world;
-    const ask = async (name: string): Promise<Held> => {
+    const ask = async (name: string): Promise<HeldSnapshot> => {
       const { envelope } = await askVerb(bus, name, 'ledger.origin', {}, { timeoutMs: originWithinMs, signal });
-      return readMembership(this.#world, envelope);
+      return readForeignMembership(this.#world, envelope);
     };
     const answers = await Promise.allSettled(this.others().map(ask));
     const found = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
     const first = found.reduce((a, b) => (b.snapshot.seq < a.snapshot.seq ? b : a), this.origin);
     this.#world.store.put(originKey, first.envelope as StoreValue);
-    sets.begin(validatorsOf(first.snapshot));
+    sets.begin(ledgerValidatorsOf(first.snapshot));
   }
 }
 
@@ -282,7 +282,7 @@ const openLedger = (world: NodeActorWorld): ClusterLedger => {
   let reason = 'the state is not that of the last block';
   try {
     const ledger = new ClusterLedger(world);
-    if (isWhole(ledger.context)) return ledger;
+    if (isStateAtLastBlock(ledger.context)) return ledger;
   } catch (error) {
     if (!(error instanceof IsochronError) || error instanceof StoreError) throw error;
     reason = error.message;

@@ -17,14 +17,14 @@ import { readRow } from './blockFormat.ts';
 import type { BlockStore } from './blockStore.ts';
 import type { BlockFormat, BlockRange, ChainHead, PeerId } from './chain.ts';
 import type { SyncContext } from './context.ts';
-import { type Goal, inOrder, type Pace } from './download.ts';
+import { type DownloadPace, type Goal, workInOrder } from './download.ts';
 import { LocalFaultError, PeerAwayError, PeerFaultError, UselessReplyError } from './errors.ts';
-import { blame, fetchFromPeers, request } from './fetch.ts';
+import { blame, fetchFromPeers, requestFromPeer } from './fetch.ts';
 import { haltOn } from './heads.ts';
-import type { Segment } from './segment.ts';
+import type { BlockSegment } from './segment.ts';
 
 /** The headers of stored blocks refer to one another, whatever the hashes of the chain are made of. */
-const segmentOf = (row: readonly BlockHeader[], blocks: readonly Uint8Array[], before: Uint8Array): Segment => {
+const segmentOf = (row: readonly BlockHeader[], blocks: readonly Uint8Array[], before: Uint8Array): BlockSegment => {
   let parent = before;
   const headers = row.map((header) => {
     const encoded = encodeHeader({ ...header, parent });
@@ -73,7 +73,7 @@ export class OwnBlocks {
       if (header.height > blocks.height && header.height <= known) throw new PeerAwayError('unknown');
       if (header.height <= known + 1) throw notFinal(header.height);
       from = Math.floor((known + header.height) / 2);
-      given = decodeBlocks(await request(this.#context, peer, { want: 'blocks', from, to: from }, signal));
+      given = decodeBlocks(await requestFromPeer(this.#context, peer, { want: 'blocks', from, to: from }, signal));
     }
   }
 
@@ -162,11 +162,11 @@ export class OwnBlocks {
   // ── From peers ────────────────────────────────────────────────────────────
 
   /** Gets and applies everything up to a height. @throws NoPeerError, ConflictError, LocalFaultError */
-  async download({ to, proven }: Goal, pace: Pace, signal: AbortSignal): Promise<void> {
+  async download({ to, proven }: Goal, pace: DownloadPace, signal: AbortSignal): Promise<void> {
     const { blocks, downloads } = this.#context;
     const size = Math.ceil(pace.blockBatchSize * downloads.share);
     downloads.begin(to - blocks.height);
-    await inOrder(
+    await workInOrder(
       {
         items: rangesUpTo(blocks, to, size),
         atOnce: pace.parallelDownloadLimit,

@@ -28,7 +28,7 @@ import type { KnownSets } from './validatorSets.ts';
 
 // ── The head ──────────────────────────────────────────────────────────────────
 
-export interface Draft {
+export interface BlockDraft {
   readonly payload: Uint8Array;
   readonly stateRoot: Uint8Array;
   readonly timeMs: number;
@@ -50,7 +50,7 @@ interface ProposerOptions {
   readonly electors: () => readonly Elector[];
   /** Index of this validator in the present set; −1 if it is not in it yet. */
   readonly index: () => number;
-  readonly draft: () => Draft | undefined;
+  readonly draft: () => BlockDraft | undefined;
 }
 
 type BlockFailure = 'NO_QUORUM' | 'BEHIND';

@@ -22,9 +22,9 @@ import {
 import type { Store, StoreValue } from '../../runtime/world.ts';
 import type { PeerId } from './chain.ts';
 import type { SyncContext } from './context.ts';
-import { inOrder } from './download.ts';
+import { workInOrder } from './download.ts';
 import { LocalFaultError, NoPeerError, PeerFaultError, UselessReplyError } from './errors.ts';
-import { fetchFromPeers, request } from './fetch.ts';
+import { fetchFromPeers, requestFromPeer } from './fetch.ts';
 import { askProven, checkAgainst, headsToAsk, readProven } from './heads.ts';
 
 // ── Offers ──────────────────────────────────────────────────────────────────
@@ -163,7 +163,7 @@ const fetchChunks = async (
   // All of a small state comes with the first one.
   const region = Math.max(regionBuckets, await fetchNext(0, buckets, signal));
   staged.dropOthers();
-  await inOrder(
+  await workInOrder(
     {
       items: Array.from({ length: Math.ceil(buckets / region) }, (_, i) => i * region),
       atOnce: context.config.parallelDownloadLimit,
@@ -189,13 +189,13 @@ const fetchChunk = (
   const { height, stateRoot } = offer.proven.header;
   const question = { want: 'chunk', height, ...wanted, at: 0 } as const;
   const ask = async (peer: PeerId, within: AbortSignal): Promise<Uint8Array> => {
-    const bytes = await request(context, peer, question, within);
+    const bytes = await requestFromPeer(context, peer, question, within);
     const first = decodePart(bytes);
     if (first === undefined) return bytes;
     if (first.length > longChunkBytesMax) throw new PeerFaultError('too_large', `a chunk of ${first.length} bytes`);
     const parts = [first.part];
     for (let at = first.part.length; at < first.length; ) {
-      const next = decodePart(await request(context, peer, { ...question, at }, within));
+      const next = decodePart(await requestFromPeer(context, peer, { ...question, at }, within));
       if (next === undefined || next.part.length === 0) throw new UselessReplyError('only a part of this chunk');
       parts.push(next.part);
       at += next.part.length;

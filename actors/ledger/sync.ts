@@ -18,7 +18,7 @@ import {
   defineActor,
 } from '../../runtime/define.ts';
 import type { SyncContext } from './context.ts';
-import { downloadBlocks, type Goal, MissingHeaders, type Pace, repairBlocks } from './download.ts';
+import { type DownloadPace, downloadBlocks, type Goal, MissingHeaders, repairBlocks } from './download.ts';
 import { LocalFaultError, NoPeerError, PeerAwayError, TooFewPeersError } from './errors.ts';
 import { Failures, faultOfPeers } from './failure.ts';
 import { evidenceKey, findTarget, type ReadHead, readProven } from './heads.ts';
@@ -29,7 +29,7 @@ import { installBest } from './snapshots.ts';
 const repairEveryMs = 60_000;
 
 /** Each block is here before the next one is asked for. */
-const oneByOne: Pace = { blockBatchSize: 1, parallelDownloadLimit: 1, validationPipelineSize: 0 };
+const oneByOne: DownloadPace = { blockBatchSize: 1, parallelDownloadLimit: 1, validationPipelineSize: 0 };
 
 /** Gets what is missing. `look` alone sets the goal; the stages of the strategies work towards it. */
 export class SyncRun {
@@ -145,7 +145,7 @@ export class SyncRun {
     if (isNeeded) await this.#headers.link(proven, signal);
   }
 
-  async downloadBlocks(signal: AbortSignal, pace: Pace = this.context.config): Promise<void> {
+  async downloadBlocks(signal: AbortSignal, pace: DownloadPace = this.context.config): Promise<void> {
     if (this.own === undefined) await downloadBlocks(this.context, this.#headers, this.#found, pace, signal);
     else await this.own.download(this.#found, pace, signal);
   }

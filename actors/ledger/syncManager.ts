@@ -16,8 +16,8 @@ import { actor, defineSupervisor } from '../../runtime/supervisor/tree.ts';
 import type { Store, World } from '../../runtime/world.ts';
 import { takeAnnounced } from './apply.ts';
 import type { Announced, PeerId, StateMachine } from './chain.ts';
-import { type ChainOptions, createContext, dropLedger, isWhole, type SyncContext } from './context.ts';
-import { bytesOf, LocalFaultError, MissingBlockError, SyncArgumentError } from './errors.ts';
+import { type ChainOptions, createContext, dropLedger, isStateAtLastBlock, type SyncContext } from './context.ts';
+import { blockBytesOf, LocalFaultError, MissingBlockError, SyncArgumentError } from './errors.ts';
 import { blame } from './fetch.ts';
 import { fill, type GivenBlocks } from './fill.ts';
 import { DownloadCoordinator, SyncBlockValidator } from './library.ts';
@@ -206,7 +206,7 @@ export class SyncManager {
     const { own } = this.#run;
     const { from, proof = new Uint8Array() } = announced;
     try {
-      const block = bytesOf('block', announced.block);
+      const block = blockBytesOf('block', announced.block);
       return own?.announce(from, block) ?? takeAnnounced(this.context, { block, proof }) !== 'ahead';
     } catch (error) {
       // With a fault of this node, the synchronisation begins, fails for the same reason and shows it.
@@ -329,7 +329,7 @@ export class SyncManager {
     requireHeights({ height });
     const { blocks } = this.context;
     const isHere = height === blocks.height || this.block(height) !== undefined;
-    return blocks.last !== undefined && isHere && isWhole(this.context);
+    return blocks.last !== undefined && isHere && isStateAtLastBlock(this.context);
   }
 
   // ── Peers ─────────────────────────────────────────────────────────────────
@@ -374,7 +374,7 @@ const openChain = (options: SyncManagerOptions, world: World): SyncContext => {
   const open = (): SyncContext =>
     createContext({ ...options, state: typeof state === 'function' ? state(world.store) : state }, world);
   const parts = open();
-  if (isWhole(parts) || typeof state !== 'function') return parts;
+  if (isStateAtLastBlock(parts) || typeof state !== 'function') return parts;
   dropLedger(world, 'the state is not that of the last block');
   return open();
 };

@@ -14,7 +14,7 @@ import { memo } from '../../runtime/memory.ts';
 import { clusterNow } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 
-export interface Held {
+export interface HeldSnapshot {
   /** As it was signed. */
   readonly envelope: unknown;
   readonly snapshot: Snapshot;
@@ -23,15 +23,15 @@ export interface Held {
 type HeldWorld = Pick<NodeActorWorld, 'clock' | 'config' | 'facts' | 'identity' | 'log' | 'memory' | 'store'>;
 
 const key = 'membership.snapshot';
-const held = memo('membership.held', (): Held | undefined => undefined);
+const held = memo('membership.held', (): HeldSnapshot | undefined => undefined);
 
 /** Undefined before the first valid one. */
-export const heldSnapshot = (world: Pick<NodeActorWorld, 'memory'>): Held | undefined => held.of(world);
+export const heldSnapshot = (world: Pick<NodeActorWorld, 'memory'>): HeldSnapshot | undefined => held.of(world);
 
 const expectedBy = ({ config, identity }: HeldWorld) => ({ systemKey: config.systemKey, clusterId: identity.cluster });
 
 /** The stored snapshot. A damaged one, or one of an earlier cluster in this directory, is logged and ignored. */
-const storedSnapshot = (world: HeldWorld): Held | undefined => {
+const storedSnapshot = (world: HeldWorld): HeldSnapshot | undefined => {
   const envelope = world.store.get(key);
   if (envelope === undefined) return undefined;
   try {
@@ -47,7 +47,7 @@ const storedSnapshot = (world: HeldWorld): Held | undefined => {
  * Reads the snapshot of the node's files and the stored one, and holds the newer.
  * @throws MembershipError if neither is valid
  */
-export const openSnapshot = (world: HeldWorld): Held => {
+export const openSnapshot = (world: HeldWorld): HeldSnapshot => {
   const stored = held.of(world) ?? storedSnapshot(world);
   const opened = newerOf(world, stored);
   held.set(world, opened);
@@ -55,7 +55,7 @@ export const openSnapshot = (world: HeldWorld): Held => {
 };
 
 /** @throws MembershipError if the file is not valid and there is no other */
-const newerOf = (world: HeldWorld, stored: Held | undefined): Held => {
+const newerOf = (world: HeldWorld, stored: HeldSnapshot | undefined): HeldSnapshot => {
   const envelope = world.config.membership;
   try {
     const snapshot = verifySnapshot(envelope, expectedBy(world));
@@ -72,7 +72,11 @@ const newerOf = (world: HeldWorld, stored: Held | undefined): Held => {
  * @returns undefined if it is in force already
  * @throws MembershipError naming why it must not replace the present one; StoreError, and then nothing has changed
  */
-export const takeSnapshot = (world: HeldWorld, envelope: unknown, from: 'admin' | 'member'): Held | undefined => {
+export const takeSnapshot = (
+  world: HeldWorld,
+  envelope: unknown,
+  from: 'admin' | 'member',
+): HeldSnapshot | undefined => {
   const present = held.of(world)?.snapshot;
   const snapshot = verifyNext(envelope, { ...expectedBy(world), nowMs: clusterNow(world) }, present);
   if (present !== undefined) {

@@ -30,7 +30,7 @@ import type { AnswersOf } from '../../runtime/define.ts';
 import { memo } from '../../runtime/memory.ts';
 import { clusterNow, membersFact, presenceFact, replacedFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { type Held, heldSnapshot, openSnapshot, takeSnapshot } from './held.ts';
+import { type HeldSnapshot, heldSnapshot, openSnapshot, takeSnapshot } from './held.ts';
 import { changedPlace, resumePlace } from './namesakes.ts';
 import { type Follower, fetchFrom, takeOffered, takePushed } from './taking.ts';
 
@@ -103,7 +103,7 @@ const take = (world: NodeActorWorld, envelope: unknown, from: 'admin' | 'member'
 };
 
 /** What this node tells of a snapshot that it has taken. */
-const announce = (world: NodeActorWorld, taken: Held, before: Held | undefined): void => {
+const announce = (world: NodeActorWorld, taken: HeldSnapshot, before: HeldSnapshot | undefined): void => {
   const { log, self } = world;
   const { snapshot } = taken;
   // Those that were removed must learn it before their server refuses them.
@@ -116,7 +116,7 @@ const announce = (world: NodeActorWorld, taken: Held, before: Held | undefined):
 };
 
 /** Whether the snapshot lists this node, with its key. */
-const isListed = ({ identity }: NodeActorWorld, held: Held | undefined): boolean =>
+const isListed = ({ identity }: NodeActorWorld, held: HeldSnapshot | undefined): boolean =>
   held?.snapshot.members.some(({ name, peerId }) => name === identity.name && peerId === identity.peerId) === true;
 
 // ── It is passed on ──────────────────────────────────────────────────────────
@@ -173,7 +173,7 @@ const someOf = ({ identity, random }: NodeActorWorld, names: readonly string[]):
 };
 
 /** No answer does no harm: the node is away, or its version does not know the verb. */
-const offerTo = (world: NodeActorWorld, name: string, { snapshot }: Held): void =>
+const offerTo = (world: NodeActorWorld, name: string, { snapshot }: HeldSnapshot): void =>
   void askVerb(world.bus, name, 'membership.offer', standingOf(snapshot)).catch(orNothing);
 
 // ── Status ───────────────────────────────────────────────────────────────────

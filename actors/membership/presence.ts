@@ -18,7 +18,7 @@ import { openMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { decidePlace, namesakes, namesakeText, ownMachine } from './namesakes.ts';
-import { type Moment, sightings } from './sightings.ts';
+import { type ClockReadings, sightings } from './sightings.ts';
 
 /** How far the signed time of a message may differ from the time here, ms. */
 const windowMs = 5 * 60_000;
@@ -146,7 +146,7 @@ const othersOf = ({ facts, identity }: NodeActorWorld): Names =>
     .filter(({ name, role }) => role !== 'client' && name !== identity.name)
     .map(({ name }) => name);
 
-export const momentOf = ({ clock }: Pick<NodeActorWorld, 'clock'>): Moment => ({
+export const momentOf = ({ clock }: Pick<NodeActorWorld, 'clock'>): ClockReadings => ({
   nowMs: clock.now(),
   elapsedMs: clock.elapsed(),
 });
@@ -218,7 +218,7 @@ class Lookout {
   }
 
   /** The members in doubt, and one that is not. */
-  #askSome(at: Moment): void {
+  #askSome(at: ClockReadings): void {
     const seen = sightings.of(this.#world);
     const unsure = namesakes.of(this.#world).unsure();
     const doubtful = [...new Set([...this.#hints, ...unsure, ...seen.doubtful(), ...seen.silent(silentMs, at)])].slice(

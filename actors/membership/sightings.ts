@@ -10,7 +10,7 @@ const unansweredMax = 2;
 const key = 'presence.seen';
 
 /** The same moment on both clocks of this node, ms. */
-export interface Moment {
+export interface ClockReadings {
   /** Wall clock, Unix. */
   readonly nowMs: number;
   readonly elapsedMs: number;
@@ -40,7 +40,7 @@ export class Sightings {
   version = 0;
 
   /** Members that are new are unknown; those that have left the membership are forgotten. */
-  follow(names: readonly string[], at: Moment): void {
+  follow(names: readonly string[], at: ClockReadings): void {
     const kept = new Set(names);
     for (const name of this.#all.keys()) if (!kept.has(name)) this.#all.delete(name);
     for (const name of names) if (!this.#all.has(name)) this.#all.set(name, unseen(at));
@@ -79,7 +79,7 @@ export class Sightings {
   }
 
   /** The member has said something, or answered. */
-  heard(name: string, lateMs: number, at: Moment, count?: number): void {
+  heard(name: string, lateMs: number, at: ClockReadings, count?: number): void {
     const seen = this.#all.get(name);
     if (seen === undefined) return;
     seen.heardMs = at.nowMs;
@@ -93,20 +93,20 @@ export class Sightings {
    * It did not answer in time. A server closes connections that give no sign of life, so whoever was not heard for
    * `goneMs` has none: only a server that has missed its end still counts it as connected.
    */
-  unanswered(name: string, at: Moment, goneMs: number): void {
+  unanswered(name: string, at: ClockReadings, goneMs: number): void {
     const seen = this.#all.get(name);
     if (seen === undefined || ++seen.unanswered < unansweredMax) return;
     this.#become(seen, at.elapsedMs - seen.heardAtMs > goneMs ? 'gone' : 'hung', at);
   }
 
   /** The bus knows no connection of that name. */
-  gone(name: string, at: Moment): void {
+  gone(name: string, at: ClockReadings): void {
     const seen = this.#all.get(name);
     if (seen !== undefined) this.#become(seen, 'gone', at);
   }
 
   /** This node has lost its own connection, so it cannot tell anything of the others. */
-  lose(at: Moment): void {
+  lose(at: ClockReadings): void {
     for (const seen of this.#all.values()) this.#become(seen, 'unknown', at);
   }
 
@@ -121,7 +121,7 @@ export class Sightings {
   }
 
   /** Members that are not gone but were not heard for so long. */
-  silent(forMs: number, { elapsedMs }: Moment): readonly string[] {
+  silent(forMs: number, { elapsedMs }: ClockReadings): readonly string[] {
     return this.#where(({ state, heardAtMs }) => state !== 'gone' && elapsedMs - heardAtMs > forMs);
   }
 
@@ -140,7 +140,7 @@ export class Sightings {
   }
 
   /** A state that only continues after a time without knowledge keeps its beginning. */
-  #become(seen: Sighting, state: SightState, { nowMs }: Moment): void {
+  #become(seen: Sighting, state: SightState, { nowMs }: ClockReadings): void {
     if (seen.state === state) return;
     const { before } = seen;
     if (state === 'unknown') seen.before = { state: seen.state, sinceMs: seen.sinceMs };
@@ -164,7 +164,7 @@ export class Sightings {
   }
 
   /** What an earlier process knew. A damaged entry counts as missing. */
-  load(store: Pick<Store, 'get'>, at: Moment): void {
+  load(store: Pick<Store, 'get'>, at: ClockReadings): void {
     const { count, members } = recordOf(store.get(key));
     if (typeof count === 'number') this.#count = count;
     for (const [name, value] of Object.entries(recordOf(members))) {
@@ -186,7 +186,7 @@ const recordOf = (value: StoreValue | undefined): Readonly<Record<string, StoreV
     ? (value as Readonly<Record<string, StoreValue>>)
     : {};
 
-const unseen = ({ nowMs, elapsedMs }: Moment): Sighting => ({
+const unseen = ({ nowMs, elapsedMs }: ClockReadings): Sighting => ({
   state: 'unknown',
   sinceMs: nowMs,
   heardMs: null,

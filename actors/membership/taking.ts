@@ -5,7 +5,7 @@
 import { type Asker, askVerb } from '../../bus/asks.ts';
 import type { BusRequest } from '../../bus/bus.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { mayBeNewer, type Standing } from '../../protocol/membership/successor.ts';
+import { type MembershipStanding, mayBeNewer } from '../../protocol/membership/successor.ts';
 import { laterFields, type Snapshot } from '../../protocol/membership/types.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { audit } from '../../runtime/audit.ts';
@@ -47,7 +47,7 @@ export const takePushed = (
 /** A node offers a snapshot. */
 export const takeOffered = (
   follower: Follower,
-  { from, payload }: BusRequest<Standing>,
+  { from, payload }: BusRequest<MembershipStanding>,
 ): VerbReply<'membership.offer'> => {
   const wanted = mayBeNewer(payload, follower.present());
   if (wanted) void fetchFrom(follower, from, payload);
@@ -58,7 +58,7 @@ export const takeOffered = (
  * Asks for a snapshot until a node gives it. It asks the first one twice, because a server that reloads may lose a
  * reply.
  */
-export const fetchFrom = async (follower: Follower, name: string, { hash }: Standing): Promise<void> => {
+export const fetchFrom = async (follower: Follower, name: string, { hash }: MembershipStanding): Promise<void> => {
   const { holders } = follower;
   const known = holders.get(hash);
   if (known !== undefined) return void known.push(name);

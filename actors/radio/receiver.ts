@@ -3,7 +3,7 @@
  * drops frames.
  */
 
-import { type CaptureCounts, type CsiFrame, type CsiSource, SourceError } from '../../hardware/ports.ts';
+import { type CaptureCounts, type CsiFrame, type CsiSource, damagedIn, SourceError } from '../../hardware/ports.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 import type { Clock } from '../../runtime/world.ts';
 import type { Collection } from './window.ts';
@@ -24,11 +24,7 @@ export interface ReceiverOptions {
 
 const nothing: Readonly<CaptureCounts> = { bytes: 0, frames: 0, others: 0, damaged: {} };
 
-/** Records that could not be used. */
-export const damagedIn = ({ damaged }: Readonly<CaptureCounts>): number =>
-  Object.values(damaged).reduce((sum, count) => sum + count, 0);
-
-export class Receiver {
+export class RadioReceiver {
   readonly #options: ReceiverOptions;
   readonly #collections = new Set<Collection>();
   /** Frames by second, the newest last. */

@@ -6,6 +6,7 @@ import type { BusRequest } from '../../bus/bus.ts';
 import { amplitudesOf } from '../../hardware/csi/amplitudes.ts';
 import { openCsi } from '../../hardware/open.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
+import { damagedIn } from '../../hardware/ports.ts';
 import { type SamplerContext, samplerMachine } from '../../machines/sampler.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -14,7 +15,6 @@ import { delay } from '../../runtime/clock/timing.ts';
 import { type ActorDefinition, type AnswersOf, type EffectsOf, hears } from '../../runtime/define.ts';
 import { aloneFact, clockFact, configFact, featuresFact, membersFact, resyncFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { damagedIn } from './receiver.ts';
 import { measuredOf, type OpenRadio, Sampling } from './sampling.ts';
 import { Collection, snrOfFrames } from './window.ts';
 

@@ -12,7 +12,7 @@ import { pilotTimes } from '../../protocol/time/featureConfig.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 import { anchorOf, clusterNow, configFact, membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { Receiver } from './receiver.ts';
+import { RadioReceiver } from './receiver.ts';
 import { type Pilots, simulatedRadio } from './simulated.ts';
 import { Collection, estimateOf, type Measured, windowFrom } from './window.ts';
 
@@ -35,7 +35,7 @@ export const measuredOf = (estimate: Estimate | null): Measured => (estimate && 
 export class Sampling {
   readonly #world: NodeActorWorld;
   readonly #open: OpenRadio;
-  readonly receiver: Receiver;
+  readonly receiver: RadioReceiver;
   #collection: Collection | undefined;
   /** The last known members, and the other ends of this node's links among them. */
   #known: { readonly members: readonly Member[]; readonly peers: ReadonlyMap<string, Member> } = {
@@ -51,7 +51,7 @@ export class Sampling {
   constructor(world: NodeActorWorld, open: OpenRadio) {
     this.#world = world;
     this.#open = open;
-    this.receiver = new Receiver({
+    this.receiver = new RadioReceiver({
       open: (signal) => this.#opened(signal),
       isStale: () => this.#isStale(),
       clock: world.clock,

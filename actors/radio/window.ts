@@ -1,5 +1,5 @@
 /** One measurement window: when it is, the frames received in it, and the channel that they show. Pure. */
-import { type Amplitudes, amplitudesOf, shapeOf } from '../../hardware/csi/amplitudes.ts';
+import { type Amplitudes, amplitudesOf, frameShapeOf } from '../../hardware/csi/amplitudes.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
 import type { EstimateTrouble, MeasurementWindow } from '../../machines/sampler.ts';
 import type { FeatureConfig } from '../../protocol/messages.ts';
@@ -62,7 +62,7 @@ export class Collection {
 
   add(sender: string, frame: CsiFrame): void {
     this.heard++;
-    const key = `${sender} ${shapeOf(frame)}`;
+    const key = `${sender} ${frameShapeOf(frame)}`;
     const group = this.#groups.get(key) ?? { sender, frames: [] };
     if (group.frames.length === this.#framesMax) return;
     if (group.frames.length === 0 && this.#groups.size === groupsMax) return;

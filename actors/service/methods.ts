@@ -15,7 +15,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { matProof } from '../../protocol/identity/featureKeys.ts';
 import { serverAt } from '../../protocol/membership/multiaddr.ts';
 import type { ServiceKeys, ServiceMethodName, ServiceReply, ServiceRequest } from '../../protocol/service/methods.ts';
-import { type Question, type Verb, type VerbReply, verbs } from '../../protocol/verbs.ts';
+import { type GivenRequest, type Verb, type VerbReply, verbs } from '../../protocol/verbs.ts';
 import type { FactReader } from '../../runtime/facts.ts';
 import type { Memory } from '../../runtime/memory.ts';
 import { clockFact, membersFact, validityOf } from '../facts.ts';
@@ -36,7 +36,7 @@ type ServiceMethods = {
   readonly [M in ServiceMethodName]: (request: ServiceRequest<M>) => Promise<ServiceReply<M>>;
 };
 
-const ask = async <V extends Verb>(node: ServedNode, verb: V, request: Question<V>): Promise<VerbReply<V>> => {
+const ask = async <V extends Verb>(node: ServedNode, verb: V, request: GivenRequest<V>): Promise<VerbReply<V>> => {
   const { bus, identity, askOwn } = node;
   const { answeredBy, askedBy }: VerbSpec = verbs[verb];
   if (!answeredBy.includes(identity.role)) {

@@ -27,8 +27,8 @@ import { compareBytes } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Member, Members } from '../../protocol/membership/types.ts';
 import {
-  type Answer,
-  type Coordinator,
+  type CoordinatorMessage,
+  type ElectionAnswer,
   type ElectionMessage,
   type Heartbeat,
   nextTerm,
@@ -248,7 +248,7 @@ const electionReceivers = (world: NodeActorWorld): ReceiversOf<typeof electionMa
     return last !== undefined && (term < last.term || (term === last.term && seq <= last.seq));
   };
 
-  const strongerThanUs = ({ member, message }: OpenedMessage<ElectionMessage | Answer>) =>
+  const strongerThanUs = ({ member, message }: OpenedMessage<ElectionMessage | ElectionAnswer>) =>
     isStronger({ mac: member.mac, uptimeS: message.uptimeS, rttMs: message.rttMs }, strength(world), order);
   const heard = (name: string, term: number, announced: boolean) =>
     ({ type: 'head.heard', name, term, atMs: clock.elapsed(), announced }) as const;
@@ -300,7 +300,7 @@ const electionReceivers = (world: NodeActorWorld): ReceiversOf<typeof electionMa
 };
 
 type ClaimTopic = 'election.heartbeat' | 'election.coordinator' | 'election.election';
-type HeadClaim = Heartbeat | Coordinator | ElectionMessage;
+type HeadClaim = Heartbeat | CoordinatorMessage | ElectionMessage;
 
 const leads = ({ head }: ElectionContext, self: string): boolean => head?.name === self;
 

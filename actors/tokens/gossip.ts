@@ -17,7 +17,7 @@ import { clockFact, epochNow, membersFact, staleFact } from '../facts.ts';
 import { type OpenedMessage, openMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { entriesMessages, head, learnTokens, listTokens, revoke, takeNews } from './issuedTokens.ts';
+import { entriesMessages, gossipHeader, learnTokens, listTokens, revokeTokens, takeNews } from './issuedTokens.ts';
 import { revocations } from './revocations.ts';
 
 /** From this number of validators on, one partner a round spreads news too slowly on a lossy network. */
@@ -46,7 +46,7 @@ const digestSource = (world: NodeActorWorld): (() => Uint8Array | undefined) => 
     const { version } = known;
     if (last?.version === version && last.epoch === epoch) return last.bytes;
     const digest = {
-      ...head(world, epoch),
+      ...gossipHeader(world, epoch),
       type: 'gossip_digest',
       count: known.count(epoch),
       setHash: known.hash(epoch),
@@ -234,6 +234,6 @@ export const gossip = defineNodeActor({
   states: (state) => [state(staleFact, (snapshot) => snapshot.hasTag('heard') && !snapshot.hasTag('confirmed'))],
   answers: (world): AnswersOf<typeof gossipMachine> => ({
     'mat.list': (_snapshot, { payload }) => listTokens(world, payload),
-    'mat.revoke': (_snapshot, request) => revoke(world, request),
+    'mat.revoke': (_snapshot, request) => revokeTokens(world, request),
   }),
 });

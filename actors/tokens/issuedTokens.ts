@@ -214,7 +214,7 @@ const tokensOf = async (
 // ── Revoking ─────────────────────────────────────────────────────────────────
 
 /** Revokes a token by its id, or all valid tokens of a device or a pseudonym; the audit log names each. */
-export const revoke = async (
+export const revokeTokens = async (
   world: NodeActorWorld,
   request: BusRequest<VerbRequest<'mat.revoke'>>,
 ): Promise<VerbReply<'mat.revoke'>> => {
@@ -253,7 +253,7 @@ const revokeAll = (world: NodeActorWorld, matIds: readonly string[]): boolean =>
 };
 
 /** The first fields of every message about revocations. */
-export const head = (world: NodeActorWorld, epoch: number) =>
+export const gossipHeader = (world: NodeActorWorld, epoch: number) =>
   ({ from: world.identity.mac, version: revocations.of(world).known.version, epoch }) as const;
 
 /** The signed messages that carry these revocations. */
@@ -265,7 +265,12 @@ export const entriesMessages = (
   const count = Math.ceil(revocations.length / gossipEntriesMax);
   return Array.from({ length: count }, (_, at) => {
     const part = revocations.slice(at * gossipEntriesMax, (at + 1) * gossipEntriesMax);
-    const gossip = { ...head(world, epoch), type: 'gossip', revocations: part, matCount: countTokens(world) } as const;
+    const gossip = {
+      ...gossipHeader(world, epoch),
+      type: 'gossip',
+      revocations: part,
+      matCount: countTokens(world),
+    } as const;
     return signMessage(gossip, world.identity.cluster, world.identity.sign);
   });
 };

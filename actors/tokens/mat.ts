@@ -22,7 +22,15 @@ import { audit } from '../../runtime/audit.ts';
 import { type AnswersOf, hears } from '../../runtime/define.ts';
 import { oncePerBurst } from '../../runtime/log/logBurst.ts';
 import { memo } from '../../runtime/memory.ts';
-import { checkEpoch, clockFact, clusterNow, epochNow, membersFact, staleFact, toleratedNow } from '../facts.ts';
+import {
+  assertEpochTolerated,
+  clockFact,
+  clusterNow,
+  epochNow,
+  membersFact,
+  staleFact,
+  toleratedNow,
+} from '../facts.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { recordIssued } from './issuedTokens.ts';
@@ -37,7 +45,7 @@ import {
   newToken,
   pendingOf,
   prepareAll,
-  RoundError,
+  SigningRoundError,
   signable,
   signTogether,
   type TokenRequest,
@@ -59,7 +67,7 @@ const queueMax = 1_024;
  */
 const issue = async (world: NodeActorWorld, to: string, request: TokenRequest): Promise<MatReply> => {
   const { epoch, proof } = request;
-  checkEpoch(world, epoch);
+  assertEpochTolerated(world, epoch);
   if (proof !== undefined) await checkProof(world, { ...request, proof });
   const isAlone = thresholdOf(world) === 1;
   const token = isAlone ? await signAlone(world, request) : await pendingOf(world).token(request);
@@ -245,7 +253,7 @@ export const mat = defineNodeActor({
       updateGroupKeys: () => updateGroupKeys(world),
       prepareAll: (_input, signal) => prepareAll(world, signal),
       signTogether: (round) =>
-        round === null ? Promise.reject(new RoundError('nobody was chosen')) : signTogether(world, round),
+        round === null ? Promise.reject(new SigningRoundError('nobody was chosen')) : signTogether(world, round),
     };
   },
   hears: () => {

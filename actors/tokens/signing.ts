@@ -15,7 +15,7 @@ import { decodeMat, drawMatId } from '../../protocol/tokens/mats.ts';
 import type { CommitmentJson, MatReply, SignRequest } from '../../protocol/tokens/verbs.ts';
 import { signedBytes, unsigned } from '../../protocol/wire.ts';
 import { deadline, deferred, delay } from '../../runtime/clock/timing.ts';
-import { checkEpoch, clusterNow, membersFact } from '../facts.ts';
+import { assertEpochTolerated, clusterNow, membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { signer, type WorkOutcome } from './signer.ts';
 
@@ -137,7 +137,7 @@ const othersWithinMs = 100;
 /** Time limit for one validator: a part takes 9 to 18 ms, a stock of commitments about as long. */
 const partWithinMs = 1_500;
 
-export class RoundError extends Error implements RoundFailure {
+export class SigningRoundError extends Error implements RoundFailure {
   readonly silent: readonly string[];
   readonly cheated: readonly string[];
 
@@ -186,11 +186,11 @@ export const prepareAll = async (world: NodeActorWorld, signal: AbortSignal): Pr
   return { ...stock };
 };
 
-/** Round two: returns the signed token. @throws RoundError with the validators that were silent or cheated */
+/** Round two: returns the signed token. @throws SigningRoundError with the validators that were silent or cheated */
 export const signTogether = async (world: NodeActorWorld, { call, signers }: Round): Promise<Uint8Array> => {
   const asked = pendingOf(world).requestOf(call);
   const members = world.facts.get(membersFact);
-  if (asked === undefined || !members) throw new RoundError('the request for this token has timed out');
+  if (asked === undefined || !members) throw new SigningRoundError('the request for this token has timed out');
   const chosen = [...signers].sort((a, b) => a.commitment.index - b.commitment.index);
   const issuers = chosen.flatMap(({ name }) => members.byName(name)?.mac ?? []);
   const { signed, withSignature } = unsigned(newToken(world, asked, issuers), world.identity.cluster);
@@ -211,7 +211,7 @@ export const signTogether = async (world: NodeActorWorld, { call, signers }: Rou
     const cheated = chosen.filter(({ commitment }) => indices.includes(commitment.index)).map(({ name }) => name);
     const message = errorText(error);
     for (const name of cheated) leaveOut(world, 'cheated', name, message);
-    throw new RoundError(message, { cheated });
+    throw new SigningRoundError(message, { cheated });
   }
 };
 
@@ -233,7 +233,7 @@ const partsOf = async (
   const silent = chosen.filter((_, at) => settled[at]?.status === 'rejected').map(({ name }) => name);
   for (const [at, one] of settled.entries())
     if (one.status === 'rejected') leaveOut(world, 'silent', chosen[at]?.name ?? '', String(one.reason));
-  if (silent.length > 0) throw new RoundError('a validator did not sign', { silent });
+  if (silent.length > 0) throw new SigningRoundError('a validator did not sign', { silent });
   return settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
 };
 
@@ -269,7 +269,7 @@ export const signable = (world: NodeActorWorld, { token, commitments }: SignRequ
   if (mat.region !== matRegion) throw new UnsignableError('region');
   if (mat.ttlMs !== matTtlMs) throw new UnsignableError('ttlMs');
   if (Math.abs(mat.issuedAtMs - clusterNow(world)) > beaconFreshnessMs) throw new UnsignableError('issuedAtMs');
-  checkEpoch(world, mat.epoch);
+  assertEpochTolerated(world, mat.epoch);
   return mat;
 };
 

@@ -2,8 +2,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Records } from '../../actors/delivery/records.ts';
-import { schema, tablesName } from '../../actors/delivery/schema.ts';
+import { DeliveryRecords } from '../../actors/delivery/records.ts';
+import { deliverySchema, deliveryTablesName } from '../../actors/delivery/schema.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { NodeTables } from '../../runtime/store/tables.ts';
 import { bar, figure, type Part, quantile, type Scale } from '../report.ts';
@@ -24,11 +24,11 @@ export const rows = async ({ rounds, say }: Scale): Promise<Part> => {
   const directory = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   const files = new NodeTables((name) => join(directory, `${name}.sqlite`), clock);
   try {
-    const tables = files.open(tablesName, schema);
+    const tables = files.open(deliveryTablesName, deliverySchema);
     say(`writes ${count} deliveries`);
     for (let from = 0; from < count; from += filledAtOnce)
       await tables.write(() => tables.change(fill, from + 1, from + filledAtOnce));
-    const records = new Records(tables);
+    const records = new DeliveryRecords(tables);
     const p99: number[] = [];
     for (let round = 0; round < rounds; round++) {
       const times: number[] = [];

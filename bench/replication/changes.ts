@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { utf8 } from '../../protocol/bytes.ts';
 import { hashOf } from '../../replication/messages/change.ts';
-import type { Found } from '../../replication/region/comparing.ts';
+import type { FoundFile } from '../../replication/region/comparing.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 import { bar, figure, findPeers, median, type Part } from '../report.ts';
 import { clock, type Load, openPlace, openRegion, type Place } from './regions.ts';
@@ -14,7 +14,7 @@ const atOnce = 1_000;
 const documentOf = (i: number) => ({ name: `document ${i}`, count: i });
 
 /** A small file as a program would write it. */
-export const foundOf = (i: number): Found => {
+export const foundOf = (i: number): FoundFile => {
   const data = utf8(JSON.stringify(documentOf(i)));
   const file = {
     kind: 'file',

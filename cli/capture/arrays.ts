@@ -2,9 +2,9 @@
 import { closeSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { FileError } from '../../cluster/errors.ts';
 import { measuredTones } from '../../hardware/csi/measured.ts';
-import { scaleOf } from '../../hardware/csi/scale.ts';
+import { csiScaleOf } from '../../hardware/csi/scale.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
-import { type ArrayToWrite, product, widthOf } from '../../hardware/saved/arrays.ts';
+import { type ArrayToWrite, longestLineOf, product } from '../../hardware/saved/arrays.ts';
 import { matOf } from '../../hardware/saved/matlab.ts';
 import { npzOf } from '../../hardware/saved/numpy.ts';
 import { detailNames, detailTexts } from '../../hardware/saved/savedFrames.ts';
@@ -24,7 +24,7 @@ const fileBytesMax = 2 ** 32 - 1;
 const numberBytes = { complex64: 8, float64: 8, int16: 2 } as const;
 /** Bytes of an element, at most: texts take the most in an `.npz`. */
 const elementBytes = (array: ArrayToWrite): number =>
-  array.type === 'text' ? 4 * widthOf(array) : numberBytes[array.type];
+  array.type === 'text' ? 4 * longestLineOf(array) : numberBytes[array.type];
 /** Names and sizes before each array. */
 const headBytesMax = 1_024;
 
@@ -52,7 +52,7 @@ export class FrameArrays {
       frame: rest,
       places: this.#placesOf(frame),
       csi: values,
-      scale: this.#isScaled ? 1 : scaleOf(frame),
+      scale: this.#isScaled ? 1 : csiScaleOf(frame),
     });
     this.#receivers = Math.max(this.#receivers, frame.receivers);
     this.#transmitters = Math.max(this.#transmitters, frame.transmitters);

@@ -45,7 +45,7 @@ const senderDocument = ({ name, frames, snr, rssi, last, followed }: CapturedRad
   entropyBits: orNull(followed?.history.entropyBits),
 });
 
-export const summaryDocument = ({ source, format, counts, tally, elapsedMs }: Figures) => ({
+export const captureSummaryDocument = ({ source, format, counts, tally, elapsedMs }: Figures) => ({
   summary: {
     source,
     format,

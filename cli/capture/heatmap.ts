@@ -1,10 +1,10 @@
 /** A picture of numbers in colours, as a PNG within an SVG: thousands of rectangles would be slow to show. */
 import { crc32, deflateSync } from 'node:zlib';
 
-export type Colour = readonly [red: number, green: number, blue: number];
+export type RgbColour = readonly [red: number, green: number, blue: number];
 
 /** Colours between the given ones, which stand at equal distances. */
-const blend = (colours: readonly Colour[]): readonly Colour[] =>
+const blend = (colours: readonly RgbColour[]): readonly RgbColour[] =>
   Array.from({ length: 255 }, (_, i) => {
     const at = (i / 254) * (colours.length - 1);
     const [low, high] = [colours[Math.floor(at)], colours[Math.min(colours.length - 1, Math.floor(at) + 1)]];
@@ -51,7 +51,7 @@ const nothing = 255;
 export const heatmap = (
   width: number,
   height: number,
-  colours: readonly Colour[],
+  colours: readonly RgbColour[],
   valueAt: (column: number, row: number) => number,
 ): string => {
   const pixels = Buffer.alloc((width + 1) * height);

@@ -43,7 +43,7 @@ export interface Raster {
   readonly phases: Float32Array;
 }
 
-export class History {
+export class CaptureHistory {
   readonly #tones: number;
   #steps: Step[] = [];
   #framesAStep = 1;

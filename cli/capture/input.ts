@@ -5,7 +5,7 @@ import { FileError, UsageError } from '../../cluster/errors.ts';
 import type { ByteStream } from '../../hardware/csi/capture.ts';
 import { Elapsed, unixUsOf } from '../../hardware/csi/frameTime.ts';
 import { turnedFlat } from '../../hardware/csi/phase.ts';
-import { scaleOf } from '../../hardware/csi/scale.ts';
+import { csiScaleOf } from '../../hardware/csi/scale.ts';
 import { openCsi } from '../../hardware/open.ts';
 import { type CaptureCounts, type CsiFrame, type CsiSource, csiFrame } from '../../hardware/ports.ts';
 import { readMac } from '../../protocol/bytes.ts';
@@ -138,7 +138,7 @@ const timeTest = (name: string, text: string, nowMs: number): Test => {
 };
 
 /** Chooses frames by what `--only` names, such as `core=0,modulation=HE,from=5s,to=20s`. */
-export class Choice {
+export class FrameFilter {
   readonly #tests: readonly Test[];
   readonly #elapsed = new Elapsed();
   /** Names that no frame has had so far. */
@@ -180,7 +180,7 @@ export const valuesAsAsked = (args: Arguments): ((frame: CsiFrame) => CsiFrame) 
   return (given) => {
     let frame = given;
     if (isScaled) {
-      const scale = scaleOf(frame);
+      const scale = csiScaleOf(frame);
       if (scale === undefined && isFirst)
         throw new UsageError('--scaled: this capture does not tell the RSSI of its frames');
       isFirst = false;

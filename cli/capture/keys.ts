@@ -2,7 +2,7 @@
  * `capture device.csv validator.pcap --keys`: whether two recordings, one of each end of a link, would have made keys. The
  * ends speak as in a cluster (docs/hardware.md), in windows of the same time.
  */
-import { amplitudesOf, shapeOf } from '../../hardware/csi/amplitudes.ts';
+import { amplitudesOf, frameShapeOf } from '../../hardware/csi/amplitudes.ts';
 import { Elapsed, unixUsOf } from '../../hardware/csi/frameTime.ts';
 import type { CsiFrame, CsiSource } from '../../hardware/ports.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -26,7 +26,7 @@ interface Heard {
   readonly usable: Uint8Array;
 }
 
-export interface Recording {
+export interface ChannelRecording {
   readonly receivers: number;
   readonly transmitters: number;
   readonly tones: readonly number[];
@@ -40,13 +40,13 @@ interface Kind {
 }
 
 /** The frames of the sender and kind that came most often; undefined if there are none with a time. */
-export const recordingOf = async (source: CsiSource, signal: AbortSignal): Promise<Recording | undefined> => {
+export const recordingOf = async (source: CsiSource, signal: AbortSignal): Promise<ChannelRecording | undefined> => {
   const elapsed = new Elapsed();
   const kinds = new Map<string, Kind>();
   for await (const frame of source.frames(signal)) {
     const seconds = elapsed.at(frame);
     if (seconds === undefined) continue;
-    const key = `${frame.sender} ${shapeOf(frame)}`;
+    const key = `${frame.sender} ${frameShapeOf(frame)}`;
     const kind = kinds.get(key) ?? { first: frame, frames: [] };
     kind.frames.push({ frame, seconds });
     kinds.set(key, kind);
@@ -66,7 +66,7 @@ export const recordingOf = async (source: CsiSource, signal: AbortSignal): Promi
 // ── Both in the same form ───────────────────────────────────────────────────
 
 /** The recording with only the tones that both chips measure, in the same order. */
-const atTones = (recording: Recording, tones: readonly number[]): Recording => {
+const atTones = (recording: ChannelRecording, tones: readonly number[]): ChannelRecording => {
   const places = tones.map((tone) => recording.tones.indexOf(tone));
   const picked = <Numbers extends Float64Array | Uint8Array>(all: Numbers): Numbers => {
     const own = all.slice(0, (all.length / recording.tones.length) * tones.length) as Numbers;
@@ -84,7 +84,7 @@ const atTones = (recording: Recording, tones: readonly number[]): Recording => {
   return { ...recording, tones, heard };
 };
 
-const usableTones = ({ heard, tones }: Recording): readonly number[] => {
+const usableTones = ({ heard, tones }: ChannelRecording): readonly number[] => {
   const [first] = heard;
   return tones.filter((_, place) => first?.usable[place] === 1);
 };
@@ -99,7 +99,7 @@ const [shiftMax, shiftStep] = [5, 0.05];
 const comparedSeconds = 60;
 
 /** Amplitudes of all frames in steps of time, without their mean: what changes. */
-const changesOf = (recording: Recording, from: number): ReadonlyMap<number, Float64Array> => {
+const changesOf = (recording: ChannelRecording, from: number): ReadonlyMap<number, Float64Array> => {
   const heard = recording.heard.filter(({ at }) => at >= from - shiftMax && at < from + comparedSeconds);
   const places = heard[0]?.values.length ?? 0;
   const mean = new Float64Array(places);
@@ -132,7 +132,7 @@ const likeness = (
 };
 
 /** Seconds by which the second recording is late: where both change most alike. */
-const shiftBetween = (a: Recording, b: Recording, startA: number, startB: number): number => {
+const shiftBetween = (a: ChannelRecording, b: ChannelRecording, startA: number, startB: number): number => {
   const [changesA, changesB] = [changesOf(a, startA), changesOf(b, startB)];
   const steps = Math.round(shiftMax / shiftStep);
   const all = Array.from({ length: 2 * steps + 1 }, (_, i) => i - steps);
@@ -145,7 +145,7 @@ const shiftBetween = (a: Recording, b: Recording, startA: number, startB: number
 /** Shortest time from one window to the next, seconds: less would measure the same twice. */
 const spacingMin = 0.5;
 
-const windowsOf = (recording: Recording, role: 'device' | 'validator', from: number, spacing: number) => {
+const windowsOf = (recording: ChannelRecording, role: 'device' | 'validator', from: number, spacing: number) => {
   const frames = new Map<number, Heard[]>();
   for (const one of recording.heard) {
     const window = Math.floor((one.at - from) / spacing);
@@ -165,13 +165,13 @@ const windowsOf = (recording: Recording, role: 'device' | 'validator', from: num
 };
 
 /** Time in which `sampleCount` frames come at most times. */
-const spacingOf = ({ heard }: Recording): number => {
+const spacingOf = ({ heard }: ChannelRecording): number => {
   const steps = heard.slice(sampleCount).map(({ at }, i) => at - (heard[i]?.at ?? at));
   return 1.5 * (steps.sort((a, b) => a - b)[Math.floor(0.75 * steps.length)] ?? 0);
 };
 
 /** Where the comparison begins in each recording, seconds. */
-const startsOf = (a: Recording, b: Recording): readonly [number, number] => {
+const startsOf = (a: ChannelRecording, b: ChannelRecording): readonly [number, number] => {
   const [startA, startB] = [a.heard[0]?.at ?? 0, b.heard[0]?.at ?? 0];
   const [endA, endB] = [a.heard.at(-1)?.at ?? 0, b.heard.at(-1)?.at ?? 0];
   // Times without a zone may be hours off. Then both recordings are assumed to begin together.
@@ -181,7 +181,7 @@ const startsOf = (a: Recording, b: Recording): readonly [number, number] => {
 };
 
 /** The windows that both ends have measured at the same time, and by how many seconds the second clock is late. */
-const windowsOfBoth = (device: Recording, validator: Recording) => {
+const windowsOfBoth = (device: ChannelRecording, validator: ChannelRecording) => {
   const [startA, startB] = startsOf(device, validator);
   const shiftSeconds = shiftBetween(device, validator, startA, startB);
   const spacing = Math.max(spacingMin, spacingOf(device), spacingOf(validator));
@@ -251,7 +251,7 @@ const agreeInTurn = (pairs: ReturnType<typeof windowsOfBoth>['pairs'], config: A
   return { bits, refused };
 };
 
-export interface KeysFound {
+export interface CaptureKeyFigures {
   /** Windows that both ends have measured. */
   readonly windows: number;
   readonly tones: number;
@@ -285,7 +285,7 @@ const freshBitsOf = (
   return typeof freshBits === 'number' ? freshBits : 0;
 };
 
-export const findKeys = (first: Recording, second: Recording): KeysFound => {
+export const findKeys = (first: ChannelRecording, second: ChannelRecording): CaptureKeyFigures => {
   const common = usableTones(first).filter((tone) => usableTones(second).includes(tone));
   const tones = common.toSorted((a, b) => a - b);
   const { pairs, shiftSeconds } = windowsOfBoth(atTones(first, tones), atTones(second, tones));
@@ -315,7 +315,7 @@ export const findKeys = (first: Recording, second: Recording): KeysFound => {
 };
 
 /** What a person reads of it. */
-export const keyLines = (found: KeysFound): readonly string[] => {
+export const keyLines = (found: CaptureKeyFigures): readonly string[] => {
   const { agreements, agreed, commonBits, freshBits, isEnough, refused, shiftSeconds, tones, windows } = found;
   const reasons = Object.entries(refused).map(([code, times]) => `${times} × ${code}`);
   const clocks =

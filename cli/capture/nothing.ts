@@ -1,15 +1,15 @@
 /** Why `capture` has no frame to show, and what helps. */
 import { amplitudesInstead, columnsMissing, listShortened } from '../../hardware/csi/esp32.ts';
 import type { CsiSource } from '../../hardware/ports.ts';
-import { macText } from '../../protocol/bytes.ts';
+import { macWithColons } from '../../protocol/bytes.ts';
 import { count } from '../render/text.ts';
-import type { Choice } from './input.ts';
+import type { FrameFilter } from './input.ts';
 
 interface Asked {
   /** As the source was typed. */
   readonly name: string;
   readonly source: CsiSource;
-  readonly choice: Choice | undefined;
+  readonly choice: FrameFilter | undefined;
   readonly sender: string | undefined;
   /** Other senders that were heard. */
   readonly strangers: ReadonlySet<string>;
@@ -38,10 +38,10 @@ const whyNotChosen = ({ choice, sender, source, strangers }: Asked): string => {
     return `no frame has '${[...choice.unknown].join("', '")}', which --only names; they have ${[...choice.known, 'sender', 'channel', 'bandwidthMhz'].join(', ')}`;
   if (sender === undefined || (choice !== undefined && strangers.size === 0))
     return `none of ${count(counts.frames, 'frame')} is as --only says`;
-  const heard = [...strangers].map(macText).join(', ');
+  const heard = [...strangers].map(macWithColons).join(', ');
   return heard === ''
-    ? `no frame of ${macText(sender)}: captures of this format (${format}) do not tell who sent a frame`
-    : `no frame of ${macText(sender)}; heard: ${heard}`;
+    ? `no frame of ${macWithColons(sender)}: captures of this format (${format}) do not tell who sent a frame`
+    : `no frame of ${macWithColons(sender)}; heard: ${heard}`;
 };
 
 export const whyNothing = (asked: Asked): string => {

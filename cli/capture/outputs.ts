@@ -9,7 +9,7 @@ import { FrameArrays } from './arrays.ts';
 import type { CsvRows } from './csv.ts';
 import { FeaturesFile, frameDocument, refuseOtherFiles } from './formats.ts';
 import { Picture } from './picture.ts';
-import type { Tally } from './table.ts';
+import type { FrameTally } from './table.ts';
 
 /** The first head in our `.npz`. NumPy writes others, also before an array of the same name. */
 const npzHead = `\x14\0\b\b\0\0\0\0!${'\0'.repeat(13)}\x07\0\0\0csi.npy`;
@@ -87,7 +87,7 @@ export class Outputs {
   }
 
   /** @param made what the tally made of the frame */
-  add(frame: CsiFrame, number: number, made: ReturnType<Tally['add']>): void {
+  add(frame: CsiFrame, number: number, made: ReturnType<FrameTally['add']>): void {
     const { output } = this.#context;
     if (made !== undefined) this.#features?.add(made.sender, made.window);
     if (this.#csv !== undefined) output.write(this.#csv.add(frame));

@@ -3,10 +3,10 @@ import { amplitudesOf } from '../../hardware/csi/amplitudes.ts';
 import { Elapsed } from '../../hardware/csi/frameTime.ts';
 import { turnedFlat } from '../../hardware/csi/phase.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
-import { macText } from '../../protocol/bytes.ts';
+import { macWithColons } from '../../protocol/bytes.ts';
 import { count } from '../render/text.ts';
-import { amplitudeColours, type Colour, heatmap, phaseColours } from './heatmap.ts';
-import { History } from './history.ts';
+import { amplitudeColours, heatmap, phaseColours, type RgbColour } from './heatmap.ts';
+import { CaptureHistory } from './history.ts';
 
 /** Senders that are followed until it is known which was heard most, and panels of each. */
 const [sendersMax, panelsMax] = [8, 16];
@@ -14,7 +14,7 @@ const [sendersMax, panelsMax] = [8, 16];
 interface Panel {
   readonly title: string;
   readonly tones: readonly number[];
-  readonly history: History;
+  readonly history: CaptureHistory;
 }
 
 interface Followed {
@@ -54,7 +54,7 @@ export class Picture {
   #panelOf(followed: Followed, key: string, title: string, tones: Int16Array): Panel | undefined {
     const known = followed.panels.get(key);
     if (known !== undefined || followed.panels.size >= panelsMax) return known;
-    const made = { title, tones: [...tones], history: new History(tones.length) };
+    const made = { title, tones: [...tones], history: new CaptureHistory(tones.length) };
     followed.panels.set(key, made);
     return made;
   }
@@ -72,7 +72,7 @@ export class Picture {
     // One axis for all of them.
     const end = Math.max(...shown.map(({ history }) => history.lastSeconds));
     for (const { history } of shown) history.lastSeconds = end;
-    const who = sender === '' ? '' : ` from ${macText(sender)}`;
+    const who = sender === '' ? '' : ` from ${macWithColons(sender)}`;
     return drawing(`${source}: ${count(followed.frames, 'frame')}${who}`, shown);
   }
 }
@@ -100,7 +100,7 @@ const ticks = (from: number, to: number): readonly number[] => {
   return all;
 };
 
-const axes = (x: number, y: number, tones: readonly number[], { end, lastSeconds }: History): string => {
+const axes = (x: number, y: number, tones: readonly number[], { end, lastSeconds }: CaptureHistory): string => {
   const [low = 0, high = 0] = [tones[0], tones.at(-1)];
   const times = ticks(0, end).map((time) => {
     const at = Math.round(x + (time / end) * mapWidth);
@@ -147,7 +147,7 @@ const panelDrawing = ({ title, tones, history }: Panel, y: number): string => {
   const map = (
     x: number,
     values: Float32Array,
-    colours: readonly Colour[],
+    colours: readonly RgbColour[],
     scaled: (value: number) => number,
   ): string => {
     const url = heatmap(columns, high - low + 1, colours, (column, row) => {
@@ -168,7 +168,7 @@ const panelDrawing = ({ title, tones, history }: Panel, y: number): string => {
 };
 
 /** Colours from one end of a scale to the other, with their meaning. */
-const legend = (x: number, colours: readonly Colour[], name: string, from: string, to: string): string => {
+const legend = (x: number, colours: readonly RgbColour[], name: string, from: string, to: string): string => {
   const url = heatmap(colours.length, 1, colours, (column) => column / (colours.length - 1));
   const [bar, end] = [x + mapWidth - 150, x + mapWidth - 30];
   return [

@@ -1,6 +1,14 @@
 /** What `capture` shows of the frames so far: a row for each sender, damaged records with their reasons, and a plot. */
-import { amplitudesOf, averaged, ChannelHistory, type ChannelWindow, shapeOf } from '../../hardware/csi/amplitudes.ts';
+
+import {
+  amplitudesOf,
+  averaged,
+  ChannelHistory,
+  type ChannelWindow,
+  frameShapeOf,
+} from '../../hardware/csi/amplitudes.ts';
 import type { CaptureCounts, CsiFrame } from '../../hardware/ports.ts';
+import { damagedIn } from '../../hardware/ports.ts';
 import { freshBitsMin } from '../../protocol/radio/entropy.ts';
 import type { Paint } from '../output.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
@@ -58,7 +66,7 @@ const follow = (sender: CapturedRadio, shape: Shape, last: CsiFrame, window: Cha
   sender.followed.history.add(window);
 };
 
-export class Tally {
+export class FrameTally {
   readonly senders = new Map<string, CapturedRadio>();
   readonly snr = new Mean();
   frames = 0;
@@ -89,7 +97,7 @@ export class Tally {
 
   /** Beyond the limit, shapes are not remembered. */
   #shapeOf({ shapes }: CapturedRadio, frame: CsiFrame): Shape {
-    const key = shapeOf(frame);
+    const key = frameShapeOf(frame);
     const known = shapes.get(key);
     if (known !== undefined) return known;
     const made = { frames: 0, filling: [] };
@@ -122,17 +130,14 @@ export interface Figures {
   readonly source: string;
   readonly format: string;
   readonly counts: Readonly<CaptureCounts>;
-  readonly tally: Tally;
+  readonly tally: FrameTally;
   readonly elapsedMs: number;
   /** A file is read at full speed, so `elapsedMs` is not the duration of the capture. */
   readonly isFile: boolean;
 }
 
-export const damagedIn = ({ damaged }: Readonly<CaptureCounts>): number =>
-  Object.values(damaged).reduce((sum, count) => sum + count, 0);
-
 /** The entropy of a capture is that of the sender with the most frames. */
-export const entropyOf = ({ busiest }: Tally): number | null => busiest?.followed?.history.entropyBits ?? null;
+export const entropyOf = ({ busiest }: FrameTally): number | null => busiest?.followed?.history.entropyBits ?? null;
 
 /** Rows of the table; senders with the most frames come first. */
 const sendersShown = 10;
@@ -167,7 +172,7 @@ export const secondsOf = ({ tally, elapsedMs, isFile }: Figures, firstUs: number
   return isFile || elapsedMs === 0 ? undefined : elapsedMs / 1_000;
 };
 
-export interface TableOptions {
+export interface CaptureTableOptions {
   readonly paint: Paint;
   /** Columns of the terminal; undefined without one. */
   readonly width: number | undefined;
@@ -176,7 +181,7 @@ export interface TableOptions {
 
 const staticNote = ': the channel changes too little for keys (docs/hardware.md, "What has to move")';
 
-export const captureLines = (figures: Figures, { paint, width, seconds }: TableOptions): readonly string[] => {
+export const captureLines = (figures: Figures, { paint, width, seconds }: CaptureTableOptions): readonly string[] => {
   const { source, format, counts, tally } = figures;
   const senders = [...tally.senders.values()].sort((a, b) => b.frames - a.frames);
   const perSecond = (frames: number): string => (seconds === undefined ? '-' : (frames / seconds).toFixed(1));

@@ -15,7 +15,7 @@ import { otherContent } from '../../cluster/files/read.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { keepNewest, type Membership, openMembership } from '../../cluster/members.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
-import { isBackup, readBackup, writeBackup as writeItems } from '../../runtime/keyed/backup.ts';
+import { isBackup, readBackup, writeActorBackup } from '../../runtime/keyed/backup.ts';
 import { isServer, openPlace } from '../../runtime/keyed/places.ts';
 import { restoreItems } from '../../runtime/keyed/restoring.ts';
 import type { Arguments, Context } from '../command.ts';
@@ -53,7 +53,7 @@ const backupActors = async ({ clock, cwd, output }: Context, name: string, from:
   if (existsSync(file) && !(await isBackup(file))) throw otherContent(file, 'this backup');
   const place = await openPlace(isServer(from) ? from : resolve(cwd, from));
   try {
-    const actors = await writeItems(file, place.items(), clock.now());
+    const actors = await writeActorBackup(file, place.items(), clock.now());
     output.result({ file, actors }, () => `${file} has ${count(actors, 'actor')}. It is not encrypted.`);
   } finally {
     await place.close();
@@ -69,7 +69,7 @@ const secrecyOf = (isForDeputies: boolean, isLocked: boolean): string => {
 
 // ── Restore ─────────────────────────────────────────────────────────────────
 
-export const restore = async (context: Context, args: Arguments): Promise<undefined> => {
+export const restoreCluster = async (context: Context, args: Arguments): Promise<undefined> => {
   const { cwd, output } = context;
   const file = resolve(cwd, args.required('file'));
   if (existsSync(file) && (await isBackup(file))) return restoreActors(context, file, args);

@@ -3,12 +3,12 @@ import { UsageError } from '../../cluster/errors.ts';
 import { type CsiFrame, type CsiSource, SourceError } from '../../hardware/ports.ts';
 import { every, pause } from '../../runtime/clock/timing.ts';
 import { CsvRows } from '../capture/csv.ts';
-import { summaryDocument } from '../capture/formats.ts';
-import { Choice, type Input, inputOf, openInputs, valuesAsAsked } from '../capture/input.ts';
-import { findKeys, keyLines, type Recording, recordingOf } from '../capture/keys.ts';
+import { captureSummaryDocument } from '../capture/formats.ts';
+import { FrameFilter, type Input, inputOf, openInputs, valuesAsAsked } from '../capture/input.ts';
+import { type ChannelRecording, findKeys, keyLines, recordingOf } from '../capture/keys.ts';
 import { whyNothing } from '../capture/nothing.ts';
 import { filesToWrite, Outputs } from '../capture/outputs.ts';
-import { captureLines, type Figures, plotOrNotice, secondsOf, Tally } from '../capture/table.ts';
+import { captureLines, type Figures, FrameTally, plotOrNotice, secondsOf } from '../capture/table.ts';
 import type { Arguments, Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { inlineScreen, type Screen } from '../terminal.ts';
@@ -45,9 +45,9 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
   signal.addEventListener('abort', () => ended.abort(), { once: true });
   const forMs = args.number('for');
   const timer = forMs === undefined ? undefined : clock.after(forMs, () => ended.abort());
-  const choice = (): Choice | undefined => {
+  const choice = (): FrameFilter | undefined => {
     const only = args.text('only');
-    return only === undefined ? undefined : new Choice(only, clock.now());
+    return only === undefined ? undefined : new FrameFilter(only, clock.now());
   };
   try {
     if (args.flag('keys')) return await showKeys(context, names, inputs, ended.signal);
@@ -82,13 +82,13 @@ const showKeys = async (
 ): Promise<ExitCode> => {
   if (inputs.length !== 2 || inputs.some(({ isFile }) => !isFile))
     throw new UsageError('--keys: expected two files, the recordings of both ends of a link');
-  const recordings: Recording[] = [];
+  const recordings: ChannelRecording[] = [];
   for (const [at, input] of inputs.entries()) {
     const recording = await recordingOf(await openInputs([input], context, signal), signal);
     if (recording === undefined) throw new UsageError(`--keys: ${names[at]} has no frames with a time`);
     recordings.push(recording);
   }
-  const [first, second] = recordings as [Recording, Recording];
+  const [first, second] = recordings as [ChannelRecording, ChannelRecording];
   const found = findKeys(first, second);
   context.output.result({ keys: found }, () => keyLines(found).join('\n'));
   return found.isEnough ? exitCodes.ok : exitCodes.failure;
@@ -100,7 +100,7 @@ const readColumns = async (
   source: CsiSource,
   signal: AbortSignal,
   args: Arguments,
-  choice: Choice | undefined,
+  choice: FrameFilter | undefined,
 ): Promise<void> => {
   const sender = args.mac('sender');
   let left = args.number('frames') ?? Number.POSITIVE_INFINITY;
@@ -124,7 +124,7 @@ interface Opened {
   readonly isFile: boolean;
   readonly ended: AbortController;
   readonly outputs: Outputs;
-  readonly choice: Choice | undefined;
+  readonly choice: FrameFilter | undefined;
   /** Whether standard output has the table, and not the rows of `--csv`. */
   readonly isTable: boolean;
 }
@@ -133,7 +133,7 @@ class Capture {
   readonly #context: Context;
   readonly #args: Arguments;
   readonly #opened: Opened;
-  readonly #tally = new Tally();
+  readonly #tally = new FrameTally();
   readonly #startMs: number;
   readonly #screen: Screen | undefined;
   /** MAC of the only sender whose frames count. */
@@ -262,6 +262,7 @@ class Capture {
     }
     this.#screen?.draw(this.#lines());
     this.#screen?.close();
-    if (this.#screen === undefined) output.result(summaryDocument(this.#figures), () => this.#lines().join('\n'));
+    if (this.#screen === undefined)
+      output.result(captureSummaryDocument(this.#figures), () => this.#lines().join('\n'));
   }
 }

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { type Complete, RootCommand, script, type Command as TabCommand } from '@bomb.sh/tab';
 import { mainFile, programText, shellWord } from '../../cluster/commandText.ts';
 import { clusterPaths } from '../../cluster/files/clusterFiles.ts';
-import { findCluster, Records } from '../../cluster/findCluster.ts';
+import { ClusterRecords, findCluster } from '../../cluster/findCluster.ts';
 import { fromBase64, fromUtf8 } from '../../protocol/bytes.ts';
 import {
   type Arguments,
@@ -66,7 +66,7 @@ const candidates = (kind: Completes, context: Context): readonly string[] => {
   try {
     switch (kind) {
       case 'cluster':
-        return new Records(context.env).live().map(({ dir }) => dir);
+        return new ClusterRecords(context.env).live().map(({ dir }) => dir);
       case 'node':
         return memberNames(findCluster(context).dir);
       case 'directory':

@@ -3,7 +3,7 @@ import { askVerb } from '../../bus/asks.ts';
 import { BusUnavailableError, NoRespondersError } from '../../bus/errors.ts';
 import { commandText } from '../../cluster/commandText.ts';
 import {
-  type Address,
+  type ActorAddress,
   addressOf,
   askAbout,
   callerName,
@@ -61,7 +61,7 @@ const assertHost = async (
 };
 
 /** @throws UnknownIdError, which lists the known ids */
-const childOf = async (connection: OperatorConnection, address: Address): Promise<TreeNode> => {
+const childOf = async (connection: OperatorConnection, address: ActorAddress): Promise<TreeNode> => {
   const tree = await askAbout(connection, address, 'supervisor.tree', {});
   const child = findInTree(tree, address.id);
   if (child !== undefined) return child;
@@ -81,7 +81,7 @@ const steer = async (
   action: ControlAction,
   context: Context,
   connection: OperatorConnection,
-  address: Address,
+  address: ActorAddress,
   status: TreeNode['status'] | undefined,
 ): Promise<ExitCode> => {
   const { id, isBare } = address;

@@ -2,12 +2,12 @@
 import { callerName } from '../../cluster/connect.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
-import { contribute, remove, reshare, verify } from '../delivery/circle.ts';
-import { create, tendDealings, upgrade } from '../delivery/dealing.ts';
+import { contributeParts, removeHolder, startReshare, verifyHolders } from '../delivery/circle.ts';
+import { create, startUpgrade, tendDealings } from '../delivery/dealing.ts';
 import { type Action, connectServer, onlyArgument, register, titleOf } from '../delivery/holders.ts';
 import { log, name } from '../delivery/log.ts';
-import { check, combine, confirm as confirmShare, key, print, request } from '../delivery/shares.ts';
-import { holders, status } from '../delivery/status.ts';
+import { check, combine, confirmShare, key, print, requestShare } from '../delivery/shares.ts';
+import { showHolders, status } from '../delivery/status.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
@@ -107,7 +107,26 @@ const tendingAfter =
   };
 
 const actions: Readonly<Record<string, Action>> = {
-  ...{ key, register: tendingAfter(register), create, request, confirm: confirmShare, check, print, combine },
-  ...{ reshare, contribute, verify, remove },
-  ...{ status: tendingAfter(status), holders, log, name, retry, repair, restore, upgrade, profile },
+  ...{
+    key,
+    register: tendingAfter(register),
+    create,
+    request: requestShare,
+    confirm: confirmShare,
+    check,
+    print,
+    combine,
+  },
+  ...{ reshare: startReshare, contribute: contributeParts, verify: verifyHolders, remove: removeHolder },
+  ...{
+    status: tendingAfter(status),
+    holders: showHolders,
+    log,
+    name,
+    retry,
+    repair,
+    restore,
+    upgrade: startUpgrade,
+    profile,
+  },
 };

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { ClusterUnavailableError } from '../../cluster/errors.ts';
 import { clusterIn, realDir } from '../../cluster/files/clusterFiles.ts';
-import { type ClusterRecord, findCluster, isAlive, Records } from '../../cluster/findCluster.ts';
+import { type ClusterRecord, ClusterRecords, findCluster, isAlive } from '../../cluster/findCluster.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 import type { Clock } from '../../runtime/world.ts';
 import type { Arguments, Context } from '../command.ts';
@@ -10,7 +10,7 @@ import { type ExitCode, WaitTimeoutError } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 
 export const ls = async ({ env, output }: Context): Promise<undefined> => {
-  const rows = new Records(env)
+  const rows = new ClusterRecords(env)
     .live()
     .map(({ temporary: _, ...record }) => ({ cluster: clusterIn(record.dir), ...record }));
   output.result({ clusters: rows }, () =>
@@ -36,7 +36,7 @@ export const down = async (context: Context, args: Arguments): Promise<ExitCode 
   const { clock, output, signal } = context;
   const record = find(context, args.text('dir'));
   if (record === undefined) {
-    const others = new Records(context.env).live().map(({ dir }) => dir);
+    const others = new ClusterRecords(context.env).live().map(({ dir }) => dir);
     output.result({ stopped: false, dir: null, pid: null }, () =>
       others.length === 0 ? 'Nothing is running.' : `That cluster is not running; others are: ${others.join(', ')}`,
     );
@@ -51,7 +51,7 @@ export const down = async (context: Context, args: Arguments): Promise<ExitCode 
 
 /** Also finds a cluster that is still starting, for a `down` right after `up -d`. */
 const find = (context: Context, given: string | undefined): ClusterRecord | undefined => {
-  const records = new Records(context.env);
+  const records = new ClusterRecords(context.env);
   if (given !== undefined) return records.recordOf(realDir(resolve(context.cwd, given)));
   try {
     return findCluster(context).record;

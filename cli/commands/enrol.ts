@@ -5,7 +5,7 @@ import { callerName, connectOperator, type OperatorConnection, validatorNames } 
 import { FileError } from '../../cluster/errors.ts';
 import { readGiven } from '../../cluster/files/read.ts';
 import { listed } from '../../cluster/view.ts';
-import { faultOfMac, macText, readMac } from '../../protocol/bytes.ts';
+import { faultOfMac, macWithColons, readMac } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { enrolledMax } from '../../protocol/identity/verbs.ts';
 import { wordsOf } from '../../protocol/text.ts';
@@ -136,7 +136,7 @@ export function* devicesIn(source: string, text: string): Generator<NumberedDevi
 
 /** @param before the last device with this MAC; the same device may stand in several lines @throws FileError */
 const checkMac = (source: string, { deviceMac, kexKey, line }: NumberedDevice, before?: NumberedDevice): void => {
-  const mac = macText(deviceMac);
+  const mac = macWithColons(deviceMac);
   const fault = faultOfMac(deviceMac);
   if (fault !== undefined)
     throw new FileError(source, `line ${line}`, `expected the MAC of one device, got ${fault} ${mac}`);

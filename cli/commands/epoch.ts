@@ -5,12 +5,12 @@ import { gatherTimeoutMsDefault } from '../../cluster/gather.ts';
 import {
   type ClusterView,
   disagreements,
-  epochAt,
+  epochAndPhaseAt,
   headOf,
   isAgreed,
   type NodeView,
+  nodeStatusOf,
   skewOf,
-  statusOf,
 } from '../../cluster/view.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { FeatureConfigReply } from '../../protocol/time/verbs.ts';
@@ -72,7 +72,13 @@ const documentOf = (view: ClusterView, node: NodeView) => {
   const { name, role, epoch, trouble } = node;
   if (epoch === undefined) return { node: name, role: role ?? null, error: trouble ?? null };
   const { atMs, ...reply } = epoch;
-  return { node: name, role: role ?? null, ...reply, phase: epochAt(epoch, atMs).phase, skewMs: skewOf(view, node) };
+  return {
+    node: name,
+    role: role ?? null,
+    ...reply,
+    phase: epochAndPhaseAt(epoch, atMs).phase,
+    skewMs: skewOf(view, node),
+  };
 };
 
 const columns = (view: ClusterView): readonly TableColumn<NodeView>[] => [
@@ -80,7 +86,8 @@ const columns = (view: ClusterView): readonly TableColumn<NodeView>[] => [
   { title: 'EPOCH', text: ({ epoch }) => orDash(epoch?.epoch), align: 'right' },
   {
     title: 'PHASE',
-    text: ({ epoch }) => (epoch === undefined ? '-' : `${Math.floor(100 * epochAt(epoch, epoch.atMs).phase)} %`),
+    text: ({ epoch }) =>
+      epoch === undefined ? '-' : `${Math.floor(100 * epochAndPhaseAt(epoch, epoch.atMs).phase)} %`,
     align: 'right',
     optional: 2,
   },
@@ -105,7 +112,7 @@ const synchronizedText = (node: NodeView): string => {
   const { epoch } = node;
   if (epoch !== undefined) return epoch.synchronized ? 'yes' : 'no';
   // The process runs, but not its `epoch` actor.
-  return statusOf(node) === 'running' ? 'no' : statusOf(node);
+  return nodeStatusOf(node) === 'running' ? 'no' : nodeStatusOf(node);
 };
 
 // ── The feature configuration ───────────────────────────────────────────────

@@ -24,7 +24,7 @@ export const run = async (context: Context, args: Arguments): Promise<undefined>
   if ([json, args.flag('svg'), args.flag('mermaid')].filter(Boolean).length > 1) {
     throw new UsageError('choose one of --svg, --mermaid and --json');
   }
-  const subject = await subjectOf(context, args.required('what'), args.text('name'));
+  const subject = await exportSubjectOf(context, args.required('what'), args.text('name'));
   const text = json
     ? `${JSON.stringify({ name: subject.chart.name, definition: subject.definition, value: subject.value })}\n`
     : args.flag('mermaid')
@@ -44,7 +44,7 @@ interface Subject {
   readonly value?: unknown;
 }
 
-export const subjectOf = async (context: Context, what: string, name: string | undefined): Promise<Subject> => {
+export const exportSubjectOf = async (context: Context, what: string, name: string | undefined): Promise<Subject> => {
   const file = resolve(context.cwd, what);
   const isFile = existsSync(file) && statSync(file).isFile();
   if (isFile || /\.[cm]?[jt]sx?$/.test(what)) return machineOfFile(file, name, context.clock);

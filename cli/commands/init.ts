@@ -9,7 +9,7 @@ import { type MadeCluster, makeCluster, type NewCluster } from '../../cluster/fi
 import { readText } from '../../cluster/files/read.ts';
 import { plannedServer } from '../../cluster/files/serverPlan.ts';
 import { localServers, publicAddress } from '../../cluster/host/ports.ts';
-import { faultOfMac, fromHex, macText, readMac } from '../../protocol/bytes.ts';
+import { faultOfMac, fromHex, macWithColons, readMac } from '../../protocol/bytes.ts';
 import { fieldParameters, type Parameters, type Preset, parseParameters } from '../../protocol/parameters.ts';
 import { isName } from '../../protocol/roles.ts';
 import type { Arguments, Context } from '../command.ts';
@@ -168,7 +168,7 @@ export const macsOf = (given: readonly string[], counts: Counts): ReadonlyMap<st
     if (!hasNode(counts, node)) throw new UsageError(`--mac: expected a node of this cluster, got '${node}'`);
     const other = nodes.get(mac);
     if (macs.has(node)) throw new UsageError(`--mac: expected one MAC for ${node}, got two`);
-    if (other !== undefined) throw new UsageError(`--mac: ${macText(mac)} is given to both ${other} and ${node}`);
+    if (other !== undefined) throw new UsageError(`--mac: ${macWithColons(mac)} is given to both ${other} and ${node}`);
     nodes.set(mac, node);
     macs.set(node, fromHex(mac));
   }

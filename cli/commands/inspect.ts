@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import { askVerb } from '../../bus/asks.ts';
 import { AskTimeoutError } from '../../bus/errors.ts';
 import {
-  type Address,
+  type ActorAddress,
   addressOf,
   askAbout,
   type Connection,
@@ -36,7 +36,7 @@ export const run = async (context: Context, args: Arguments): Promise<undefined>
 
 // ── A node ──────────────────────────────────────────────────────────────────
 
-const inspectNode = async (output: Output, connection: Connection, address: Address): Promise<void> => {
+const inspectNode = async (output: Output, connection: Connection, address: ActorAddress): Promise<void> => {
   const { id } = address;
   const ownTree = await ownTreeOf(connection, id);
   const process = await processOf(connection, address, ownTree);
@@ -65,7 +65,11 @@ const ownTreeOf = async ({ bus, nodes }: Connection, id: string): Promise<TreeNo
 };
 
 /** The node in the tree of `host`, or its own root if no `host` runs it. */
-const processOf = async (connection: Connection, address: Address, own: TreeNode | undefined): Promise<TreeNode> => {
+const processOf = async (
+  connection: Connection,
+  address: ActorAddress,
+  own: TreeNode | undefined,
+): Promise<TreeNode> => {
   try {
     const process = findInTree(await askAbout(connection, address, 'supervisor.tree', {}, soon), address.id);
     if (process !== undefined) return process;
@@ -92,7 +96,7 @@ const itemOf = ({ id, status, state, children }: TreeNode): TreeItem => ({
 const inspectActor = async (
   output: Output,
   connection: Connection,
-  address: Address,
+  address: ActorAddress,
   key: string | undefined,
 ): Promise<void> => {
   const { id } = address;
@@ -129,7 +133,7 @@ const inspectActor = async (
 };
 
 /** Shows the stored state, which does not wake the actor. For a key without one it shows the initial state. */
-const snapshotOf = async (connection: Connection, address: Address, key: string | undefined) => {
+const snapshotOf = async (connection: Connection, address: ActorAddress, key: string | undefined) => {
   const ask = (more: object) => askAbout(connection, address, 'actor.snapshot', { id: address.id, key, ...more }, soon);
   if (key === undefined) return ask({});
   return ask({ wakes: false }).catch((error: unknown) => {
@@ -145,7 +149,7 @@ const historyWithin = { timeoutMs: 10_000 };
 const historyOf = async (
   output: Output,
   connection: Connection,
-  address: Address,
+  address: ActorAddress,
   key: string,
 ): Promise<readonly PastStep[]> => {
   try {

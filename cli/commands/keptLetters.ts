@@ -1,5 +1,5 @@
 /** `isochron dead-letters <id> --kept`: events on which actors with a key have failed, to see, to mend and to send again. */
-import { type Address, askAbout, type Connection, callerName, connectOperator } from '../../cluster/connect.ts';
+import { type ActorAddress, askAbout, type Connection, callerName, connectOperator } from '../../cluster/connect.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
@@ -38,10 +38,10 @@ const numberOf = (text: string): number => {
 
 class Letters {
   readonly #connection: Connection;
-  readonly #address: Address;
+  readonly #address: ActorAddress;
   readonly #key: string | undefined;
 
-  constructor(connection: Connection, address: Address, key: string | undefined) {
+  constructor(connection: Connection, address: ActorAddress, key: string | undefined) {
     this.#connection = connection;
     this.#address = address;
     this.#key = key;

@@ -11,7 +11,7 @@ import { exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
 import { timeText } from '../times.ts';
-import { withSystemKey } from './membership.ts';
+import { withDeputiesIfAsked } from './membership.ts';
 
 type Action = CommandSpec['run'];
 
@@ -131,7 +131,7 @@ const bytesOf = (text: string): Uint8Array => {
 const redeal: Action = async (context, args) => {
   const { globals } = context;
   const ofCluster = { ...context, globals: { ...globals, dir: args.text('what') ?? globals.dir } };
-  return (await import('./membershipChange.ts')).redeal(await withSystemKey(ofCluster, args), args);
+  return (await import('./membershipChange.ts')).redeal(await withDeputiesIfAsked(ofCluster, args), args);
 };
 
 const actions: Readonly<Record<string, Action>> = { grant, list, verify, revoke, redeal };

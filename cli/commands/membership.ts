@@ -23,13 +23,13 @@ export const run: CommandSpec['run'] = async (context, args) => {
   const action = args.required('action');
   check(args, action);
   const act = actions[action] ?? (await import('./membershipChange.ts')).changes[action];
-  const code = await act?.(await withSystemKey(context, args), args);
+  const code = await act?.(await withDeputiesIfAsked(context, args), args);
   if (action !== 'status') remindOfBackup(context);
   return code;
 };
 
 /** With the one that deputies give, if they are asked for it. */
-export const withSystemKey = async (context: Context, args: Arguments): Promise<Context> =>
+export const withDeputiesIfAsked = async (context: Context, args: Arguments): Promise<Context> =>
   args.list('deputy').length === 0 ? context : (await import('./deputies.ts')).withDeputies(context, args);
 
 /** Reports that the members have changed since the last backup. Says nothing where nobody makes backups. */

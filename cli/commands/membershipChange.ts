@@ -13,7 +13,7 @@ import {
 } from '../../cluster/files/clusterFiles.ts';
 import { materialFor, newNodeDrafts } from '../../cluster/files/newNode.ts';
 import { newServer } from '../../cluster/files/newServer.ts';
-import { type Administrator, type People, type Redealt, redealCluster } from '../../cluster/files/nextMembership.ts';
+import { type Administrator, type LoginKeys, type Redealt, redealCluster } from '../../cluster/files/nextMembership.ts';
 import { firstValidators } from '../../cluster/files/serverFile.ts';
 import { dealShares } from '../../cluster/files/tokenKey.ts';
 import { secretFile } from '../../cluster/files/write.ts';
@@ -36,7 +36,7 @@ import { isName, reservedNames } from '../../protocol/roles.ts';
 import type { Arguments, CommandSpec, Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { confirm } from '../terminal.ts';
-import { administrator, earlierIn, refuseEarlier, replace, sign, timeToSign } from './signedChange.ts';
+import { administrator, confirmAndReplace, earlierIn, refuseEarlier, sign, timeToSign } from './signedChange.ts';
 
 /** @throws UsageError */
 const assertNew = (name: string, { members }: Snapshot): void => {
@@ -68,7 +68,7 @@ const addJoiner = (context: Context, membership: Membership, admin: Administrato
   if (member.role === 'validator') throw new UsageError(`a validator needs a share of the token key: ${maker}`);
   const { snapshot } = membership.present;
   assertNew(member.name, snapshot);
-  return replace(context, membership, sign(context, membership, admin, withMember(snapshot, member)));
+  return confirmAndReplace(context, membership, sign(context, membership, admin, withMember(snapshot, member)));
 };
 
 /** A node whose keys are made here. @throws UsageError */
@@ -92,7 +92,7 @@ const addNamed = async (context: Context, membership: Membership, admin: Adminis
   const node = { ...made, groupShare: tokenKey?.shares.get(name) };
   const dir = clusterPaths(files.dir).node(name);
   const isElsewhere = !isLoopback(hostAndPort(server?.url ?? files.config.nats.url).host);
-  return replace(context, membership, {
+  return confirmAndReplace(context, membership, {
     ...next,
     drafts: [...next.drafts, ...newNodeDrafts(files, node, server)],
     ...(isElsewhere
@@ -125,12 +125,12 @@ const leave = async (context: Context, args: Arguments, isRevoked: boolean): Pro
   const fields = (isRevoked ? withRevoked : withoutMember)(present.snapshot, name);
   const admin = administrator(context, args, membership);
   if (present.snapshot.members.every((one) => one.name !== name || one.role !== 'validator'))
-    return replace(context, membership, sign(context, membership, admin, fields));
+    return confirmAndReplace(context, membership, sign(context, membership, admin, fields));
   // It keeps its share of the token key, so the others get a new key.
   const earlier = (await earlierIn(membership, 'routes')).filter((one) => one !== 'host' && one !== name);
   if (earlier.length > 0) {
     const again = `${earlier.join(', ')}: restart with this version, then end what ${name} knows with ${commandText(['mat', 'redeal', files.dir])}`;
-    return replace(context, membership, { ...sign(context, membership, admin, fields), next: [again] });
+    return confirmAndReplace(context, membership, { ...sign(context, membership, admin, fields), next: [again] });
   }
   const { members } = fields;
   // The others cut off its server at once, unless JetStream must first move what that one has.
@@ -140,7 +140,7 @@ const leave = async (context: Context, args: Arguments, isRevoked: boolean): Pro
   const { servers, url } = files.config.nats;
   const knowsRoutes = !isCutOff && servers !== undefined && !isLoopback(hostAndPort(url).host);
   const next = knowsRoutes ? [routesHint(name, files.dir)] : [];
-  return replace(context, membership, { ...signed, next });
+  return confirmAndReplace(context, membership, { ...signed, next });
 };
 
 const hasJetStream = ({ config }: ClusterFiles, name: string): boolean =>
@@ -155,19 +155,19 @@ const hasMajority = ({ config }: ClusterFiles, members: readonly Pick<Member, 'n
 const routesHint = (name: string, dir: string): string =>
   `${commandText(['mat', 'redeal', dir])}    # once a validator has logged jetstream_server_removed: ${name} still knows the secret of the servers`;
 
-export const remove = (context: Context, args: Arguments): Promise<ExitCode> => leave(context, args, false);
+export const removeMember = (context: Context, args: Arguments): Promise<ExitCode> => leave(context, args, false);
 
-export const revoke = (context: Context, args: Arguments): Promise<ExitCode> => leave(context, args, true);
+export const revokeMember = (context: Context, args: Arguments): Promise<ExitCode> => leave(context, args, true);
 
 /** Sends a membership that was signed elsewhere. @throws MembershipError if it may not replace the present one */
-export const push = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const pushSigned = async (context: Context, args: Arguments): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
   const file = resolve(context.cwd, args.required('what'));
   const next = readMembership(file, files.config, timeToSign(context, membership));
   assertBuiltOn(next.snapshot, present.snapshot);
   isSuccessor(next.snapshot, present.snapshot);
-  return replace(context, membership, { ...next, envelope: envelopeSchema.parse(next.envelope), drafts: [] });
+  return confirmAndReplace(context, membership, { ...next, envelope: envelopeSchema.parse(next.envelope), drafts: [] });
 };
 
 /**
@@ -179,7 +179,7 @@ export const renew = async (context: Context, args: Arguments): Promise<ExitCode
   const next = sign(context, membership, administrator(context, args, membership), {});
   const { files, present } = membership;
   const ends = endOf(present.snapshot);
-  if (endOf(next.snapshot) > ends) return replace(context, membership, next);
+  if (endOf(next.snapshot) > ends) return confirmAndReplace(context, membership, next);
   const nothing = `the membership still ends on ${new Date(Number(ends / nsPerMs)).toISOString().slice(0, 10)}, and nothing was signed`;
   const system = clusterPaths(files.dir).key('system');
   if (!existsSync(system))
@@ -194,7 +194,7 @@ const endOf = ({ adminProof, expiresAtNs }: Snapshot): bigint =>
   expiresAtNs === undefined || expiresAtNs > adminProof.validToNs ? adminProof.validToNs : expiresAtNs;
 
 /** @throws UsageError while servers of an earlier version run */
-const newPeople = async ({ random }: Context, membership: Membership, changed: LaterField): Promise<People> => {
+const newPeople = async ({ random }: Context, membership: Membership, changed: LaterField): Promise<LoginKeys> => {
   await refuseEarlier(membership, changed);
   const bytes = (length: number): Uint8Array => random.bytes(length);
   return { operator: generateNkey(bytes), viewer: generateNkey(bytes) };
@@ -205,7 +205,7 @@ export const newLogins = async (context: Context, args: Arguments): Promise<Exit
   const membership = await openMembership(context);
   const admin = administrator(context, args, membership);
   const people = await newPeople(context, membership, 'logins');
-  return replace(context, membership, sign(context, membership, admin, {}, { people }));
+  return confirmAndReplace(context, membership, sign(context, membership, admin, {}, { people }));
 };
 
 /**
@@ -213,7 +213,7 @@ export const newLogins = async (context: Context, args: Arguments): Promise<Exit
  * key ends the earlier administrators. From a file of an earlier membership, it brings back what a stolen key has
  * changed.
  */
-export const handOver = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const handOverCluster = async (context: Context, args: Arguments): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
   const from = args.text('what');
@@ -225,7 +225,7 @@ export const handOver = async (context: Context, args: Arguments): Promise<ExitC
   const change = { members, revoked: revoked.slice(-revokedKept) };
   const next = sign(context, membership, admin, change, { isHandOver: true, people, tokenKey });
   const key = secretFile(clusterPaths(files.dir).key('admin'), `${admin.seed}\n`);
-  const code = await replace(context, membership, { ...next, drafts: [key, ...next.drafts] });
+  const code = await confirmAndReplace(context, membership, { ...next, drafts: [key, ...next.drafts] });
   if (code === exitCodes.ok && membership.connection !== undefined) await tellOfHolders(context);
   return code;
 };
@@ -276,7 +276,7 @@ const redealText = (context: Context, { cluster, dir, overlapMs, restart, thresh
   ].join('\n');
 
 export const changes: Readonly<Record<string, CommandSpec['run']>> = {
-  ...{ add, remove, revoke, push, renew },
+  ...{ add, remove: removeMember, revoke: revokeMember, push: pushSigned, renew },
   'new-logins': newLogins,
-  'hand-over': handOver,
+  'hand-over': handOverCluster,
 };

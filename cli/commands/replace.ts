@@ -10,20 +10,20 @@ import { tlsFiles } from '../../cluster/files/nodeFiles.ts';
 import { readServerFile } from '../../cluster/files/serverFile.ts';
 import { plannedServer } from '../../cluster/files/serverPlan.ts';
 import { dealShares } from '../../cluster/files/tokenKey.ts';
-import type { Draft } from '../../cluster/files/write.ts';
+import type { FileDraft } from '../../cluster/files/write.ts';
 import { type Membership, openMembership } from '../../cluster/members.ts';
 import { publicPart } from '../../protocol/material.ts';
 import { memberNamed, withChanged } from '../../protocol/membership/successor.ts';
 import type { Member, Snapshot } from '../../protocol/membership/types.ts';
 import type { Arguments, Context } from '../command.ts';
 import type { ExitCode } from '../exitCodes.ts';
-import { administrator, type Next, refuseEarlier, replace as replaceMembers, sign } from './signedChange.ts';
+import { administrator, confirmAndReplace, type Next, refuseEarlier, sign } from './signedChange.ts';
 
 /**
  * What a node needs on a new disk: the keys that it had if they are here, because the ledger knows it by them, or else new
  * ones; and a new share of the token key for every validator.
  */
-export const replace = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const replaceNode = async (context: Context, args: Arguments): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
   const { snapshot } = present;
@@ -47,7 +47,7 @@ export const replace = async (context: Context, args: Arguments): Promise<ExitCo
   const former = formerKeyDrafts(files, node, context.clock.now());
   const drafts = [...signed.drafts, ...newNodeDrafts(files, node, moved?.server), ...former];
   const dir = clusterPaths(files.dir).node(name);
-  return replaceMembers(context, membership, {
+  return confirmAndReplace(context, membership, {
     ...signed,
     drafts: [...drafts, ...(moved?.drafts(drafts) ?? [])],
     ...nextSteps(
@@ -75,7 +75,7 @@ const warnOfLedger = (
 };
 
 /** Another address for the server beside a validator. */
-export const move = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const moveServer = async (context: Context, args: Arguments): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
   const admin = administrator(context, args, membership);
@@ -86,7 +86,7 @@ export const move = async (context: Context, args: Arguments): Promise<ExitCode>
   const signed = sign(context, membership, admin, withChanged(present.snapshot, { ...member, addresses }));
   const dir = clusterPaths(files.dir).node(member.name);
   const drafts = [...signed.drafts, ...moved.server.drafts];
-  return replaceMembers(context, membership, {
+  return confirmAndReplace(context, membership, {
     ...signed,
     drafts: [...drafts, ...moved.drafts(drafts)],
     ...nextSteps(
@@ -105,7 +105,7 @@ const whyFixed = ({ name, role }: Member, { nats }: ClusterConfigJson): string =
 interface Moved {
   readonly server: NewServer;
   /** The files that name the old address, as they are after `others`. */
-  readonly drafts: (others: readonly Draft[]) => readonly Draft[];
+  readonly drafts: (others: readonly FileDraft[]) => readonly FileDraft[];
 }
 
 /** Undefined for a node without a server. @throws UsageError; FileError */

@@ -1,6 +1,6 @@
 /** `isochron send <id> <EVENT>`: sends an operable event, with data from the command line, a file or stdin. */
 import {
-  type Address,
+  type ActorAddress,
   addressOf,
   askAbout,
   type Connection,
@@ -47,7 +47,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
 const preview = async (
   { output }: Context,
   connection: Connection,
-  address: Address,
+  address: ActorAddress,
   event: { readonly type: string },
 ): Promise<undefined> => {
   const { id } = address;
@@ -66,7 +66,11 @@ const previewText = (id: string, type: string, { value, status, changed, actions
  * The current state of the actor if it does not handle the event, for a warning: the reply to `actor.send` comes before
  * the event is handled. Undefined if the state handles it or is unknown.
  */
-const ignoringState = async (connection: Connection, address: Address, type: string): Promise<string | undefined> => {
+const ignoringState = async (
+  connection: Connection,
+  address: ActorAddress,
+  type: string,
+): Promise<string | undefined> => {
   const { id } = address;
   try {
     const [{ definition }, { value }] = await Promise.all([

@@ -11,7 +11,7 @@ import {
 } from '../../cluster/files/nextMembership.ts';
 import { ClockOffError, earlierVersions, type Pushed, signingTime } from '../../cluster/heldMembership.ts';
 import { type Membership, replaceMembership } from '../../cluster/members.ts';
-import { together } from '../../cluster/view.ts';
+import { problemSentences } from '../../cluster/view.ts';
 import { type Difference, differenceBetween } from '../../protocol/membership/successor.ts';
 import type { LaterField, Snapshot, SnapshotFields } from '../../protocol/membership/types.ts';
 import { issuerClockSkewMs } from '../../protocol/membership/verify.ts';
@@ -91,7 +91,7 @@ const adminLines = (before: Snapshot, after: Snapshot): readonly string[] => {
 };
 
 /** Shows the difference, asks, writes the files and sends the snapshot to all nodes. */
-export const replace = async (context: Context, membership: Membership, next: Next): Promise<ExitCode> => {
+export const confirmAndReplace = async (context: Context, membership: Membership, next: Next): Promise<ExitCode> => {
   const { output } = context;
   const { connection, files, present } = membership;
   const difference = differenceBetween(present.snapshot, next.snapshot);
@@ -136,7 +136,7 @@ const problems = (pushed: readonly Pushed[]): readonly string[] => {
     error !== null && isAway(error) ? [{ name: node, problem: `${node} does not answer` }] : [],
   );
   return [
-    ...together(away).map((problem) => `  ${problem}`),
+    ...problemSentences(away).map((problem) => `  ${problem}`),
     ...(away.length === 0 ? [] : ['  A node that is away asks the others when it is back.']),
     ...pushed.flatMap(({ node, error }) => (error === null || isAway(error) ? [] : `  ${node}: ${error.message}`)),
   ];

@@ -19,24 +19,24 @@ import { count, progressBar } from '../render/text.ts';
 import {
   failureLines,
   type RunDone,
+  RunTally,
   runDocument,
+  runsSummaryDocument,
   scenarioJson,
   speedOf,
-  summaryDocument,
   summaryLines,
-  Tally,
   timesText,
 } from '../sim/results.ts';
 import { inlineScreen, type Screen } from '../terminal.ts';
 
 const drawIntervalMs = 250;
 
-export type Pool = Pick<SimulationPool, 'run' | 'close'>;
+export type ScenarioRunner = Pick<SimulationPool, 'run' | 'close'>;
 
 export const run = async (
   context: Context,
   args: Arguments,
-  createPool: (threads: number) => Pool = (threads) => new SimulationPool(threads),
+  createPool: (threads: number) => ScenarioRunner = (threads) => new SimulationPool(threads),
 ): Promise<ExitCode | undefined> => {
   if (args.flag('list')) return list(context);
   return new Simulations(context, args, createPool).run();
@@ -58,11 +58,11 @@ const defaultTraceFile = ({ result }: RunDone): string =>
 class Simulations {
   readonly #context: Context;
   readonly #args: Arguments;
-  readonly #choice: Choice;
-  readonly #pool: Pool;
+  readonly #choice: ChosenRuns;
+  readonly #pool: ScenarioRunner;
   readonly #jobs: number;
-  readonly #tally = new Tally();
-  readonly #progress: Progress;
+  readonly #tally = new RunTally();
+  readonly #progress: SimulationProgress;
   readonly #startMs: number;
   readonly #live = new AbortController();
   #screen: Screen | undefined;
@@ -74,13 +74,13 @@ class Simulations {
   #hasEnded = false;
 
   /** @throws what `choose` throws */
-  constructor(context: Context, args: Arguments, createPool: (threads: number) => Pool) {
+  constructor(context: Context, args: Arguments, createPool: (threads: number) => ScenarioRunner) {
     this.#context = context;
     this.#args = args;
     this.#choice = choose(args, context);
     this.#jobs = Math.min(args.number('jobs') ?? availableParallelism(), this.#choice.runs);
     this.#pool = createPool(this.#jobs);
-    this.#progress = new Progress(this.#choice.runs, this.#tally);
+    this.#progress = new SimulationProgress(this.#choice.runs, this.#tally);
     this.#startMs = context.clock.elapsed();
   }
 
@@ -180,7 +180,7 @@ class Simulations {
     this.#screen?.close();
     const { firstSeed, runs } = this.#choice;
     const summed = { tally: this.#tally, firstSeed, asked: runs, realMs: clock.elapsed() - this.#startMs };
-    output.result(summaryDocument(summed), (paint) => summaryLines(summed, paint).join('\n'));
+    output.result(runsSummaryDocument(summed), (paint) => summaryLines(summed, paint).join('\n'));
     await this.#pool.close();
   }
 }
@@ -188,7 +188,7 @@ class Simulations {
 // ── Which scenarios ─────────────────────────────────────────────────────────
 
 /** @throws UsageError, FileError naming the invalid field, ScenarioError */
-export const choose = (args: Arguments, { random, cwd }: Pick<Context, 'random' | 'cwd'>): Choice => {
+export const choose = (args: Arguments, { random, cwd }: Pick<Context, 'random' | 'cwd'>): ChosenRuns => {
   const overrides = overridesOf(args);
   const asked = args.text('scenario');
   const runs = args.number('runs') ?? (asked === undefined ? randomRuns : 1);
@@ -206,7 +206,7 @@ export const choose = (args: Arguments, { random, cwd }: Pick<Context, 'random' 
   return { firstSeed, runs, again, scenarioOf: (seed) => scenarioNamed(asked, { ...overrides, seed }) };
 };
 
-export interface Choice {
+export interface ChosenRuns {
   readonly firstSeed: number;
   readonly runs: number;
   /** @throws ScenarioError */
@@ -267,13 +267,13 @@ interface ActiveRun {
   news: News;
 }
 
-export class Progress {
+export class SimulationProgress {
   readonly #runs: number;
-  readonly #tally: Tally;
+  readonly #tally: RunTally;
   readonly #active = new Map<number, ActiveRun>();
 
   /** @param tally totals of the finished runs */
-  constructor(runs: number, tally: Tally) {
+  constructor(runs: number, tally: RunTally) {
     this.#runs = runs;
     this.#tally = tally;
   }

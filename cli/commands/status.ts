@@ -4,7 +4,7 @@ import { addressOf, type OperatorConnection, observe, unknownIn } from '../../cl
 import { ClusterStoppedError, UnknownIdError } from '../../cluster/errors.ts';
 import {
   type ClusterView,
-  epochAt,
+  epochAndPhaseAt,
   headOf,
   healthOf,
   isAnswering,
@@ -74,7 +74,7 @@ const showCluster = (
   const synchronized = view.nodes.filter(({ epoch }) => epoch?.synchronized === true).length;
   const epoch =
     view.nodes.find(({ name }) => name === head)?.epoch ?? view.nodes.flatMap((node) => node.epoch ?? [])[0];
-  const now = epoch === undefined ? null : epochAt(epoch, view.atMs);
+  const now = epoch === undefined ? null : epochAndPhaseAt(epoch, view.atMs);
   const leadsMs = leadsMsOf(view);
   const problems = [...problemsOf(view), ...hostProblems(view, record)];
   const document = {

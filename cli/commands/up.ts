@@ -13,7 +13,7 @@ import {
   temporaryDefault,
 } from '../../cluster/files/makeCluster.ts';
 import { readWholeCluster, type WholeCluster } from '../../cluster/files/readCluster.ts';
-import { commandFor, Records } from '../../cluster/findCluster.ts';
+import { ClusterRecords, commandFor } from '../../cluster/findCluster.ts';
 import { startNatsCluster } from '../../cluster/host/natsCluster.ts';
 import { findNatsServer } from '../../cluster/host/natsServer.ts';
 import {
@@ -77,7 +77,7 @@ const open = async (context: Context, from: Origin, healthPort: number | undefin
   const { clock, env, output, random } = context;
   // In the background the cluster needs a server, or no command could reach it.
   const server = findServer('dir' in from || isDetached(env), env);
-  const records = new Records(env);
+  const records = new ClusterRecords(env);
   // Removes temporary clusters, with their keys, of any `up` that was killed with SIGKILL.
   records.live();
   const dir = 'dir' in from ? existingDir(from.dir) : await temporaryDir(context, from);

@@ -26,7 +26,7 @@ import type { Member } from '../../protocol/membership/types.ts';
 import type { Arguments, Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { confirm } from '../terminal.ts';
-import { administrator, replace, sign } from './signedChange.ts';
+import { administrator, confirmAndReplace, sign } from './signedChange.ts';
 
 interface Lacks {
   /** Requests that the nats-server forbids. */
@@ -167,7 +167,7 @@ const renewCertificates = async (context: Context, args: Arguments): Promise<Exi
     context.output.message(
       `${name} keeps its old one: copy ${tlsFiles.keyFile} from its machine to ${nodes}/${name}/, and repeat this`,
     );
-  return replace(context, membership, { ...signed, drafts });
+  return confirmAndReplace(context, membership, { ...signed, drafts });
 };
 
 // ── A nats-server for each validator, or one for all ────────────────────────

@@ -33,7 +33,7 @@ const agreed = (context: Context, action: string, does: string, question: string
   return confirm(context, question);
 };
 
-export const reshare: Action = async (context, args) => {
+export const startReshare: Action = async (context, args) => {
   const backup_id = backupIdOf(onlyArgument(args, 'the id of a backup'));
   const to = clientsIn(args);
   const threshold = args.number('threshold');
@@ -113,7 +113,7 @@ const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
   ].join('\n');
 };
 
-export const contribute: Action = async (context, args) => {
+export const contributeParts: Action = async (context, args) => {
   const file = resolve(context.cwd, onlyArgument(args, 'the file of a share'));
   const share = readAs(file, shareFromText);
   if (args.list('server').length === 0) await signHere(context, args, share.backupId);
@@ -148,7 +148,7 @@ const signHere = async (context: Context, args: Arguments, backupId: string): Pr
   await sign(context, args, connection, backupId, { threshold: undefined, to: [] });
 };
 
-export const verify: Action = async (context, args) => {
+export const verifyHolders: Action = async (context, args) => {
   const isOne = args.list('what').length > 0;
   const asked = {
     ...(isOne ? { backup_id: backupIdOf(onlyArgument(args, 'the id of a backup')) } : {}),
@@ -165,7 +165,7 @@ export const verify: Action = async (context, args) => {
   return exitCodes.ok;
 };
 
-export const remove: Action = async (context, args) => {
+export const removeHolder: Action = async (context, args) => {
   const clientId = nameIn(onlyArgument(args, 'the name of a client'));
   const does = 'ends what a client may do, and only an administrator can undo it';
   if (!(await agreed(context, 'remove', does, `Give ${clientId} no more shares?`))) return exitCodes.failure;

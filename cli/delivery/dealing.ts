@@ -104,7 +104,7 @@ export const tendDealings = async (context: Context, args: Arguments): Promise<v
 };
 
 /** Moves what earlier versions have stored to the present way. */
-export const upgrade: Action = async (context) => {
+export const startUpgrade: Action = async (context) => {
   const { globals, output, stdin } = context;
   if (!globals.yes && !(output.interactive && stdin.isTTY === true))
     throw new UsageError('delivery upgrade deletes the backups of all validators; without a terminal it needs --yes');

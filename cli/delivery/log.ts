@@ -1,7 +1,7 @@
 /** `isochron delivery log | name`: who did what with secrets, and what people call them. */
 import { existsSync, readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { tablesName } from '../../actors/delivery/schema.ts';
+import { deliveryTablesName } from '../../actors/delivery/schema.ts';
 import { callerName } from '../../cluster/connect.ts';
 import { eventsOf } from '../../cluster/delivery/events.ts';
 import { ClusterUnavailableError, UsageError } from '../../cluster/errors.ts';
@@ -59,7 +59,7 @@ const newestLog = async (context: Context, asked: Asked): Promise<readonly Deliv
 const storedLogs = (context: Context, asked: Asked): readonly (readonly DeliveryEvent[])[] => {
   const { node, nodes } = clusterPaths(findCluster(context).dir);
   return readdirSync(nodes)
-    .map((name) => nodePaths(node(name)).tables(tablesName))
+    .map((name) => nodePaths(node(name)).tables(deliveryTablesName))
     .filter((file) => existsSync(file))
     .map((file) => eventsOf(file, asked, context.clock));
 };

@@ -113,7 +113,7 @@ const overPorts = ({ cwd }: Context, args: Arguments, servers: readonly string[]
     : overRest(servers, trust);
 };
 
-export const request: Action = async (context, args) => {
+export const requestShare: Action = async (context, args) => {
   const { output, signal } = context;
   const backupId = onlyArgument(args, 'the id of a backup').toLowerCase();
   if (!/^[0-9a-f]{32}$/.test(backupId))
@@ -161,7 +161,7 @@ const documentOf = ({ backupId, index, threshold, total }: Share) => ({
   ...{ backup_id: backupId, share: index, threshold, total },
 });
 
-export const confirm: Action = async (context, args) => {
+export const confirmShare: Action = async (context, args) => {
   const file = resolve(context.cwd, onlyArgument(args, 'the file of a share'));
   const share = readAs(file, shareFromText);
   const client = await connectHolder(context, args);

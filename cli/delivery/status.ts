@@ -129,7 +129,7 @@ const steps: readonly TableColumn<Step>[] = [
 
 // ── Holders ─────────────────────────────────────────────────────────────────
 
-export const holders: Action = async (context) => {
+export const showHolders: Action = async (context) => {
   const found = await allHolders(await connectServer(context));
   const { output } = context;
   output.result({ holders: found }, () =>

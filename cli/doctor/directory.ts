@@ -1,6 +1,6 @@
 /** Checks of a cluster directory: all files that `up` and `node` read, file modes, membership, ports. */
 import { existsSync, readdirSync } from 'node:fs';
-import { schema, tablesName } from '../../actors/delivery/schema.ts';
+import { deliverySchema, deliveryTablesName } from '../../actors/delivery/schema.ts';
 import { packagedServer } from '../../bus/errors.ts';
 import { isLoopback } from '../../bus/servers.ts';
 import { commandText } from '../../cluster/commandText.ts';
@@ -193,9 +193,9 @@ const nodeCheck = async (name: string, dir: string, files: ClusterFiles | undefi
 /** Checks the whole files. Those in use were checked by the node, and missing ones are not created. */
 const storeChecks = async (name: string, dir: string, clock: Clock): Promise<readonly CheckResult[]> => {
   const { store, tables } = nodePaths(dir);
-  const deliveries = tables(tablesName);
+  const deliveries = tables(deliveryTablesName);
   const findDamage = async (): Promise<string | undefined> => {
-    const opened = openTables(deliveries, { clock, schema });
+    const opened = openTables(deliveries, { clock, schema: deliverySchema });
     return opened.findDamage().finally(() => opened.close());
   };
   const openOnce = async (): Promise<undefined> => {

@@ -1,7 +1,7 @@
 /** Commands for keys, files, radios and simulations. Most of them need no cluster. */
 import { version } from '../../runtime/version.ts';
-import { choice, count, duration, text, type UngroupedSpec } from '../command.ts';
-import { dnsServer, preset } from './cluster.ts';
+import { choice, countBetween, duration, text, type UngroupedSpec } from '../command.ts';
+import { dnsServerOption, preset } from './cluster.ts';
 
 const framesMax = 999_999_999;
 /** Samples a second; no such radio is faster. */
@@ -31,7 +31,7 @@ export const checkCommands: readonly UngroupedSpec[] = [
           'check only what new nodes need to find a cluster: the records of this domain, or this address; open ports; certificates, by the authority of --dir',
         value: text('domain'),
       },
-      dnsServer,
+      dnsServerOption,
     ],
     examples: {
       'isochron doctor --dir lab': 'everything about lab/',
@@ -124,7 +124,7 @@ export const checkCommands: readonly UngroupedSpec[] = [
       { name: 'scaled', summary: 'values scaled by RSSI and gain, to compare frames' },
       { name: 'sender', summary: 'only frames of this MAC address', value: text('mac') },
       { name: 'only', summary: 'only such frames: core=0,modulation=HE,from=5s,to=20s', value: text('list') },
-      { name: 'frames', summary: 'stop after this many frames', value: count(1, framesMax) },
+      { name: 'frames', summary: 'stop after this many frames', value: countBetween(1, framesMax) },
       { name: 'for', summary: 'stop after this time', value: duration },
     ],
     examples: {
@@ -145,7 +145,7 @@ export const checkCommands: readonly UngroupedSpec[] = [
       'Both ends of a link send pilots; with --slot they take turns. With --json {file, datatype, rateHz, samples, starts, frameDurationMs}. docs/hardware.md says what a pilot is.',
     options: [
       { name: 'out', short: 'o', summary: 'the recording to write', value: text('file', 'file'), default: 'pilots' },
-      { name: 'rate', summary: 'samples a second', value: count(1, rateMax), default: '20000000' },
+      { name: 'rate', summary: 'samples a second', value: countBetween(1, rateMax), default: '20000000' },
       {
         name: 'type',
         summary: 'format of a sample: ci8 for HackRF, ci16_le for USRP, cf32_le for GNU Radio',
@@ -155,7 +155,7 @@ export const checkCommands: readonly UngroupedSpec[] = [
       {
         name: 'slot',
         summary: 'send only in this slot of the plan (default: in all that have a pilot)',
-        value: count(0, slotMax),
+        value: countBetween(0, slotMax),
       },
     ],
     examples: {
@@ -182,26 +182,26 @@ export const checkCommands: readonly UngroupedSpec[] = [
       {
         name: 'seed',
         summary: 'the first seed (default: the one in the file, else a random one)',
-        value: count(0, numberMax),
+        value: countBetween(0, numberMax),
       },
       {
         name: 'runs',
         summary: 'how many, with consecutive seeds (default: 20 random ones, 1 with --scenario)',
-        value: count(1, numberMax),
+        value: countBetween(1, numberMax),
       },
       {
         name: 'hours',
         summary: 'virtual hours of a run, added to --minutes (default: the scenario says; random ones six minutes)',
-        value: count(0, hoursMax),
+        value: countBetween(0, hoursMax),
       },
-      { name: 'minutes', summary: 'virtual minutes of a run', value: count(0, minutesMax) },
-      { name: 'validators', summary: 'nodes that can lead', value: count(1, validatorsMax) },
-      { name: 'devices', summary: 'nodes that follow', value: count(0, devicesMax) },
+      { name: 'minutes', summary: 'virtual minutes of a run', value: countBetween(0, minutesMax) },
+      { name: 'validators', summary: 'nodes that can lead', value: countBetween(1, validatorsMax) },
+      { name: 'devices', summary: 'nodes that follow', value: countBetween(0, devicesMax) },
       { name: 'preset', summary: 'parameters of the nodes (default: field)', value: choice('lab', 'field') },
       {
         name: 'jobs',
         summary: 'threads; they do not change the results (default: one for each core)',
-        value: count(1, jobsMax),
+        value: countBetween(1, jobsMax),
       },
       { name: 'no-shrink', summary: 'do not look for the shortest scenario that fails' },
       {

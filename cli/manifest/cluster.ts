@@ -1,5 +1,5 @@
 /** Commands that create and run clusters. */
-import { choice, count, duration, type OptionSpec, text, type UngroupedSpec } from '../command.ts';
+import { choice, countBetween, duration, type OptionSpec, text, type UngroupedSpec } from '../command.ts';
 
 /** The rank of a validator is one byte, and 0 is reserved. */
 const validatorsMax = 255;
@@ -8,7 +8,7 @@ const portMax = 65_535;
 
 const healthPort = {
   name: 'health-port',
-  value: count(0, portMax),
+  value: countBetween(0, portMax),
 } as const satisfies Partial<OptionSpec>;
 
 export const preset = {
@@ -16,7 +16,7 @@ export const preset = {
   value: choice('lab', 'field'),
 } as const satisfies Partial<OptionSpec>;
 
-export const dnsServer: OptionSpec = {
+export const dnsServerOption: OptionSpec = {
   name: 'dns-server',
   summary: 'ask this DNS server instead of those of the system; may be repeated',
   value: text('address'),
@@ -44,12 +44,12 @@ export const clusterCommands: readonly UngroupedSpec[] = [
         summary: 'name of the cluster: a-z, 0-9 and - (default: that of the directory)',
         value: text('name'),
       },
-      { name: 'validators', summary: 'nodes that can lead', value: count(1, validatorsMax), default: '2' },
-      { name: 'devices', summary: 'nodes that follow', value: count(0, devicesMax), default: '1' },
+      { name: 'validators', summary: 'nodes that can lead', value: countBetween(1, validatorsMax), default: '2' },
+      { name: 'devices', summary: 'nodes that follow', value: countBetween(0, devicesMax), default: '1' },
       {
         name: 'mat-threshold',
         summary: 'validators that must sign an admission token together (default: a majority of three or more, else 1)',
-        value: count(1, validatorsMax),
+        value: countBetween(1, validatorsMax),
       },
       {
         name: 'mac',
@@ -105,9 +105,9 @@ export const clusterCommands: readonly UngroupedSpec[] = [
       {
         name: 'validators',
         summary: 'nodes of the temporary cluster that can lead, without dir only (default: 2)',
-        value: count(1, validatorsMax),
+        value: countBetween(1, validatorsMax),
       },
-      { name: 'devices', summary: 'nodes of it that follow (default: 1)', value: count(0, devicesMax) },
+      { name: 'devices', summary: 'nodes of it that follow (default: 1)', value: countBetween(0, devicesMax) },
       {
         ...healthPort,
         summary:
@@ -205,7 +205,7 @@ export const clusterCommands: readonly UngroupedSpec[] = [
         value: text('domain or address'),
         repeatable: true,
       },
-      dnsServer,
+      dnsServerOption,
       {
         name: 'ca',
         summary: 'certificate of the authority that signed those of the servers (default: with the membership)',

@@ -1,6 +1,6 @@
 /** Commands that keep a cluster through upgrades and lost machines. */
 import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
-import { count, text, type UngroupedSpec } from '../command.ts';
+import { countBetween, text, type UngroupedSpec } from '../command.ts';
 import { deputyOption } from './see.ts';
 
 export const keepCommands: readonly UngroupedSpec[] = [
@@ -96,7 +96,7 @@ export const keepCommands: readonly UngroupedSpec[] = [
       'isochron restore /media/stick/site.backup': 'site/ again',
       'isochron restore orders.backup shop.db': 'also from a NATS server to a database',
     },
-    run: async (context, args) => (await import('../commands/backup.ts')).restore(context, args),
+    run: async (context, args) => (await import('../commands/backup.ts')).restoreCluster(context, args),
   },
   {
     name: 'deputies',
@@ -105,7 +105,12 @@ export const keepCommands: readonly UngroupedSpec[] = [
       'Writes a file <name>.deputy for each person. Two of them, or --needed, are accepted wherever keys/system.nk is: --deputy anna.deputy --deputy ben.deputy with membership and mat redeal. One alone tells nothing of the key. On a terminal it asks for a passphrase for each file, which may be empty; scripts set ISOCHRON_PASSPHRASE. With --json {cluster, needed, files}.',
     args: [{ name: 'names', summary: 'who they are', required: true, variadic: true, value: text('name') }],
     options: [
-      { name: 'needed', summary: 'how many must act together', value: count(sharesMin, sharesMax), default: '2' },
+      {
+        name: 'needed',
+        summary: 'how many must act together',
+        value: countBetween(sharesMin, sharesMax),
+        default: '2',
+      },
       deputyOption,
     ],
     examples: {

@@ -2,7 +2,15 @@
 import { strategies } from '../../protocol/ledger/config.ts';
 import { captureMsMax } from '../../protocol/radio/limits.ts';
 import { deadLettersMax } from '../../protocol/supervisor/withoutSchemas.ts';
-import { type ArgumentSpec, choice, count, duration, type OptionSpec, text, type UngroupedSpec } from '../command.ts';
+import {
+  type ArgumentSpec,
+  choice,
+  countBetween,
+  duration,
+  type OptionSpec,
+  text,
+  type UngroupedSpec,
+} from '../command.ts';
 
 const optionalId = {
   name: 'id',
@@ -103,7 +111,7 @@ export const seeCommands: readonly UngroupedSpec[] = [
         name: 'operator',
         summary: 'with the rights to change something: actors, conflicts, files (default: only to look)',
       },
-      { name: 'port', summary: 'serve a page of its own at this port of 127.0.0.1', value: count(0, 65_535) },
+      { name: 'port', summary: 'serve a page of its own at this port of 127.0.0.1', value: countBetween(0, 65_535) },
     ],
     examples: {
       'isochron viz': 'the address for the cluster that runs here, or a page for programs',
@@ -168,7 +176,7 @@ export const seeCommands: readonly UngroupedSpec[] = [
         name: 'limit',
         short: 'n',
         summary: 'at most this many from each node',
-        value: count(1, deadLettersMax),
+        value: countBetween(1, deadLettersMax),
         default: '20',
       },
       { name: 'kept', summary: 'those that are kept until somebody sends them again; the oldest first' },
@@ -237,9 +245,9 @@ export const seeCommands: readonly UngroupedSpec[] = [
         name: 'lines',
         short: 'n',
         summary: 'only the last lines (default 100; with --since all)',
-        value: count(0, linesMax),
+        value: countBetween(0, linesMax),
       },
-      { name: 'tail', summary: 'the same as --lines', value: count(0, linesMax) },
+      { name: 'tail', summary: 'the same as --lines', value: countBetween(0, linesMax) },
       {
         name: 'level',
         summary: 'this level and worse',
@@ -260,7 +268,7 @@ export const seeCommands: readonly UngroupedSpec[] = [
       'Without a subject it shows everything that nodes broadcast (beacons, heartbeats, coordinators), decoded, one message a line. A subject narrows it: beacon.beacon, election, say.validator-1.>. live.<node>[.<actor>] shows the events of an actor and the states they lead to. ' +
       'Messages to a single node (tell, ask) cannot be shown (exit 7). With --json one object a line: {atMs, mode, from, topic, format, message} or the live envelope.',
     args: [{ name: 'subject', summary: 'what to listen to; default: all broadcasts' }],
-    options: [{ name: 'count', short: 'n', summary: 'end after this many messages', value: count(1, linesMax) }],
+    options: [{ name: 'count', short: 'n', summary: 'end after this many messages', value: countBetween(1, linesMax) }],
     examples: {
       'isochron tail': 'all broadcasts',
       'isochron tail beacon -n 1 --json': 'the next beacon, decoded',
@@ -343,7 +351,7 @@ export const seeCommands: readonly UngroupedSpec[] = [
         name: 'to',
         summary: 'get the blocks up to this height first',
         actions: ['start'],
-        value: count(1, Number.MAX_SAFE_INTEGER),
+        value: countBetween(1, Number.MAX_SAFE_INTEGER),
       },
       { name: 'strategy', summary: 'how to catch up', actions: ['start'], value: choice(...strategies) },
     ],

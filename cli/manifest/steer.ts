@@ -1,6 +1,6 @@
 /** Commands that change a running cluster. Those for replicated folders are in `replication.ts`. */
 import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
-import { type ArgumentSpec, type CommandSpec, choice, count, text, type UngroupedSpec } from '../command.ts';
+import { type ArgumentSpec, type CommandSpec, choice, countBetween, text, type UngroupedSpec } from '../command.ts';
 import type { ControlAction } from '../commands/control.ts';
 import { deputyOption, keyOption, requiredId } from './see.ts';
 
@@ -159,7 +159,7 @@ export const steerCommands: readonly UngroupedSpec[] = [
       'isochron replace validator-3': 'its disk was lost',
       'isochron replace device-2 --revoke': 'it was stolen, and there is another one in its place',
     },
-    run: async (context, args) => (await import('../commands/replace.ts')).replace(context, args),
+    run: async (context, args) => (await import('../commands/replace.ts')).replaceNode(context, args),
   },
   {
     name: 'move',
@@ -183,7 +183,7 @@ export const steerCommands: readonly UngroupedSpec[] = [
       },
     ],
     examples: { 'isochron move validator-3 v9.example.com': 'its machine has another name now' },
-    run: async (context, args) => (await import('../commands/replace.ts')).move(context, args),
+    run: async (context, args) => (await import('../commands/replace.ts')).moveServer(context, args),
   },
   {
     name: 'enrol',
@@ -219,13 +219,13 @@ export const steerCommands: readonly UngroupedSpec[] = [
         name: 'epoch',
         summary: 'for this epoch (default: the current one)',
         actions: ['grant'],
-        value: count(0, epochMax),
+        value: countBetween(0, epochMax),
       },
       {
         name: 'threshold',
         summary: 'number of validators that must sign together (default: as now)',
         actions: ['redeal'],
-        value: count(1, validatorsMax),
+        value: countBetween(1, validatorsMax),
       },
       { ...deputyOption, actions: ['redeal'] },
     ],
@@ -256,7 +256,7 @@ export const steerCommands: readonly UngroupedSpec[] = [
         name: 'threshold',
         summary: 'how many shares give the secret',
         actions: ['create', 'reshare'],
-        value: count(sharesMin, sharesMax),
+        value: countBetween(sharesMin, sharesMax),
       },
       {
         name: 'to',

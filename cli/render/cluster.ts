@@ -5,17 +5,17 @@
 import { flattenTree } from '../../cluster/connect.ts';
 import {
   type ClusterView,
-  epochAt,
+  epochAndPhaseAt,
   headOf,
   healthOf,
   isAnswering,
   keepsNoTime,
   type NodeView,
+  nodeStatusOf,
+  problemSentences,
   problemsOf,
   restartsOf,
   skewOf,
-  statusOf,
-  together,
   whyAbsent,
 } from '../../cluster/view.ts';
 import type { MemberRole } from '../../protocol/roles.ts';
@@ -77,7 +77,7 @@ export const nodeRow = (node: NodeView): ChildRow => {
     ...(base === undefined ? emptyRow : childRow(base)),
     id: name,
     actor: node.role ?? process?.actor ?? 'node',
-    status: statusOf(node),
+    status: nodeStatusOf(node),
     role: node.role ?? null,
     activity,
     state: activity,
@@ -123,7 +123,7 @@ export const wholeTrees = ({ host, nodes }: ClusterView): readonly DisplayedTree
   const withActors = (child: TreeNode): DisplayedTree => {
     const node = nodes.find(({ name }) => name === child.id);
     if (node === undefined) return { ...child, children: child.children.map(withActors) };
-    const status = statusOf(node);
+    const status = nodeStatusOf(node);
     const { children = [], loopLagMs } = node.tree ?? {};
     // `host` knows only an old state of a silent node.
     const state = status === 'silent' ? '' : child.state;
@@ -161,7 +161,7 @@ export const childColumns: readonly TableColumn<ChildRow>[] = [
 
 /** Says why running nodes do not answer, because a table shows only their status. */
 export const silentNodes = ({ nodes }: ClusterView): readonly string[] =>
-  together(
+  problemSentences(
     nodes
       .filter((node) => node.trouble !== undefined && !keepsNoTime(node))
       .filter(({ process }) => process === undefined || process.status === 'running')
@@ -181,8 +181,8 @@ export const skewText = (view: ClusterView, node: NodeView): string => {
 /** The bar; the reason for a node without an epoch. */
 const phaseText = (node: NodeView, nowMs: number): string => {
   const { epoch } = node;
-  if (epoch === undefined) return statusOf(node) === 'running' ? 'no epoch' : statusOf(node);
-  const bar = progressBar(epochAt(epoch, nowMs).phase, barWidth);
+  if (epoch === undefined) return nodeStatusOf(node) === 'running' ? 'no epoch' : nodeStatusOf(node);
+  const bar = progressBar(epochAndPhaseAt(epoch, nowMs).phase, barWidth);
   return epoch.synchronized ? bar : `${bar} alone`;
 };
 
@@ -212,7 +212,7 @@ const columnsOf = (view: ClusterView, nowMs: number): readonly TableColumn<NodeV
     { title: 'TERM', text: ({ epoch }) => orDash(epoch?.term), align: 'right', optional: 1 },
     {
       title: 'EPOCH',
-      text: ({ epoch }) => (epoch === undefined ? '-' : String(epochAt(epoch, nowMs).epoch)),
+      text: ({ epoch }) => (epoch === undefined ? '-' : String(epochAndPhaseAt(epoch, nowMs).epoch)),
       align: 'right',
     },
     { title: 'PHASE', text: (node) => phaseText(node, nowMs), colour: phaseColour },

@@ -8,7 +8,7 @@ import { formatDuration, momentText } from '../times.ts';
 import { scenarioLine } from './results.ts';
 import type { NodeState, NodeStates } from './traceBook.ts';
 
-export interface Moment {
+export interface ReplayMoment {
   readonly header: TraceHeader;
   /** Counted from 0. */
   readonly index: number;
@@ -69,7 +69,7 @@ const columnsOf = (states: NodeStates, present: string | undefined): readonly Ta
   ];
 };
 
-const entryLines = ({ around, from, index }: Moment, paint: Paint): readonly string[] =>
+const entryLines = ({ around, from, index }: ReplayMoment, paint: Paint): readonly string[] =>
   around.map((record, i) => {
     const line = recordLine(record);
     const isPresent = from + i === index;
@@ -78,11 +78,11 @@ const entryLines = ({ around, from, index }: Moment, paint: Paint): readonly str
     return isPresent ? `${paint('bold', '▶')} ${paint('bold', line)}` : `  ${painted}`;
   });
 
-const keysLine = ({ isPlaying, prompt }: Moment, paint: Paint): string =>
+const keysLine = ({ isPlaying, prompt }: ReplayMoment, paint: Paint): string =>
   prompt ??
   paint('dim', `q quit   n next   p back   f fault   v violation   g time   space ${isPlaying ? 'stop' : 'play'}`);
 
-export const replayLines = (moment: Moment, size: ViewSize, paint: Paint): readonly string[] => {
+export const replayLines = (moment: ReplayMoment, size: ViewSize, paint: Paint): readonly string[] => {
   const { header, index, length, states, around, from, trouble } = moment;
   const { width, height } = size;
   const present = around[index - from];

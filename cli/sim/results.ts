@@ -16,7 +16,7 @@ export interface RunDone {
 }
 
 /** Keeps only sums, so memory does not grow with the number of runs. */
-export class Tally {
+export class RunTally {
   runs = 0;
   failed = 0;
   virtualMs = 0;
@@ -67,7 +67,7 @@ export const failureLines = ({ result, shortest, again }: RunDone, paint: Paint)
 };
 
 interface Summed {
-  readonly tally: Tally;
+  readonly tally: RunTally;
   readonly firstSeed: number;
   /** Number of runs requested. */
   readonly asked: number;
@@ -78,7 +78,7 @@ interface Summed {
 /** Virtual time for each unit of real time. */
 export const speedOf = (virtualMs: number, realMs: number): number => Math.round(virtualMs / Math.max(1, realMs));
 
-export const summaryDocument = ({ tally, firstSeed, realMs }: Summed): object => {
+export const runsSummaryDocument = ({ tally, firstSeed, realMs }: Summed): object => {
   const { runs, failed, virtualMs, elections, byPromise } = tally;
   const violations = Object.fromEntries(sorted(byPromise));
   const speed = speedOf(virtualMs, realMs);

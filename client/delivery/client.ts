@@ -14,9 +14,15 @@
  */
 import { concatBytes, fromBase64, toBase64 } from '../../protocol/bytes.ts';
 import { ed25519Verify, equalBytes } from '../../protocol/crypto.ts';
-import { type Circle, checkReshared, evidenceOf, markOf, readInvitation } from '../../protocol/delivery/circle.ts';
+import {
+  type Circle,
+  checkReshared,
+  markOf,
+  readReshareInvitation,
+  shareEvidenceOf,
+} from '../../protocol/delivery/circle.ts';
 import { type Curve, openCurve } from '../../protocol/delivery/curve.ts';
-import { originOf } from '../../protocol/delivery/dealing.ts';
+import { originTagOf } from '../../protocol/delivery/dealing.ts';
 import { DeliveryError, reasonCharsMax, type Share, ShareError } from '../../protocol/delivery/limits.ts';
 import { assembleShare, isParts, readParts, splitShare } from '../../protocol/delivery/reshare.ts';
 import {
@@ -194,7 +200,7 @@ export class DeliveryClient {
     const bytes = this.#bytesOf(backupId, answer, sealed);
     const share = isParts(bytes) ? this.#assemble(backupId, bytes) : ofBackup(backupId, readShare(bytes));
     const { delivery_id: deliveryId, system_key: systemKey = '', system_key_proof: proof = '' } = answer;
-    if (equalBytes(originOf(share.bytes, deliveryId, systemKey), fromBase64(proof))) this.#learnSystemKey(systemKey);
+    if (equalBytes(originTagOf(share.bytes, deliveryId, systemKey), fromBase64(proof))) this.#learnSystemKey(systemKey);
     return { deliveryId, share };
   }
 
@@ -241,7 +247,7 @@ export class DeliveryClient {
 
   /** Proves that the share was read. The server then deletes it: store it first. */
   async confirm({ deliveryId, share }: ReceivedShare, signal?: AbortSignal): Promise<void> {
-    const evidence = share.isReshared && evidenceOf(share, deliveryId);
+    const evidence = share.isReshared && shareEvidenceOf(share, deliveryId);
     await this.#confirm(deliveryId, { proof: proofOf(share.bytes, deliveryId), evidence }, signal);
     this.#log('info', `delivery ${deliveryId} confirmed`);
   }
@@ -290,7 +296,7 @@ export class DeliveryClient {
     const { cluster, systemKey } = this.#key;
     if (systemKey === undefined) throw new SystemKeyUnknownError();
     const trust = { cluster, systemKey, nowMs: this.#clock.now() };
-    const circle = readInvitation(this.#bytesOf(id, reply, sealed), share, trust);
+    const circle = readReshareInvitation(this.#bytesOf(id, reply, sealed), share, trust);
     if (!(await agree(circle))) return undefined;
     const { points, parts, values } = splitShare(share, circle, (length) => this.#random.bytes(length));
     const marks = toBase64(concatBytes(...values.map((value) => markOf(value, systemKey))));

@@ -11,7 +11,13 @@ import { fromBase64, toBase64, toHex } from '../../protocol/bytes.ts';
 import { equalBytes, sha256 } from '../../protocol/crypto.ts';
 import type { Signer } from '../../protocol/cryptoTypes.ts';
 import type { ClientKey } from '../../protocol/delivery/dealerVerbs.ts';
-import { type Dealt, dealSecret, manifestOf, type Recipient, sealForHolder } from '../../protocol/delivery/dealing.ts';
+import {
+  type Dealt,
+  dealSecret,
+  manifestOf,
+  type ShareRecipient,
+  sealForHolder,
+} from '../../protocol/delivery/dealing.ts';
 import { DeliveryError, publicKeyBytes, sharesMax } from '../../protocol/delivery/limits.ts';
 import { readShare } from '../../protocol/delivery/share.ts';
 import {
@@ -24,7 +30,7 @@ import {
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Envelope } from '../../protocol/membership/envelope.ts';
 import type { AdminProof } from '../../protocol/membership/types.ts';
-import type { Question, VerbReply } from '../../protocol/verbs.ts';
+import type { GivenRequest, VerbReply } from '../../protocol/verbs.ts';
 import type { Clock, Random } from '../../runtime/world.ts';
 import type { Dealings } from './dealings.ts';
 
@@ -38,7 +44,7 @@ type DealerVerb =
 
 export interface DealerOptions {
   /** Asks the validator that keeps the deliveries, as an operator. */
-  readonly ask: <V extends DealerVerb>(verb: V, message: Question<V>) => Promise<VerbReply<V>>;
+  readonly ask: <V extends DealerVerb>(verb: V, message: GivenRequest<V>) => Promise<VerbReply<V>>;
   readonly cluster: string;
   /** `U…` */
   readonly systemKey: string;
@@ -61,7 +67,7 @@ export interface DealerOptions {
 }
 
 /** The key of a holder, and how far it can be believed. */
-export interface HolderKey extends Recipient {
+export interface HolderKey extends ShareRecipient {
   /** signed: an administrator signed it, which was checked here; claimed: the validators say so, as those of earlier versions did; unsigned: nobody has. */
   readonly standing: 'signed' | 'claimed' | 'unsigned';
 }

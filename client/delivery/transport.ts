@@ -15,7 +15,7 @@ import type {
   StatusQuery,
 } from '../../protocol/delivery/verbs.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
-import type { Question, Verb, VerbReply } from '../../protocol/verbs.ts';
+import type { GivenRequest, Verb, VerbReply } from '../../protocol/verbs.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 import type { Clock, Random } from '../../runtime/world.ts';
 
@@ -64,7 +64,7 @@ export class DeliveryKeeper {
   /** @throws what the last validator answered, if none keeps them */
   async ask<V extends Verb>(
     verb: V,
-    message: (validator: string) => Question<V>,
+    message: (validator: string) => GivenRequest<V>,
     options?: AskOptions,
   ): Promise<VerbReply<V>> {
     const left = [...this.#validators];
@@ -195,7 +195,7 @@ export interface RetryOptions {
 
 export const retryDefaults: RetryOptions = { retries: 5, totalMs: 300_000 };
 
-export const judge = (error: unknown): Verdict => {
+export const judge = (error: unknown): FailureKind => {
   if (!(error instanceof IsochronError)) return 'refused';
   if (awayCodes.has(error.code)) return 'away';
   const isTemporary = error.status >= 500 || error.status === tooManyStatus || error.status === timeoutStatus;
@@ -203,7 +203,7 @@ export const judge = (error: unknown): Verdict => {
 };
 
 /** away: no server was reached; failed: it may succeed the next time; refused: it would fail again. */
-export type Verdict = 'away' | 'failed' | 'refused';
+export type FailureKind = 'away' | 'failed' | 'refused';
 
 /** No server answers, none keeps the deliveries now, or this client has asked too often: that may take a while. */
 const awayCodes: ReadonlySet<string> = new Set([

@@ -3,7 +3,7 @@
 import type {
   Program,
   ProgramAnswer,
-  ProgramEnd,
+  ProgramEndReport,
   ProgramEnvelope,
   ProgramEvent,
   ProgramMessage,
@@ -34,7 +34,7 @@ interface Run {
   /** Number of its last report. */
   reports: number;
   endedAtMs?: number | undefined;
-  end?: ProgramEnd | undefined;
+  end?: ProgramEndReport | undefined;
   isCutOff?: boolean | undefined;
   isRestored?: boolean;
 }

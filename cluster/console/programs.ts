@@ -44,12 +44,12 @@ import {
   bodyOf,
   checkedJson,
   HttpMethodError,
+  httpRefusalOf,
   isOwnOrigin,
   isOwnUser,
   NoSuchPathError,
   namesThisMachine,
   OriginError,
-  refusalOf,
   UserError,
 } from '../service/requests.ts';
 import type { KeptRuns } from './keptRuns.ts';
@@ -98,7 +98,7 @@ export const createProgramHub = ({ clock, runs }: HubOptions): ProgramHub => {
         if (route.forPrograms) allowOrigin(request, response);
         await route.run(book, request, response, clock);
       } catch (error) {
-        writeAnswer(request, response, refusalOf(error));
+        writeAnswer(request, response, httpRefusalOf(error));
       }
       return true;
     },

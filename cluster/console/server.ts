@@ -24,9 +24,10 @@ import {
 import { readServerFile } from '../files/serverFile.ts';
 import { type Caller, stateDirectory } from '../findCluster.ts';
 import type { Gatherer } from '../gather.ts';
-import { type LogLine, LogReader } from '../logReader.ts';
-import { isOwnOrigin, isOwnUser, namesThisMachine, refusalOf } from '../service/requests.ts';
+import { LogReader } from '../logReader.ts';
+import { httpRefusalOf, isOwnOrigin, isOwnUser, namesThisMachine } from '../service/requests.ts';
 import { keyProof, Timeline } from '../timeline.ts';
+import type { LogLine } from '../view.ts';
 import { bridge, type PlainServer } from './bridge.ts';
 import { KeptRuns } from './keptRuns.ts';
 import { createProgramHub, type ProgramHub } from './programs.ts';
@@ -207,7 +208,7 @@ const answer = async (options: ConsoleOptions, request: IncomingMessage, respons
     try {
       return writeAnswer(request, response, plainAnswer(options, path, request));
     } catch (error) {
-      return writeAnswer(request, response, refusalOf(error));
+      return writeAnswer(request, response, httpRefusalOf(error));
     }
   }
   const caching = file.lasting ? 'public, max-age=31536000, immutable' : 'no-cache';

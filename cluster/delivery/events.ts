@@ -3,7 +3,7 @@ import { copyFileSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { eventsIn } from '../../actors/delivery/log.ts';
-import { schema } from '../../actors/delivery/schema.ts';
+import { deliverySchema } from '../../actors/delivery/schema.ts';
 import type { DeliveryEvent } from '../../protocol/delivery/verbs.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
 import { StoreError } from '../../runtime/store/storeErrors.ts';
@@ -21,7 +21,7 @@ export const eventsOf = (
   try {
     const copy = join(folder, 'delivery.sqlite');
     for (const end of ['', '-wal']) if (existsSync(`${file}${end}`)) copyFileSync(`${file}${end}`, `${copy}${end}`);
-    const tables = openTables(copy, { clock, schema });
+    const tables = openTables(copy, { clock, schema: deliverySchema });
     try {
       // Earlier versions kept no such log.
       if (tables.row("SELECT 1 FROM sqlite_schema WHERE name = 'event'") === undefined) return [];

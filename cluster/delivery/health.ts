@@ -22,7 +22,7 @@ interface Watching extends Asking {
   readonly system: Pick<System, 'facts'>;
 }
 
-export const healthOf = ({ askOwn, system, world }: Watching): DeliveryHealth => {
+export const deliveryHealthOf = ({ askOwn, system, world }: Watching): DeliveryHealth => {
   const { bus, clock } = world;
   let known: { readonly answer: Promise<boolean>; readonly untilMs: number } | undefined;
   const ask = async (): Promise<boolean> => {

@@ -24,12 +24,12 @@ import {
   BodyTooLargeError,
   bodyOf,
   HttpMethodError,
+  httpRefusalOf,
   NoSuchPathError,
   parsedJson,
-  refusalOf,
 } from '../service/requests.ts';
 import { type AskDelivery, type Asking, askerOf, type ClientVerb } from './asking.ts';
-import { type DeliveryHealth, healthOf } from './health.ts';
+import { type DeliveryHealth, deliveryHealthOf } from './health.ts';
 
 const connectionsMax = 512;
 /** Clients on slow links need some seconds for a handshake and a request. */
@@ -46,7 +46,7 @@ export const serveDelivery = async (options: DeliveryPortOptions): Promise<() =>
   const { ports, world } = options;
   const { host = '127.0.0.1', port, grpcPort } = ports;
   const ask = askerOf(options);
-  const health = healthOf(options);
+  const health = deliveryHealthOf(options);
   const closings: (() => Promise<void>)[] = [];
   const open = async (
     protocol: keyof typeof protocols,
@@ -165,7 +165,7 @@ const answer = async (ask: AskDelivery, request: IncomingMessage, health: Delive
     if (body === undefined) throw new BodyTooLargeError(deliveryMessageBytesMax);
     return json(200, await routeRequest(ask, request, body));
   } catch (error) {
-    return refusalOf(error);
+    return httpRefusalOf(error);
   }
 };
 

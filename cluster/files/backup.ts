@@ -24,7 +24,15 @@ import type { Random } from '../../runtime/world.ts';
 import { FileError, TargetNotEmptyError } from '../errors.ts';
 import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership, realDir } from './clusterFiles.ts';
 import { checking, readBytes } from './read.ts';
-import { type Draft, jsonText, makeDirectory, readableFile, secretFile, writeTogether, writeWhole } from './write.ts';
+import {
+  type FileDraft,
+  jsonText,
+  makeDirectory,
+  readableFile,
+  secretFile,
+  writeTogether,
+  writeWhole,
+} from './write.ts';
 
 const format = 'isochron-backup';
 /** Files of a cluster are smaller; a larger one does not belong to it. */
@@ -285,7 +293,7 @@ const draftsOf = (
   file: string,
   files: Backup['files'],
   { before, dir }: { readonly before: string; readonly dir: string },
-): readonly Draft[] => {
+): readonly FileDraft[] => {
   const contents = new Map<string, Uint8Array>();
   return files.map(({ path: name, mode, content, same }) => {
     const bytes = content === undefined ? contents.get(same ?? '') : fromBase64(content);

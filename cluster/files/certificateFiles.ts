@@ -13,7 +13,7 @@ import { type ClusterFiles, clusterPaths, hostAndPort } from './clusterFiles.ts'
 import { nodePaths } from './nodeFiles.ts';
 import { readText } from './read.ts';
 import { serversIn } from './serverFile.ts';
-import { type Draft, readableFile, secretFile, writeTogether } from './write.ts';
+import { type FileDraft, readableFile, secretFile, writeTogether } from './write.ts';
 
 interface Server {
   /** The validator beside it. */
@@ -27,7 +27,7 @@ export const certificateDrafts = (
   authority: Authority,
   servers: readonly Server[],
   nodes: readonly string[],
-): readonly Draft[] => {
+): readonly FileDraft[] => {
   const { authority: file, authorityKey, node } = clusterPaths(dir);
   const hosts = servers.map(({ url }) => hostAndPort(url).host);
   return [
@@ -45,14 +45,14 @@ const serverCertificate = (
   authority: Authority,
   name: string,
   hosts: readonly string[],
-): readonly Draft[] => {
+): readonly FileDraft[] => {
   const { tls } = nodePaths(clusterPaths(dir).node(name));
   const { cert, key } = authority.issue(...hosts);
   return [readableFile(tls('certFile'), cert), secretFile(tls('keyFile'), key)];
 };
 
 /** For one more server. @throws FileError when the key of the authority is missing or damaged */
-export const addedCertificate = ({ config, dir }: ClusterFiles, { name, url }: Server): readonly Draft[] => {
+export const addedCertificate = ({ config, dir }: ClusterFiles, { name, url }: Server): readonly FileDraft[] => {
   const hosts = (config.nats.servers ?? []).map((one) => hostAndPort(one).host);
   return serverCertificate(
     dir,
@@ -100,7 +100,7 @@ export const renewedDrafts = (
   { dir }: ClusterFiles,
   nodes: readonly string[],
   renewed: Pick<Required<Settings>, 'ca' | 'certificates'>,
-): readonly Draft[] => [
+): readonly FileDraft[] => [
   readableFile(clusterPaths(dir).authority, renewed.ca ?? ''),
   ...nodes.flatMap((name) => nodeDrafts(clusterPaths(dir).node(name), name, renewed)),
 ];
@@ -116,7 +116,7 @@ export const takeCertificates = (dir: string, name: string, settings: Partial<Se
   return drafts.length > 0;
 };
 
-const nodeDrafts = (dir: string, name: string, { ca, certificates }: Partial<Settings>): readonly Draft[] => {
+const nodeDrafts = (dir: string, name: string, { ca, certificates }: Partial<Settings>): readonly FileDraft[] => {
   const { tls } = nodePaths(dir);
   const own = certificates?.[name];
   const fits = (next: string | undefined, file: string): next is string => {

@@ -14,16 +14,16 @@ import {
 } from 'node:crypto';
 import { isIP, isIPv4 } from 'node:net';
 
-export interface Certificate {
+export interface TlsCertificate {
   /** PEM. */
   readonly cert: string;
   /** PEM, a secret. */
   readonly key: string;
 }
 
-export interface Authority extends Certificate {
+export interface Authority extends TlsCertificate {
   /** A certificate for a server that clients reach at these names or IP addresses. */
-  readonly issue: (...hosts: readonly string[]) => Certificate;
+  readonly issue: (...hosts: readonly string[]) => TlsCertificate;
   /** The same for a server that keeps its key, as PEM. */
   readonly certify: (key: string, ...hosts: readonly string[]) => string;
 }
@@ -203,12 +203,12 @@ export const knownAuthority = (cluster: string, shortKey: Uint8Array): string =>
 };
 
 /** That of an existing cluster, from its files. @throws Error when the key is damaged */
-export const openAuthority = (cluster: string, files: Certificate): Authority =>
+export const openAuthority = (cluster: string, files: TlsCertificate): Authority =>
   authorityWith(files, createPrivateKey(files.key), issuerOf(cluster), alwaysFrom);
 
 const issuerOf = (cluster: string): string => `Isochron cluster ${cluster}`;
 
-const authorityWith = (own: Certificate, privateKey: KeyObject, issuer: string, from: Date): Authority => {
+const authorityWith = (own: TlsCertificate, privateKey: KeyObject, issuer: string, from: Date): Authority => {
   const certify = (key: KeyObject, hosts: readonly string[]): string => {
     const names = extension('551d11', der(sequence, ...hosts.map(alternativeName)));
     const extensions = [names, ...usagesOfServer, ownKeyId(key), issuerKeyId(privateKey)];

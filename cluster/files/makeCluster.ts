@@ -25,7 +25,7 @@ import { keyDrafts, nodeConfigDraft } from './newNode.ts';
 import { nodePaths, tlsFiles } from './nodeFiles.ts';
 import { hostStoreKey, routedConfig, type ServerJson, serverDraft, serverUsers, singleConfig } from './serverFile.ts';
 import { multiaddrsOf, type OnlyServer, type PlannedServer, type PlannedServers, serverFiles } from './serverPlan.ts';
-import { type Draft, jsonText, makeDirectory, readableFile, secretFile, writeTogether } from './write.ts';
+import { type FileDraft, jsonText, makeDirectory, readableFile, secretFile, writeTogether } from './write.ts';
 
 export interface NewCluster {
   /** Absolute. */
@@ -156,7 +156,7 @@ const writeCluster = (cluster: ClusterToWrite): void => {
   }
 };
 
-const draftsOf = (cluster: ClusterToWrite): readonly Draft[] => {
+const draftsOf = (cluster: ClusterToWrite): readonly FileDraft[] => {
   const { dir, material, logins } = cluster;
   const paths = clusterPaths(dir);
   const keys: Readonly<Record<ClusterKey, Nkey>> = { system: material.system, admin: material.admin, ...logins };
@@ -182,7 +182,7 @@ const draftsOf = (cluster: ClusterToWrite): readonly Draft[] => {
   return [...others, ...membershipDrafts(dir, { members: material.nodes }, material.membership, others)];
 };
 
-const nodeDrafts = (cluster: ClusterToWrite, node: NodeMaterial): readonly Draft[] => {
+const nodeDrafts = (cluster: ClusterToWrite, node: NodeMaterial): readonly FileDraft[] => {
   const { material, nats } = cluster;
   const dir = clusterPaths(cluster.dir).node(node.name);
   const own = nats.servers?.[material.nodes.indexOf(node)]?.url;

@@ -27,7 +27,7 @@ import {
   serverUsers,
   singleConfig,
 } from './serverFile.ts';
-import { type Draft, jsonText, readableFile, secretFile } from './write.ts';
+import { type FileDraft, jsonText, readableFile, secretFile } from './write.ts';
 
 type Said = Pick<Partial<Snapshot>, 'logins' | 'tokenShares'>;
 
@@ -83,7 +83,12 @@ export const routeSecretIn = (dir: string, said: Listing): string | undefined =>
  * @param given the secret, if it is known: a directory that deputies have restored has no key that opens it. Default:
  *   what the membership tells a validator whose key is here
  */
-const followingDrafts = (dir: string, said: Listing, others: readonly Draft[], given?: string): readonly Draft[] => {
+const followingDrafts = (
+  dir: string,
+  said: Listing,
+  others: readonly FileDraft[],
+  given?: string,
+): readonly FileDraft[] => {
   const textOf: TextOf = (file) =>
     others.findLast((draft) => draft.file === file)?.content.toString() ?? textOnDisk(file);
   const secret = given ?? toldRouteSecret(dir, said, textOf);
@@ -111,9 +116,9 @@ export const membershipDrafts = (
   dir: string,
   snapshot: Listing,
   envelope: Envelope,
-  others: readonly Draft[] = [],
+  others: readonly FileDraft[] = [],
   routeSecret?: string,
-): readonly Draft[] => {
+): readonly FileDraft[] => {
   const { members } = snapshot;
   const paths = clusterPaths(dir);
   const made = new Set(others.map(({ file }) => dirname(file)));
@@ -127,7 +132,7 @@ export const membershipDrafts = (
 };
 
 /** `nats.conf` of a cluster with a single server, for who runs that without `up`; the others follow by themselves. */
-export const singleServerDrafts = (files: ClusterFiles, snapshot: Snapshot): readonly Draft[] => {
+export const singleServerDrafts = (files: ClusterFiles, snapshot: Snapshot): readonly FileDraft[] => {
   const { key, natsConf } = clusterPaths(files.dir);
   const people = snapshot.logins === undefined ? [key('operator'), key('viewer')] : [];
   const isComplete = [natsConf, key('host'), ...people].every((file) => existsSync(file));

@@ -6,7 +6,7 @@ import { nodePaths } from './nodeFiles.ts';
 import { checking, readText } from './read.ts';
 import { serverFileOf } from './serverFile.ts';
 import { multiaddrsOf, type PlannedServer } from './serverPlan.ts';
-import { type Draft, readableFile, secretFile } from './write.ts';
+import { type FileDraft, readableFile, secretFile } from './write.ts';
 
 const textsOf = ({ url, websocketPort, routePort }: PlannedServer): readonly string[] => {
   const { host } = hostAndPort(url);
@@ -38,8 +38,8 @@ export const movedDrafts = (
   { config: { nats }, dir }: ClusterFiles,
   name: string,
   [from, to]: readonly [PlannedServer, PlannedServer],
-  others: readonly Draft[],
-): readonly Draft[] => {
+  others: readonly FileDraft[],
+): readonly FileDraft[] => {
   const { adminBundle, config, dns, node, nodes } = clusterPaths(dir);
   const move = moving(from, to);
   // In the file of the cluster, that of the first server.

@@ -31,7 +31,7 @@ import {
 import type { NewServer } from './newServer.ts';
 import { nodePaths, tlsFiles } from './nodeFiles.ts';
 import { readChecked, readText } from './read.ts';
-import { type Draft, jsonText, makeDirectory, readableFile, secretFile, writeTogether } from './write.ts';
+import { type FileDraft, jsonText, makeDirectory, readableFile, secretFile, writeTogether } from './write.ts';
 
 interface PlannedNode {
   readonly name: string;
@@ -76,7 +76,7 @@ export const materialFor = (
 export const keyDrafts = (
   dir: string,
   { groupShare, kex, member, nats }: Pick<NodeMaterial, 'kex' | 'member' | 'nats'> & Partial<NodeMaterial>,
-): readonly Draft[] => {
+): readonly FileDraft[] => {
   const paths = nodePaths(dir);
   return [
     secretFile(paths.natsKey, `${nats.seed}\n`),
@@ -93,7 +93,7 @@ export const formerKeyDrafts = (
   { dir }: ClusterFiles,
   { kex, name, role }: NodeMaterial,
   nowMs: number,
-): readonly Draft[] => {
+): readonly FileDraft[] => {
   const { backups, kexKey } = nodePaths(clusterPaths(dir).node(name));
   if (role !== 'validator' || !existsSync(kexKey) || readText(kexKey).trim() === kex.secret) return [];
   const time = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '');
@@ -101,7 +101,7 @@ export const formerKeyDrafts = (
 };
 
 /** The directory of a node that joins later; its membership is written with that of the others. */
-export const newNodeDrafts = (files: ClusterFiles, node: NodeMaterial, server?: NewServer): readonly Draft[] => {
+export const newNodeDrafts = (files: ClusterFiles, node: NodeMaterial, server?: NewServer): readonly FileDraft[] => {
   const { authority, node: dirOf } = clusterPaths(files.dir);
   const dir = dirOf(node.name);
   const paths = nodePaths(dir);
@@ -121,7 +121,7 @@ export const nodeConfigDraft = (
   { name, role }: NodeMaterial,
   tls: NodeConfigJson['nats']['tls'],
   own?: string,
-): Draft => {
+): FileDraft => {
   const file = nodePaths(dir).config;
   const config: NodeConfigJson = {
     // Ports, radio and domains are settings of the machine.

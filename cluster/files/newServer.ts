@@ -13,13 +13,13 @@ import { type ClusterFiles, clusterPaths, hostAndPort, type NodeConfigJson } fro
 import { nodePaths, tlsFiles } from './nodeFiles.ts';
 import { firstValidators, type KnownServer, type ServerJson, serverDraft, serversIn } from './serverFile.ts';
 import { multiaddrsOf, plannedServer, serverJson } from './serverPlan.ts';
-import type { Draft } from './write.ts';
+import type { FileDraft } from './write.ts';
 
 export interface NewServer {
   readonly url: string;
   readonly addresses: readonly string[];
   readonly tls: NodeConfigJson['nats']['tls'];
-  readonly drafts: readonly Draft[];
+  readonly drafts: readonly FileDraft[];
 }
 
 /**

@@ -25,7 +25,7 @@ import { ownKeys } from './membershipFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
 import { checking, readText } from './read.ts';
 import { type DealtShares, dealShares } from './tokenKey.ts';
-import { type Draft, secretFile } from './write.ts';
+import { type FileDraft, secretFile } from './write.ts';
 
 /** Who signs: the key, and its proof where the file has one. */
 export interface Administrator extends Nkey {
@@ -47,13 +47,13 @@ export const readAdministrator = (file: string): Administrator => {
 export interface SignedMembership extends HeldMembership {
   readonly envelope: Envelope;
   /** Other files that change with it. */
-  readonly drafts: readonly Draft[];
+  readonly drafts: readonly FileDraft[];
   /** Hex: how the servers know each other, where the membership tells them anew. */
   readonly routeSecret?: string | undefined;
 }
 
 /** New keys with which people log in to the servers. */
-export type People = Readonly<Record<keyof Logins, Nkey>>;
+export type LoginKeys = Readonly<Record<keyof Logins, Nkey>>;
 
 interface Signing {
   readonly files: ClusterFiles;
@@ -64,7 +64,7 @@ interface Signing {
   /** Ends the keys of all earlier administrators; needs the system key. */
   readonly isHandOver?: boolean;
   /** In place of the present ones, which end. */
-  readonly people?: People;
+  readonly people?: LoginKeys;
   /** Those that differ from the files. */
   readonly settings?: Partial<Settings>;
   /** For the validators of the next membership. */
@@ -131,7 +131,7 @@ const loginsOf = ({ files, people, present }: Signing, change: Partial<SnapshotF
 };
 
 /** The membership has the public ones. */
-const loginDrafts = (dir: string, people: People | undefined): readonly Draft[] => {
+const loginDrafts = (dir: string, people: LoginKeys | undefined): readonly FileDraft[] => {
   if (people === undefined) return [];
   const { formerOperator, key } = clusterPaths(dir);
   const { operator, viewer } = people;
@@ -208,7 +208,7 @@ const checkNext = <T>(
 };
 
 /** The admin bundle of the directory, if it has one, with what is new in it. */
-const bundleWith = (file: string, changes: Partial<AdminBundle>): readonly Draft[] => {
+const bundleWith = (file: string, changes: Partial<AdminBundle>): readonly FileDraft[] => {
   if (Object.keys(changes).length === 0 || !existsSync(file)) return [];
   const bundle: AdminBundle = checking(file, () => decodeAdminBundle(readText(file)));
   return [secretFile(file, `${encodeAdminBundle({ ...bundle, ...changes })}\n`)];

@@ -11,7 +11,7 @@ import { createAgreer } from '../../protocol/crypto.ts';
 import { derivationBy, type KeyEngine, KeyEngineError, tryDerivation } from '../../protocol/identity/keyEngine.ts';
 import type { Member, Snapshot } from '../../protocol/membership/types.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
-import { openShare, parseGroupShare, readShareHeader } from '../../protocol/tokens/groupKey.ts';
+import { openTokenShare, parseGroupShare, readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import { FileError, messageOf } from '../errors.ts';
 import {
   checkEpochDuration,
@@ -125,7 +125,7 @@ export const shareIn = (
   const kexKey = members.find(({ name }) => name === config.name)?.kexKey;
   if (tokenShares === undefined || kexKey === undefined) return undefined;
   const { agree } = createAgreer(fromHex(kexSecret));
-  return openShare(tokenShares, config.name, { publicKey: kexKey, agree });
+  return openTokenShare(tokenShares, config.name, { publicKey: kexKey, agree });
 };
 
 const refuseClusterSecrets = (dir: string): void => {

@@ -9,7 +9,7 @@ import { parseJson, textOf } from '../../protocol/text.ts';
 import { FileError, messageOf, systemCodeOf } from '../errors.ts';
 
 /** The largest valid file, a membership of 1 000 members, takes 0.8 MB. */
-export const bytesMax = 4 * 1_048_576;
+export const clusterFileBytesMax = 4 * 1_048_576;
 
 const pieceBytes = 65_536;
 
@@ -43,7 +43,7 @@ class Pieces {
 }
 
 /** Reads no more than the limit, however large the file is. @throws FileError when it is missing, unreadable or too large */
-export const readBytes = (file: string, max = bytesMax): Uint8Array => {
+export const readBytes = (file: string, max = clusterFileBytesMax): Uint8Array => {
   const pieces = new Pieces(file, max);
   let fd: number | undefined;
   try {
@@ -70,7 +70,7 @@ interface Given {
 }
 
 /** The text of a file, or of standard input for `-`, and what to call it in messages. @throws FileError */
-export const readGiven = async ({ cwd, stdin }: Given, word: string, max = bytesMax) => {
+export const readGiven = async ({ cwd, stdin }: Given, word: string, max = clusterFileBytesMax) => {
   const source = word === '-' ? 'stdin' : resolve(cwd, word);
   if (word !== '-') return { source, text: readText(source, max) };
   const pieces = new Pieces(source, max);
@@ -108,7 +108,7 @@ const textIn = (source: string, bytes: Uint8Array): string => {
 };
 
 /** @throws FileError */
-export const readText = (file: string, max = bytesMax): string => textIn(file, readBytes(file, max));
+export const readText = (file: string, max = clusterFileBytesMax): string => textIn(file, readBytes(file, max));
 
 /** Parses JSON without checking its fields. @throws FileError */
 export const jsonIn = (source: string, text: string, onTwice?: (what: string) => void): unknown => {
@@ -134,10 +134,10 @@ export const readJson = (file: string): unknown =>
   });
 
 /** Parses and checks JSON; an error names the first invalid field. @throws FileError */
-export const readChecked = <T>(file: string, schema: z.ZodType<T>): T => checked(file, readJson(file), schema);
+export const readChecked = <T>(file: string, schema: z.ZodType<T>): T => checkedFileJson(file, readJson(file), schema);
 
 /** The same for what was read already. @throws FileError */
-export const checked = <T>(file: string, json: unknown, schema: z.ZodType<T>): T => {
+export const checkedFileJson = <T>(file: string, json: unknown, schema: z.ZodType<T>): T => {
   const parsed = schema.safeParse(json);
   if (parsed.success) return parsed.data;
   const issue = parsed.error.issues[0];

@@ -33,8 +33,8 @@ import {
   publicKey,
   routePortOf,
 } from './clusterFiles.ts';
-import { checked, jsonIn, readChecked } from './read.ts';
-import { type Draft, jsonText, secretFile } from './write.ts';
+import { checkedFileJson, jsonIn, readChecked } from './read.ts';
+import { type FileDraft, jsonText, secretFile } from './write.ts';
 
 const secretExpected = 'expected 64 hexadecimal digits';
 const addressExpected = 'expected host:port';
@@ -62,9 +62,9 @@ export const readServerFile = (nodeDir: string): ServerJson | undefined => {
 
 /** @throws FileError */
 export const parseServerFile = (file: string, text: string): ServerJson =>
-  checked(file, jsonIn(file, text), serverSchema);
+  checkedFileJson(file, jsonIn(file, text), serverSchema);
 
-export const serverDraft = (nodeDir: string, server: ServerJson): Draft =>
+export const serverDraft = (nodeDir: string, server: ServerJson): FileDraft =>
   secretFile(serverFileOf(nodeDir), jsonText(server));
 
 /** What a member's logins need. */

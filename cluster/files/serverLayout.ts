@@ -24,7 +24,7 @@ import { nodePaths, tlsFiles } from './nodeFiles.ts';
 import { readChecked } from './read.ts';
 import { firstValidators, type ServerJson, serverDraft, serverFileOf } from './serverFile.ts';
 import { type PlannedServer, plannedServer, serverFiles } from './serverPlan.ts';
-import { type Draft, jsonText, readableFile, writeTogether } from './write.ts';
+import { type FileDraft, jsonText, readableFile, writeTogether } from './write.ts';
 
 interface Server extends PlannedServer {
   /** The validator beside it. */
@@ -178,10 +178,10 @@ const nodesIn = (dir: string): readonly string[] => {
   return readdirSync(nodes).filter((name) => existsSync(nodePaths(node(name)).config));
 };
 
-const configDraft = ({ config, dir }: ClusterFiles, nats: ClusterConfigJson['nats']): Draft =>
+const configDraft = ({ config, dir }: ClusterFiles, nats: ClusterConfigJson['nats']): FileDraft =>
   readableFile(clusterPaths(dir).config, jsonText({ ...config, nats }));
 
-const nodeDraft = (dir: string, name: string, nats: NodeConfigJson['nats']): Draft => {
+const nodeDraft = (dir: string, name: string, nats: NodeConfigJson['nats']): FileDraft => {
   const { config } = nodePaths(clusterPaths(dir).node(name));
   return readableFile(config, jsonText({ ...readChecked(config, nodeConfigSchema), nats }));
 };

@@ -16,13 +16,13 @@ import { routeSecretIn } from './membershipFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
 import { checking, readBytes } from './read.ts';
 import { routeSecretBytes } from './serverPlan.ts';
-import { type Draft, secretFile } from './write.ts';
+import { type FileDraft, secretFile } from './write.ts';
 
 export interface DealtShares extends DealtTokenKey {
   /** Undefined when no share was there. */
   readonly thresholdBefore: number | undefined;
   /** The shares of the validators that have their directory here; all of them find theirs in the membership. */
-  readonly drafts: readonly Draft[];
+  readonly drafts: readonly FileDraft[];
   /** Hex. */
   readonly routeSecret: string;
 }

@@ -19,7 +19,7 @@ import { dirname, join, relative } from 'node:path';
 import { syncFolder } from '../../runtime/store/bulkFile.ts';
 import { FileError, systemCodeOf } from '../errors.ts';
 
-export interface Draft {
+export interface FileDraft {
   readonly file: string;
   readonly content: string | Uint8Array;
   readonly mode: number;
@@ -31,14 +31,18 @@ export interface Draft {
 }
 
 /** A file that only its owner may read. */
-export const secretFile = (file: string, content: Draft['content']): Draft => ({ file, content, mode: 0o600 });
+export const secretFile = (file: string, content: FileDraft['content']): FileDraft => ({ file, content, mode: 0o600 });
 
-export const readableFile = (file: string, content: Draft['content']): Draft => ({ file, content, mode: 0o644 });
+export const readableFile = (file: string, content: FileDraft['content']): FileDraft => ({
+  file,
+  content,
+  mode: 0o644,
+});
 
 export const jsonText = (value: unknown): string => `${JSON.stringify(value, null, 2)}\n`;
 
 /** Writes one file, or replaces it: whoever reads it finds the old or the new content, also after a power cut. */
-export const writeWhole = ({ file, content, mode }: Draft): void => {
+export const writeWhole = ({ file, content, mode }: FileDraft): void => {
   const draft = `${file}.new`;
   rmSync(draft, { force: true });
   try {
@@ -65,7 +69,7 @@ const abandonedMs = 60_000;
  * Writes files below `dir` together. They lie complete in one folder before the first of them replaces anything; after
  * an interruption, `completeChange` finishes the work. Missing folders are created for their owner alone.
  */
-export const writeTogether = (dir: string, drafts: readonly Draft[]): void => {
+export const writeTogether = (dir: string, drafts: readonly FileDraft[]): void => {
   const staged = mkdtempSync(join(dir, draftPrefix));
   removeAbandoned(dir, staged);
   try {
@@ -78,8 +82,8 @@ export const writeTogether = (dir: string, drafts: readonly Draft[]): void => {
   completeChange(dir);
 };
 
-const stage = (staged: string, dir: string, drafts: readonly Draft[]): void => {
-  const shared = new Map<Draft['content'], string>();
+const stage = (staged: string, dir: string, drafts: readonly FileDraft[]): void => {
+  const shared = new Map<FileDraft['content'], string>();
   for (const { file, content, mode, isShared } of drafts) {
     const at = join(staged, encodeURIComponent(relative(dir, file)));
     const same = isShared ? shared.get(content) : undefined;
@@ -166,7 +170,7 @@ const removeAbandoned = (dir: string, present: string): void => {
 };
 
 /** Remembers how the files of a change are now; the result brings that back, without the folders that the change made. */
-export const undoing = (dir: string, drafts: readonly Draft[]): (() => void) => {
+export const undoing = (dir: string, drafts: readonly FileDraft[]): (() => void) => {
   const contents = new Map<number, Uint8Array>();
   const read = (file: string): Uint8Array => {
     const { ino } = statSync(file);

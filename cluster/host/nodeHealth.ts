@@ -17,7 +17,7 @@ import {
   serveHealth,
   unitsIn,
 } from '../../runtime/health/health.ts';
-import { type LogLevel, logLevels } from '../../runtime/log/log.ts';
+import { type LogLevel, logThresholds } from '../../runtime/log/log.ts';
 import type { System } from '../../runtime/system.ts';
 import { version } from '../../runtime/version.ts';
 import type { WatchdogOptions } from '../../runtime/watchdog/watchdog.ts';
@@ -31,7 +31,7 @@ export type NodeMessage = { readonly type: 'ready' };
 /** `up` sets this variable to the file descriptor of the watchdog's pipe. */
 export const watchVariable = 'ISOCHRON_WATCH_FD';
 /** The first descriptor after `[stdin, stdout, stderr, ipc]`. */
-export const watchFd = 4;
+export const nodeWatchFd = 4;
 /** Exit code of a node whose parent is gone. */
 const orphaned = 1;
 
@@ -55,7 +55,7 @@ export const parentLink = (env: Readonly<Record<string, string | undefined>>): P
   if (!process.connected) process.exit(orphaned);
   return {
     isPresent: true,
-    watch: { parentPid: process.ppid, ...(env[watchVariable] === String(watchFd) ? { watchFd } : {}) },
+    watch: { parentPid: process.ppid, ...(env[watchVariable] === String(nodeWatchFd) ? { watchFd: nodeWatchFd } : {}) },
     ready: () => {
       const message: NodeMessage = { type: 'ready' };
       process.send?.(message, undefined, undefined, () => undefined);
@@ -179,8 +179,8 @@ const whyNoTokens = ({ identity }: CheckedWorld, system: NodeSystem, members: Me
 /** How much a node, or `host`, logs: `ISOCHRON_LOG_LEVEL`. @throws UsageError */
 export const logLevelOf = (env: Readonly<Record<string, string | undefined>>): LogLevel => {
   const asked = env.ISOCHRON_LOG_LEVEL || 'info';
-  const level = logLevels.find((one) => one === asked);
+  const level = logThresholds.find((one) => one === asked);
   if (level === undefined)
-    throw new UsageError(`ISOCHRON_LOG_LEVEL: expected one of ${logLevels.join(', ')}, got '${asked}'`);
+    throw new UsageError(`ISOCHRON_LOG_LEVEL: expected one of ${logThresholds.join(', ')}, got '${asked}'`);
   return level;
 };

@@ -17,7 +17,7 @@ import { mainFile } from '../commandText.ts';
 import { readableFile, writeWhole } from '../files/write.ts';
 import type { LogFile } from './logFiles.ts';
 import { eachLine } from './natsServer.ts';
-import { type NodeMessage, watchFd, watchVariable } from './nodeHealth.ts';
+import { type NodeMessage, nodeWatchFd, watchVariable } from './nodeHealth.ts';
 
 /** A single node starts in half a second, but many may start at once on a small machine. */
 const startTimeoutMs = 60_000;
@@ -73,9 +73,9 @@ class NodeProcess implements Unit {
     this.#child = spawn(process.execPath, [file, 'node', dir], {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe'],
       detached: true,
-      env: { ...env, ISOCHRON_NATS: nats, [watchVariable]: String(watchFd) },
+      env: { ...env, ISOCHRON_NATS: nats, [watchVariable]: String(nodeWatchFd) },
     });
-    const pipe = this.#child.stdio?.[watchFd] as Readable | undefined;
+    const pipe = this.#child.stdio?.[nodeWatchFd] as Readable | undefined;
     this.#unwatch = readLife(pipe, { clock, hungAfterMs }, (hang) => this.#onHung(hang));
     this.#late = clock.after(startTimeoutMs, () => this.#giveUpStarting());
     eachLine(this.#child.stdout, (line) => log.write(line));

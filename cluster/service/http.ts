@@ -28,10 +28,10 @@ import {
   bodyOf,
   checkedJson,
   HttpMethodError,
+  httpRefusalOf,
   NoSuchPathError,
   namesThisMachine,
   OriginError,
-  refusalOf,
   TokenError,
 } from './requests.ts';
 
@@ -39,20 +39,20 @@ import {
 const answerMsMax = 10_000;
 const headerBytesMax = 8_192;
 
-export interface ServiceToken {
+export interface BearerToken {
   readonly file: string;
   readonly text: string;
 }
 
-export interface ServiceOptions {
+export interface HttpServiceOptions {
   readonly node: ServedNode;
   readonly clock: Clock;
   readonly log: Log;
-  readonly token: ServiceToken;
+  readonly token: BearerToken;
 }
 
 /** The server does not listen itself; it gets its connections as events. */
-export const createServiceServer = (options: ServiceOptions): Server => {
+export const createServiceServer = (options: HttpServiceOptions): Server => {
   const answer = answering(options);
   return createServer({ maxHeaderSize: headerBytesMax }, (request, response: ServerResponse) => {
     // The client went away; nothing is left to do.
@@ -61,7 +61,7 @@ export const createServiceServer = (options: ServiceOptions): Server => {
   });
 };
 
-const answering = ({ node, clock, log, token }: ServiceOptions) => {
+const answering = ({ node, clock, log, token }: HttpServiceOptions) => {
   const methods = serviceMethodsOf(node);
   return async (request: IncomingMessage): Promise<HttpAnswer> => {
     try {
@@ -80,7 +80,7 @@ const answering = ({ node, clock, log, token }: ServiceOptions) => {
       // Incomplete: the client went away.
       const isOurs = !(error instanceof IsochronError) && request.complete;
       if (isOurs) log.error('service_failed', { url: request.url, error: String(error) });
-      return refusalOf(error);
+      return httpRefusalOf(error);
     }
   };
 };

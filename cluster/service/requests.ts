@@ -122,7 +122,7 @@ export class HttpMethodError extends IsochronError {
 const unauthorized = 401;
 
 /** With the headers that HTTP requires: status 401 names a way to log in. Holders of shares sign their requests. */
-export const refusalOf = (error: unknown): HttpAnswer => {
+export const httpRefusalOf = (error: unknown): HttpAnswer => {
   const status = error instanceof IsochronError ? error.status : 500;
   return json(status, errorReply(error).body, {
     ...(status === unauthorized ? { 'WWW-Authenticate': error instanceof TokenError ? 'Bearer' : 'Isochron' } : {}),

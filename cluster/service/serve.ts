@@ -19,7 +19,7 @@ import type { System } from '../../runtime/system.ts';
 import type { Random } from '../../runtime/world.ts';
 import { messageOf } from '../errors.ts';
 import { type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
-import type { ServiceToken } from './http.ts';
+import type { BearerToken } from './http.ts';
 import { isPortTaken, listenOnPassed, listenOnSocket, serviceHostDefault, takenMs } from './listen.ts';
 
 /** Longer than any answer takes. */
@@ -98,7 +98,7 @@ interface Listener {
 }
 
 /** Hands its connections to an HTTP server, which is loaded for the first of them. */
-const listenerOf = ({ world, system, askOwn }: NodeServiceOptions, token: ServiceToken): Listener => {
+const listenerOf = ({ world, system, askOwn }: NodeServiceOptions, token: BearerToken): Listener => {
   const { clock, log } = world;
   const node = { ...world, facts: system.facts, memory: system.memory, askOwn };
   const load = async (): Promise<HttpServer> => {
@@ -119,7 +119,7 @@ const listenerOf = ({ world, system, askOwn }: NodeServiceOptions, token: Servic
 };
 
 /** The token of the node; it makes one if it has none, or if an earlier process died while it wrote one. */
-const tokenOf = (file: string, random: Random): ServiceToken => {
+const tokenOf = (file: string, random: Random): BearerToken => {
   const known = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
   if (tokenText.test(known)) return { file, text: known };
   rmSync(file, { force: true });

@@ -148,7 +148,7 @@ export interface ChannelWindow {
 }
 
 /** Only frames of the same shape can be averaged. Nexmon sends a separate frame for each pair of core and stream. */
-export const shapeOf = ({ receivers, transmitters, tones, details }: CsiFrame): string =>
+export const frameShapeOf = ({ receivers, transmitters, tones, details }: CsiFrame): string =>
   [receivers, transmitters, tones.length, tones[0], details.core, details.stream].join(' ');
 
 /** The mean amplitude of each place over frames of one shape. Usable places were measured in all frames. */

@@ -6,13 +6,13 @@ import { type CsiFrame, csiFrame } from '../ports.ts';
 import {
   type Bytes,
   type CaptureFormat,
+  type CaptureRecordReader,
   channelOf,
-  type Found,
-  head,
+  type FoundRecord,
+  headRecord,
   lost,
   more,
   other,
-  type RecordReader,
   senderIn,
   uint64,
 } from './records.ts';
@@ -25,7 +25,7 @@ const chainsMax = 3;
 const noiseFloorDbm = -95;
 
 /** Each value has two numbers of ten bits. */
-export const csiBytes = (tones: number, pairs: number): number => Math.ceil((tones * pairs * 20) / 8);
+export const atherosCsiBytes = (tones: number, pairs: number): number => Math.ceil((tones * pairs * 20) / 8);
 
 /**
  * Reads the bit field at `at`. Its order is tone, transmitter, receiver; the receiver changes fastest; imaginary part
@@ -50,7 +50,7 @@ export const readTenBits = (view: DataView, at: number, tones: number, receivers
 
 const isBetween = (value: number, max: number): boolean => value >= 1 && value <= max;
 
-class AtherosReader implements RecordReader {
+class AtherosReader implements CaptureRecordReader {
   readonly headBytes = lengthBytes + statusBytes;
   readonly #isLittle: boolean;
   /** Newer tools write the byte order first. */
@@ -73,7 +73,7 @@ class AtherosReader implements RecordReader {
       (tones === 56 || tones === 114) &&
       isBetween(receivers, chainsMax) &&
       isBetween(transmitters, chainsMax) &&
-      csi === csiBytes(tones, receivers * transmitters);
+      csi === atherosCsiBytes(tones, receivers * transmitters);
     return (isCsi || csi === 0) && this.#areLengthsRight(view, at, csi);
   }
 
@@ -84,11 +84,11 @@ class AtherosReader implements RecordReader {
     return length === known || length === known + 2;
   }
 
-  read(bytes: Bytes, at: number): Found {
+  read(bytes: Bytes, at: number): FoundRecord {
     const { view, end } = bytes;
     if (this.#hasFlag) {
       this.#hasFlag = false;
-      return head(1);
+      return headRecord(1);
     }
     if (end - at < this.headBytes) return more(this.headBytes);
     if (!this.begins(bytes, at)) return lost('no record');

@@ -15,11 +15,11 @@ import { isSaved, openSaved } from '../saved/open.ts';
 import { atheros } from './atheros.ts';
 import { esp32 } from './esp32.ts';
 import { feitcsi } from './feitcsi.ts';
-import { type ConvertText, packedOrSaved, textConversion, unreadable } from './firstBytes.ts';
+import { type ConvertText, packedOrSaved, textConversion, whyNoCapture } from './firstBytes.ts';
 import { intel5300 } from './intel5300.ts';
 import { pcap, pcapng } from './pcap.ts';
 import { picoscenes } from './picoscenes.ts';
-import { type Bytes, type CaptureFormat, type Found, type RecordReader, slackBytes } from './records.ts';
+import { type Bytes, type CaptureFormat, type CaptureRecordReader, type FoundRecord, slackBytes } from './records.ts';
 
 /** Size of one read, in bytes; larger ones are no faster. */
 const pieceBytes = 65_536;
@@ -68,7 +68,7 @@ const unknown = (name: string, { buffer, end }: Pending): SourceError => {
   const details = { bytes: end };
   if (end === 0) return new SourceError('CAPTURE_EMPTY', `${name} is empty`, details);
   const reason =
-    unreadable(buffer.subarray(0, end)) ??
+    whyNoCapture(buffer.subarray(0, end)) ??
     `no known capture format (${formatNames.join(', ')}). For samples, add type and rate: '…?type=ci16_le&rate=20e6'`;
   return new SourceError('CAPTURE_UNKNOWN_FORMAT', `${name}: ${reason}`, details);
 };
@@ -78,7 +78,7 @@ class CaptureSource implements CsiSource {
   readonly counts: CsiSource['counts'];
   remarks: readonly string[] = [];
   #isRemarked = false;
-  readonly #reader: RecordReader;
+  readonly #reader: CaptureRecordReader;
   readonly #scanner: Scanner;
   readonly #pieces: Pieces;
   readonly #close: () => void;
@@ -133,7 +133,7 @@ const headBytesMax = 65_536;
 
 interface Recognised {
   readonly format: CaptureFormat['format'];
-  readonly reader: RecordReader;
+  readonly reader: CaptureRecordReader;
 }
 
 /** The format of a capture whose first record is whole. */
@@ -161,7 +161,7 @@ export const recognise = (bytes: Bytes): Recognised | undefined => {
   const first = recogniseStart(bytes);
   if (first !== undefined) return first;
   if (!bytes.isAll && bytes.end < headBytesMax) return undefined;
-  if (unreadable(bytes.buffer.subarray(0, bytes.end)) !== undefined) return undefined;
+  if (whyNoCapture(bytes.buffer.subarray(0, bytes.end)) !== undefined) return undefined;
   // Searches for one format after another, because a frame of PicoScenes may contain data that looks like FeitCSI.
   for (const one of binary) {
     for (let at = 1; at < Math.min(bytes.end, headBytesMax); at++) {
@@ -241,7 +241,7 @@ class Pieces {
 // ── The records, which arrive in pieces of any size ──────────────────────────
 
 /** Longest record, in bytes: the largest frame of PicoScenes with its samples. */
-export const recordBytesMax = 2 ** 24 + 1024;
+export const captureRecordBytesMax = 2 ** 24 + 1024;
 const firstCapacity = 2 ** 12;
 
 /** Buffer of unread bytes. It grows up to the longest record. */
@@ -274,7 +274,7 @@ export class Pending implements Bytes {
 
 export class Scanner {
   readonly counts: CaptureCounts = { bytes: 0, frames: 0, others: 0, damaged: {} };
-  readonly #reader: RecordReader;
+  readonly #reader: CaptureRecordReader;
   readonly #pending: Pending;
   /** Bytes needed to read the next record. */
   #needed = 0;
@@ -283,7 +283,7 @@ export class Scanner {
   #isInGap = false;
 
   /** @param pending the bytes read to recognise the format */
-  constructor(reader: RecordReader, pending: Pending) {
+  constructor(reader: CaptureRecordReader, pending: Pending) {
     this.#reader = reader;
     this.#pending = pending;
     this.counts.bytes = pending.end;
@@ -309,7 +309,7 @@ export class Scanner {
     while (pending.at < pending.end && pending.end - pending.at >= this.#needed) {
       if (this.#isLost && !this.#search()) break;
       const found = this.#reader.read(pending, pending.at);
-      if (found.kind === 'more' && !pending.isAll && found.bytes <= recordBytesMax) {
+      if (found.kind === 'more' && !pending.isAll && found.bytes <= captureRecordBytesMax) {
         this.#needed = found.bytes;
         break;
       }
@@ -320,7 +320,7 @@ export class Scanner {
     return frames;
   }
 
-  #count(found: Found): void {
+  #count(found: FoundRecord): void {
     if (found.kind === 'frame') this.counts.frames++;
     else if (found.kind === 'other') this.counts.others++;
     else if (found.kind === 'damaged') this.#countDamage(found.reason);

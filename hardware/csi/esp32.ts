@@ -8,16 +8,16 @@ import { type CsiFrame, csiFrame } from '../ports.ts';
 import {
   ColumnFinder,
   type Columns,
+  type Esp32Row,
   fractionsIn,
   gathered,
   markPattern,
   numberIn,
   numbersIn,
-  type Placed,
+  type PlacedColumns,
   pcTimeIn,
   pcTimeInstead,
   pcTimeOfCell,
-  type Row,
   rowOf,
 } from './esp32Rows.ts';
 import { placeEsp32 } from './esp32Tones.ts';
@@ -25,15 +25,15 @@ import { amplitudeTable, areAmplitudes } from './otherText.ts';
 import {
   type Bytes,
   type CaptureFormat,
+  type CaptureRecordReader,
   damaged,
-  type Found,
-  head,
+  type FoundRecord,
+  headRecord,
   lost,
   measuredDbm,
   more,
   other,
-  type RecordReader,
-  signed,
+  signedDbm,
 } from './records.ts';
 
 const mark = 'CSI_DATA,';
@@ -146,7 +146,7 @@ const frameOf = (line: Line): CsiFrame | string => {
     // Some tools print the unsigned 32 bits as a signed number.
     timeUs: time !== undefined && time < 0 ? time + 2 ** 32 : time,
     sender: line.sender,
-    rssiDbm: rssi === undefined ? undefined : signed(rssi),
+    rssiDbm: rssi === undefined ? undefined : signedDbm(rssi),
     noiseDbm: measuredDbm(noise),
     channel: number(columns.channel),
     bandwidthMhz: isWide || placed.isWide ? 40 : 20,
@@ -156,7 +156,7 @@ const frameOf = (line: Line): CsiFrame | string => {
   });
 };
 
-const lineOf = ({ cells, list }: Row, { columns, start }: Placed, numbers: Float64Array): Line => {
+const lineOf = ({ cells, list }: Esp32Row, { columns, start }: PlacedColumns, numbers: Float64Array): Line => {
   const cell = (column: number): string | undefined => (column < 0 ? undefined : cells[start + column]);
   const hasDecimals = /[.,]/.test(cell(columns.length) ?? '');
   const sender = cell(columns.mac);
@@ -181,7 +181,7 @@ const lineOf = ({ cells, list }: Row, { columns, start }: Placed, numbers: Float
   };
 };
 
-class Esp32Reader implements RecordReader {
+class Esp32Reader implements CaptureRecordReader {
   readonly headBytes = mark.length;
   readonly #finder = new ColumnFinder();
   readonly #commas = new Int32Array(columnsMax);
@@ -193,7 +193,7 @@ class Esp32Reader implements RecordReader {
     return at + mark.length <= end && buffer[at] === 0x43 && buffer.toString('latin1', at, at + mark.length) === mark;
   }
 
-  read(bytes: Bytes, at: number): Found {
+  read(bytes: Bytes, at: number): FoundRecord {
     const { buffer, end, isAll } = bytes;
     const newline = buffer.indexOf(0x0a, at);
     const isWhole = newline >= 0 && newline < end;
@@ -217,11 +217,11 @@ class Esp32Reader implements RecordReader {
   }
 
   /** @param fault of a line as the tools write it */
-  #readAgain(bytes: Bytes, at: number, taken: number, fault: string | undefined): Found {
+  #readAgain(bytes: Bytes, at: number, taken: number, fault: string | undefined): FoundRecord {
     const whole = wholeList(bytes, at, taken);
     if (whole === undefined) return more(bytes.end - at + 1);
     const text = bytes.buffer.toString('utf8', at, at + whole);
-    if (text.trim() === '') return head(whole);
+    if (text.trim() === '') return headRecord(whole);
     const found = this.#readText(text);
     if (typeof found === 'object') return { kind: 'frame', bytes: whole, frame: found };
     const isFound = fault === columnsMissing || found === amplitudesInstead || found === listShortened;

@@ -8,7 +8,7 @@ import Papa from 'papaparse';
 export const markPattern = /csi_data/i;
 
 /** A line in cells. The list of numbers is one of them, whatever stands between its numbers. */
-export interface Row {
+export interface Esp32Row {
   readonly cells: readonly string[];
   /** Index of the cell with `CSI_DATA`; −1 if there is none. */
   readonly mark: number;
@@ -58,7 +58,7 @@ const withUsualList = (text: string): string =>
     .replace(complexNumber, '$2,$1')
     .replace(otherBrackets, '[$1]');
 
-export const rowOf = (text: string): Row => {
+export const rowOf = (text: string): Esp32Row => {
   const cells = cellsOf(withUsualList(text));
   const list = cells.findIndex(isList);
   // Without quotes the numbers of a list are cells too.
@@ -70,9 +70,9 @@ export const rowOf = (text: string): Row => {
 
 /** The same row, whose numbers had a cell each. */
 export const gathered = (
-  { cells, mark }: Row,
+  { cells, mark }: Esp32Row,
   { list, length }: { readonly list: number; readonly length: number },
-): Row => ({
+): Esp32Row => ({
   cells: [...cells.slice(0, list), `[${cells.slice(list, list + length).join(' ')}]`, ...cells.slice(list + length)],
   mark,
   list,
@@ -228,7 +228,7 @@ const plainName = (title: string): string => {
 const essential: readonly string[] = ['mac', 'rssi'];
 
 /** Where the columns of a line are. */
-export interface Placed {
+export interface PlacedColumns {
   readonly columns: Columns;
   /** Index of the first column. */
   readonly start: number;
@@ -236,7 +236,7 @@ export interface Placed {
 
 /** Finds the columns of a line by their number, and by the last header where it says otherwise. */
 export class ColumnFinder {
-  #header: (Placed & { readonly length: number; readonly list: number }) | undefined;
+  #header: (PlacedColumns & { readonly length: number; readonly list: number }) | undefined;
   /** Number of columns before the numbers that the last header has in another order than the tools. */
   #unusual: number | undefined;
 
@@ -264,7 +264,7 @@ export class ColumnFinder {
   }
 
   /** @param mark index of the cell with `CSI_DATA`, −1 without one */
-  find({ length }: readonly string[], mark: number, list: number): Placed | undefined {
+  find({ length }: readonly string[], mark: number, list: number): PlacedColumns | undefined {
     if (this.#header?.length === length && this.#header.list === list) return this.#header;
     const columns = mark < 0 ? undefined : known.get(list - mark)?.columns;
     return columns && { columns, start: mark };

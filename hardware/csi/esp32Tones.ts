@@ -145,7 +145,7 @@ export interface Reception {
   readonly isOld: boolean;
 }
 
-export interface Placed {
+export interface PlacedTones {
   readonly tones: Int16Array;
   readonly csi: Float64Array;
   /** Whether the number of tones shows that the packet was 40 MHz wide. */
@@ -157,10 +157,10 @@ const wideCounts: readonly number[] = [117, 128, 234];
 
 const unknown = 'unknown number of tones';
 
-const placed = (csi: Float64Array, tones: Int16Array | undefined, isWide = false): Placed | string =>
+const placed = (csi: Float64Array, tones: Int16Array | undefined, isWide = false): PlacedTones | string =>
   tones === undefined ? unknown : { tones, csi, isWide };
 
-const placeAscending = (csi: Float64Array): Placed | string => {
+const placeAscending = (csi: Float64Array): PlacedTones | string => {
   if (hasWords(csi) && areWhole(csi)) return placeAscending(fromWords(csi));
   if (hasWords(csi) && !isSmooth(csi)) return 'numbers are damaged';
   const count = csi.length / 2;
@@ -171,7 +171,7 @@ const placeAscending = (csi: Float64Array): Placed | string => {
 };
 
 /** Returns the tones, or why they are unknown. */
-export const placeEsp32 = (csi: Float64Array, { secondary, isWide, isOld }: Reception): Placed | string => {
+export const placeEsp32 = (csi: Float64Array, { secondary, isWide, isOld }: Reception): PlacedTones | string => {
   const count = csi.length / 2;
   if (secondary === undefined) {
     // Several fields of an old chip can only be told apart with its secondary channel.

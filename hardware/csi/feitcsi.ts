@@ -4,12 +4,12 @@ import { readInt16 } from './int16.ts';
 import {
   type Bytes,
   type CaptureFormat,
-  type Found,
+  type CaptureRecordReader,
+  type FoundRecord,
   lost,
   macAt,
   more,
   pcTimeOf,
-  type RecordReader,
   uint64,
 } from './records.ts';
 import { sentTones } from './tones.ts';
@@ -99,7 +99,7 @@ const readFrame = ({ buffer, view }: Bytes, at: number): CsiFrame => {
   });
 };
 
-class FeitReader implements RecordReader {
+class FeitReader implements CaptureRecordReader {
   readonly headBytes = headBytes;
 
   remarkOn(): string {
@@ -115,7 +115,7 @@ class FeitReader implements RecordReader {
     return numbers === rawBytes || numbers === processedBytes;
   }
 
-  read(bytes: Bytes, at: number): Found {
+  read(bytes: Bytes, at: number): FoundRecord {
     if (bytes.end - at < headBytes) return more(headBytes);
     if (!this.begins(bytes, at)) return lost('no record');
     const taken = headBytes + bytes.view.getUint32(at, true);

@@ -93,7 +93,7 @@ const isText = (text: string): boolean =>
   text.length >= textBytesMin && (text.match(strange)?.length ?? 0) <= strangeShare * text.length;
 
 /** Why a file with these first bytes is no capture and no samples; `undefined` if nothing about it is known. */
-export const unreadable = (head: Buffer): string | undefined => {
+export const whyNoCapture = (head: Buffer): string | undefined => {
   const reason = packedOrSaved(head);
   if (reason !== undefined) return reason;
   const text = Buffer.from(textConversion(head)?.(head) ?? head).toString('utf8');

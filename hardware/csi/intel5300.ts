@@ -7,15 +7,15 @@ import { type CsiFrame, csiFrame } from '../ports.ts';
 import {
   type Bytes,
   type CaptureFormat,
+  type CaptureRecordReader,
   damaged,
-  type Found,
+  type FoundRecord,
   lost,
   macAt,
   measuredDbm,
   more,
   other,
   pcTimeOf,
-  type RecordReader,
   senderIn,
 } from './records.ts';
 import { groups20, groups40 } from './tones.ts';
@@ -37,7 +37,7 @@ const wide = 0x800;
 const rssiOffsetDb = 44;
 
 /** Each group begins after three unused bits. */
-export const csiBytes = (pairs: number): number => (groups * (pairs * 16 + 3) + 7) >> 3;
+export const intelCsiBytes = (pairs: number): number => (groups * (pairs * 16 + 3) + 7) >> 3;
 
 /**
  * The chip connects its chains to the strongest antennas first. Returns the position of each chain when sorted by
@@ -124,7 +124,7 @@ const readFrame = (bytes: Bytes, at: number, extra: number, heard: string | unde
 
 const isBetween = (value: number, max: number): boolean => value >= 1 && value <= max;
 
-class IntelReader implements RecordReader {
+class IntelReader implements CaptureRecordReader {
   readonly headBytes = headBytes + bodyBytes;
   /** The sender of the packet that came just before. */
   #heard: string | undefined;
@@ -133,7 +133,7 @@ class IntelReader implements RecordReader {
     if (view.getUint8(at + 2) !== csiCode) return false;
     const body = at + headBytes;
     const [receivers, transmitters] = [view.getUint8(body + 8), view.getUint8(body + 9)];
-    const expected = csiBytes(receivers * transmitters);
+    const expected = intelCsiBytes(receivers * transmitters);
     return (
       isBetween(receivers, chainsMax) &&
       isBetween(transmitters, chainsMax) &&
@@ -142,7 +142,7 @@ class IntelReader implements RecordReader {
     );
   }
 
-  read(bytes: Bytes, at: number): Found {
+  read(bytes: Bytes, at: number): FoundRecord {
     const { view, end } = bytes;
     if (end - at < headBytes) return more(headBytes);
     const taken = 2 + view.getUint16(at);
@@ -160,7 +160,7 @@ class IntelReader implements RecordReader {
   }
 
   /** A packet has no checksum, so its length is accepted only if another record follows. */
-  #skip({ buffer, view, end, isAll }: Bytes, at: number, taken: number): Found {
+  #skip({ buffer, view, end, isAll }: Bytes, at: number, taken: number): FoundRecord {
     const next = at + taken;
     if (end < next || (end < next + headBytes && !isAll)) return more(taken + headBytes);
     const code = end < next + headBytes ? csiCode : view.getUint8(next + 2);
@@ -170,7 +170,7 @@ class IntelReader implements RecordReader {
   }
 
   /** If the lengths in a record contradict each other, the outer one is right if another record follows. */
-  #judge(bytes: Bytes, at: number, taken: number): Found {
+  #judge(bytes: Bytes, at: number, taken: number): FoundRecord {
     const next = at + taken;
     if (bytes.end - next < this.headBytes) return lost('lengths differ');
     return this.begins(bytes, next) ? damaged(taken, 'lengths differ') : lost('lengths differ');

@@ -8,13 +8,13 @@ import { NexmonOrder } from './nexmonOrder.ts';
 import {
   type Bytes,
   type CaptureFormat,
+  type CaptureRecordReader,
   damaged,
-  type Found,
-  head,
+  type FoundRecord,
+  headRecord,
   lost,
   more,
   other,
-  type RecordReader,
 } from './records.ts';
 
 /** Bytes before the IP header, by link type: loopback (two kinds), Ethernet, raw IP, Linux "any" device (two versions). */
@@ -63,7 +63,7 @@ interface Packet {
 }
 
 /** @param taken length of the record that contains the packet */
-const readPacket = ({ buffer, view }: Bytes, { at, bytes, linkType, timeUs }: Packet, taken: number): Found => {
+const readPacket = ({ buffer, view }: Bytes, { at, bytes, linkType, timeUs }: Packet, taken: number): FoundRecord => {
   const payload = csiPayload(view, at, at + bytes, linkType);
   if (payload === undefined || !isNexmon(view, payload, at + bytes - payload)) return other(taken);
   const frame = readNexmon(buffer, view, payload, at + bytes - payload, timeUs);
@@ -96,7 +96,7 @@ const magics: ReadonlyMap<number, readonly [isLittle: boolean, ticksAMicrosecond
   [0x4d3cb2a1, [true, 1000]],
 ]);
 
-class PcapReader extends PacketReader implements RecordReader {
+class PcapReader extends PacketReader implements CaptureRecordReader {
   readonly headBytes = recordBytes;
   #isLittle = true;
   #ticksAMicrosecond = 1;
@@ -133,22 +133,22 @@ class PcapReader extends PacketReader implements RecordReader {
   }
 
   /** Reads a file header. Concatenated captures have several. */
-  #readFileHead({ view, end }: Bytes, at: number): Found | undefined {
+  #readFileHead({ view, end }: Bytes, at: number): FoundRecord | undefined {
     const magic = magics.get(view.getUint32(at));
     if (magic === undefined) return undefined;
     if (end - at < fileBytes) return more(fileBytes);
     [this.#isLittle, this.#ticksAMicrosecond] = magic;
     this.#linkType = view.getUint32(at + 20, this.#isLittle) & 0xffff;
     this.#lastSeconds = undefined;
-    return head(fileBytes);
+    return headRecord(fileBytes);
   }
 
-  read(bytes: Bytes, at: number): Found {
+  read(bytes: Bytes, at: number): FoundRecord {
     if (bytes.end - at < recordBytes) return more(recordBytes);
     return this.#readFileHead(bytes, at) ?? this.#readRecord(bytes, at);
   }
 
-  #readRecord(bytes: Bytes, at: number): Found {
+  #readRecord(bytes: Bytes, at: number): FoundRecord {
     const { view } = bytes;
     if (!this.#isHead(view, at)) return lost('no packet');
     const captured = view.getUint32(at + 8, this.#isLittle);
@@ -192,7 +192,7 @@ interface Interface {
   readonly offsetSeconds: number;
 }
 
-class PcapngReader extends PacketReader implements RecordReader {
+class PcapngReader extends PacketReader implements CaptureRecordReader {
   readonly headBytes = blockBytes;
   #isLittle: boolean;
   #interfaces: Interface[] = [];
@@ -213,7 +213,7 @@ class PcapngReader extends PacketReader implements RecordReader {
     return length >= blockBytes && length % 4 === 0 && length <= max;
   }
 
-  read(bytes: Bytes, at: number): Found {
+  read(bytes: Bytes, at: number): FoundRecord {
     if (bytes.end - at < blockBytes) return more(blockBytes);
     const { view } = bytes;
     if (view.getUint32(at) === sectionBlock) {
@@ -228,7 +228,7 @@ class PcapngReader extends PacketReader implements RecordReader {
     if (type === interfaceBlock && taken >= 20) this.#addInterface(view, at, taken);
     if (type === simplePacketBlock && taken >= 16) return this.#readSimplePacket(bytes, at, taken);
     const isPacket = (type === packetBlock || type === oldPacketBlock) && taken >= 32;
-    return isPacket ? this.#readPacket(bytes, at, taken, type === oldPacketBlock) : head(taken);
+    return isPacket ? this.#readPacket(bytes, at, taken, type === oldPacketBlock) : headRecord(taken);
   }
 
   #addInterface(view: DataView, at: number, taken: number): void {
@@ -250,7 +250,7 @@ class PcapngReader extends PacketReader implements RecordReader {
     if (this.#interfaces.length < interfacesMax) this.#interfaces.push({ linkType, ticksAMicrosecond, offsetSeconds });
   }
 
-  #readPacket(bytes: Bytes, at: number, taken: number, isOld: boolean): Found {
+  #readPacket(bytes: Bytes, at: number, taken: number, isOld: boolean): FoundRecord {
     const { view } = bytes;
     const from = isOld ? view.getUint16(at + 8, this.#isLittle) : view.getUint32(at + 8, this.#isLittle);
     const captured = view.getUint32(at + 20, this.#isLittle);
@@ -262,7 +262,7 @@ class PcapngReader extends PacketReader implements RecordReader {
   }
 
   /** Its length is that on the wire, of which less may have been captured. */
-  #readSimplePacket(bytes: Bytes, at: number, taken: number): Found {
+  #readSimplePacket(bytes: Bytes, at: number, taken: number): FoundRecord {
     const [heard] = this.#interfaces;
     if (heard === undefined) return damaged(taken, 'no packet');
     const captured = Math.min(bytes.view.getUint32(at + 8, this.#isLittle), taken - 16);

@@ -3,21 +3,21 @@
  * (github.com/wifisensing/PicoScenes-MATLAB-Toolbox-Core) and the documentation of csiread.
  */
 import { csiFrame } from '../ports.ts';
-import { csiBytes as atherosBytes, readTenBits } from './atheros.ts';
+import { atherosCsiBytes, readTenBits } from './atheros.ts';
 import { readInt16Pairs } from './feitcsi.ts';
-import { csiBytes as intelBytes, readGroups } from './intel5300.ts';
+import { intelCsiBytes, readGroups } from './intel5300.ts';
 import {
   type Bytes,
   type CaptureFormat,
+  type CaptureRecordReader,
   channelOf,
   damaged,
-  type Found,
+  type FoundRecord,
   lost,
   measuredDbm,
   more,
   other,
   pcTimeOf,
-  type RecordReader,
   senderIn,
   uint64,
 } from './records.ts';
@@ -176,14 +176,14 @@ type ReadNumbers = (view: DataView, head: Head, buffer: Buffer) => Numbers | und
 
 /** The data may contain extra sounding streams, which the header does not count. */
 const readAtheros: ReadNumbers = (view, { at, bytes, count, receivers }) => {
-  const transmitters = Math.floor(bytes / atherosBytes(count, receivers));
+  const transmitters = Math.floor(bytes / atherosCsiBytes(count, receivers));
   if (transmitters < 1 || transmitters > chainsMax) return undefined;
   return { transmitters, tones: sentTones(count), csi: readTenBits(view, at, count, receivers, transmitters) };
 };
 
 const readIntel: ReadNumbers = (view, { at, bytes, receivers, antennas, bandwidthMhz }) => {
   const transmitters = Math.floor((bytes - 12) / 60 / receivers);
-  if (receivers > 3 || transmitters < 1 || transmitters > chainsMax || bytes < intelBytes(receivers * transmitters))
+  if (receivers > 3 || transmitters < 1 || transmitters > chainsMax || bytes < intelCsiBytes(receivers * transmitters))
     return undefined;
   const tones = bandwidthMhz === 40 ? groups40 : groups20;
   return { transmitters, tones, csi: readGroups(view, at, receivers, transmitters, antennas) };
@@ -305,14 +305,14 @@ const readFrame = (bytes: Bytes, segments: readonly Segment[], packet: number, e
   });
 };
 
-class PicoReader implements RecordReader {
+class PicoReader implements CaptureRecordReader {
   readonly headBytes = headBytes;
 
   begins({ view }: Bytes, at: number): boolean {
     return view.getUint32(at + 4, true) === magic && view.getUint32(at, true) >= headBytes - 4;
   }
 
-  read(bytes: Bytes, at: number): Found {
+  read(bytes: Bytes, at: number): FoundRecord {
     if (bytes.end - at < headBytes) return more(headBytes);
     const taken = 4 + bytes.view.getUint32(at, true);
     if (!this.begins(bytes, at) || taken > frameBytesMax) return lost('no frame');

@@ -15,7 +15,7 @@ export interface Bytes {
 export const slackBytes = 8;
 
 /** The record at a position of a capture, and its length. */
-export type Found =
+export type FoundRecord =
   | { readonly kind: 'frame'; readonly bytes: number; readonly frame: CsiFrame }
   /** A header of the format, which is not counted. */
   | { readonly kind: 'head'; readonly bytes: number }
@@ -29,9 +29,9 @@ export type Found =
   | { readonly kind: 'more'; readonly bytes: number };
 
 /** Reads the records of one capture, and keeps the state from its headers. */
-export interface RecordReader {
+export interface CaptureRecordReader {
   /** Reads the record at `at`. Never throws, and reads at most `slackBytes` beyond `bytes.end`. */
-  read(bytes: Bytes, at: number): Found;
+  read(bytes: Bytes, at: number): FoundRecord;
   /** Whether a record seems to begin at `at`. The caller guarantees `headBytes` bytes. */
   begins(bytes: Bytes, at: number): boolean;
   readonly headBytes: number;
@@ -46,14 +46,14 @@ export interface CaptureFormat {
   /** Name for display. */
   readonly name: string;
   /** Returns a reader if a capture of this format begins at `at`. */
-  open(bytes: Bytes, at: number): RecordReader | undefined;
+  open(bytes: Bytes, at: number): CaptureRecordReader | undefined;
 }
 
-export const more = (bytes: number): Found => ({ kind: 'more', bytes });
-export const head = (bytes: number): Found => ({ kind: 'head', bytes });
-export const other = (bytes: number): Found => ({ kind: 'other', bytes });
-export const lost = (reason: string): Found => ({ kind: 'lost', reason });
-export const damaged = (bytes: number, reason: string): Found => ({ kind: 'damaged', bytes, reason });
+export const more = (bytes: number): FoundRecord => ({ kind: 'more', bytes });
+export const headRecord = (bytes: number): FoundRecord => ({ kind: 'head', bytes });
+export const other = (bytes: number): FoundRecord => ({ kind: 'other', bytes });
+export const lost = (reason: string): FoundRecord => ({ kind: 'lost', reason });
+export const damaged = (bytes: number, reason: string): FoundRecord => ({ kind: 'damaged', bytes, reason });
 
 /** Reads a 64-bit number; exact up to 2⁵³. */
 export const uint64 = (view: DataView, at: number, isLittle: boolean): number =>
@@ -101,7 +101,7 @@ export const pcTimeOf = (us: number): { readonly pcTime?: string } => {
 const isMeasured = (dbm: number): boolean => dbm < 0 && dbm > -127;
 
 /** Some firmware prints the signed byte without its sign. */
-export const signed = (dbm: number): number => (dbm > 127 && dbm < 256 ? dbm - 256 : dbm);
+export const signedDbm = (dbm: number): number => (dbm > 127 && dbm < 256 ? dbm - 256 : dbm);
 
 export const measuredDbm = (dbm: number | undefined): number | undefined =>
-  dbm !== undefined && isMeasured(signed(dbm)) ? signed(dbm) : undefined;
+  dbm !== undefined && isMeasured(signedDbm(dbm)) ? signedDbm(dbm) : undefined;

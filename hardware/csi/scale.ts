@@ -22,7 +22,7 @@ const intelScale = ({ csi, receivers, transmitters, noiseDbm }: CsiFrame, rssiDb
  * The factor for the values of a frame; undefined without an RSSI. The mean square is then the received power, mW; for an
  * Intel 5300 the square of each value is its signal-to-noise ratio, as its own tool has it.
  */
-export const scaleOf = (frame: CsiFrame): number | undefined => {
+export const csiScaleOf = (frame: CsiFrame): number | undefined => {
   const { csi, rssiDbm } = frame;
   if (rssiDbm === undefined) return undefined;
   if (frame.format === 'intel5300') return intelScale(frame, rssiDbm);

@@ -64,7 +64,7 @@ export interface Preamble {
   readonly pattern: number | undefined;
 }
 
-export type Refusal = 'other' | 'weak' | 'cut';
+export type EstimateRefusal = 'other' | 'weak' | 'cut';
 
 /** Copies samples from `from` on into `to`, and removes the phase rotation of `turn` per sample. */
 const derotate = (iq: Float32Array, from: number, to: Float64Array, samples: number, turn: number): void => {
@@ -176,7 +176,7 @@ export class Estimator {
    * @param samples number of samples in `iq`; at least `searchSamples` after `end`
    * @param turn phase rotation per sample, measured in the short field
    */
-  estimate(iq: Float32Array, end: number, samples: number, turn: number): Preamble | Refusal {
+  estimate(iq: Float32Array, end: number, samples: number, turn: number): Preamble | EstimateRefusal {
     const start = this.#findLong(iq, end, turn);
     if (start + 2 * symbolTones > samples) return 'cut';
     const exactTurn = this.#refine(iq, start, turn);

@@ -11,7 +11,15 @@ import {
   type SampleSource,
   unknownFields,
 } from '../ports.ts';
-import { Estimator, isCarrier, isReal, longSamples, type Preamble, type Refusal, searchSamples } from './estimate.ts';
+import {
+  type EstimateRefusal,
+  Estimator,
+  isCarrier,
+  isReal,
+  longSamples,
+  type Preamble,
+  searchSamples,
+} from './estimate.ts';
 import { patternSigns, shortPeriod, symbolTones, usedTones } from './preamble.ts';
 
 export interface IqCsiOptions {
@@ -238,7 +246,7 @@ const fallCells = windowCells - 2;
 const keptCells = windowCells + 1;
 
 /** Why a candidate was no usable preamble. */
-type Dismissal = Refusal | 'carrier' | 'without Q';
+type Dismissal = EstimateRefusal | 'carrier' | 'without Q';
 
 class PreambleDetector {
   readonly #estimator: Estimator;

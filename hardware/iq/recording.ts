@@ -8,7 +8,7 @@ import { type SampleBlock, type SampleSource, SourceError, type Tuning } from '.
 import type { Datatype } from './datatypes.ts';
 
 /** A part of the file with its own metadata. */
-export interface Segment {
+export interface RecordingSegment {
   /** Index of its first sample in the file, per channel. */
   readonly start: number;
   /** Index of the same sample in the recorded stream, including lost samples. */
@@ -22,13 +22,13 @@ export interface Segment {
 }
 
 /** How to read a file of samples. */
-export interface Recording {
+export interface SampleRecording {
   readonly datatype: Datatype;
   readonly rateHz: number | undefined;
   /** Number of channels, whose samples are interleaved. */
   readonly channels: number;
   /** At least one, ascending. */
-  readonly segments: readonly Segment[];
+  readonly segments: readonly RecordingSegment[];
   readonly trailingBytes: number;
   /** Hash of the whole file, 128 lower-case hex digits. */
   readonly sha512: string | undefined;
@@ -41,12 +41,15 @@ const blocksRead = 8;
 const hashBytes = 1024 * 1024;
 
 interface Span {
-  readonly segment: Segment;
+  readonly segment: RecordingSegment;
   readonly from: number;
   readonly to: number;
 }
 
-const spansOf = ({ segments, datatype, channels, trailingBytes }: Recording, { path, size }: FilePart): Span[] => {
+const spansOf = (
+  { segments, datatype, channels, trailingBytes }: SampleRecording,
+  { path, size }: FilePart,
+): Span[] => {
   const step = datatype.bytesPerSample * channels;
   const end = size - trailingBytes;
   let headers = 0;
@@ -150,7 +153,7 @@ class FileDigest {
 /** A file of samples and its metadata. */
 export interface RecordedFile {
   readonly file: string;
-  readonly recording: Recording;
+  readonly recording: SampleRecording;
   /** Where the samples are, if the file contains others too. */
   readonly part?: { readonly from: number; readonly bytes: number };
   /** What was missing or wrong in the metadata, and what was assumed. */
@@ -163,7 +166,7 @@ const reasonOf = (error: unknown): string =>
 export class RecordedSource implements SampleSource {
   readonly #describe: () => Promise<RecordedFile>;
   readonly #channel: number;
-  #opened: { file: FilePart; recording: Recording; rateHz: number } | undefined;
+  #opened: { file: FilePart; recording: SampleRecording; rateHz: number } | undefined;
   remarks: readonly string[] = [];
 
   /**

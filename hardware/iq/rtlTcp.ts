@@ -1,6 +1,13 @@
 /** A live receiver of an rtl_tcp server. After a lost connection it reconnects and restores its settings. */
 import { connect, type Socket } from 'node:net';
-import { pause, type SampleBlock, type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
+import {
+  pauseSource,
+  type SampleBlock,
+  type SampleSource,
+  type SourceClock,
+  SourceError,
+  type Tuning,
+} from '../ports.ts';
 import { type Datatype, datatypeOf } from './datatypes.ts';
 
 /** Time limit for the header. A server that is in use accepts another connection but sends nothing. */
@@ -121,7 +128,7 @@ export class RtlTcpSource implements SampleSource {
     const wake = (): void => woken.abort();
     this.#wake = wake;
     signal.addEventListener('abort', wake, { once: true });
-    await pause(this.#options.clock, silentMsMax, woken.signal);
+    await pauseSource(this.#options.clock, silentMsMax, woken.signal);
     signal.removeEventListener('abort', wake);
     if (this.#options.clock.elapsed() - this.#heardMs >= silentMsMax) this.#link?.socket.destroy();
   }
@@ -149,7 +156,7 @@ export class RtlTcpSource implements SampleSource {
     const { clock } = this.#options;
     const lostMs = this.#heardMs;
     for (const [tries, waitMs] of retryMs.entries()) {
-      await pause(clock, waitMs, signal);
+      await pauseSource(clock, waitMs, signal);
       if (signal.aborted || this.#isClosed) return;
       try {
         await this.#connect(signal);
@@ -198,14 +205,14 @@ const connectLink = (
     let header = Buffer.alloc(0);
     const read = (bytes: Buffer): void => {
       header = Buffer.concat([header, bytes]);
-      if (header.length < headerBytes) return;
+      if (header.length < rtlTcpHeaderBytes) return;
       socket.off('data', read);
       try {
         const parsed = parseHeader(header);
         socket.on('data', take);
         settle();
         resolve({ socket, header: parsed });
-        take(header.subarray(headerBytes));
+        take(header.subarray(rtlTcpHeaderBytes));
       } catch (error) {
         socket.destroy();
         settle();
@@ -221,7 +228,7 @@ const connectLink = (
 
 // ── The protocol (osmocom rtl-sdr, `src/rtl_tcp.c`) ──────────────────────────
 
-export const headerBytes = 12;
+export const rtlTcpHeaderBytes = 12;
 
 interface Tuner {
   readonly name: string;
@@ -259,7 +266,7 @@ interface RtlHeader {
 /** @throws SourceError if the bytes are not from rtl_tcp */
 export const parseHeader = (bytes: Uint8Array): RtlHeader => {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  if (bytes.length < headerBytes || view.getUint32(0) !== 0x52544c30) {
+  if (bytes.length < rtlTcpHeaderBytes || view.getUint32(0) !== 0x52544c30) {
     throw new SourceError('NOT_RTL_TCP', 'the server is not rtl_tcp: its data does not begin with RTL0', { offset: 0 });
   }
   const { name, gains } = tuners[view.getUint32(4)] ?? { name: 'unknown', gains: [] };

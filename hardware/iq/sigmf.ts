@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { errorText } from '../../protocol/errors.ts';
 import { SourceError } from '../ports.ts';
 import { type Datatype, datatypeOf } from './datatypes.ts';
-import type { RecordedFile, Recording, Segment } from './recording.ts';
+import type { RecordedFile, RecordingSegment, SampleRecording } from './recording.ts';
 
 /** Longest metadata file, in bytes: enough for a hundred thousand annotations. Bounds the memory. */
 export const sigmfBytesMax = 64 * 1024 * 1024;
@@ -66,7 +66,7 @@ const metaSchema = z.looseObject({
 type Meta = z.infer<typeof metaSchema>;
 
 interface Sigmf {
-  readonly recording: Recording;
+  readonly recording: SampleRecording;
   /** Name of the file with the samples, unless it is the default one. */
   readonly dataset: string | undefined;
   /** What is missing, and what was assumed. */
@@ -122,7 +122,7 @@ const startOf = (captures: Meta['captures'], index: number): number => {
 
 const unixUsIn = (datetime: string): number | undefined => 1_000 * Date.parse(datetime) || undefined;
 
-const segmentsOf = ({ global, captures }: Meta): Segment[] => {
+const segmentsOf = ({ global, captures }: Meta): RecordingSegment[] => {
   const first = startOf(captures, 0);
   // Indices count from the start of a split recording, so a later file begins at its offset. Some programs count from
   // the file.

@@ -1,7 +1,14 @@
 /** A simulated receiver of periodic pilots, with a channel, noise and a carrier frequency offset. */
 
 import { Noise } from '../channel.ts';
-import { pause, type SampleBlock, type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
+import {
+  pauseSource,
+  type SampleBlock,
+  type SampleSource,
+  type SourceClock,
+  SourceError,
+  type Tuning,
+} from '../ports.ts';
 import { pilotSamples, symbolTones, toSamples, usedTones } from './preamble.ts';
 
 /** Response of a channel, such as one end of a `SimulatedChannel`. */
@@ -120,7 +127,7 @@ export class SimulatedSource implements SampleSource {
     if (clock === undefined) return 0;
     const perMs = this.#tuning.rateHz / msPerSecond;
     const aheadMs = (this.#next + blockSamples) / perMs - clock.elapsed();
-    if (aheadMs > 0) await pause(clock, aheadMs, signal);
+    if (aheadMs > 0) await pauseSource(clock, aheadMs, signal);
     if (aheadMs > -behindMsMax) return 0;
     const lost = Math.floor(-aheadMs * perMs);
     this.#next += lost;

@@ -62,7 +62,7 @@ export const rowsAtOnce = 1_024;
 export const product = (sizes: readonly number[]): number => sizes.reduce((all, size) => all * size, 1);
 
 /** Characters of the longest line of a text. */
-export const widthOf = ({ part, sizes: [rows = 0] }: ArrayToWrite): number => {
+export const longestLineOf = ({ part, sizes: [rows = 0] }: ArrayToWrite): number => {
   let width = 1;
   for (const line of part(0, rows)) width = Math.max(width, String(line).length);
   return width;

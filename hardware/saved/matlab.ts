@@ -7,11 +7,11 @@ import {
   type ArrayToWrite,
   arrayBytesMax,
   isArray,
+  longestLineOf,
   product,
   rowsAtOnce,
   type Saved,
   type SavedRecords,
-  widthOf,
 } from './arrays.ts';
 
 const headBytes = 128;
@@ -213,7 +213,7 @@ const textColumns = (array: ArrayToWrite, width: number): Buffer => {
 function* matrixToWrite(array: ArrayToWrite): Generator<Buffer> {
   const { name, sizes, type } = array;
   const [kind, dataType, bytes] = written[type];
-  const width = type === 'text' ? widthOf(array) : 1;
+  const width = type === 'text' ? longestLineOf(array) : 1;
   const dimensions = sizes.length === 1 ? [...sizes, width] : sizes;
   const head = Buffer.concat([
     element(miUint32, integers(kind, 0)),

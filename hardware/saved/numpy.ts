@@ -2,7 +2,7 @@
 import { endianness } from 'node:os';
 import { crc32, inflateRawSync } from 'node:zlib';
 import { SourceError } from '../ports.ts';
-import { type ArrayToWrite, arrayBytesMax, product, rowsAtOnce, type Saved, widthOf } from './arrays.ts';
+import { type ArrayToWrite, arrayBytesMax, longestLineOf, product, rowsAtOnce, type Saved } from './arrays.ts';
 
 const magic = Buffer.from('\x93NUMPY', 'latin1');
 
@@ -40,7 +40,7 @@ const bytesOf = (part: ReturnType<ArrayToWrite['part']>, width: number): Buffer 
 };
 
 function* npyOf(array: ArrayToWrite): Generator<Buffer> {
-  const width = array.type === 'text' ? widthOf(array) : 1;
+  const width = array.type === 'text' ? longestLineOf(array) : 1;
   yield headOf(array, width);
   const [rows = 0] = array.sizes;
   for (let from = 0; from < rows; from += rowsAtOnce)

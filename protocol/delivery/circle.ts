@@ -26,7 +26,7 @@ const invitation = z.object({
   /** The signed circle as JSON. */
   signed: z.string().optional(),
 });
-export type Invitation = z.infer<typeof invitation>;
+export type ReshareInvitation = z.infer<typeof invitation>;
 
 /** What a holder agrees to. */
 export interface Circle {
@@ -53,7 +53,7 @@ const invitationVersion = 5;
 const macBytes = 32;
 
 /** Only who knows the points of a secret can make the HMAC, and its holder check it. */
-export const invitationBytes = (given: Invitation, point: Uint8Array): Uint8Array => {
+export const invitationBytes = (given: ReshareInvitation, point: Uint8Array): Uint8Array => {
   const text = encode(given);
   return concatBytes(Uint8Array.of(invitationVersion), hmacSha256(point, text), text);
 };
@@ -69,7 +69,7 @@ export interface Trust {
 const signedWithinMs = 30 * 86_400_000;
 
 /** @throws ShareError when it is not for the holder of this share; DeliveryError when no administrator has signed it */
-export const readInvitation = (bytes: Uint8Array, share: Share, trust: Trust): Circle => {
+export const readReshareInvitation = (bytes: Uint8Array, share: Share, trust: Trust): Circle => {
   const text = bytes.subarray(1 + macBytes);
   const expected = hmacSha256(openCurve().publicKey(keyValueOf(share)), text);
   if (bytes[0] !== invitationVersion || !equalBytes(expected, bytes.subarray(1, 1 + macBytes)))
@@ -155,7 +155,7 @@ export const markOf = (value: Uint8Array, systemKey: string): Uint8Array =>
 const evidenceText = (deliveryId: string): Uint8Array => utf8(`isochron/delivery.evidence/v1 ${deliveryId}`);
 
 /** Proves that the holder knows the value of its share: a signature with it, which the points can check. */
-export const evidenceOf = (share: Share, deliveryId: string): Uint8Array =>
+export const shareEvidenceOf = (share: Share, deliveryId: string): Uint8Array =>
   openCurve().sign(keyValueOf(share), evidenceText(deliveryId));
 
 /** @param point That of the value (`pointAt`). */

@@ -7,7 +7,7 @@ import { createRequire } from 'node:module';
 import { concatBytes, fromHex, toHex } from '../bytes.ts';
 import { sha256 } from '../crypto.ts';
 import { IsochronError } from '../errors.ts';
-import { keyBytes, publicKeyBytes, signatureBytes } from './limits.ts';
+import { curveSignatureBytes, keyBytes, publicKeyBytes } from './limits.ts';
 
 export interface Curve {
   /** `native` or `node`; a metric and `isochron doctor` name it. */
@@ -86,7 +86,7 @@ export const openNativeCurve = (): Curve | undefined => {
     },
     sign: (secret, message) => checked('secret', () => binding.ecdsaSign(sha256(message), secret).signature),
     verify: (publicKey, message, signature) => {
-      if (signature.length !== signatureBytes) return false;
+      if (signature.length !== curveSignatureBytes) return false;
       try {
         return binding.ecdsaVerify(signature, sha256(message), checkPublicKey(publicKey));
       } catch {
@@ -149,7 +149,7 @@ export const nodeCurve: Curve = {
   },
   sign: (secret, message) => withLowS(plain(sign('sha256', message, { key: secretKey(secret), ...encoding }))),
   verify: (publicKey, message, signature) => {
-    if (signature.length !== signatureBytes || !hasLowS(signature)) return false;
+    if (signature.length !== curveSignatureBytes || !hasLowS(signature)) return false;
     try {
       const key = createPublicKey({ key: jwk(publicKey), format: 'jwk' });
       return verify('sha256', message, { key, ...encoding }, signature);

@@ -2,21 +2,21 @@
 import { z } from 'zod';
 import { base64, by, hex, operators, type Verbs } from '../declaration.ts';
 import { envelopeSchema } from '../membership/envelope.ts';
-import { backupId, byOperators, bytes, charsOf, clientName, deliveryId, ofValidator, time } from './fields.ts';
+import { backupId, base64Bytes, byOperators, charsOf, clientName, deliveryId, ofValidator, time } from './fields.ts';
 import { publicKeyBytes, sharesMax, sharesMin } from './limits.ts';
 
 /** What an administrator signed when a key was registered (`approvalBytes`), so that others can check it later. */
 const signedKey = z.object({
   replaced: base64.max(charsOf(publicKeyBytes)).describe('The key before; empty if there was none.'),
-  challenge: bytes(16),
-  signature: bytes(64),
+  challenge: base64Bytes(16),
+  signature: base64Bytes(64),
   admin_proof: envelopeSchema.optional().describe('Missing if the program of the administrator did not send it.'),
 });
 export type SignedKey = z.infer<typeof signedKey>;
 
 const clientKey = z.object({
   client_id: clientName,
-  public_key: bytes(publicKeyBytes),
+  public_key: base64Bytes(publicKeyBytes),
   approved: z.boolean().describe('Whether the validators say that an administrator has signed the key.'),
   signed: signedKey.optional().describe('With which anybody can check that; missing for keys of earlier versions.'),
 });
@@ -47,7 +47,7 @@ export const dealerVerbs = {
     summary: 'Takes a share again, sealed for the key that its client has now.',
     request: z.object({
       delivery_id: deliveryId,
-      public_key: bytes(publicKeyBytes),
+      public_key: base64Bytes(publicKeyBytes),
       sealed_at: time,
       share: base64,
       by,
@@ -61,7 +61,7 @@ export const dealerVerbs = {
     reply: z.object({
       threshold: z.int().min(sharesMin).max(sharesMax),
       points: base64.describe('What new shares are checked against, 33 bytes each.'),
-      sealed: bytes(32).describe('SHA-256 of the encrypted secret.'),
+      sealed: base64Bytes(32).describe('SHA-256 of the encrypted secret.'),
       manifest: envelopeSchema.optional().describe('With which it was shared.'),
       circle: envelopeSchema.optional().describe('With which its holders made it.'),
       reshare: z

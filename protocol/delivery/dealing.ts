@@ -12,13 +12,13 @@ import { proofOf, type ShareContext, sealShare } from './seal.ts';
 import { splitSecret } from './share.ts';
 import type { Manifest } from './signed.ts';
 
-export interface Recipient {
+export interface ShareRecipient {
   readonly clientId: string;
   readonly publicKey: Uint8Array;
 }
 
 /** A share for its holder, and what the validators have to know of it. */
-export interface SealedShare extends Recipient {
+export interface SealedShare extends ShareRecipient {
   readonly deliveryId: string;
   readonly sealedAt: number;
   readonly encryptedShare: Uint8Array;
@@ -32,7 +32,7 @@ export interface SealedShare extends Recipient {
  * share, so it cannot name another key. `request` learns it with the share, and `contribute` believes only
  * administrators of that key.
  */
-export const originOf = (share: Uint8Array, deliveryId: string, systemKey: string): Uint8Array =>
+export const originTagOf = (share: Uint8Array, deliveryId: string, systemKey: string): Uint8Array =>
   hmacSha256(sha256(share), utf8('isochron/delivery.system/v1'), utf8(deliveryId), utf8(systemKey));
 
 interface SealOptions {
@@ -45,7 +45,7 @@ interface SealOptions {
 /** @param deliveryId New for a new delivery; the same where a holder has another key since. */
 export const sealForHolder = (
   share: Pick<Share, 'backupId' | 'bytes' | 'index'>,
-  { clientId, publicKey }: Recipient,
+  { clientId, publicKey }: ShareRecipient,
   deliveryId: string,
   { now, random, systemKey }: SealOptions,
 ): SealedShare => {
@@ -54,7 +54,7 @@ export const sealForHolder = (
     ...{ clientId, publicKey, deliveryId, sealedAt: now },
     encryptedShare: sealShare(openCurve(), publicKey, share.bytes, context, random),
     digest: sha256(proofOf(share.bytes, deliveryId)),
-    origin: originOf(share.bytes, deliveryId, systemKey),
+    origin: originTagOf(share.bytes, deliveryId, systemKey),
   };
 };
 
@@ -75,7 +75,7 @@ export interface Dealt {
 export const dealSecret = async (
   secret: Uint8Array,
   threshold: number,
-  to: readonly Recipient[],
+  to: readonly ShareRecipient[],
   options: SealOptions,
 ): Promise<Dealt> => {
   const { random } = options;

@@ -4,7 +4,7 @@ import { base64, hex, operators } from '../declaration.ts';
 
 export const charsOf = (bytes: number): number => Math.ceil(bytes / 3) * 4;
 /** Exactly that many bytes. */
-export const bytes = (length: number) => base64.length(charsOf(length), `expected ${length} bytes in base64`);
+export const base64Bytes = (length: number) => base64.length(charsOf(length), `expected ${length} bytes in base64`);
 
 export const clientName = z
   .string()

@@ -27,13 +27,13 @@ export interface Share {
 export const keyBytes = 32;
 /** Compressed: 02 or 03, then x. */
 export const publicKeyBytes = 33;
-export const signatureBytes = 64;
+export const curveSignatureBytes = 64;
 /** Largest secret that is shared, in bytes: longer data is better encrypted, and its key shared. */
 export const secretBytesMax = 65_536;
 export const sharesMin = 2;
 export const sharesMax = 255;
 /** A part of a new share, sealed for its holder. */
-export const partBytes = 114;
+export const resharePartBytes = 114;
 /** Longest reason for a failure, in characters. */
 export const reasonCharsMax = 200;
 /** Backups in one request. */

@@ -42,7 +42,7 @@ const manifest = z.object({
         delivery_id: hex(16),
         /** SHA-256 of the proof with which the holder confirms this share. */
         digest: base64,
-        /** Tells the holder which system key to believe (`originOf`). */
+        /** Tells the holder which system key to believe (`originTagOf`). */
         origin: base64,
         /** SHA-256 of the sealed share. */
         seal: base64,

@@ -6,17 +6,17 @@ import { z } from 'zod';
 import { base64, by, everyone, hex, people, type Verbs } from '../declaration.ts';
 import { envelopeSchema } from '../membership/envelope.ts';
 import { dealerVerbs } from './dealerVerbs.ts';
-import { backupId, byOperators, bytes, charsOf, clientName, deliveryId, ofValidator, time } from './fields.ts';
+import { backupId, base64Bytes, byOperators, charsOf, clientName, deliveryId, ofValidator, time } from './fields.ts';
 import {
   batchMax,
-  partBytes,
+  curveSignatureBytes,
   publicKeyBytes,
   reasonCharsMax,
+  resharePartBytes,
   sealAlgorithm,
   secretBytesMax,
   sharesMax,
   sharesMin,
-  signatureBytes,
 } from './limits.ts';
 
 const statuses = ['PENDING', 'DELIVERED', 'CONFIRMED', 'FAILED'] as const;
@@ -24,9 +24,9 @@ const status = z.enum(statuses, `expected one of ${statuses.join(', ')}`);
 const reason = z.string().max(reasonCharsMax);
 
 const signed = {
-  nonce: bytes(16).describe('New for each request.'),
+  nonce: base64Bytes(16).describe('New for each request.'),
   timestamp: time.describe('When it was signed.'),
-  signature: bytes(signatureBytes).describe('By the key of the client, over what docs/wire.md says.'),
+  signature: base64Bytes(curveSignatureBytes).describe('By the key of the client, over what docs/wire.md says.'),
 };
 
 const algorithm = z
@@ -37,7 +37,7 @@ const algorithm = z
 const shareRequest = z.object({
   client_id: clientName,
   backup_id: backupId,
-  client_public_key: bytes(publicKeyBytes).describe('Must be the registered one.'),
+  client_public_key: base64Bytes(publicKeyBytes).describe('Must be the registered one.'),
   ...signed,
   algorithm,
 });
@@ -46,22 +46,22 @@ export type ShareRequest = z.infer<typeof shareRequest>;
 const shareReply = z.object({
   delivery_id: deliveryId,
   encrypted_share: base64,
-  signature: bytes(64).describe('By `server_key`, Ed25519.'),
+  signature: base64Bytes(64).describe('By `server_key`, Ed25519.'),
   timestamp: time.describe('When the share was sealed.'),
   share: z.int().min(1).max(sharesMax).describe('Place of the share in its backup.'),
-  server_key: bytes(32),
+  server_key: base64Bytes(32),
   server_key_until: time,
-  server_key_proof: bytes(64).describe('The member key of the validator vouches for `server_key`.'),
+  server_key_proof: base64Bytes(64).describe('The member key of the validator vouches for `server_key`.'),
   algorithm,
   system_key: z.string().max(64).optional().describe('Public system key of the cluster, `U…`.'),
-  system_key_proof: bytes(32).optional().describe('Whoever made the share says that this is the system key.'),
+  system_key_proof: base64Bytes(32).optional().describe('Whoever made the share says that this is the system key.'),
 });
 export type ShareReply = z.infer<typeof shareReply>;
 
 const batchRequest = z.object({
   client_id: clientName,
   backup_ids: z.array(backupId).min(1).max(batchMax),
-  client_public_key: bytes(publicKeyBytes).describe('Must be the registered one.'),
+  client_public_key: base64Bytes(publicKeyBytes).describe('Must be the registered one.'),
   ...signed,
   algorithm,
 });
@@ -82,10 +82,10 @@ const confirmation = z.object({
   delivery_id: deliveryId,
   client_id: clientName,
   received_successfully: z.boolean(),
-  proof: bytes(32).optional().describe('That the client has read the share; needed if it was received.'),
+  proof: base64Bytes(32).optional().describe('That the client has read the share; needed if it was received.'),
   reason: reason.optional().describe('Why it was not received.'),
   ...signed,
-  evidence: bytes(signatureBytes)
+  evidence: base64Bytes(curveSignatureBytes)
     .optional()
     .describe('For a share that holders made: a signature that only its value can give.'),
 });
@@ -117,7 +117,7 @@ const contribution = z.object({
   reshare_id: hex(16),
   points: base64.describe('What the parts are checked against, 33 bytes each.'),
   parts: z
-    .array(bytes(partBytes))
+    .array(base64Bytes(resharePartBytes))
     .min(sharesMin)
     .max(sharesMax)
     .describe('One for each new client, sealed for its key.'),
@@ -182,7 +182,7 @@ export type DeliveryCounts = z.infer<typeof counts>;
 const seconds = z.number().min(0);
 
 const approval = z.object({
-  signature: bytes(64).describe('Over what docs/wire.md says.'),
+  signature: base64Bytes(64).describe('Over what docs/wire.md says.'),
   admin_proof: z
     .unknown()
     .optional()
@@ -200,7 +200,7 @@ export const deliveryVerbs = {
     summary: 'Registers the public key of a client, which is to hold shares.',
     request: z.object({
       client_id: clientName,
-      public_key: bytes(publicKeyBytes),
+      public_key: base64Bytes(publicKeyBytes),
       replace: z.boolean().optional().describe('Whether it may replace another key of this client; needs `approval`.'),
       approval: approval.optional().describe('The signature of an administrator.'),
       by,
@@ -348,8 +348,8 @@ export const deliveryVerbs = {
       next: z.int().min(0).optional().describe('Missing when there are no more.'),
       client: z
         .object({
-          public_key: bytes(publicKeyBytes).optional().describe('Missing when it is not registered.'),
-          challenge: bytes(16).describe('Part of what an administrator signs to change the key.'),
+          public_key: base64Bytes(publicKeyBytes).optional().describe('Missing when it is not registered.'),
+          challenge: base64Bytes(16).describe('Part of what an administrator signs to change the key.'),
         })
         .optional()
         .describe('The one that the request names.'),

@@ -7,7 +7,7 @@ import { equalBytes, sha256 } from '../crypto.ts';
 import { WireError, WireReader, WireWriter } from '../tlv.ts';
 
 export const hashBytes = 32;
-export const headerBytes = 164;
+export const blockHeaderBytes = 164;
 /** Largest payload of a block: a block and its proof fit into one message of 1 MiB. */
 export const payloadBytesMax = 524_288;
 
@@ -106,7 +106,7 @@ export const headerAt = (headers: Uint8Array, index = 0): BlockHeader =>
 
 /** The bytes of the header at `index`: a view. */
 const headerBytesAt = (headers: Uint8Array, index: number): Uint8Array =>
-  headers.subarray(index * headerBytes, (index + 1) * headerBytes);
+  headers.subarray(index * blockHeaderBytes, (index + 1) * blockHeaderBytes);
 
 /** The hash of a block is that of its encoded header. */
 export const blockHash = (header: BlockHeader | Uint8Array): Uint8Array =>
@@ -122,7 +122,7 @@ export const decodeBlock = (bytes: Uint8Array): Block => {
   const payload = reader.bytes(header.payloadBytes, 'payload');
   reader.requireNothingAfter();
   if (!equalBytes(sha256(payload), header.payloadRoot)) {
-    throw new WireError('WIRE_FIELD', 'payload', headerBytes, 'its hash is not the payload_root of the header');
+    throw new WireError('WIRE_FIELD', 'payload', blockHeaderBytes, 'its hash is not the payload_root of the header');
   }
   return { header, payload };
 };
@@ -151,44 +151,44 @@ export class HeaderRow {
 
   /** @throws WireError when the bytes are not whole headers */
   constructor(bytes: Uint8Array) {
-    if (bytes.length % headerBytes !== 0) {
-      throw new WireError('WIRE_LENGTH', 'headers', bytes.length, `not a multiple of ${headerBytes} bytes`);
+    if (bytes.length % blockHeaderBytes !== 0) {
+      throw new WireError('WIRE_LENGTH', 'headers', bytes.length, `not a multiple of ${blockHeaderBytes} bytes`);
     }
     this.bytes = bytes;
-    this.count = bytes.length / headerBytes;
+    this.count = bytes.length / blockHeaderBytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   version(index: number): number {
-    return this.#view.getUint16(index * headerBytes);
+    return this.#view.getUint16(index * blockHeaderBytes);
   }
 
   height(index: number): number {
-    return this.#u64(index * headerBytes + at.height);
+    return this.#u64(index * blockHeaderBytes + at.height);
   }
 
   view(index: number): number {
-    return this.#u64(index * headerBytes + at.view);
+    return this.#u64(index * blockHeaderBytes + at.view);
   }
 
   set(index: number): number {
-    return this.#view.getUint32(index * headerBytes + at.set);
+    return this.#view.getUint32(index * blockHeaderBytes + at.set);
   }
 
   payloadBytes(index: number): number {
-    return this.#view.getUint32(index * headerBytes + at.payloadBytes);
+    return this.#view.getUint32(index * blockHeaderBytes + at.payloadBytes);
   }
 
   parent(index: number): Uint8Array {
-    return this.#hash(index * headerBytes + at.parent);
+    return this.#hash(index * blockHeaderBytes + at.parent);
   }
 
   payloadRoot(index: number): Uint8Array {
-    return this.#hash(index * headerBytes + at.payloadRoot);
+    return this.#hash(index * blockHeaderBytes + at.payloadRoot);
   }
 
   nextSet(index: number): Uint8Array {
-    return this.#hash(index * headerBytes + at.nextSet);
+    return this.#hash(index * blockHeaderBytes + at.nextSet);
   }
 
   /** Whether all headers have the present layout, and payloads within the limit. */
@@ -227,7 +227,7 @@ interface RowFault<Reason extends string = ChainFault> {
 }
 
 /** What the first of a row of headers must follow: the last block known, or the origin of the chain. */
-export interface Link {
+export interface BlockLink {
   readonly height: number;
   readonly view: number;
   readonly set: number;
@@ -269,7 +269,7 @@ const findStepFault = (row: HeaderRow, i: number, sets: SetHashes): ChainFault |
 };
 
 /** Whether the first header of a row follows the block before it. */
-export const findLinkFault = (row: HeaderRow, before: Link): RowFault | undefined => {
+export const findLinkFault = (row: HeaderRow, before: BlockLink): RowFault | undefined => {
   if (row.count === 0) return undefined;
   const height = before.height + 1;
   if (row.height(0) !== height) return fault('wrong_height', height);

@@ -41,7 +41,7 @@ export type Question = z.infer<typeof questionSchema>;
 
 /** Why a peer does not answer: none of these is a fault. */
 export const refusals = ['busy', 'pruned', 'unknown'] as const;
-export type Refusal = (typeof refusals)[number];
+export type LedgerRefusal = (typeof refusals)[number];
 
 /** Bytes, or why not. */
 export const replySchema = z.object({

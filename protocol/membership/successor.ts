@@ -209,7 +209,7 @@ const forgotten = ({ seq }: Snapshot): MembershipError =>
 
 // ── What nodes tell each other of a snapshot ─────────────────────────────────
 
-export interface Standing {
+export interface MembershipStanding {
   readonly seq: number;
   /** RFC 3339. */
   readonly issuedAt: string;
@@ -220,7 +220,7 @@ export interface Standing {
   readonly hash: string;
 }
 
-export const standingOf = ({ adminProof, hash, issuedAtNs, revoked = [], seq }: Snapshot): Standing => ({
+export const standingOf = ({ adminProof, hash, issuedAtNs, revoked = [], seq }: Snapshot): MembershipStanding => ({
   seq,
   issuedAt: formatRfc3339Nano(issuedAtNs),
   generation: adminProof.generation ?? 0,
@@ -230,7 +230,7 @@ export const standingOf = ({ adminProof, hash, issuedAtNs, revoked = [], seq }: 
 
 /** Whether a snapshot with that standing may replace `present`; the signed one decides. @throws TimeTextError */
 export const mayBeNewer = (
-  { generation, hash, issuedAt, revoked }: Standing,
+  { generation, hash, issuedAt, revoked }: MembershipStanding,
   present: Snapshot | undefined,
 ): boolean => {
   if (present === undefined) return true;

@@ -27,7 +27,7 @@ export const programEndSchema = z.object({
   error: z.unknown().optional(),
 });
 /** How a program ended, in its own last words. */
-export type ProgramEnd = z.infer<typeof programEndSchema>;
+export type ProgramEndReport = z.infer<typeof programEndSchema>;
 
 export const programEnvelopeSchema = liveEnvelopeSchema.extend({
   /** `<program>/<number>` */
@@ -67,7 +67,7 @@ export interface ShownProgram extends Program {
   readonly isConnected: boolean;
   /** By the clock of the page's server. */
   readonly endedAtMs?: number | undefined;
-  readonly end?: ProgramEnd | undefined;
+  readonly end?: ProgramEndReport | undefined;
   /** The page's server ended before it, so that nobody knows how it went on. */
   readonly isCutOff?: boolean | undefined;
   /** It ended before the page's server started. */

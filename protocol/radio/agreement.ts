@@ -16,7 +16,7 @@ import { epochNumber, hex } from '../declaration.ts';
 import type { FeatureBits, KeyContext } from '../identity/featureKeys.ts';
 import type { RandomBytes } from '../identity/identity.ts';
 import { makeSketch, openSketch, sketchBitsMax } from './bch.ts';
-import { isWithin, type LinkVector, placesOf, shapeOf, type WindowId } from './history.ts';
+import { isWithinShape, type LinkVector, linkShapeOf, placesOf, type WindowId } from './history.ts';
 import {
   AgreementError,
   type Bits,
@@ -159,13 +159,13 @@ const both = (a: Bits, b: Bits): Bits => a.map((bit, i) => bit & (b[i] ?? 0));
 const usableAtBoth = (windows: readonly LinkVector[], packed: Uint8Array): Bits => {
   const own = usableIn(windows);
   const tones = windows[0]?.tones ?? own.length;
-  const [ours, theirs] = [shapeOf(own.length, tones), shapeOf(8 * packed.length, tones)];
+  const [ours, theirs] = [linkShapeOf(own.length, tones), linkShapeOf(8 * packed.length, tones)];
   const shared = {
     validator: Math.min(ours.validator, theirs.validator),
     device: Math.min(ours.device, theirs.device),
   };
   const common = both(own, unpackBits(packed, own.length)).subarray(0, placesOf(shared, tones));
-  const measured = ones(own.filter((_, place) => isWithin(shared, place, tones)));
+  const measured = ones(own.filter((_, place) => isWithinShape(shared, place, tones)));
   const places = ones(common);
   if (places === 0 || places < usableMin * measured) throw new AgreementError('TOO_FEW_PLACES', { places, measured });
   return common;

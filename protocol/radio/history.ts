@@ -49,7 +49,7 @@ export interface LinkVector extends WindowId {
 const pairAt = (validator: number, device: number): number => device * validatorAntennasMax + validator;
 
 /** The antennas between which an end has measured, by the number of places in its vector. */
-export const shapeOf = (places: number, tones: number): LinkShape => {
+export const linkShapeOf = (places: number, tones: number): LinkShape => {
   const last = Math.max(0, Math.floor(places / tones) - 1);
   return { validator: (last % validatorAntennasMax) + 1, device: Math.floor(last / validatorAntennasMax) + 1 };
 };
@@ -59,7 +59,7 @@ export const placesOf = ({ validator, device }: LinkShape, tones: number): numbe
   tones * (pairAt(validator - 1, device - 1) + 1);
 
 /** Whether a place is between antennas within `shape`. */
-export const isWithin = ({ validator, device }: LinkShape, place: number, tones: number): boolean => {
+export const isWithinShape = ({ validator, device }: LinkShape, place: number, tones: number): boolean => {
   const pair = Math.floor(place / tones);
   return pair % validatorAntennasMax < validator && pair / validatorAntennasMax < device;
 };

@@ -269,7 +269,11 @@ export const openRouteSecret = ({ routes }: TokenShares, name: string, opener: O
 };
 
 /** The content of `mat.share` for that validator; undefined when there is none for it. @throws DecryptionError */
-export const openShare = ({ sealed, template }: TokenShares, name: string, opener: Opener): Uint8Array | undefined => {
+export const openTokenShare = (
+  { sealed, template }: TokenShares,
+  name: string,
+  opener: Opener,
+): Uint8Array | undefined => {
   const own = sealed.get(name);
   if (own === undefined) return undefined;
   const opened = openSealed(own, opener, contextOf(template));

@@ -9,9 +9,9 @@ import { timeText } from '../../cli/times.ts';
 import { shellWord } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { mergeCommand } from '../program/mergeCommand.ts';
-import { ask } from '../program/questions.ts';
+import { askRegion } from '../program/questions.ts';
 import type { Conflict, ConflictVersion } from '../region/status.ts';
-import { type Place, placeOf } from './versions.ts';
+import { type FileInFolder, placeOf } from './versions.ts';
 
 const columns: readonly TableColumn<ConflictVersion>[] = [
   { title: 'computer', text: ({ region }) => region },
@@ -35,7 +35,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
   const { folder, path } = fileOf(context, args);
   if (action === 'show') return show(context, folder, path);
   const take = args.text('take');
-  const resolved = await ask(folder, { ask: 'resolve', path, ...(take === undefined ? {} : { take }) }, context);
+  const resolved = await askRegion(folder, { ask: 'resolve', path, ...(take === undefined ? {} : { take }) }, context);
   output.confirmation(resolved, () => `${plain(path)}: the version of ${resolved.region} stands on every computer`);
   return undefined;
 };
@@ -43,12 +43,12 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
 const list = async (context: Context, args: Arguments): Promise<undefined> => {
   const { cwd, output } = context;
   const folder = resolve(cwd, args.text('folder') ?? '.', args.text('path') ?? '.');
-  const conflicts = await ask(folder, { ask: 'conflicts' }, context);
+  const conflicts = await askRegion(folder, { ask: 'conflicts' }, context);
   for (const one of conflicts) output.result(one, () => lineOf(one));
   if (conflicts.length === 0) output.message('no conflicts');
 };
 
-const fileOf = ({ cwd }: Context, args: Arguments): Place => {
+const fileOf = ({ cwd }: Context, args: Arguments): FileInFolder => {
   const path = args.text('path');
   if (path === undefined)
     throw new UsageError(`conflicts ${args.required('action')} needs the path of a file; see: isochron conflicts list`);
@@ -57,7 +57,7 @@ const fileOf = ({ cwd }: Context, args: Arguments): Place => {
 
 const show = async (context: Context, folder: string, path: string): Promise<undefined> => {
   const { output } = context;
-  const found = await ask(folder, { ask: 'conflict', path }, context);
+  const found = await askRegion(folder, { ask: 'conflict', path }, context);
   if (found.git !== undefined) {
     output.result(found, () => lineOf(found));
     output.message(`bring both together with: ${mergeCommand(folder, found.git)}`);

@@ -20,10 +20,10 @@ import {
   prepareJoining,
   readLine,
 } from '../program/invitation.ts';
-import { addressesIn, addressOf, coordinatorOf } from '../program/login.ts';
+import { addressesIn, coordinatorOf, publicServersOf } from '../program/login.ts';
 import { checkFolder } from '../program/region.ts';
-import { checkName, readRegionFile, shareDefault } from '../program/regionFile.ts';
-import type { Strategy } from '../region/site.ts';
+import { checkNameOption, readRegionFile, shareDefault } from '../program/regionFile.ts';
+import type { ConflictStrategy } from '../region/site.ts';
 import { askHost } from '../server/hostLink.ts';
 
 /** Of `07:30:00.000`. */
@@ -34,13 +34,13 @@ export const inviteSomebody = async (context: Context, args: Arguments): Promise
   const { cwd, globals, output, random } = context;
   const folder = resolve(cwd, args.list('paths')[0] ?? '.');
   const region = args.text('region');
-  if (region !== undefined) checkName('region', region);
+  if (region !== undefined) checkNameOption('region', region);
   if (isHost(folder)) return inviteFromServer(context, args, folder);
   const own = readRegionFile(folder);
   const coordinator = coordinatorOf(context, own, args.text('creds'));
   context.onExit(() => coordinator.close());
   const isHosted = own.authority !== undefined;
-  const nats = isHosted ? addressesIn(own.nats) : addressOf(context, own);
+  const nats = isHosted ? addressesIn(own.nats) : publicServersOf(context, own);
   const may = args.flag('read-only') ? 'read' : 'write';
   const { line, untilMs } = await invite(coordinator, own, { nats, region, may }, random);
   const command = joinCommand(own.share, line);
@@ -92,7 +92,7 @@ const isOnlyHere = (nats: string): boolean =>
 export const readInvitation = async (
   context: Context,
   args: Arguments,
-  strategy: Strategy,
+  strategy: ConflictStrategy,
 ): Promise<(Joining & { readonly folder: string }) | undefined> => {
   const { clock, cwd, globals, random, signal } = context;
   const [place, ...words] = args.list('paths');

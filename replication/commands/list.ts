@@ -1,5 +1,5 @@
 /** The commands for folders that several regions share. */
-import { choice, count, duration, type OptionSpec, text, type UngroupedSpec } from '../../cli/command.ts';
+import { choice, countBetween, duration, type OptionSpec, text, type UngroupedSpec } from '../../cli/command.ts';
 
 const portMax = 65_535;
 const folder: OptionSpec = {
@@ -81,7 +81,7 @@ export const replicationCommands: readonly UngroupedSpec[] = [
         value: text('host'),
         repeatable: true,
       },
-      { name: 'room', summary: 'serve: the most that the server may store, in GB', value: count(1, 1_000_000) },
+      { name: 'room', summary: 'serve: the most that the server may store, in GB', value: countBetween(1, 1_000_000) },
       { name: 'read-only', summary: 'invite: the new region may read, and the server takes nothing from it' },
       { name: 'systemd', summary: 'have systemd run it for this user, from now on and after each restart, and exit' },
       { name: 'once', summary: 'exchange all changes, then exit' },
@@ -91,7 +91,7 @@ export const replicationCommands: readonly UngroupedSpec[] = [
       {
         name: 'health-port',
         summary: 'serve /livez, /readyz and /metrics on this port of 127.0.0.1; 0 picks one',
-        value: count(0, portMax),
+        value: countBetween(0, portMax),
       },
     ],
     examples: {

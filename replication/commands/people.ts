@@ -6,18 +6,18 @@ import { confirm } from '../../cli/terminal.ts';
 import { formatDuration } from '../../cli/times.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { coordinatorOf } from '../program/login.ts';
-import { type People, peopleOf, removeRegion } from '../program/people.ts';
-import { keepKeys, readRegionFile } from '../program/regionFile.ts';
+import { peopleOf, removeRegion, type SharePeople } from '../program/people.ts';
+import { keepShareKeys, readRegionFile } from '../program/regionFile.ts';
 
 const open = (context: Context, args: Arguments) => {
   const folder = resolve(context.cwd, args.list('paths')[0] ?? '.');
   const own = readRegionFile(folder);
-  const coordinator = coordinatorOf(context, own, args.text('creds'), (keys) => keepKeys(folder, keys));
+  const coordinator = coordinatorOf(context, own, args.text('creds'), (keys) => keepShareKeys(folder, keys));
   context.onExit(() => coordinator.close());
   return { coordinator, own };
 };
 
-const columnsOf = (nowMs: number): readonly TableColumn<People['people'][number]>[] => [
+const columnsOf = (nowMs: number): readonly TableColumn<SharePeople['people'][number]>[] => [
   { title: 'region', text: ({ isSelf, region }) => (isSelf ? `${region} (this folder)` : region) },
   { title: 'may', text: ({ may }) => (may === 'read' ? 'read' : 'read and write') },
   {
@@ -30,7 +30,7 @@ const columnsOf = (nowMs: number): readonly TableColumn<People['people'][number]
   },
 ];
 
-export const people = async (context: Context, args: Arguments): Promise<undefined> => {
+export const showPeople = async (context: Context, args: Arguments): Promise<undefined> => {
   const { clock, output } = context;
   const { coordinator, own } = open(context, args);
   const found = await peopleOf(coordinator, own, clock);
@@ -39,7 +39,7 @@ export const people = async (context: Context, args: Arguments): Promise<undefin
     output.message(`whoever else can log in to ${own.nats ?? 'the server'} is up to the owner of that server`);
 };
 
-export const remove = async (context: Context, args: Arguments): Promise<undefined> => {
+export const removePerson = async (context: Context, args: Arguments): Promise<undefined> => {
   const { clock, output } = context;
   const region = args.text('region');
   if (region === undefined)

@@ -8,22 +8,22 @@ import { UsageError } from '../../cluster/errors.ts';
 import { createMetrics } from '../../runtime/metrics/metrics.ts';
 import { runtimeMetrics } from '../../runtime/metrics/metricsTable.ts';
 import { takenOnly } from '../disk/ignore.ts';
-import { type Planned, planOf } from '../program/dryRun.ts';
-import { ask } from '../program/questions.ts';
+import { type Planned, planDryRun } from '../program/dryRun.ts';
+import { askRegion } from '../program/questions.ts';
 import { startRegion, strategyOf } from '../program/region.ts';
 import {
   isReplicated,
-  keepKeys,
+  keepShareKeys,
   type Names,
   nameRegion,
-  namesOf,
   type RegionFile,
   readRegionFile,
+  regionFileFor,
 } from '../program/regionFile.ts';
 import { replicationMetrics } from '../region/status.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { inspectRegion, Reporter, statusLines } from './reporter.ts';
-import { restore, versions } from './versions.ts';
+import { restorePaths, versions } from './versions.ts';
 
 export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
   const word = args.required('folder');
@@ -40,7 +40,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
     return asService(context, folder, nameRegion(folder, namesIn(context, args), context.random), words);
   }
   if (!args.flag('dry-run')) return replicate(context, args, folder);
-  return plan(context, args, folder, namesOf(folder, namesIn(context, args), context.random));
+  return plan(context, args, folder, regionFileFor(folder, namesIn(context, args), context.random));
 };
 
 /** Nobody has said anything about a share, or where it is. */
@@ -110,7 +110,7 @@ const replicate = async (context: Context, args: Arguments, folder: string): Pro
     inspect: inspectRegion(env.ISOCHRON_VIZ, clock),
     keepMs: args.number('keep'),
     only: args.list('only'),
-    coordinator: (about) => coordinatorOf(context, args, about, (keys) => keepKeys(folder, keys)),
+    coordinator: (about) => coordinatorOf(context, args, about, (keys) => keepShareKeys(folder, keys)),
   });
   try {
     const { healthUrl, isEncrypted, region, share } = running;
@@ -136,7 +136,7 @@ const plan = async (context: Context, args: Arguments, folder: string, about: Re
   const coordinator = await coordinatorOf(context, args, about);
   context.onExit(() => coordinator.close());
   const strategy = await strategyOf(args.text('strategy') ?? 'lww', cwd);
-  const planned = await planOf({ folder, region, share, strategy, clock, coordinator, signal });
+  const planned = await planDryRun({ folder, region, share, strategy, clock, coordinator, signal });
   for (const one of planned) output.result(one, () => lineOf(one));
   output.message(planned.length === 0 ? 'nothing to do' : count(planned.length, 'change'));
 };
@@ -150,13 +150,13 @@ const folderOf = ({ cwd }: Context, args: Arguments): string => resolve(cwd, arg
 const status = async (context: Context, args: Arguments): Promise<undefined> => {
   const { clock, output } = context;
   const folder = folderOf(context, args);
-  const found = await ask(folder, { ask: 'status' }, context);
+  const found = await askRegion(folder, { ask: 'status' }, context);
   const look = { width: output.width, nowMs: clock.now(), folder };
   output.result(found, (paint) => statusLines(found, { ...look, paint }).join('\n'));
 };
 
 const allowDeletions = async (context: Context, args: Arguments): Promise<undefined> => {
-  const answer = await ask(folderOf(context, args), { ask: 'allowDeletions' }, context);
+  const answer = await askRegion(folderOf(context, args), { ask: 'allowDeletions' }, context);
   context.output.result(answer, () => `${count(answer.deletions, 'deletion')} on the way to the other regions`);
 };
 
@@ -164,15 +164,25 @@ const serve = async (context: Context, args: Arguments): Promise<ExitCode | unde
   (await import('./serve.ts')).serve(context, args);
 
 const people = async (context: Context, args: Arguments): Promise<undefined> =>
-  (await import('./people.ts')).people(context, args);
+  (await import('./people.ts')).showPeople(context, args);
 
 const remove = async (context: Context, args: Arguments): Promise<undefined> =>
-  (await import('./people.ts')).remove(context, args);
+  (await import('./people.ts')).removePerson(context, args);
 
 const invite = async (context: Context, args: Arguments): Promise<ExitCode | undefined> =>
   (await import('./joining.ts')).inviteSomebody(context, args);
 
 /** Words that stand in place of a folder; the manifest lists them. */
 const verbs: ReadonlyMap<string, typeof run> = new Map(
-  Object.entries({ serve, status, invite, join, people, remove, versions, restore, 'allow-deletions': allowDeletions }),
+  Object.entries({
+    serve,
+    status,
+    invite,
+    join,
+    people,
+    remove,
+    versions,
+    restore: restorePaths,
+    'allow-deletions': allowDeletions,
+  }),
 );

@@ -14,8 +14,8 @@ import { isMachine } from '../../runtime/inspect/reportWriter.ts';
 import type { Clock, World } from '../../runtime/world.ts';
 import type { RegionState } from '../messages/regionState.ts';
 import type { RunningRegion } from '../program/region.ts';
-import type { Progress, Site } from '../region/site.ts';
-import { isReader, type ShownRegion, type Status, stateOf, statusOf } from '../region/status.ts';
+import type { Site, TransferProgress } from '../region/site.ts';
+import { isReader, type RegionStatus, regionStatusOf, type ShownRegion, stateOf } from '../region/status.ts';
 
 const drawEveryMs = 100;
 
@@ -34,7 +34,7 @@ export class Reporter {
     this.#screen = context.output.interactive ? inlineScreen(context.output) : undefined;
   }
 
-  progress(progress: Progress): void {
+  progress(progress: TransferProgress): void {
     const now = this.#context.clock.elapsed();
     if (this.#screen === undefined || now - this.#drawnMs < drawEveryMs) return;
     this.#drawnMs = now;
@@ -77,7 +77,7 @@ export class Reporter {
     const error = await Promise.race([equal, this.#ended.promise, interrupted(signal)]);
     if (error !== undefined) return exitCodeOf(error);
     this.round();
-    const { due, may, queued } = statusOf(region.site, clock.now());
+    const { due, may, queued } = regionStatusOf(region.site, clock.now());
     return due + (may === 'read' ? 0 : queued) === 0 ? exitCodes.ok : exitCodes.failure;
   }
 
@@ -110,7 +110,7 @@ interface Inspected {
 const isLink = (value: unknown): value is object => typeof value === 'object' && value !== null && 'lookMs' in value;
 
 const regionsOf = (site: Site, clock: Clock): object => {
-  const status = statusOf(site, clock.now());
+  const status = regionStatusOf(site, clock.now());
   const shown = [status, ...status.others].map(({ conflicts, lagSeconds, queued, region }) => [
     region,
     { queued, lagSeconds, conflicts },
@@ -124,7 +124,7 @@ const msPerSecond = 1_000;
 const barWidth = 20;
 
 /** `12 files, 3 to send, 1 conflict` */
-const filesText = ({ conflicts, due, files, may, queued, refused }: RegionState & Partial<Status>): string =>
+const filesText = ({ conflicts, due, files, may, queued, refused }: RegionState & Partial<RegionStatus>): string =>
   [
     count(files, 'file'),
     queued > 0 ? `${queued} ${may === 'read' ? 'changed here alone' : 'to send'}` : '',
@@ -136,10 +136,10 @@ const filesText = ({ conflicts, due, files, may, queued, refused }: RegionState 
     .join(', ');
 
 /** `receiving ████░░░░ 12 of 40 MB film.mp4` */
-const progressText = ({ bytes, doing, of, path }: Progress): string =>
+const progressText = ({ bytes, doing, of, path }: TransferProgress): string =>
   `${doing} ${progressBar(bytes / Math.max(1, of), barWidth)} ${bytesText(bytes)} of ${bytesText(of)}  ${plain(path)}`;
 
-const columnsOf = (own: Status, nowMs: number): readonly TableColumn<ShownRegion>[] => [
+const columnsOf = (own: RegionStatus, nowMs: number): readonly TableColumn<ShownRegion>[] => [
   { title: 'computer', text: ({ region }) => region },
   {
     title: 'state',
@@ -158,10 +158,10 @@ const columnsOf = (own: Status, nowMs: number): readonly TableColumn<ShownRegion
   { title: 'files', text: (one) => (one.isRunning || one === own ? filesText(one) : `had ${filesText(one)}`) },
 ];
 
-const troubleText = ({ path, remedy, text }: Status['troubles'][number]): string =>
+const troubleText = ({ path, remedy, text }: RegionStatus['troubles'][number]): string =>
   [`${path}: ${text}`, remedy].filter((part) => part !== undefined).join('. To mend it: ');
 
-const openText = ({ by, path, region, sinceMs, state }: Status['open'][number]): string => {
+const openText = ({ by, path, region, sinceMs, state }: RegionStatus['open'][number]): string => {
   const who = by === '' ? region : `${by} (${region})`;
   const since = `since ${dateTimeText(sinceMs).slice(0, -3)}`;
   if (state === 'left') return `${path} is not open any more: the program of ${who} has crashed`;
@@ -176,7 +176,7 @@ interface StatusLook extends TableOptions {
   readonly folder: string;
 }
 
-export const statusLines = (status: Status, { folder, nowMs, ...options }: StatusLook): readonly string[] => {
+export const statusLines = (status: RegionStatus, { folder, nowMs, ...options }: StatusLook): readonly string[] => {
   const { conflicts, failures, may, moving, open, others, server, share, troubles, versions } = status;
   const warnings = [
     ...failures,

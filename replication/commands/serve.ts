@@ -14,13 +14,13 @@ import { isPortFree } from '../../cluster/host/ports.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import type { Clock } from '../../runtime/world.ts';
 import { listeningAddress } from '../host/addresses.ts';
-import { type Host, invite } from '../host/answers.ts';
+import { answerInvite, type Host } from '../host/answers.ts';
 import { addressesOf, connectHost, FolderHost } from '../host/folderHost.ts';
 import { authorityOf, type HostFile, isHost, makeHost, readHostFile, writeHostFile } from '../host/hostFile.ts';
 import { invitationLogin } from '../messages/hosting.ts';
 import { serverFolder } from '../messages/paths.ts';
 import { joinCommand, lineOf, newKeys, secretBytes } from '../program/invitation.ts';
-import { checkName, replicatedFolderOf, shareDefault } from '../program/regionFile.ts';
+import { checkNameOption, replicatedFolderOf, shareDefault } from '../program/regionFile.ts';
 import { runAsService } from '../program/service.ts';
 
 const portDefault = 4222;
@@ -53,7 +53,7 @@ export const serve = async (context: Context, args: Arguments): Promise<ExitCode
   const { clock, cwd, env, output, random, signal } = context;
   const dir = resolve(cwd, args.list('paths')[0] ?? serverDirectory());
   const share = args.text('share') ?? shareDefault;
-  checkName('share', share);
+  checkNameOption('share', share);
   if (!isHost(dir)) checkPlace(dir);
   const known = isHost(dir) ? readHostFile(dir) : makeHost(dir, { port: await freePort() }, random);
   if (await isServed(dir, known))
@@ -159,7 +159,7 @@ const firstLine = (host: Prepared, share: string, isEncrypted: boolean, { clock,
   const invitation = { key: invitationLogin(secret).publicKey, may: 'write', isForAll: true } as const;
   const isSealed = isEncrypted || known?.isEncrypted === true;
   const shareKey = isSealed ? newKeys(secret, share, random) : undefined;
-  const { untilMs } = invite(
+  const { untilMs } = answerInvite(
     host,
     share,
     { ...invitation, ...(shareKey && { shareKey }) },

@@ -8,18 +8,18 @@ import { bytesText, count, plain } from '../../cli/render/text.ts';
 import { localDate, parsePast, timeFormats, timeText } from '../../cli/times.ts';
 import { shellWord } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
-import { type Answers, ask } from '../program/questions.ts';
+import { askRegion, type RegionAnswers } from '../program/questions.ts';
 import { pathIn, replicatedFolderOf } from '../program/regionFile.ts';
 import type { ShownVersion } from '../region/status.ts';
 
 /** A file of a replicated folder: the folder, and the path from its top. */
-export interface Place {
+export interface FileInFolder {
   readonly folder: string;
   readonly path: string;
 }
 
 /** The path is one as for any program. With `folder` it begins at the top of that. */
-export const placeOf = (cwd: string, path: string, folder?: string): Place => {
+export const placeOf = (cwd: string, path: string, folder?: string): FileInFolder => {
   const file = resolve(cwd, folder ?? '.', path);
   const top = folder === undefined ? (replicatedFolderOf(resolve(file, 'x')) ?? dirname(file)) : resolve(cwd, folder);
   return { folder: top, path: pathIn(top, file) };
@@ -52,7 +52,7 @@ export const versions = async (context: Context, args: Arguments): Promise<undef
   const { cwd, output } = context;
   for (const given of pathsIn(args, 'versions')) {
     const { folder, path } = placeOf(cwd, given);
-    const found = await ask(folder, { ask: 'versions', path }, context);
+    const found = await askRegion(folder, { ask: 'versions', path }, context);
     if (output.json) for (const one of found) output.result(one, () => '');
     else if (found.length > 0) output.result(found, () => tableLines(columnsOf(found, path), found, output).join('\n'));
     const restore = `isochron replicate restore ${shellWord(given)} --at <time>`;
@@ -72,7 +72,7 @@ const pathsIn = (args: Arguments, verb: string): readonly string[] => {
 /** Other regions may have to send what this disk does not have. */
 const patienceMs = 5_000;
 
-export const restore = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const restorePaths = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
   const { clock, cwd, output } = context;
   const paths = pathsIn(args, 'restore');
   const at = args.text('at');
@@ -87,11 +87,11 @@ export const restore = async (context: Context, args: Arguments): Promise<ExitCo
     const to = toOf(context, args, folder);
     const place = { path, atMs, ...(to === undefined ? {} : { to }) };
     if (args.flag('dry-run')) {
-      showPreview(context, given, await ask(folder, { ask: 'preview', ...place }, context), removeLater);
+      showPreview(context, given, await askRegion(folder, { ask: 'preview', ...place }, context), removeLater);
       continue;
     }
     const timer = clock.after(patienceMs, () => output.message('waiting for the contents'));
-    const asked = ask(folder, { ask: 'restore', ...place, ...(removeLater ? { removeLater } : {}) }, context);
+    const asked = askRegion(folder, { ask: 'restore', ...place, ...(removeLater ? { removeLater } : {}) }, context);
     const found = await asked.finally(() => clock.cancel(timer));
     for (const one of found.restored) output.result({ restored: one }, () => plain(one));
     for (const one of found.coming) output.result({ coming: one }, () => `${plain(one)}  (on its way from the server)`);
@@ -108,7 +108,12 @@ export const restore = async (context: Context, args: Arguments): Promise<ExitCo
 };
 
 /** What would happen, and nothing does. */
-const showPreview = ({ output }: Context, given: string, found: Answers['preview'], removesLater: boolean): void => {
+const showPreview = (
+  { output }: Context,
+  given: string,
+  found: RegionAnswers['preview'],
+  removesLater: boolean,
+): void => {
   const { changed, later, missing, repositories, same } = found;
   const lines = [
     ...missing.map((path) => ['would come back', path] as const),

@@ -26,7 +26,7 @@ import { spaceOf } from '../../cluster/files/space.ts';
 import { pieceBytes } from '../messages/change.ts';
 import { childOf, parentOf } from '../messages/paths.ts';
 import type { KeptFile, KeptFiles } from '../region/disk.ts';
-import type { History } from '../region/history.ts';
+import type { VersionHistory } from '../region/history.ts';
 import { keepAlso } from './fileSteps.ts';
 
 /** A version that another region has deleted or replaced. */
@@ -56,10 +56,10 @@ const noteEnd = '.from';
 
 export class KeptFolder implements KeptFiles {
   readonly #folder: string;
-  readonly #history: History | undefined;
+  readonly #history: VersionHistory | undefined;
 
   /** `before`: where earlier releases kept them. They could not read the names that files have here. */
-  constructor(folder: string, before: string, history: History | undefined, isReadOnly: boolean) {
+  constructor(folder: string, before: string, history: VersionHistory | undefined, isReadOnly: boolean) {
     this.#folder = folder;
     this.#history = history;
     if (isReadOnly) return;

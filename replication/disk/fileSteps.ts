@@ -16,7 +16,7 @@ import {
 import { systemCodeOf } from '../../cluster/errors.ts';
 import { copyFile } from '../../cluster/files/move.ts';
 import { newPiece, pieceBytes } from '../messages/change.ts';
-import type { Wanted } from '../region/disk.ts';
+import type { WantedFile } from '../region/disk.ts';
 
 /** A second name for the file, so that its own is never empty; a copy where the disk has no such names. */
 export const keepAlso = (file: string, place: string): void => {
@@ -67,7 +67,7 @@ export const setMode = (path: string, mode: number): void => {
 };
 
 /** Times before 1970 need a `Date`: Node takes a negative number for the present. */
-export const setTimes = (path: string, { modifiedMs }: Pick<Wanted, 'modifiedMs'>): void => {
+export const setTimes = (path: string, { modifiedMs }: Pick<WantedFile, 'modifiedMs'>): void => {
   const time = new Date(modifiedMs);
   utimesSync(path, time, time);
 };

@@ -34,8 +34,8 @@ import type { Clock } from '../../runtime/world.ts';
 import { pieceBytes } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { childOf, isWithin, ownFolder, parentOf, pathFault } from '../messages/paths.ts';
-import type { Cover, Disk, Seen, Wanted } from '../region/disk.ts';
-import type { History } from '../region/history.ts';
+import type { Cover, Disk, Seen, WantedFile } from '../region/disk.ts';
+import type { VersionHistory } from '../region/history.ts';
 import { ArrivingFolder, KeptFolder } from './besideFolder.ts';
 import { Covers, mountPoints } from './covers.ts';
 import { isMissing, readPart, removeFolder, setMode, setTimes, statOf } from './fileSteps.ts';
@@ -53,7 +53,7 @@ const reservedPart = 0.01;
 
 export interface DiskOptions {
   /** Notes what leaves the folder. Without it, as for a dry run, nobody looks at what has left. */
-  readonly history?: History;
+  readonly history?: VersionHistory;
   readonly isReadOnly?: boolean;
   /** Tells how long the rules have stood that say what is ignored. Without it, they count at once. */
   readonly clock?: Pick<Clock, 'elapsed'>;
@@ -291,7 +291,7 @@ export class NodeDisk implements Disk {
       throw Object.assign(new Error('ENOSPC: no space left on device'), { code: 'ENOSPC' });
   }
 
-  place(wanted: Wanted, arrived: string, oldHash: string | undefined): Seen | undefined {
+  place(wanted: WantedFile, arrived: string, oldHash: string | undefined): Seen | undefined {
     const from = this.#arriving.at(arrived);
     const to = this.#at(wanted.path);
     const { path, stamp } = wanted;
@@ -336,7 +336,7 @@ export class NodeDisk implements Disk {
     }
   }
 
-  adjust(wanted: Wanted): Seen | undefined {
+  adjust(wanted: WantedFile): Seen | undefined {
     if (!this.#isAsSeen(wanted)) return undefined;
     const at = this.#at(wanted.path);
     setMode(at, this.#modeFor(statSync(at).mode, wanted));
@@ -354,7 +354,7 @@ export class NodeDisk implements Disk {
   }
 
   /** Whoever may read a program may run it. */
-  #modeFor(mode: number, { isExecutable, isPrivate }: Wanted): number {
+  #modeFor(mode: number, { isExecutable, isPrivate }: WantedFile): number {
     const readable = this.#readersFor(mode, isPrivate) & (isExecutable ? ~0 : ~executable);
     return isExecutable ? readable | ((readable >> 2) & executable) : readable;
   }
@@ -364,7 +364,7 @@ export class NodeDisk implements Disk {
     return isPrivate === false && (mode & othersRead) === 0 ? mode | (this.#usual & others) : mode;
   }
 
-  makeLink(wanted: Wanted, target: string): Seen | undefined {
+  makeLink(wanted: WantedFile, target: string): Seen | undefined {
     if (!this.#isAsSeen(wanted)) return undefined;
     const to = this.#at(wanted.path);
     const beside = join(dirname(to), besideName);
@@ -403,7 +403,7 @@ export class NodeDisk implements Disk {
       );
   }
 
-  #isAsSeen({ path, stamp }: Wanted): boolean {
+  #isAsSeen({ path, stamp }: WantedFile): boolean {
     return this.look(path)?.stamp === stamp;
   }
 

@@ -5,10 +5,10 @@ import {
   type HostAnswer,
   type HostInvitation,
   type HostQuestion,
+  hostQuestionSchema,
   invitationMs,
   invitationOver,
   joinSchema,
-  questionSchema,
   type Right,
 } from '../messages/hosting.ts';
 import type { HostFile, ServedShare } from './hostFile.ts';
@@ -39,11 +39,13 @@ export const answerMember = (
   may: Right,
   given: unknown,
 ): HostAnswer<HostQuestion['ask']> => {
-  const question = questionSchema.parse(given);
+  const question = hostQuestionSchema.parse(given);
   if (question.ask === 'state') return stateOf(host, share, may);
   if (may === 'read')
     throw new ReplicationError('NOT_ALLOWED', `this folder may only read '${share}': ask somebody who may write there`);
-  return question.ask === 'invite' ? invite(host, share, question.invitation) : remove(host, share, question.region);
+  return question.ask === 'invite'
+    ? answerInvite(host, share, question.invitation)
+    : remove(host, share, question.region);
 };
 
 const stateOf = (host: Host, share: string, may: Right): HostAnswer<'state'> => ({
@@ -56,7 +58,7 @@ const stateOf = (host: Host, share: string, may: Right): HostAnswer<'state'> => 
 });
 
 /** Makes the share if there is none: only who runs the server can ask for one. */
-export const invite = (
+export const answerInvite = (
   host: Host,
   share: string,
   invitation: Omit<HostInvitation, 'untilMs'>,
@@ -94,7 +96,7 @@ const taken = (share: string, region: string): ReplicationError =>
   new ReplicationError('REGION_TAKEN', `'${share}' has, or had, a region '${region}': choose another --region`);
 
 /** @param invited the public key that follows from the secret of an invitation */
-export const join = (host: Host, invited: string, given: unknown): HostAnswer<'join'> => {
+export const answerJoin = (host: Host, invited: string, given: unknown): HostAnswer<'join'> => {
   const { isChosen, key, region: wanted } = joinSchema.parse(given);
   const nowMs = host.clock.now();
   for (const [share, { invitations, people }] of Object.entries(host.file.shares)) {

@@ -9,7 +9,7 @@ import type { Clock } from '../../runtime/world.ts';
 import { joinSubject } from '../messages/hosting.ts';
 import { pinnedTls } from '../program/login.ts';
 import { listeningAddress, ownAddresses, withPort } from './addresses.ts';
-import { answerMember, type Host, join } from './answers.ts';
+import { answerJoin, answerMember, type Host } from './answers.ts';
 import { hostConfig } from './hostConfig.ts';
 import { authorityOf, type HostFile, readHostFile, writeHostFile } from './hostFile.ts';
 import { isLimitWrong, leftOf, limitOf, type Room, roomIn } from './room.ts';
@@ -128,7 +128,7 @@ export class FolderHost implements Host {
     });
     connection.subscribe(`${joinSubject}*`, {
       callback: answer(({ data, subject }) =>
-        join(this, subject.slice(joinSubject.length), JSON.parse(fromUtf8(data))),
+        answerJoin(this, subject.slice(joinSubject.length), JSON.parse(fromUtf8(data))),
       ),
     });
     await connection.flush();

@@ -10,7 +10,7 @@ import type { Passage, ServerAccount, ServerConfig } from '../../bus/serverConfi
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import { decodeNkeySeed } from '../../protocol/nkeys.ts';
 import { authorityName, hostSubject, joinSubject, type Right } from '../messages/hosting.ts';
-import { type HostFile, type ServedShare, tlsOf } from './hostFile.ts';
+import { type HostFile, hostTlsOf, type ServedShare } from './hostFile.ts';
 
 /** The account of the process that runs the server. */
 const ownAccount = 'host';
@@ -91,7 +91,7 @@ export const hostConfig = (dir: string, host: HostFile, fixed: Fixed): ServerCon
     users: [],
     ...fixed,
     port: host.port,
-    tls: tlsOf(dir),
+    tls: hostTlsOf(dir),
     storeDirectory: join(dir, 'jetstream'),
     accounts: [
       {

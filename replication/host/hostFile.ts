@@ -77,7 +77,7 @@ export const makeHost = (dir: string, about: Pick<HostFile, 'port'>, random: Ran
   return host;
 };
 
-export const tlsOf = (dir: string): ServerTls => ({
+export const hostTlsOf = (dir: string): ServerTls => ({
   certFile: tlsFile(dir, 'cert.pem'),
   keyFile: tlsFile(dir, 'key.pem'),
 });

@@ -47,12 +47,12 @@ export const invitationSchema = z.object({
 });
 export type HostInvitation = z.infer<typeof invitationSchema>;
 
-export const questionSchema = z.discriminatedUnion('ask', [
+export const hostQuestionSchema = z.discriminatedUnion('ask', [
   z.object({ ask: z.literal('state') }),
   z.object({ ask: z.literal('invite'), invitation: invitationSchema.omit({ untilMs: true }) }),
   z.object({ ask: z.literal('remove'), region: name }),
 ]);
-export type HostQuestion = z.infer<typeof questionSchema>;
+export type HostQuestion = z.infer<typeof hostQuestionSchema>;
 
 export const joinSchema = z.object({
   region: name,
@@ -61,7 +61,7 @@ export const joinSchema = z.object({
   /** The public key of the region. It signs the changes with it, and logs in. */
   key: publicNkey,
 });
-export type JoinRequest = z.infer<typeof joinSchema>;
+export type RegionJoinRequest = z.infer<typeof joinSchema>;
 
 const joinedSchema = z.object({ region: name, share: name, shareKey: z.string().optional() });
 

@@ -24,17 +24,17 @@ const wordName = (document: string): string => {
 export const isLockOf = (lock: string, document: string): boolean =>
   [`.~lock.${document}#`, `~$${document}`].includes(lock) || (wordName(document) === lock && lock !== '~$');
 
-export interface Owner {
+export interface LockOwner {
   /** As the person is called in the program; empty where the file does not say so. */
   readonly by: string;
   /** The name of the computer; Microsoft Office does not say it. */
   readonly host?: string;
 }
 
-export const ownerIn = (lock: string, data: Uint8Array): Owner =>
+export const ownerIn = (lock: string, data: Uint8Array): LockOwner =>
   lock.startsWith('~$') ? { by: microsoftName(data) } : libreOfficeOwner(data);
 
-const libreOfficeOwner = (data: Uint8Array): Owner => {
+const libreOfficeOwner = (data: Uint8Array): LockOwner => {
   const fields = lockText(data).match(/(?:\\.|[^\\,;])*[,;]/gs) ?? [];
   const [name = '', login = '', host = ''] = fields.map((one) => one.slice(0, -1).replace(/\\(.)/gs, '$1').trim());
   return { by: name || login, host };

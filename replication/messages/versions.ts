@@ -133,7 +133,7 @@ export const forked = (
   const moved = isCopy ? losersOf(versions).filter(({ file }) => file.kind !== 'deleted') : kept;
   const copies = moved.map((one) => {
     const place = copyPath(withoutConflictMark(path), one.region);
-    return copyOf(one, region, placeOf(place, one));
+    return copyOfVersion(one, region, placeOf(place, one));
   });
   const left = isCopy ? winner.file : withoutContent(path, 'deleted', winner.file.modifiedMs);
   return [...copies, decided(versions, region, left)];
@@ -155,7 +155,7 @@ const markChars = 24;
  * A copy has a clock of its own: one more of it is nothing new, no other version replaces it, and whoever changes or deletes
  * it replaces them all.
  */
-export const copyOf = (
+export const copyOfVersion = (
   version: ChangeEvent,
   region: string,
   path: string,

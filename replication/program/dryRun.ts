@@ -39,7 +39,7 @@ const plannedOf = (would: Planned['would'], { file, region, type }: ChangeEvent)
 });
 
 /** @throws BusUnavailableError */
-export const planOf = async (options: DryRunOptions): Promise<readonly Planned[]> => {
+export const planDryRun = async (options: DryRunOptions): Promise<readonly Planned[]> => {
   const { clock, coordinator, region, share, signal, strategy } = options;
   const folder = resolve(options.folder);
   const place = copyTables(folder);

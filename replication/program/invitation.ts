@@ -28,11 +28,11 @@ import { joinHost, ownName, untilAdmitted } from './hosted.ts';
 import { addressesIn, natsDefault, withKey } from './login.ts';
 import {
   isReplicated,
-  namesOf,
   openFree,
   ownTables,
   type RegionFile,
   readRegionFile,
+  regionFileFor,
   removeRegionFile,
   serversAt,
   writeRegionFile,
@@ -240,7 +240,7 @@ export const prepareJoining = async (options: JoinOptions): Promise<Joining> => 
   const nats = options.nats === undefined ? invited.nats : serversAt(options.nats, invited);
   const chosen = options.region ?? (known === undefined ? invitation.region : undefined);
   const region = chosen ?? (known === undefined && authority !== undefined ? ownName() : undefined);
-  const about = { ...namesOf(folder, { region, share }, random), nats };
+  const about = { ...regionFileFor(folder, { region, share }, random), nats };
   if (known !== undefined && hasMet(options, known)) {
     // Somebody may have removed it since, and invited it again.
     if (isAt(known, invitation)) return hostedJoining(options, { ...known, nats }, true, true);

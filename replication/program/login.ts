@@ -22,7 +22,7 @@ import type { Random } from '../../runtime/world.ts';
 import { authorityName, hostName } from '../messages/hosting.ts';
 import { type Coordinator, natsCoordinator } from '../server/coordinator.ts';
 import { encryptedCoordinator } from '../server/coordinatorEncrypted.ts';
-import { type KeyOwner, Keyring } from '../server/keyring.ts';
+import { type KeyOwner, ShareKeyring } from '../server/keyring.ts';
 import { type RegionFile, serversAt } from './regionFile.ts';
 
 export const natsDefault = 'nats://127.0.0.1:4222';
@@ -95,7 +95,7 @@ export const withKey = (
   onKeys?: KeyOwner['onKeys'],
 ): Coordinator => {
   if (shareKey === undefined) return coordinator;
-  const keyring = new Keyring({ share, region, key, keys: [shareKey, ...oldKeys], random, onKeys });
+  const keyring = new ShareKeyring({ share, region, key, keys: [shareKey, ...oldKeys], random, onKeys });
   return encryptedCoordinator(coordinator, keyring, share);
 };
 
@@ -107,7 +107,7 @@ export const addressesIn = (nats = ''): string => {
 };
 
 /** The servers of a region as others may know them. */
-export const addressOf = (caller: Given, about: RegionFile): string =>
+export const publicServersOf = (caller: Given, about: RegionFile): string =>
   urlsIn(optionsOf(caller, about, undefined).servers)
     .map(withoutLogin)
     .join(',');

@@ -14,9 +14,9 @@ import {
   bodyOf,
   checkedJson,
   HttpMethodError,
+  httpRefusalOf,
   isOwnOrigin,
   OriginError,
-  refusalOf,
 } from '../../cluster/service/requests.ts';
 import { toHex, utf8 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
@@ -24,7 +24,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { json, writeAnswer } from '../../runtime/http.ts';
 import type { Clock, Random } from '../../runtime/world.ts';
 import { mergeCommand } from './mergeCommand.ts';
-import { type Answers, ask, questionSchema, reading } from './questions.ts';
+import { askRegion, type RegionAnswers, reading, regionQuestionSchema } from './questions.ts';
 import { readRegionFile, replicatedFolderOf } from './regionFile.ts';
 
 export interface FolderHub {
@@ -47,7 +47,7 @@ const keyBytes = 16;
 /** A thousand files may be brought back at once. */
 const bodyBytesMax = 8_388_608;
 /** `folder` is its place in the list. */
-const requestSchema = z.object({ folder: z.number().int().min(0), question: questionSchema });
+const requestSchema = z.object({ folder: z.number().int().min(0), question: regionQuestionSchema });
 
 class KeyError extends IsochronError {
   constructor(message: string) {
@@ -74,8 +74,8 @@ export const createFolderHub = ({ as, clock, folders: given, random }: FolderOpt
     if (as === 'viewer' && !reading.includes(question.ask)) throw new KeyError('This address may only look.');
     const path = folders[folder];
     if (path === undefined) throw new IsochronError('NOT_FOUND', 404, 'this page does not show that folder');
-    const found = await ask(path, question, { clock });
-    return question.ask === 'conflicts' ? withCommands(path, found as Answers['conflicts']) : found;
+    const found = await askRegion(path, question, { clock });
+    return question.ask === 'conflicts' ? withCommands(path, found as RegionAnswers['conflicts']) : found;
   };
   return {
     login: `${as}=${key}`,
@@ -89,9 +89,9 @@ export const createFolderHub = ({ as, clock, folders: given, random }: FolderOpt
 };
 
 /** A page cannot type them. */
-const withCommands = (folder: string, conflicts: Answers['conflicts']): readonly object[] =>
+const withCommands = (folder: string, conflicts: RegionAnswers['conflicts']): readonly object[] =>
   conflicts.map((one) => (one.git === undefined ? one : { ...one, command: mergeCommand(folder, one.git) }));
 
 /** Whoever has the key may know why the system refuses something, such as a folder that is gone. */
-const refused = (error: unknown): ReturnType<typeof refusalOf> =>
-  refusalOf(error instanceof IsochronError ? error : new IsochronError('FAILED', 500, messageOf(error)));
+const refused = (error: unknown): ReturnType<typeof httpRefusalOf> =>
+  httpRefusalOf(error instanceof IsochronError ? error : new IsochronError('FAILED', 500, messageOf(error)));

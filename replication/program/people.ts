@@ -22,7 +22,7 @@ interface Person {
   readonly atMs?: number;
 }
 
-export interface People {
+export interface SharePeople {
   readonly share: string;
   /** Whether `isochron replicate serve` runs the server. Elsewhere only its owner can withdraw a login. */
   readonly isOwnServer: boolean;
@@ -48,7 +48,7 @@ const namesAt = async (coordinator: Coordinator): Promise<readonly string[]> => 
     : [...(await coordinator.members()).keys()];
 };
 
-export const peopleOf = async (coordinator: Coordinator, own: Own, clock: Pick<Clock, 'now'>): Promise<People> => {
+export const peopleOf = async (coordinator: Coordinator, own: Own, clock: Pick<Clock, 'now'>): Promise<SharePeople> => {
   const host = await coordinator.askHost?.({ ask: 'state' });
   const known = host?.people ?? (await namesAt(coordinator)).map((region) => ({ region, may: 'write' as const }));
   const people: Person[] = [];

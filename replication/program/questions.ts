@@ -33,28 +33,28 @@ import { ReplicationError } from '../messages/errors.ts';
 import { ownFolder } from '../messages/paths.ts';
 import { isDiskFull, Pace } from '../region/disk.ts';
 import { noteKept } from '../region/keeping.ts';
-import { type News, newsOf } from '../region/news.ts';
-import { tablesName } from '../region/records.ts';
+import { type FolderNews, newsOf } from '../region/news.ts';
+import { regionTablesName } from '../region/records.ts';
 import { openReplica } from '../region/replica.ts';
-import { type Restored, restore } from '../region/restoring.ts';
-import { type Around, type Preview, previewOf, type Restoring } from '../region/rewinding.ts';
+import { type Restored, restoreVersions } from '../region/restoring.ts';
+import { type Around, previewRestore, type RestorePreview, type RestoreSite } from '../region/rewinding.ts';
 import type { Site } from '../region/site.ts';
 import {
   type Conflict,
   conflictAt,
   conflictsOf,
+  type RegionStatus,
+  regionStatusOf,
   resolve as resolveConflict,
   type ShownVersion,
-  type Status,
-  statusOf,
   textAt,
   versionsOf,
 } from '../region/status.ts';
 import type { Invited } from './invitation.ts';
-import type { People, Removed } from './people.ts';
+import type { Removed, SharePeople } from './people.ts';
 import { openFree, ownTables, type RegionFile, readRegionFile } from './regionFile.ts';
 
-export const questionSchema = z.discriminatedUnion('ask', [
+export const regionQuestionSchema = z.discriminatedUnion('ask', [
   z.object({ ask: z.literal('status') }),
   /** What people have added, changed and deleted lately. */
   z.object({ ask: z.literal('news') }),
@@ -82,26 +82,26 @@ export const questionSchema = z.discriminatedUnion('ask', [
   z.object({ ask: z.literal('invite'), region: z.string().optional(), mayOnlyRead: z.boolean().optional() }),
   z.object({ ask: z.literal('remove'), region: z.string() }),
 ]);
-export type Question = z.input<typeof questionSchema>;
+export type RegionQuestion = z.input<typeof regionQuestionSchema>;
 
-export interface Answers {
-  readonly status: Status;
-  readonly news: readonly News[];
+export interface RegionAnswers {
+  readonly status: RegionStatus;
+  readonly news: readonly FolderNews[];
   readonly conflicts: readonly Conflict[];
   readonly conflict: Conflict;
   readonly resolve: { readonly path: string; readonly region: string };
   readonly versions: readonly ShownVersion[];
   readonly text: { readonly text?: string };
   readonly restore: Restored;
-  readonly preview: Preview;
+  readonly preview: RestorePreview;
   readonly allowDeletions: { readonly deletions: number };
-  readonly people: People;
+  readonly people: SharePeople;
   readonly invite: Invited;
   readonly remove: Removed;
 }
 
 /** Those that change nothing. */
-export const reading: readonly Question['ask'][] = [
+export const reading: readonly RegionQuestion['ask'][] = [
   'status',
   'news',
   'conflicts',
@@ -120,20 +120,20 @@ interface Asked extends Around {
   readonly onChanged: () => void;
 }
 
-type Answer<Q extends Question['ask']> = (
+type Answer<Q extends RegionQuestion['ask']> = (
   site: Answering,
-  question: Extract<Question, { readonly ask: Q }>,
+  question: Extract<RegionQuestion, { readonly ask: Q }>,
   around: Asked,
-) => Answers[Q] | Promise<Answers[Q]>;
+) => RegionAnswers[Q] | Promise<RegionAnswers[Q]>;
 
 /** @throws ReplicationError */
-const withDisk = ({ disk, ...site }: Answering): Restoring => {
+const withDisk = ({ disk, ...site }: Answering): RestoreSite => {
   if (disk === undefined) throw new ReplicationError('FOLDER_AWAY', 'there is no folder here');
   return { ...site, disk };
 };
 
-const answers: { readonly [Q in Question['ask']]: Answer<Q> } = {
-  status: (site, _question, { clock }) => statusOf(site, clock.now()),
+const answers: { readonly [Q in RegionQuestion['ask']]: Answer<Q> } = {
+  status: (site, _question, { clock }) => regionStatusOf(site, clock.now()),
   news: ({ replica }) => newsOf(replica),
   conflicts: ({ replica }) => conflictsOf(replica),
   conflict: (site, { path }) => conflictAt(withDisk(site), path),
@@ -143,8 +143,8 @@ const answers: { readonly [Q in Question['ask']]: Answer<Q> } = {
   }),
   versions: ({ replica }, { name, path }) => versionsOf(replica, path, name),
   text: (site, { hash, path }) => textAt(withDisk(site), path, hash),
-  restore: (site, wish, around) => restore({ ...withDisk(site), tell: around.onChanged }, wish, around),
-  preview: (site, wish, around) => previewOf(withDisk(site), wish, around),
+  restore: (site, wish, around) => restoreVersions({ ...withDisk(site), tell: around.onChanged }, wish, around),
+  preview: (site, wish, around) => previewRestore(withDisk(site), wish, around),
   allowDeletions: async ({ allowDeletions, others }) => {
     if (others === undefined)
       throw new ReplicationError('FOLDER_AWAY', 'nothing keeps this folder equal now; start it with --allow-deletions');
@@ -172,8 +172,8 @@ const sharing = async ({ coordinator }: Answering, { folder }: Asked) => {
   return { coordinator, inviteTo, own: readRegionFile(folder), ...people };
 };
 
-const answer = (site: Answering, question: Question, around: Asked): unknown =>
-  (answers[question.ask] as Answer<Question['ask']>)(site, question as never, around);
+const answer = (site: Answering, question: RegionQuestion, around: Asked): unknown =>
+  (answers[question.ask] as Answer<RegionQuestion['ask']>)(site, question as never, around);
 
 // ── In the process of the region ────────────────────────────────────────────
 
@@ -196,7 +196,7 @@ interface Reply {
 
 const replyTo = async (site: Answering, heard: string, around: Asked): Promise<Reply> => {
   try {
-    const question = questionSchema.parse(JSON.parse(heard));
+    const question = regionQuestionSchema.parse(JSON.parse(heard));
     const found = await answer(site, question, around);
     if (!reading.includes(question.ask)) around.onChanged();
     return { answer: found };
@@ -213,11 +213,11 @@ const startsWithinMs = 5_000;
 const againMs = 50;
 
 /** Asks the running region, or looks into its tables. @throws FileError, StoreError, ReplicationError */
-export const ask = async <Q extends Question>(
+export const askRegion = async <Q extends RegionQuestion>(
   at: string,
   question: Q,
   { clock }: { readonly clock: Clock },
-): Promise<Answers[Q['ask']]> => {
+): Promise<RegionAnswers[Q['ask']]> => {
   const folder = resolve(at);
   const about = readRegionFile(folder);
   const endMs = clock.elapsed() + startsWithinMs;
@@ -225,9 +225,9 @@ export const ask = async <Q extends Question>(
     const heard = await askIn(folder, JSON.stringify(question));
     const reply: Reply | undefined = heard === undefined ? undefined : JSON.parse(heard);
     if (reply?.error !== undefined) throw new IsochronError(reply.error.code, reply.error.status, reply.error.message);
-    if (reply !== undefined) return reply.answer as Answers[Q['ask']];
+    if (reply !== undefined) return reply.answer as RegionAnswers[Q['ask']];
     try {
-      return (await askTables(folder, about, question, clock)) as Answers[Q['ask']];
+      return (await askTables(folder, about, question, clock)) as RegionAnswers[Q['ask']];
     } catch (error) {
       if (!(error instanceof StoreError) || error.code !== 'STORE_LOCKED' || clock.elapsed() > endMs) throw error;
       await pause(clock, againMs, new AbortController().signal);
@@ -235,7 +235,12 @@ export const ask = async <Q extends Question>(
   }
 };
 
-const askTables = async (folder: string, about: RegionFile, question: Question, clock: Clock): Promise<unknown> => {
+const askTables = async (
+  folder: string,
+  about: RegionFile,
+  question: RegionQuestion,
+  clock: Clock,
+): Promise<unknown> => {
   const copy = reading.includes(question.ask) ? copyTables(folder) : undefined;
   const tables = new NodeTables(ownTables(copy ?? folder), clock);
   try {
@@ -271,8 +276,8 @@ export const copyTables = (folder: string): string => {
 const roomy = [tmpdir(), '/dev/shm'].filter((place, at) => at === 0 || existsSync(place));
 
 const copyInto = (folder: string, copy: string): string => {
-  const from = ownTables(folder)(tablesName);
-  const to = ownTables(copy)(tablesName);
+  const from = ownTables(folder)(regionTablesName);
+  const to = ownTables(copy)(regionTablesName);
   const state = (): string =>
     parts
       .map((end) => statSync(`${from}${end}`, { bigint: true, throwIfNoEntry: false }))

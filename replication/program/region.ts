@@ -34,7 +34,13 @@ import { replicationTree, type WatchDisk } from '../region/actors.ts';
 import { keepKey } from '../region/keeping.ts';
 import { showLocks } from '../region/openDocuments.ts';
 import { openReplica } from '../region/replica.ts';
-import { createSite, type OwnStrategy, type Progress, type Site, type Strategy } from '../region/site.ts';
+import {
+  type ConflictStrategy,
+  createSite,
+  type OwnStrategy,
+  type Site,
+  type TransferProgress,
+} from '../region/site.ts';
 import { lagOf, noteProgress, replicationMetrics } from '../region/status.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { answerQuestions } from './questions.ts';
@@ -44,7 +50,7 @@ interface RegionOptions
   extends Names,
     Pick<Site, 'allowsManyDeletions' | 'awayMs' | 'collectMs' | 'onProgress' | 'onRound' | 'onFailure'> {
   readonly folder: string;
-  readonly strategy: Strategy;
+  readonly strategy: ConflictStrategy;
   /** How long old versions stay, ms; the folder remembers it. */
   readonly keepMs?: number | undefined;
   /** Folders that this region takes part in, if not all; the folder remembers them. */
@@ -85,7 +91,7 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
   if (options.only?.length) takeOnly(folder, options.only);
   const disk = new NodeDisk(folder, { clock, history: replica.history });
   const coordinator = await options.coordinator(about);
-  const onProgress = (progress: Progress): void => {
+  const onProgress = (progress: TransferProgress): void => {
     noteProgress(site, progress);
     options.onProgress?.(progress);
   };
@@ -240,7 +246,7 @@ export const watchFolder =
 const hashChars = 8;
 
 /** `lww`, `fork`, or the file of a module. @throws FileError */
-export const strategyOf = async (text: string, cwd: string): Promise<Strategy> => {
+export const strategyOf = async (text: string, cwd: string): Promise<ConflictStrategy> => {
   const word = text.toLowerCase();
   if (word === 'lww' || word === 'fork') return word;
   const file = resolve(cwd, text);

@@ -99,7 +99,7 @@ export const serversAt = (nats: string, { authority, nats: known }: Pick<RegionF
 };
 
 /** The names and the key that a folder has, or would get. @throws UsageError, FileError */
-export const namesOf = (folder: string, names: Names, random: Random): RegionFile => {
+export const regionFileFor = (folder: string, names: Names, random: Random): RegionFile => {
   const { isEncrypted = false, nats, region, share } = names;
   if (isReplicated(folder)) {
     const known = readRegionFile(folder);
@@ -118,19 +118,19 @@ export const namesOf = (folder: string, names: Names, random: Random): RegionFil
     ...{ region, share: share ?? shareDefault, key: toHex(random.bytes(seedBytes)) },
     ...(isEncrypted ? { shareKey: toHex(random.bytes(shareKeyBytes)), nats } : {}),
   };
-  for (const option of ['region', 'share'] as const) checkName(option, about[option]);
+  for (const option of ['region', 'share'] as const) checkNameOption(option, about[option]);
   return about;
 };
 
 /** @throws UsageError */
-export const checkName = (option: 'region' | 'share', name: string): void => {
+export const checkNameOption = (option: 'region' | 'share', name: string): void => {
   if (!regionPattern.test(name))
     throw new UsageError(`--${option}: expected up to 32 lower-case letters, digits or dashes, got '${name}'`);
 };
 
 /** The same, and the folder keeps them. @throws UsageError, FileError */
 export const nameRegion = (folder: string, names: Names, random: Random): RegionFile => {
-  const about = namesOf(folder, names, random);
+  const about = regionFileFor(folder, names, random);
   if (!isReplicated(folder) || about.nats !== readRegionFile(folder).nats) writeRegionFile(folder, about);
   return about;
 };
@@ -147,7 +147,7 @@ export const keepAddresses = (folder: string, addresses: readonly string[]): voi
 };
 
 /** New keys of an encrypted share, the present one first. */
-export const keepKeys = (folder: string, [shareKey, ...oldKeys]: readonly string[]): void =>
+export const keepShareKeys = (folder: string, [shareKey, ...oldKeys]: readonly string[]): void =>
   writeRegionFile(folder, { ...readRegionFile(folder), shareKey, oldKeys });
 
 /** For a folder that could not join after all. */

@@ -11,9 +11,9 @@ import { lenderOf } from './handing.ts';
 import { giveUp, spareKept } from './keeping.ts';
 import { showOthers } from './openDocuments.ts';
 import { passOn } from './passingOn.ts';
-import { decideAll, detect, fetch, join } from './receiving.ts';
+import { decideAll, detect, fetch, joinShare } from './receiving.ts';
 import { lookAtTouched, scanAll } from './scanning.ts';
-import { push, supply } from './sending.ts';
+import { pushQueued, supply } from './sending.ts';
 import { type FolderSite, hasDisk, type Site } from './site.ts';
 import { isReader, tellState } from './status.ts';
 import { applyDue } from './writing.ts';
@@ -71,7 +71,7 @@ const replicationOf = (site: Site) =>
         const stopLending = site.coordinator.lend?.(site.replica.region, lenderOf(world, site));
         signal.addEventListener('abort', () => [stop(), stopLending?.()], { once: true });
       },
-      connect: () => join(world, site),
+      connect: () => joinShare(world, site),
       fetch: () => fetch(world, site),
       detect: () => detect(world, site),
       apply: async (_input, signal) => {
@@ -87,7 +87,7 @@ const replicationOf = (site: Site) =>
           await tellState(world, site);
           return { isMore: false };
         }
-        const { isMore } = await push(world, site, stepMs, signal);
+        const { isMore } = await pushQueued(world, site, stepMs, signal);
         await tellState(world, site);
         if (hasDisk(site)) await showOthers(world, site);
         const isSupplying = await supply(world, site, stepMs, signal);

@@ -14,9 +14,9 @@ import { ReplicationError } from '../messages/errors.ts';
 import type { RegionState } from '../messages/regionState.ts';
 import { addVersion, type Versions } from '../messages/versions.ts';
 import { removeOldInvitations } from '../server/coordinatorEncrypted.ts';
-import { openMessage } from './receiving.ts';
-import { checkHeard, type Heard } from './replica.ts';
-import type { Plan, Site } from './site.ts';
+import { openRegionMessage } from './receiving.ts';
+import { checkHeard, type HeardChanges } from './replica.ts';
+import type { CollectionPlan, Site } from './site.ts';
 
 const collectMsDefault = 3_600_000;
 /** A region that was silent for longer gets the present state when it comes back, and nobody waits for it. */
@@ -51,7 +51,7 @@ export const collect = async (world: ActorWorld, site: Site, signal: AbortSignal
   }
 };
 
-const knows = ({ seen, sequence = 0 }: RegionState, region: string, plan: Plan): boolean =>
+const knows = ({ seen, sequence = 0 }: RegionState, region: string, plan: CollectionPlan): boolean =>
   seen?.[region] === plan.mark && sequence >= plan.sequence;
 
 /** What the messages at the server say together. */
@@ -62,7 +62,7 @@ export const presentAt = async (world: ActorWorld, site: Site, signal: AbortSign
   return present;
 };
 
-const planOf = async (world: ActorWorld, site: Site, signal: AbortSignal): Promise<Plan | undefined> => {
+const planOf = async (world: ActorWorld, site: Site, signal: AbortSignal): Promise<CollectionPlan | undefined> => {
   const { coordinator } = site;
   const { last } = await coordinator.state();
   const present = await presentAt(world, site, signal);
@@ -81,7 +81,7 @@ const planOf = async (world: ActorWorld, site: Site, signal: AbortSignal): Promi
 const remove = async (
   world: ActorWorld,
   site: Site,
-  { contents, messages, sequence, unnamed }: Plan,
+  { contents, messages, sequence, unnamed }: CollectionPlan,
   signal: AbortSignal,
 ): Promise<void> => {
   const { coordinator } = site;
@@ -104,11 +104,11 @@ async function* heardOf(
   first: number,
   last: number,
   signal: AbortSignal,
-): AsyncIterable<readonly [sequence: number, heard: Heard]> {
+): AsyncIterable<readonly [sequence: number, heard: HeardChanges]> {
   for (let from = first; from <= last; from += messagesAtOnce) {
     signal.throwIfAborted();
     for (const message of await site.coordinator.read(from, Math.min(last, from + messagesAtOnce - 1))) {
-      const heard = await openMessage(world, site, message);
+      const heard = await openRegionMessage(world, site, message);
       if (heard !== undefined) yield [message.sequence, heard];
     }
   }
@@ -135,7 +135,7 @@ class Present {
   readonly #standing = new Map<number, number>();
   readonly #kept: Content[] = [];
 
-  add(sequence: number, heard: Heard): void {
+  add(sequence: number, heard: HeardChanges): void {
     this.#standing.set(sequence, 0);
     for (const wire of heard.changes) {
       try {

@@ -10,7 +10,7 @@ import type { Announcement } from '../server/coordinator.ts';
 import type { TakerNews } from '../server/lending.ts';
 import { Contents } from './contents.ts';
 import { earlyNames, earlyPlace } from './early.ts';
-import { openMessage } from './receiving.ts';
+import { openRegionMessage } from './receiving.ts';
 import type { Coming, FolderSite, Site } from './site.ts';
 
 const hashPattern = /^[0-9a-f]{64}$/;
@@ -46,7 +46,7 @@ export const tellComing = async (
 /** Returns whether there is something to load. */
 export const noteComing = async (world: ActorWorld, site: Site, { data, region }: Announcement): Promise<boolean> => {
   if (region === site.replica.region) return false;
-  const heard = await openMessage(world, site, { region, data, sequence: 0, storedMs: world.clock.now() });
+  const heard = await openRegionMessage(world, site, { region, data, sequence: 0, storedMs: world.clock.now() });
   if (heard?.changes.length === 0) {
     // It has something new to say of itself.
     site.told.atMs = Number.NEGATIVE_INFINITY;

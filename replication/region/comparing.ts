@@ -6,7 +6,7 @@ import { losersOf, type Versions } from '../messages/versions.ts';
 import type { DiskRecord, FileRecord } from './records.ts';
 
 /** What a look at the disk found under a path. */
-export interface Found {
+export interface FoundFile {
   readonly file: FileMetadata;
   /** Changes when somebody touches the file. */
   readonly stamp: string;
@@ -14,7 +14,7 @@ export interface Found {
   readonly isInTheWay?: boolean;
 }
 
-export const diskRecordOf = ({ file, stamp }: Found, clock: VectorClock): DiskRecord | undefined => {
+export const diskRecordOf = ({ file, stamp }: FoundFile, clock: VectorClock): DiskRecord | undefined => {
   const { hash, isExecutable, isPrivate, kind, modifiedMs, size } = file;
   if (kind === 'deleted') return undefined;
   const disk: DiskRecord = { kind, size, hash, modifiedMs, isExecutable, stamp, clock };
@@ -68,7 +68,7 @@ export const withPermissions = ({ isPrivate, ...file }: FileMetadata, known: Fil
  * What is on the disk and no change: the version that stood there, perhaps touched while a newer one waits, or the winner,
  * for example because the process died before it could note that.
  */
-export const adopt = (known: FileRecord, found: Found): FileRecord | undefined => {
+export const adopt = (known: FileRecord, found: FoundFile): FileRecord | undefined => {
   const { disk: before, versions, writing } = known;
   const [winner] = versions;
   const { file } = found;

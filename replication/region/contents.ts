@@ -11,7 +11,7 @@ const atOnceMax = 6;
 const slowMs = 2_000;
 
 /** Moves a content, and learns from whole pieces how many the line carries. */
-export const move = async <T>(
+export const moveContent = async <T>(
   { atOnce }: Site,
   clock: Clock,
   way: keyof Lanes,
@@ -164,7 +164,13 @@ export class Contents {
 
   async #earlyPiece(name: string, { file: { path }, from = '' }: Coming): Promise<Uint8Array> {
     const borrow = async () => this.#site.coordinator.borrow?.(from, name);
-    const piece = await move(this.#site, this.#clock, 'receiving', borrow, (found) => found?.length === pieceBytes);
+    const piece = await moveContent(
+      this.#site,
+      this.#clock,
+      'receiving',
+      borrow,
+      (found) => found?.length === pieceBytes,
+    );
     if (piece === undefined) throw new ReplicationError('CONTENT_MISSING', `${path}: ${from} does not give it early`);
     return piece;
   }
@@ -231,7 +237,7 @@ export class Contents {
     const { coordinator } = this.#site;
     const load = async () =>
       (from === undefined ? undefined : await coordinator.borrow?.(from, hash, like)) ?? coordinator.load(hash, like);
-    const piece = await move(this.#site, this.#clock, 'receiving', load, isWhole);
+    const piece = await moveContent(this.#site, this.#clock, 'receiving', load, isWhole);
     if (piece === undefined)
       throw new ReplicationError('CONTENT_MISSING', `${path}: the server does not have its content yet`);
     if (hashOf(piece) === hash) return piece;

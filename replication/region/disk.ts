@@ -22,7 +22,7 @@ export interface Seen {
   readonly stamp: string;
 }
 
-export interface Wanted {
+export interface WantedFile {
   readonly path: string;
   readonly modifiedMs: number;
   readonly isExecutable: boolean;
@@ -141,11 +141,11 @@ export interface Disk {
    * Puts a content that has arrived in its place, whole or not at all. What stood there is kept for a while.
    * Returns undefined, and changes nothing, if somebody has touched the file since.
    */
-  place(wanted: Wanted, arrived: string, oldHash: string | undefined): Seen | undefined;
+  place(wanted: WantedFile, arrived: string, oldHash: string | undefined): Seen | undefined;
   /** Changes time and permission of a file that has the right content. */
-  adjust(wanted: Wanted): Seen | undefined;
+  adjust(wanted: WantedFile): Seen | undefined;
   makeFolder(path: string, isPrivate?: boolean): Seen | undefined;
-  makeLink(wanted: Wanted, target: string): Seen | undefined;
+  makeLink(wanted: WantedFile, target: string): Seen | undefined;
   /** `false`: somebody has touched it since, or the folder is not empty. */
   remove(path: string, stamp: string, oldHash: string | undefined): boolean;
   /** Waits until all these changes are on the disk: until then, a power failure may undo them. */

@@ -37,7 +37,7 @@ export const takersOf = ({ clock }: ActorWorld, { awayMs = awayMsDefault, others
 };
 
 /** `refused`: it must be stored at the server. `begun`: the time is over, and the next call goes on. */
-export const handOver = async (
+export const handOverContent = async (
   world: ActorWorld,
   site: Site,
   file: Content,

@@ -4,7 +4,7 @@ import type { Cell, Clock, Row, Tables } from '../../runtime/world.ts';
 import type { ChangeEvent, ChangeType, FileMetadata } from '../messages/change.ts';
 import { repositoryOf } from '../messages/paths.ts';
 import { isDiskFull } from './disk.ts';
-import { type DiskRecord, type FileRecord, type Records, rangeOf } from './records.ts';
+import { type DiskRecord, type FileRecord, type RegionRecords, rangeOf } from './records.ts';
 
 export interface OldVersion {
   readonly file: FileMetadata;
@@ -52,9 +52,9 @@ const openMs = 60_000;
 const ownBytesMax = 67_108_864;
 const hourMs = 3_600_000;
 
-export class History {
+export class VersionHistory {
   readonly #tables: Tables;
-  readonly #records: Records;
+  readonly #records: RegionRecords;
   readonly #region: string;
   readonly #clock: Pick<Clock, 'now'>;
   /** Bytes of versions that stand in the table itself; undefined until somebody needs to know. */
@@ -62,7 +62,7 @@ export class History {
   /** When it last looked for versions that stand close together. */
   #crowdedMs = 0;
 
-  constructor(tables: Tables, records: Records, region: string, clock: Pick<Clock, 'now'>) {
+  constructor(tables: Tables, records: RegionRecords, region: string, clock: Pick<Clock, 'now'>) {
     this.#tables = tables;
     this.#records = records;
     this.#region = region;

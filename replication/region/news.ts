@@ -4,7 +4,7 @@ import { isGitBranch, parentOf, repositoryOf } from '../messages/paths.ts';
 import { withoutConflictMark } from '../messages/versions.ts';
 import type { Replica } from './replica.ts';
 
-export interface News {
+export interface FolderNews {
   readonly region: string;
   readonly what: 'added' | 'changed' | 'deleted' | 'committed';
   /** When the last of them happened, Unix ms. */
@@ -20,10 +20,10 @@ const lookedMax = 1_000;
 const newsMax = 20;
 const pathsMax = 100;
 
-type One = Pick<News, 'region' | 'what' | 'atMs'> & { readonly path: string };
+type One = Pick<FolderNews, 'region' | 'what' | 'atMs'> & { readonly path: string };
 
 /** The last one first. */
-export const newsOf = ({ history, records }: Replica): readonly News[] => {
+export const newsOf = ({ history, records }: Replica): readonly FolderNews[] => {
   const added = records.newest(lookedMax).flatMap(({ path, versions: [winner] }): One[] => {
     const isNew = winner.file.kind === 'file' && winner.type === 'CREATE' && withoutConflictMark(path) === path;
     if (!isNew || repositoryOf(path) !== undefined) return [];
@@ -42,7 +42,7 @@ export const newsOf = ({ history, records }: Replica): readonly News[] => {
   return together([...added, ...changed].sort((a, b) => b.atMs - a.atMs));
 };
 
-const together = (lastFirst: readonly One[]): readonly News[] => {
+const together = (lastFirst: readonly One[]): readonly FolderNews[] => {
   const groups: { readonly first: One; readonly paths: Set<string>; sinceMs: number }[] = [];
   for (const one of lastFirst) {
     const isSame = ({ first, sinceMs }: (typeof groups)[number]): boolean =>

@@ -13,8 +13,8 @@ import type { ShareEntry, StoredMessage, StreamState } from '../server/coordinat
 import { checkNotEncrypted } from '../server/coordinatorEncrypted.ts';
 import { clockValue } from './keeping.ts';
 import type { FileRecord } from './records.ts';
-import { aheadMaxMs, type Heard, type Position, type Replica } from './replica.ts';
-import type { ConflictVersion, OwnStrategy, Site, Strategy } from './site.ts';
+import { aheadMaxMs, type HeardChanges, type Position, type Replica } from './replica.ts';
+import type { ConflictSide, ConflictStrategy, OwnStrategy, Site } from './site.ts';
 import { hearHost, isReader, tellState } from './status.ts';
 
 /** Messages that are read at once; each has up to a megabyte. */
@@ -23,13 +23,13 @@ const messagesAtOnce = 32;
 /** Has the public key of that region. */
 export const regionEntry = (region: string): string => `region.${region}`;
 const strategyEntry = 'strategy';
-const strategyName = (strategy: Strategy): string => (typeof strategy === 'string' ? strategy : strategy.name);
+const strategyName = (strategy: ConflictStrategy): string => (typeof strategy === 'string' ? strategy : strategy.name);
 
 /**
  * Makes the place where regions meet, and joins them under the name of this region.
  * @throws ReplicationError `REGION_TAKEN`, `KEY_DIFFERS`, `STRATEGY_DIFFERS`, `CLOCK_AHEAD`
  */
-export const join = async (world: ActorWorld, site: Site): Promise<void> => {
+export const joinShare = async (world: ActorWorld, site: Site): Promise<void> => {
   const { coordinator, replica, strategy } = site;
   await coordinator.open();
   await hearHost(site);
@@ -126,16 +126,16 @@ export const fetch = async (world: ActorWorld, site: Site): Promise<StepResult> 
   const from = Math.max(position.sequence + 1, state.first);
   const to = Math.min(state.last, from + messagesAtOnce - 1);
   const stored = from > to ? [] : await coordinator.read(from, to);
-  const messages: Heard[] = [];
+  const messages: HeardChanges[] = [];
   for (const message of stored) {
-    const heard = await openMessage(world, site, message);
+    const heard = await openRegionMessage(world, site, message);
     if (heard !== undefined) messages.push(heard);
   }
   site.link.heard = { messages, position: { stream: state.id, sequence: Math.max(position.sequence, to) } };
   // The rest waits for the next round.
   site.link.behindMs =
     to < state.last ? (stored.at(-1)?.storedMs ?? site.link.behindMs ?? world.clock.now()) : undefined;
-  const isNews = ({ region }: Heard): boolean => region !== site.replica.region && !site.others.has(region);
+  const isNews = ({ region }: HeardChanges): boolean => region !== site.replica.region && !site.others.has(region);
   // Somebody has joined since this region looked at the others.
   if (to === state.last && messages.some(isNews)) site.told.atMs = Number.NEGATIVE_INFINITY;
   return { isMore: to < state.last };
@@ -150,11 +150,11 @@ const startOf = async ({ replica }: Site, state: StreamState): Promise<Position>
 };
 
 /** Undefined when the message is not what its region has sent. */
-export const openMessage = async (
+export const openRegionMessage = async (
   world: ActorWorld,
   site: Site,
   message: StoredMessage,
-): Promise<Heard | undefined> => {
+): Promise<HeardChanges | undefined> => {
   const { region, data, sequence, storedMs } = message;
   const key = await regionKey(site, region);
   const verify = (bytes: Uint8Array, signature: Uint8Array): boolean =>
@@ -274,7 +274,7 @@ const chosenOf = ({ log }: ActorWorld, { path, versions }: FileRecord, { choose 
   }
 };
 
-const seenOf = ({ file: { path: _path, ...file }, region, updatedAt }: ChangeEvent): ConflictVersion => ({
+const seenOf = ({ file: { path: _path, ...file }, region, updatedAt }: ChangeEvent): ConflictSide => ({
   ...file,
   region,
   changedMs: updatedAt.ms,

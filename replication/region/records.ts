@@ -29,10 +29,10 @@ import { deletionOrder, gitOrder, isGitObject, repositoryOf } from '../messages/
 import type { Versions } from '../messages/versions.ts';
 import { insertion, RowsTogether } from './rowsTogether.ts';
 
-export const tablesName = 'replication';
+export const regionTablesName = 'replication';
 
 /** One entry for each version of the tables; a released one never changes. */
-export const schema: readonly string[] = [
+export const regionSchema: readonly string[] = [
   `
   CREATE TABLE file (
     path TEXT NOT NULL UNIQUE, versions BLOB NOT NULL, live INTEGER NOT NULL, conflict INTEGER NOT NULL, due INTEGER NOT NULL,
@@ -177,7 +177,7 @@ const isUndecided = `conflict > 0 AND conflict = ${conflictStates.indexOf('undec
  * Some conditions repeat that of an index (`due > 0`) or hide a column from one (`+path`): otherwise SQLite reads the whole
  * table.
  */
-export class Records {
+export class RegionRecords {
   readonly #tables: RowsTogether;
   /** Files that were read ahead, and have not changed since. */
   readonly #ahead = new Map<string, FileRecord | undefined>();
@@ -443,12 +443,12 @@ export class Records {
 }
 
 /** Something that a person has to look at. */
-export interface Refused extends Refusal {
+export interface Refused extends RefusedChange {
   /** Unix ms. */
   readonly at: number;
 }
 
-export interface Refusal {
+export interface RefusedChange {
   readonly region: string;
   readonly path: string;
   readonly code: string;

@@ -34,7 +34,7 @@ import { isGitBranch, repositoryOf, withEnding } from '../messages/paths.ts';
 import {
   addVersion,
   besidePath,
-  copyOf,
+  copyOfVersion,
   copyPath,
   decided,
   forked,
@@ -51,23 +51,23 @@ import {
   baseOf,
   conflictOf,
   diskRecordOf,
-  type Found,
+  type FoundFile,
   isOnDisk,
   isOverwritten,
   timeOf,
   typeOf,
   withPermissions,
 } from './comparing.ts';
-import { History } from './history.ts';
+import { VersionHistory } from './history.ts';
 import {
   type DiskRecord,
   type FileRecord,
   pagesOf,
   type Queued,
-  Records,
-  type Refusal,
-  schema,
-  tablesName,
+  type RefusedChange,
+  RegionRecords,
+  regionSchema,
+  regionTablesName,
 } from './records.ts';
 
 /** How far a region has read what the others said. */
@@ -78,7 +78,7 @@ export interface Position {
 }
 
 /** A message of another region, or an earlier one of this. */
-export interface Heard {
+export interface HeardChanges {
   readonly region: string;
   readonly changes: readonly unknown[];
   /** When the server stored it, Unix ms. */
@@ -91,8 +91,8 @@ export const aheadMaxMs = 3_600_000;
 export class Replica {
   readonly region: string;
   readonly tables: Tables;
-  readonly records: Records;
-  readonly history: History;
+  readonly records: RegionRecords;
+  readonly history: VersionHistory;
   readonly #clock: Pick<Clock, 'now'>;
   readonly #hasDisk: boolean;
 
@@ -103,8 +103,8 @@ export class Replica {
   constructor(region: string, tables: Tables, clock: Pick<Clock, 'now'>, hasDisk: boolean) {
     this.region = region;
     this.tables = tables;
-    this.records = new Records(tables);
-    this.history = new History(tables, this.records, region, clock);
+    this.records = new RegionRecords(tables);
+    this.history = new VersionHistory(tables, this.records, region, clock);
     this.#clock = clock;
     this.#hasDisk = hasDisk;
   }
@@ -115,7 +115,10 @@ export class Replica {
    * Takes over what is on the disk now, and queues it for the others. `isCurrent` looks once more. Returns the changes that
    * were really new.
    */
-  write(found: readonly Found[], isCurrent: (found: Found) => boolean = () => true): Promise<readonly ChangeEvent[]> {
+  write(
+    found: readonly FoundFile[],
+    isCurrent: (found: FoundFile) => boolean = () => true,
+  ): Promise<readonly ChangeEvent[]> {
     return this.tables.write(() => {
       const current = found.filter(isCurrent);
       const paths = current.map(({ file }) => file.path);
@@ -127,7 +130,7 @@ export class Replica {
     });
   }
 
-  #writeOne(found: Found): ChangeEvent | undefined {
+  #writeOne(found: FoundFile): ChangeEvent | undefined {
     const known = this.records.file(found.file.path);
     if (known === undefined && found.file.kind === 'deleted') return undefined;
     const adopted = known === undefined ? undefined : adopt(known, found);
@@ -193,7 +196,7 @@ export class Replica {
   }
 
   /** Takes over what others have said, up to that position. What is wrong is kept for a person, and the rest goes on. */
-  receive(heard: readonly Heard[], position: Position) {
+  receive(heard: readonly HeardChanges[], position: Position) {
     return this.tables.write(() => {
       const checked = heard.flatMap((message) => message.changes.map((wire) => this.#checked(wire, message)));
       const right = checked.filter((change) => change !== undefined);
@@ -205,11 +208,11 @@ export class Replica {
   }
 
   /** Keeps for a person what is wrong with a path. */
-  refuse(about: Refusal): Promise<void> {
+  refuse(about: RefusedChange): Promise<void> {
     return this.tables.write(() => this.records.refuse({ ...about, at: this.#clock.now() }));
   }
 
-  #checked(wire: unknown, heard: Heard): ChangeEvent | undefined {
+  #checked(wire: unknown, heard: HeardChanges): ChangeEvent | undefined {
     try {
       return checkHeard(wire, heard);
     } catch (error) {
@@ -315,7 +318,7 @@ export class Replica {
   // ── What the disk lacks ───────────────────────────────────────────────────
 
   /** Notes that the disk holds those versions now. Times may be coarser there. */
-  async wrote(placed: readonly (readonly [version: ChangeEvent, found: Found])[]): Promise<void> {
+  async wrote(placed: readonly (readonly [version: ChangeEvent, found: FoundFile])[]): Promise<void> {
     if (placed.length === 0) return;
     const paths = placed.map(([{ file }]) => file.path);
     const note = (): void => {
@@ -324,7 +327,7 @@ export class Replica {
     await this.tables.write(() => this.records.withFiles(paths, note));
   }
 
-  #wroteOne(version: ChangeEvent, found: Found): void {
+  #wroteOne(version: ChangeEvent, found: FoundFile): void {
     const { path } = version.file;
     const known = this.records.file(path);
     if (known === undefined) return;
@@ -431,12 +434,12 @@ export class Replica {
     if (file.kind !== 'file' || file.size === 0 || isOfProgram) return;
     const place = this.placeBeside(version);
     if (this.records.countBeside(place) >= besideMax) return;
-    this.#make(copyOf(version, this.region, place, `${place} ${file.hash}`));
+    this.#make(copyOfVersion(version, this.region, place, `${place} ${file.hash}`));
     // What a program has written last is only in the log, and means nothing without the database.
     const database = databaseLog.test(path) ? this.records.file(path.replace(databaseLog, ''))?.versions : undefined;
     const base = database?.find(({ region }) => region === version.region) ?? database?.[0];
     const beside = place.replace(databaseLog, '');
-    if (base?.file.kind === 'file') this.#make(copyOf(base, this.region, beside, `${beside} ${base.file.hash}`));
+    if (base?.file.kind === 'file') this.#make(copyOfVersion(base, this.region, beside, `${beside} ${base.file.hash}`));
   }
 
   /** Makes a change that other regions may have made too. */
@@ -447,7 +450,7 @@ export class Replica {
 }
 
 /** @throws ReplicationError that says what is wrong with a change of another region */
-export const checkHeard = (wire: unknown, { region, storedMs }: Omit<Heard, 'changes'>): ChangeEvent => {
+export const checkHeard = (wire: unknown, { region, storedMs }: Omit<HeardChanges, 'changes'>): ChangeEvent => {
   const change = checkChange(wire);
   const { path } = change.file;
   if (change.region !== region)
@@ -476,4 +479,4 @@ export const openReplica = (
   openTables: (name: string, schema: readonly string[]) => Tables,
   clock: Pick<Clock, 'now'>,
   hasDisk = true,
-): Replica => new Replica(region, openTables(tablesName, schema), clock, hasDisk);
+): Replica => new Replica(region, openTables(regionTablesName, regionSchema), clock, hasDisk);

@@ -8,7 +8,7 @@ import { pathFault } from '../messages/paths.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { copyBeside, Pace, tryRead } from './disk.ts';
 import { makeParents } from './keeping.ts';
-import { type Around, hashOfFile, type Restoring, removeLater, sourcesOf, thenOf, type Wish } from './rewinding.ts';
+import { type Around, hashOfFile, type RestoreSite, removeLater, sourcesOf, thenOf, type Wish } from './rewinding.ts';
 
 export interface Restored {
   /** Written into the folder. */
@@ -27,7 +27,7 @@ export interface Restored {
 }
 
 /** @throws ReplicationError `VERSION_UNKNOWN` */
-export const restore = async (site: Restoring, wish: Wish, around: Around): Promise<Restored> => {
+export const restoreVersions = async (site: RestoreSite, wish: Wish, around: Around): Promise<Restored> => {
   const { clock, signal } = around;
   const { atMs, path, to = path } = wish;
   const pace = new Pace(clock, signal);
@@ -69,7 +69,7 @@ export const restore = async (site: Restoring, wish: Wish, around: Around): Prom
   return done;
 };
 
-const whyNone = ({ disk, replica: { history } }: Restoring, path: string): string => {
+const whyNone = ({ disk, replica: { history } }: RestoreSite, path: string): string => {
   if (history.of(path, 1).length > 0) return `${path} has not changed since then`;
   const what = disk.look(path) === undefined ? 'nothing of that name is known' : 'it has not changed';
   return `${path}: ${what}, as far as versions go back`;
@@ -79,7 +79,7 @@ const filesAtOnce = 100;
 const triesMax = 5;
 
 const restoreOne = async (
-  site: Restoring,
+  site: RestoreSite,
   file: FileMetadata,
   path: string,
   pace: Pace,
@@ -110,7 +110,7 @@ const restoreOne = async (
 let copies = 0;
 
 /** Copies the content beside the folder. Undefined when it is not on this disk. */
-const bring = async (site: Restoring, file: FileMetadata, pace: Pace): Promise<string | undefined> => {
+const bring = async (site: RestoreSite, file: FileMetadata, pace: Pace): Promise<string | undefined> => {
   const { disk } = site;
   const copy = `restored-${++copies}`;
   for (const read of sourcesOf(site, file)) if (await copyBeside(disk, copy, file, read, pace)) return copy;
@@ -121,7 +121,7 @@ const bring = async (site: Restoring, file: FileMetadata, pace: Pace): Promise<s
 const shownBytesMax = 1_048_576;
 
 /** A content that people want to look at, from this disk or from the server. */
-export const contentOf = async (site: Restoring, file: FileMetadata): Promise<Uint8Array | undefined> => {
+export const contentOf = async (site: RestoreSite, file: FileMetadata): Promise<Uint8Array | undefined> => {
   if (file.kind !== 'file' || file.size > shownBytesMax) return undefined;
   const isWhole = (found: Uint8Array | undefined): boolean => found !== undefined && hashOf(found) === file.hash;
   const found = sourcesOf(site, file)
@@ -141,7 +141,7 @@ const againMs = 1_000;
  * any more, the regions that keep it store again.
  */
 const order = async (
-  site: Restoring,
+  site: RestoreSite,
   files: readonly FileMetadata[],
   done: { readonly coming: string[]; readonly failed: { path: string; reason: string }[] },
   { clock, signal }: Around,
@@ -177,7 +177,7 @@ const order = async (
 
 /** Takes those out of `waiting` that the server has, and returns their paths. The others are asked for. */
 const orderStored = async (
-  { loading, replica }: Restoring,
+  { loading, replica }: RestoreSite,
   coordinator: Coordinator,
   waiting: Set<FileMetadata>,
 ): Promise<readonly string[]> => {
@@ -196,7 +196,7 @@ const orderStored = async (
 };
 
 /** How much others have sent of what this region lacks: a large content takes its time. */
-const piecesSent = ({ loading }: Restoring): number =>
+const piecesSent = ({ loading }: RestoreSite): number =>
   [...(loading?.coming.values() ?? [])]
     .filter(({ file }) => loading?.lacking.has(file.hash))
     .reduce((sum, { hashes }) => sum + hashes.length, 0);

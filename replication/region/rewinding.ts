@@ -26,7 +26,7 @@ export interface Wish {
 }
 
 /** While the region runs, there are others to ask. */
-export interface Restoring extends Partial<Pick<Site, 'coordinator' | 'loading' | 'others' | 'touched'>> {
+export interface RestoreSite extends Partial<Pick<Site, 'coordinator' | 'loading' | 'others' | 'touched'>> {
   readonly replica: Replica;
   readonly disk: Disk;
   /** Has the region tell the others what it lacks. */
@@ -39,7 +39,7 @@ export interface Around {
 }
 
 /** What somebody gets who brings that back. */
-export interface Preview {
+export interface RestorePreview {
   /** Files that are not there now. */
   readonly missing: readonly string[];
   /** Files that are there with another content. */
@@ -60,7 +60,7 @@ export interface Then {
   readonly repositories: readonly string[];
 }
 
-export const thenOf = async ({ disk, replica }: Restoring, wish: Wish, pace: Pace): Promise<Then> => {
+export const thenOf = async ({ disk, replica }: RestoreSite, wish: Wish, pace: Pace): Promise<Then> => {
   const { atMs, only, path, to = path } = wish;
   const left = new Set<string>();
   const isLeft = (file: FileMetadata): boolean => {
@@ -121,7 +121,11 @@ const begunAt = async ({ records }: Replica, pace: Pace): Promise<number> => {
   return firstMs;
 };
 
-export const previewOf = async (site: Restoring, wish: Wish, { clock, signal }: Around): Promise<Preview> => {
+export const previewRestore = async (
+  site: RestoreSite,
+  wish: Wish,
+  { clock, signal }: Around,
+): Promise<RestorePreview> => {
   const { disk } = site;
   const { path, to = path } = wish;
   const pace = new Pace(clock, signal);
@@ -149,7 +153,7 @@ export const previewOf = async (site: Restoring, wish: Wish, { clock, signal }: 
 
 /** Moves what came later to the old versions. Returns which files. */
 export const removeLater = async (
-  site: Restoring,
+  site: RestoreSite,
   later: readonly FileMetadata[],
   pace: Pace,
 ): Promise<readonly string[]> => {
@@ -182,7 +186,7 @@ export const hashOfFile = async (
 };
 
 /** Where on this disk a content is. */
-export const sourcesOf = ({ disk, replica }: Restoring, { data, hash, size }: FileMetadata): readonly ReadPart[] => {
+export const sourcesOf = ({ disk, replica }: RestoreSite, { data, hash, size }: FileMetadata): readonly ReadPart[] => {
   const kept = replica.history.withContent(hash)?.name;
   const twin = replica.records.withContent(hash, size)?.path;
   const sources: ReadPart[] = [];

@@ -21,7 +21,7 @@ import {
 } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { childOf, gitOrder, isGitObject, isWithin, repositoryOf } from '../messages/paths.ts';
-import type { Found } from './comparing.ts';
+import type { FoundFile } from './comparing.ts';
 import { Pace, readWhole, type Seen } from './disk.ts';
 import { offerEarly } from './early.ts';
 import { handedMin } from './handing.ts';
@@ -101,9 +101,9 @@ class Scan {
   readonly #gone = new Set<string>();
   /** Files that were read while a program went on writing. */
   readonly #growing = new Set<string>();
-  #found: Found[] = [];
+  #found: FoundFile[] = [];
   /** What names objects of git repositories, by path. */
-  readonly #references = new Map<string, Found>();
+  readonly #references = new Map<string, FoundFile>();
   /** Repositories that have changed since the last look at them. */
   readonly #busy = new Set<string>();
   #changes = 0;
@@ -152,7 +152,7 @@ class Scan {
     return (before?.kind === 'folder' || (before?.kind === 'file' && before.size > 0)) && disk.coverByLink(path);
   }
 
-  #takeFile(found: Found): Promise<void> | void {
+  #takeFile(found: FoundFile): Promise<void> | void {
     const { kind, path } = found.file;
     this.#noteBusy(path);
     if (kind === 'folder' || repositoryOf(path) === undefined || isGitObject(path)) return this.#take(found);
@@ -289,7 +289,7 @@ class Scan {
     return isGitObject(path) && this.#site.disk.look(`${repositoryOf(path)}/HEAD`) !== undefined;
   }
 
-  async #take(found: Found): Promise<void> {
+  async #take(found: FoundFile): Promise<void> {
     this.#found.push(found);
     if (this.#found.length >= foundAtOnce) await this.#flush();
   }
@@ -301,7 +301,7 @@ class Scan {
   }
 
   /** While it was read, another region's version may have taken its place. */
-  readonly #isCurrent = ({ file: { path, size }, stamp }: Found): boolean => {
+  readonly #isCurrent = ({ file: { path, size }, stamp }: FoundFile): boolean => {
     const seen = this.#site.disk.look(path);
     if ((seen?.stamp ?? '') === stamp || (this.#growing.has(path) && seen !== undefined && seen.size >= size))
       return true;
@@ -309,7 +309,7 @@ class Scan {
     return false;
   };
 
-  async #write(found: readonly Found[], isCurrent: (one: Found) => boolean): Promise<void> {
+  async #write(found: readonly FoundFile[], isCurrent: (one: FoundFile) => boolean): Promise<void> {
     if (found.length === 0) return;
     const { replica } = this.#site;
     const changes = await replica.write(found, isCurrent);
@@ -400,7 +400,7 @@ class Scan {
 }
 
 /** What is inside comes before its folder. */
-const deletionsOf = (gone: ReadonlySet<string>): readonly Found[] =>
+const deletionsOf = (gone: ReadonlySet<string>): readonly FoundFile[] =>
   [...gone]
     .sort()
     .toReversed()

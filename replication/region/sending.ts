@@ -29,9 +29,9 @@ import {
 import { ReplicationError } from '../messages/errors.ts';
 import { isRemovalPlanned } from './collecting.ts';
 import { tellComing } from './coming.ts';
-import { inTurn, move } from './contents.ts';
+import { inTurn, moveContent } from './contents.ts';
 import { Pace, tryRead } from './disk.ts';
-import { handedMin, handOver } from './handing.ts';
+import { handedMin, handOverContent } from './handing.ts';
 import { checkJump } from './receiving.ts';
 import { pagesOf, type Queued, waitMaxMs } from './records.ts';
 import { aheadMaxMs } from './replica.ts';
@@ -49,7 +49,7 @@ const basesMax = 1_000;
 const askedAtOnce = 16;
 
 /** Sends what is queued, for at most `limitMs`. */
-export const push = async (
+export const pushQueued = async (
   world: ActorWorld,
   site: Site,
   limitMs: number,
@@ -292,7 +292,7 @@ const store = async (
   };
   const base = site.sending.bases.get(hash);
   const isOffered = source !== undefined && hashes.length === 0;
-  const handed = isOffered ? await handOver(world, site, file, read, endMs, signal) : 'refused';
+  const handed = isOffered ? await handOverContent(world, site, file, read, endMs, signal) : 'refused';
   if (handed !== 'refused') return handed === 'handed' ? 'stored' : 'begun';
   const old = base?.old === undefined ? [] : await oldPieces(site, base.old);
   // While somebody plans to remove contents, each has to be looked for.
@@ -315,7 +315,7 @@ const store = async (
       else if (count === 1 || !(await coordinator.has(name))) {
         const isWhole = piece.length === pieceBytes && old[at] === undefined;
         const sending = () => coordinator.store(name, piece, old[at]);
-        await move(site, world.clock, 'sending', sending, () => isWhole);
+        await moveContent(site, world.clock, 'sending', sending, () => isWhole);
         const revision = count === 1 ? undefined : await coordinator.revisionOf(name);
         if (revision !== undefined) unfinished.set(name, revision);
       }

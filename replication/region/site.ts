@@ -6,10 +6,10 @@ import type { RegionState } from '../messages/regionState.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import type { Disk } from './disk.ts';
 import { Doubt } from './doubt.ts';
-import type { Heard, Position, Replica } from './replica.ts';
+import type { HeardChanges, Position, Replica } from './replica.ts';
 
 /** One side of a conflict, as a strategy of the user's own sees it. */
-export interface ConflictVersion extends Omit<FileMetadata, 'path'> {
+export interface ConflictSide extends Omit<FileMetadata, 'path'> {
   readonly region: string;
   /** When it was made, Unix ms. */
   readonly changedMs: number;
@@ -19,14 +19,14 @@ export interface ConflictVersion extends Omit<FileMetadata, 'path'> {
 export interface OwnStrategy {
   readonly name: string;
   /** Gets the last change first. If it throws or returns none of them, that one stands. */
-  choose(path: string, versions: readonly ConflictVersion[]): ConflictVersion | undefined;
+  choose(path: string, versions: readonly ConflictSide[]): ConflictSide | undefined;
 }
 
 /** How conflicts end. `lww`: the last writer wins. `fork`: every version gets a name of its own. */
-export type Strategy = 'lww' | 'fork' | OwnStrategy;
+export type ConflictStrategy = 'lww' | 'fork' | OwnStrategy;
 
 /** What a region is doing, for people. */
-export interface Progress {
+export interface TransferProgress {
   readonly doing: 'receiving' | 'writing' | 'sending';
   readonly path: string;
   readonly bytes: number;
@@ -38,7 +38,7 @@ interface SiteOptions {
   readonly coordinator: Coordinator;
   /** Undefined for a region that keeps data and no files. */
   readonly disk?: Disk | undefined;
-  readonly strategy: Strategy;
+  readonly strategy: ConflictStrategy;
   /** Name of what is replicated; several may share a server. */
   readonly share: string;
   /** Deletions wait when most files vanish at once, unless somebody says that they are meant. */
@@ -49,7 +49,7 @@ interface SiteOptions {
   readonly collectMs?: number;
   /** Nobody waits for a region that was silent for longer, ms. */
   readonly awayMs?: number;
-  readonly onProgress?: (progress: Progress) => void;
+  readonly onProgress?: (progress: TransferProgress) => void;
   /** Called when a round with the others has ended. */
   readonly onRound?: () => void;
   /** Called with what keeps a region from its work; it tries again by itself. */
@@ -141,7 +141,7 @@ interface Link {
   /** Public keys of the regions that have been heard. */
   readonly keys: Map<string, Uint8Array>;
   /** Read and not taken over yet. */
-  heard: { readonly messages: readonly Heard[]; readonly position: Position } | undefined;
+  heard: { readonly messages: readonly HeardChanges[]; readonly position: Position } | undefined;
   /** When the last message was stored that was read, while more wait behind it; Unix ms. */
   behindMs: number | undefined;
   /** How far the clock of this machine was ahead of that of the server, and of the monotonic clock, when they were compared. */
@@ -151,7 +151,7 @@ interface Link {
 }
 
 /** What may go from the server once every region has said that it knows of the plan (collecting.ts). */
-export interface Plan {
+export interface CollectionPlan {
   /** Names the plan. */
   readonly mark: number;
   /** The last message that it takes into account. */
@@ -191,9 +191,9 @@ export interface Site extends SiteOptions {
   /** When this region spoke of itself last, on the monotonic clock, and which documents it said to be open here. */
   readonly told: { atMs: number; open: string };
   /** What it wants to remove from the server, and when it last looked for that, on the monotonic clock. */
-  readonly clearing: { plan: Plan | undefined; atMs: number };
+  readonly clearing: { plan: CollectionPlan | undefined; atMs: number };
   /** Files of which some pieces have come or gone, by path. */
-  readonly moving: Map<string, Progress>;
+  readonly moving: Map<string, TransferProgress>;
   /** What keeps the actors of this region from their work now, by actor. */
   readonly failures: Map<string, string>;
 }

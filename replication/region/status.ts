@@ -12,8 +12,8 @@ import type { FileRecord, Refused } from './records.ts';
 import type { Replica } from './replica.ts';
 import { type BranchConflict, branchConflictOf } from './repositories.ts';
 import { contentOf } from './restoring.ts';
-import type { Restoring } from './rewinding.ts';
-import type { Progress, Site } from './site.ts';
+import type { RestoreSite } from './rewinding.ts';
+import type { Site, TransferProgress } from './site.ts';
 
 /** A region that does not run has heard of no others. */
 type Known = Pick<Site, 'replica' | 'share'> &
@@ -177,7 +177,7 @@ const inConflict = (replica: Replica, path: string): FileRecord => {
 };
 
 /** One file with its texts, also longer ones. @throws ReplicationError `CONFLICT_UNKNOWN` */
-export const conflictAt = async (site: Restoring, path: string): Promise<Conflict> => {
+export const conflictAt = async (site: RestoreSite, path: string): Promise<Conflict> => {
   const record = inConflict(site.replica, path);
   const shown = [record.versions[0], ...losersOf(record.versions)];
   return conflictOf(site.replica, record, await Promise.all(shown.map(({ file }) => contentOf(site, file))));
@@ -223,7 +223,7 @@ export const versionsOf = ({ history, records }: Replica, path: string, name = '
   }));
 
 /** The text of an old version; without `hash` of the file that stands now. Both may have none. */
-export const textAt = async (site: Restoring, path: string, hash?: string): Promise<{ readonly text?: string }> => {
+export const textAt = async (site: RestoreSite, path: string, hash?: string): Promise<{ readonly text?: string }> => {
   const { history, records } = site.replica;
   const present = records.file(path)?.versions[0].file;
   const file = hash === undefined ? present : history.of(path, -1).find((one) => one.file.hash === hash)?.file;
@@ -246,7 +246,7 @@ interface Trouble extends Refused {
 }
 
 /** What a person may want to know of one region. */
-export interface Status extends ShownRegion {
+export interface RegionStatus extends ShownRegion {
   readonly share: string;
   /** Where it may only read, its own changes stay in this folder, and `queued` counts them. */
   readonly may: Right;
@@ -254,7 +254,7 @@ export interface Status extends ShownRegion {
   readonly server?: { readonly freeBytes: number; readonly isNearlyFull: boolean };
   readonly others: readonly ShownRegion[];
   /** Files that are on their way in pieces. */
-  readonly moving: readonly Progress[];
+  readonly moving: readonly TransferProgress[];
   /** Old versions on this disk, and how long each stays. */
   readonly versions: {
     readonly count: number;
@@ -272,17 +272,17 @@ export interface Status extends ShownRegion {
   readonly troubles: readonly Trouble[];
 }
 
-export const noteProgress = ({ moving }: Pick<Site, 'moving'>, progress: Progress): void => {
+export const noteProgress = ({ moving }: Pick<Site, 'moving'>, progress: TransferProgress): void => {
   if (progress.bytes < progress.of) moving.set(progress.path, progress);
   else moving.delete(progress.path);
 };
 
 /** A transfer may have ended in the middle, because there is a newer version. */
-const isMoving = ({ records }: Replica, { doing, path }: Progress): boolean =>
+const isMoving = ({ records }: Replica, { doing, path }: TransferProgress): boolean =>
   doing === 'sending' ? records.queuedFor(path).length > 0 : (records.file(path)?.writing ?? 'done') !== 'done';
 
 const troublesMax = 100;
-export const statusOf = (site: Known, nowMs: number): Status => {
+export const regionStatusOf = (site: Known, nowMs: number): RegionStatus => {
   const { disk, replica } = site;
   const others = [...(site.others?.values() ?? [])].map((one) => ({ ...one, isRunning: one.atMs > nowMs - silentMs }));
   const bytesMax = keptBytesMax({ disk, replica });

@@ -5,9 +5,16 @@ import { type ChangeEvent, type FileMetadata, firstTogether, foundMs, isLarge } 
 import { gitOrder, isGitObject, isWithin, parentOf, repositoryOf } from '../messages/paths.ts';
 import { withoutConflictMark } from '../messages/versions.ts';
 import { Contents } from './contents.ts';
-import { isDiskFull, Pace, type Seen, type Wanted } from './disk.ts';
+import { isDiskFull, Pace, type Seen, type WantedFile } from './disk.ts';
 import { giveUp, type Spare, spareKept } from './keeping.ts';
-import { type DiskRecord, type FileRecord, pagesOf, type Records, type Refusal, replacedWithinMs } from './records.ts';
+import {
+  type DiskRecord,
+  type FileRecord,
+  pagesOf,
+  type RefusedChange,
+  type RegionRecords,
+  replacedWithinMs,
+} from './records.ts';
 import type { Replica } from './replica.ts';
 import { touch } from './scanning.ts';
 import type { FolderSite } from './site.ts';
@@ -212,7 +219,7 @@ class Writer {
     if (isInTheWay && !disk.remove(path, now.stamp, old)) return this.#makeRoom(path);
     if (file.kind === 'deleted') return undefined;
     if (!(await this.#makeParents(path))) return false;
-    const wanted: Wanted = { ...file, stamp: now?.kind === file.kind ? now.stamp : undefined };
+    const wanted: WantedFile = { ...file, stamp: now?.kind === file.kind ? now.stamp : undefined };
     return this.#make(file, wanted, record, content) ?? false;
   }
 
@@ -227,7 +234,7 @@ class Writer {
     return false;
   }
 
-  #make(file: FileMetadata, wanted: Wanted, record: FileRecord, content: string): Seen | undefined {
+  #make(file: FileMetadata, wanted: WantedFile, record: FileRecord, content: string): Seen | undefined {
     const { disk } = this.#site;
     if (file.kind === 'folder') return disk.makeFolder(file.path, file.isPrivate);
     if (file.kind === 'link') return disk.makeLink(wanted, file.hash);
@@ -277,9 +284,9 @@ class Waiting {
   /** Folders in whose place files shall stand. */
   readonly #emptied: string[] = [];
 
-  constructor(records: Records) {
+  constructor(records: RegionRecords) {
     // No commit is named without its files, whatever keeps them away.
-    const isHopeless = ({ code, path }: Refusal): boolean => lasting.test(code) && !isGitObject(path);
+    const isHopeless = ({ code, path }: RefusedChange): boolean => lasting.test(code) && !isGitObject(path);
     const hopeless = new Set(records.refused(-1).flatMap((one) => (isHopeless(one) ? [one.path] : [])));
     for (const due of pagesOf((after, limit) => records.due(after, limit, 'files')))
       for (const record of due) if (!hopeless.has(record.path)) this.#add(record);

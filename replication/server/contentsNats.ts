@@ -23,7 +23,7 @@ import { newPiece, partBytes, pieceBytes } from '../messages/change.ts';
  */
 const partsAtOnce = 4;
 
-export interface Opened {
+export interface OpenedContents {
   readonly connection: NatsConnection;
   readonly js: JetStreamClient;
   readonly manager: JetStreamManager;
@@ -106,7 +106,7 @@ export abstract class NatsContents {
     this.stream = stream;
   }
 
-  protected abstract opened(): Promise<Opened>;
+  protected abstract opened(): Promise<OpenedContents>;
   /** Throws what a person can act on. */
   protected abstract explain(error: unknown): Promise<never>;
 

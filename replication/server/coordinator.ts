@@ -30,8 +30,8 @@ import { ignoreMissing, raiseCopies, removeEach, writeOnce } from '../../bus/jet
 import type { JetStreamAccess } from '../../bus/jetStreamConnection.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import type { HostAnswer, HostQuestion, Right } from '../messages/hosting.ts';
-import { forEach, NatsContents, type Opened } from './contentsNats.ts';
-import { explain } from './explain.ts';
+import { forEach, NatsContents, type OpenedContents } from './contentsNats.ts';
+import { throwExplained } from './explain.ts';
 import { askHost } from './hostLink.ts';
 import { answerWith, borrowFrom, type Lender, type TakerNews } from './lending.ts';
 import { Door, Neighbours } from './neighbours.ts';
@@ -146,7 +146,7 @@ class NatsCoordinator extends NatsContents implements Coordinator {
   readonly #share: string;
   readonly #neighbours = new Neighbours();
   #connection: NatsConnection | undefined;
-  #opening: Promise<Opened> | undefined;
+  #opening: Promise<OpenedContents> | undefined;
   #session = '';
 
   constructor(access: JetStreamAccess, share: string, isHosted: boolean) {
@@ -223,7 +223,7 @@ class NatsCoordinator extends NatsContents implements Coordinator {
     const answer = answerWith(lender, door);
     let stop = (): void => undefined;
     let isOver = false;
-    const start = ({ connection }: Opened): void => {
+    const start = ({ connection }: OpenedContents): void => {
       if (!isOver) stop = listen(connection, this.#askedOf(region), answer);
     };
     this.opened().then(start, () => undefined);
@@ -311,7 +311,7 @@ class NatsCoordinator extends NatsContents implements Coordinator {
     this.#session = session;
     if (error instanceof TimeoutError && isOther)
       throw new BusUnavailableError('the NATS server was away for a moment', { cause: error });
-    return explain(error, this.#connection, this.askHost !== undefined);
+    return throwExplained(error, this.#connection, this.askHost !== undefined);
   }
 
   /** @throws ReplicationError `LOGIN_OVER` */
@@ -332,7 +332,7 @@ class NatsCoordinator extends NatsContents implements Coordinator {
   }
 
   /** Opened once; a failure is tried again by the next call. */
-  protected opened(): Promise<Opened> {
+  protected opened(): Promise<OpenedContents> {
     this.#opening ??= this.#open().catch((error: unknown) => {
       this.#opening = undefined;
       return this.explain(error);
@@ -340,7 +340,7 @@ class NatsCoordinator extends NatsContents implements Coordinator {
     return this.#opening;
   }
 
-  async #open(): Promise<Opened> {
+  async #open(): Promise<OpenedContents> {
     if (this.#connection?.isClosed() !== false) this.#connection = await this.#connected();
     const connection = this.#connection;
     this.#session = sessionOf(connection);

@@ -17,7 +17,7 @@ import type {
   StoredMessage,
   StreamState,
 } from './coordinator.ts';
-import type { Keyring } from './keyring.ts';
+import type { ShareKeyring } from './keyring.ts';
 import type { Lender, TakerNews } from './lending.ts';
 
 /** The first entry that every region reads. Whoever has no key finds there why it cannot go on; 0.1.0 prints it. */
@@ -54,12 +54,12 @@ export const checkNotEncrypted = (share: string, strategy: string): void => {
 class EncryptedCoordinator implements Coordinator {
   readonly askHost: Coordinator['askHost'];
   readonly #inner: Coordinator;
-  readonly #keyring: Keyring;
+  readonly #keyring: ShareKeyring;
   readonly #share: string;
   /** Of the entry that the keyring has learned. */
   #keysRevision = 0;
 
-  constructor(inner: Coordinator, keyring: Keyring, share: string) {
+  constructor(inner: Coordinator, keyring: ShareKeyring, share: string) {
     this.askHost = inner.askHost;
     this.#inner = inner;
     this.#keyring = keyring;
@@ -108,7 +108,7 @@ class EncryptedCoordinator implements Coordinator {
     return found?.text === text;
   }
 
-  #opened(place: string, text: string): ReturnType<Keyring['open']> {
+  #opened(place: string, text: string): ReturnType<ShareKeyring['open']> {
     return unlessForged(() => this.#keyring.open(place, fromBase64(text)));
   }
 
@@ -295,5 +295,5 @@ const unlessForged = <T>(open: () => T): T | undefined => {
 const placeOf = (key: string): string =>
   key === strategyEntry || key.startsWith(invitationPrefix) ? key : ownPrefix + key;
 
-export const encryptedCoordinator = (inner: Coordinator, keyring: Keyring, share: string): Coordinator =>
+export const encryptedCoordinator = (inner: Coordinator, keyring: ShareKeyring, share: string): Coordinator =>
   new EncryptedCoordinator(inner, keyring, share);

@@ -10,7 +10,7 @@ const hostRemedy =
   'Nothing is lost: make room on its disk, or allow more with --room of isochron replicate serve; sending then goes on by itself';
 
 /** Throws what a person can act on. */
-export const explain = async (
+export const throwExplained = async (
   error: unknown,
   connection: NatsConnection | undefined,
   isHosted = false,

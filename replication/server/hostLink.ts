@@ -8,8 +8,8 @@ import {
   type HostAnswer,
   type HostQuestion,
   hostSubject,
-  type JoinRequest,
   joinSubject,
+  type RegionJoinRequest,
 } from '../messages/hosting.ts';
 
 const answerMs = 5_000;
@@ -39,5 +39,5 @@ export const askHost = async <Q extends HostQuestion>(
 export const askToJoin = async (
   connection: NatsConnection,
   invited: string,
-  wish: JoinRequest,
+  wish: RegionJoinRequest,
 ): Promise<HostAnswer<'join'>> => answerIn('join', await request(connection, joinSubject + invited, wish));

@@ -43,7 +43,7 @@ type KeyOf = (region: string) => Promise<string | undefined>;
 
 const info = utf8('isochron/share-keys/v1');
 
-export class Keyring {
+export class ShareKeyring {
   readonly #owner: KeyOwner;
   #sealers: ReadonlyMap<string, Sealer>;
   #change: KeyChange | undefined;

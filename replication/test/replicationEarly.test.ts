@@ -9,7 +9,7 @@ import { bringAhead, noteComing } from '../region/coming.ts';
 import { lenderOf } from '../region/handing.ts';
 import { detect, fetch } from '../region/receiving.ts';
 import { scanAll } from '../region/scanning.ts';
-import { push } from '../region/sending.ts';
+import { pushQueued } from '../region/sending.ts';
 import type { FolderSite } from '../region/site.ts';
 import { applyDue } from '../region/writing.ts';
 import { exchange, type Member, pairOf, clock as virtual } from './support/members.ts';
@@ -68,7 +68,7 @@ it('a large new file arrives while its region reads it, and what somebody change
   writeSync(file, 'changed', 9 * pieceBytes);
   closeSync(file);
   await scanAll(from.world, from.site, signal);
-  while ((await push(from.world, from.site, 60_000, signal)).isMore);
+  while ((await pushQueued(from.world, from.site, 60_000, signal)).isMore);
   await settled();
   expect(pair.asked).toBe(count + 1 + (count + 1 - 9));
   await fetch(to.world, to.site);

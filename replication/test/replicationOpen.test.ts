@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../../test/support/temporary.ts';
 import { FoundLocks } from '../disk/lockFiles.ts';
 import { isLockOf, ownerIn } from '../messages/lockFiles.ts';
-import { statusOf } from '../region/status.ts';
+import { regionStatusOf } from '../region/status.ts';
 import { clock, exchange, type Member, pairOf } from './support/members.ts';
 
 const libreOffice = (host: string): string =>
@@ -50,7 +50,7 @@ it.each([
 ])('whether %s belongs to %s: %s', (lock, document, isIt) => expect(isLockOf(lock, document)).toBe(isIt));
 
 const openIn = ({ site }: Member) =>
-  statusOf(site, clock.now()).open.map(({ by, region, state }) => [region, by, state]);
+  regionStatusOf(site, clock.now()).open.map(({ by, region, state }) => [region, by, state]);
 
 it('while a document is open here, the other region shows who has it, and has the lock file beside it', async () => {
   const { here, there, eu, us, exchangeAll } = pairOf();

@@ -11,7 +11,7 @@ import { createSeededRandom } from '../../runtime/random.ts';
 import { NodeTables } from '../../runtime/store/tables.ts';
 import { temporaryDirectory } from '../../test/support/temporary.ts';
 import { createFolderHub } from '../program/page.ts';
-import { answerQuestions, ask } from '../program/questions.ts';
+import { answerQuestions, askRegion } from '../program/questions.ts';
 import { nameRegion, ownTables } from '../program/regionFile.ts';
 import { openReplica } from '../region/replica.ts';
 
@@ -33,7 +33,7 @@ const begin = (folder: string) => {
   return { answering, stop };
 };
 
-const stateIn = (folder: string) => ask(folder, { ask: 'status' }, { clock }).then(({ isRunning }) => isRunning);
+const stateIn = (folder: string) => askRegion(folder, { ask: 'status' }, { clock }).then(({ isRunning }) => isRunning);
 const longName = 'a'.repeat(150);
 
 it.each(['short', longName])(

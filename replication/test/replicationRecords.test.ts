@@ -6,18 +6,18 @@ import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { openTables } from '../../runtime/store/tables.ts';
 import type { Row, Tables } from '../../runtime/world.ts';
 import { temporaryDirectory } from '../../test/support/temporary.ts';
-import { History } from '../region/history.ts';
-import { Records, schema } from '../region/records.ts';
+import { VersionHistory } from '../region/history.ts';
+import { RegionRecords, regionSchema } from '../region/records.ts';
 import { openReplica } from '../region/replica.ts';
 
 it('what is due, in conflict or below a folder is found without reading every file', () => {
-  const tables = openTables(':memory:', { clock: createVirtualClock({ startMs: 0 }), schema });
+  const tables = openTables(':memory:', { clock: createVirtualClock({ startMs: 0 }), schema: regionSchema });
   const plans: string[] = [];
   const explain = (sql: string, ...cells: Parameters<Tables['rows']>[1][]): readonly Row[] => {
     plans.push(...tables.rows(`EXPLAIN QUERY PLAN ${sql}`, ...cells).map((row) => String(row[3])));
     return [];
   };
-  const records = new Records({ rows: explain } as Partial<Tables> as Tables);
+  const records = new RegionRecords({ rows: explain } as Partial<Tables> as Tables);
   records.due('', 1);
   records.undecided(1);
   records.conflicts(1);
@@ -34,7 +34,9 @@ it('what is due, in conflict or below a folder is found without reading every fi
   ]);
   plans.length = 0;
   const change = tables.change.bind(tables);
-  const history = new History({ rows: explain, change } as Partial<Tables> as Tables, records, 'eu', { now: () => 0 });
+  const history = new VersionHistory({ rows: explain, change } as Partial<Tables> as Tables, records, 'eu', {
+    now: () => 0,
+  });
   history.named('name');
   history.withContent('hash');
   history.of('folder', 1);
@@ -47,14 +49,14 @@ it('what is due, in conflict or below a folder is found without reading every fi
 it('the tables of f1aa430 open with all that is in them, and it opens them again', async () => {
   const file = join(temporaryDirectory(), 'replication.sqlite');
   const clock = createClock();
-  const old = openTables(file, { clock, schema });
+  const old = openTables(file, { clock, schema: regionSchema });
   await old.write(() => old.change("INSERT INTO file VALUES ('a', x'80', 1, 0, 0, NULL, NULL, 'stamp')"));
   old.close();
-  const replica = openReplica('eu', () => openTables(file, { clock, schema }), clock);
+  const replica = openReplica('eu', () => openTables(file, { clock, schema: regionSchema }), clock);
   expect(replica.records.stampOf('a')).toBe('stamp');
   expect(replica.history.totals()).toEqual({ count: 0, bytes: 0 });
   replica.tables.close();
-  const again = openTables(file, { clock, schema });
+  const again = openTables(file, { clock, schema: regionSchema });
   expect(again.rows('PRAGMA user_version')).toEqual([[1]]);
   again.close();
 });

@@ -5,14 +5,14 @@ import { createSigner, ed25519Public, ed25519Verify } from '../../protocol/crypt
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { hashOf, openBody, signBody, toWire, type WireChange, withoutContent } from '../messages/change.ts';
-import type { Found } from '../region/comparing.ts';
+import type { FoundFile } from '../region/comparing.ts';
 import { openReplica, type Replica } from '../region/replica.ts';
 import { tablesIn } from './support/members.ts';
 
 const clock = createVirtualClock({ startMs: 1_700_000_000_000 });
 const replicaOf = (region: string): Replica => openReplica(region, tablesIn(createClock()), clock);
 
-const found = (path: string, text: string): Found => {
+const found = (path: string, text: string): FoundFile => {
   const data = utf8(text);
   const about = { size: data.length, hash: hashOf(data), data, modifiedMs: 1, isExecutable: false };
   return { file: { path, kind: 'file', ...about }, stamp: text };
@@ -65,7 +65,7 @@ describe('a message', () => {
   });
 });
 
-const deletionOf = (path: string): Found => ({ file: withoutContent(path, 'deleted'), stamp: '' });
+const deletionOf = (path: string): FoundFile => ({ file: withoutContent(path, 'deleted'), stamp: '' });
 const queuedIn = ({ records }: ReturnType<typeof replicaOf>) =>
   records.next(clock.now(), 10, false).map(({ change }) => `${change.type} ${change.file.path}`);
 

@@ -11,9 +11,9 @@ import { NodeDisk } from '../disk/nodeDisk.ts';
 import { hashOf, pieceBytes } from '../messages/change.ts';
 import { bringAhead, noteComing } from '../region/coming.ts';
 import { lenderOf } from '../region/handing.ts';
-import { detect, fetch, join } from '../region/receiving.ts';
+import { detect, fetch, joinShare } from '../region/receiving.ts';
 import { scanAll } from '../region/scanning.ts';
-import { push, supply } from '../region/sending.ts';
+import { pushQueued, supply } from '../region/sending.ts';
 import { tellState } from '../region/status.ts';
 import { applyDue } from '../region/writing.ts';
 import { forEach } from '../server/contentsNats.ts';
@@ -31,14 +31,14 @@ it('a large file is sent in turns, and no piece is read or asked for twice', asy
   const site = { ...eu.site, disk };
   writeFileSync(pathOf(here, 'large'), Buffer.concat([1, 2, 3, 4].map((n) => Buffer.alloc(n < 4 ? pieceBytes : 1, n))));
   await scanAll(eu.world, site, signal);
-  await join(eu.world, site);
+  await joinShare(eu.world, site);
   const read = vi.spyOn(disk, 'read');
   const has = vi.spyOn(site.coordinator, 'has');
 
   // A piece takes longer than a turn.
   const world = { ...eu.world, clock: realTime };
   let turns = 1;
-  while ((await push(world, site, 1, signal)).isMore) turns++;
+  while ((await pushQueued(world, site, 1, signal)).isMore) turns++;
   expect(turns).toBeGreaterThan(3);
   expect(read.mock.calls.map(([, at]) => at / pieceBytes)).toEqual([0, 1, 2, 3]);
   expect(new Set(has.mock.calls.flat()).size).toBe(has.mock.calls.length);
@@ -88,7 +88,7 @@ it('a region loads a large file while another one still sends it, and small file
   await scanAll(eu.world, { ...eu.site, disk: new NodeDisk(here) }, signal);
   // A piece takes longer than a turn.
   const world = { ...eu.world, clock: realTime };
-  while (noted.length === 0) expect(await push(world, eu.site, 1, signal)).toEqual({ isMore: true });
+  while (noted.length === 0) expect(await pushQueued(world, eu.site, 1, signal)).toEqual({ isMore: true });
   await Promise.all(noted);
   const ahead = bringAhead({ ...us.world, clock: realTime }, site, 1_000, signal);
   await fetch(us.world, site);
@@ -100,7 +100,7 @@ it('a region loads a large file while another one still sends it, and small file
   const count = site.disk.arrived(hash) / pieceBytes;
   expect(count).toBeGreaterThan(0);
 
-  while ((await push(world, eu.site, 1_000, signal)).isMore);
+  while ((await pushQueued(world, eu.site, 1_000, signal)).isMore);
   const load = vi.spyOn(site.coordinator, 'load');
   await fetch(us.world, site);
   await detect(us.world, site);
@@ -250,7 +250,7 @@ it.each([
     const { signal } = new AbortController();
     writeFileSync(pathOf(here, 'film.mov'), piecesOf(1, 2, 3, 4, 5, 6, 7, 8, 9));
     await scanAll(world, { ...site, disk: new NodeDisk(here) }, signal);
-    await join(world, site);
+    await joinShare(world, site);
     site.sending.bases.clear();
     const { coordinator } = site;
     const link: Coordinator = {
@@ -264,7 +264,7 @@ it.each([
     Object.assign(site, { coordinator: link });
     const said = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
     site.others.set('us', { region: 'us', atMs: clock.now(), takes: true, ...said });
-    while ((await push(world, site, 1_000, signal)).isMore);
+    while ((await pushQueued(world, site, 1_000, signal)).isMore);
     expect(site.replica.records.queueSize).toBe(0);
     expect(await coordinator.contents()).toHaveLength(count);
     // A region of an earlier release joins, and cannot say what it lacks.
@@ -287,7 +287,7 @@ it('a region that makes a changed file mostly from its own old one is waited for
   const said = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
   site.others.set('us', { region: 'us', atMs: clock.now(), takes: true, ...said });
   let isOver = false;
-  const pushed = push(eu.world, site, 60_000, signal).finally(() => {
+  const pushed = pushQueued(eu.world, site, 60_000, signal).finally(() => {
     isOver = true;
   });
   while (site.sending.handing === undefined) await clock.advance(1);

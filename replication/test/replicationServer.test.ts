@@ -21,7 +21,7 @@ import { NodeDisk } from '../disk/nodeDisk.ts';
 import { pieceBytes } from '../messages/change.ts';
 import type { Queued } from '../region/records.ts';
 import { scanAll } from '../region/scanning.ts';
-import { push } from '../region/sending.ts';
+import { pushQueued } from '../region/sending.ts';
 import type { FolderSite } from '../region/site.ts';
 import { conflictsOf } from '../region/status.ts';
 import { clock, decidingPair, exchange, type Member, meet, memberOf, pairOf, write } from './support/members.ts';
@@ -218,7 +218,7 @@ it('a clock that is set hours ahead while its region is connected is noticed bef
   await exchange(eu);
   await write(eu, 'b');
   const ahead = { ...eu.world, clock: wrongClock(clock, 5 * 3_600_000) };
-  await expect(push(ahead, eu.site, 1_000, new AbortController().signal)).rejects.toMatchObject({
+  await expect(pushQueued(ahead, eu.site, 1_000, new AbortController().signal)).rejects.toMatchObject({
     code: 'CLOCK_AHEAD',
   });
   expect(eu.site.replica.records.queueSize).toBe(1);

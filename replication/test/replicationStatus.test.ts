@@ -4,8 +4,8 @@ import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { unpainted } from '../../test/support/terminal.ts';
 import { statusLines } from '../commands/reporter.ts';
 import { openReplica } from '../region/replica.ts';
-import type { Progress } from '../region/site.ts';
-import { noteProgress, statusOf } from '../region/status.ts';
+import type { TransferProgress } from '../region/site.ts';
+import { noteProgress, regionStatusOf } from '../region/status.ts';
 import { tablesIn } from './support/members.ts';
 
 const clock = createVirtualClock({ startMs: 1_700_000_000_000 });
@@ -24,7 +24,7 @@ const siteOf = (others: readonly string[]) => {
 it('another region that was not heard for minutes is silent, and the reason why this one does not go on is named', async () => {
   const site = siteOf(['us']);
   const lines = (width?: number) =>
-    statusLines(statusOf(site, clock.now()), { paint: unpainted, width, folder: '/work', nowMs: clock.now() });
+    statusLines(regionStatusOf(site, clock.now()), { paint: unpainted, width, folder: '/work', nowMs: clock.now() });
   expect(lines()[2]).toMatch(/^us +connected +- {2}2 files, 3 to send$/);
   await clock.advance(7_500_000);
   expect(lines()).toEqual([
@@ -37,7 +37,7 @@ it('another region that was not heard for minutes is silent, and the reason why 
 });
 
 it('status names what is on its way, what is kept, and what somebody has to do', async () => {
-  const site = { ...siteOf([]), moving: new Map<string, Progress>() };
+  const site = { ...siteOf([]), moving: new Map<string, TransferProgress>() };
   const { records, tables } = site.replica;
   const file = { kind: 'file', size: 9_000_000, hash: 'a', modifiedMs: 1, isExecutable: false } as const;
   void site.replica.write([{ file: { ...file, path: 'film.mp4' }, stamp: '1' }]);
@@ -52,7 +52,11 @@ it('status names what is on its way, what is kept, and what somebody has to do',
   // The second one has ended, because somebody deleted it.
   for (const path of ['film.mp4', 'gone.mp4'])
     noteProgress(site, { doing: 'sending', path, bytes: 4_500_000, of: 9_000_000 });
-  const lines = statusLines(statusOf(site, clock.now()), { paint: unpainted, folder: '/my work', nowMs: clock.now() });
+  const lines = statusLines(regionStatusOf(site, clock.now()), {
+    paint: unpainted,
+    folder: '/my work',
+    nowMs: clock.now(),
+  });
   expect(lines.slice(2)).toEqual([
     'sending ██████████░░░░░░░░░░ 4.5 MB of 9.0 MB  film.mp4',
     '1 old version kept for 30d: 9.0 MB',
@@ -64,6 +68,6 @@ it('status names what is on its way, what is kept, and what somebody has to do',
 
 it('a region without a process does not run, whatever its tables say', () => {
   const { replica, share } = siteOf([]);
-  const status = statusOf({ replica, share }, clock.now());
+  const status = regionStatusOf({ replica, share }, clock.now());
   expect(statusLines(status, { paint: unpainted, folder: '/work', nowMs: clock.now() })[1]).toMatch(/^eu +not running/);
 });

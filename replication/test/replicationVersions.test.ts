@@ -25,8 +25,8 @@ import { replicationTree } from '../region/actors.ts';
 import type { Disk } from '../region/disk.ts';
 import { keepKey } from '../region/keeping.ts';
 import { decideAll } from '../region/receiving.ts';
-import { restore } from '../region/restoring.ts';
-import { previewOf, type Wish } from '../region/rewinding.ts';
+import { restoreVersions } from '../region/restoring.ts';
+import { previewRestore, type Wish } from '../region/rewinding.ts';
 import { scanAll } from '../region/scanning.ts';
 import type { FolderSite } from '../region/site.ts';
 import { resolve, versionsOf } from '../region/status.ts';
@@ -43,7 +43,7 @@ const write = (folder: string, path: string, text: string): void => {
 };
 
 const bringBack = ({ site }: Member, wish: Wish) =>
-  restore({ ...site, disk: site.disk as Disk }, wish, { clock, signal: new AbortController().signal });
+  restoreVersions({ ...site, disk: site.disk as Disk }, wish, { clock, signal: new AbortController().signal });
 
 const keptIn = (folder: string): readonly string[] =>
   readdirSync(join(folder, '.isochron', 'versions'), { recursive: true, withFileTypes: true })
@@ -223,7 +223,7 @@ it('a whole folder is as it was: first it is shown, then what came later goes to
   const around = { clock, signal: new AbortController().signal };
   const site = { ...us.site, disk: us.site.disk as Disk };
   const before = treeOf(there);
-  expect(await previewOf(site, wish, around)).toEqual({
+  expect(await previewRestore(site, wish, around)).toEqual({
     ...{ missing: ['work/b', 'work/gone/.git/HEAD'], changed: ['work/a', 'work/site/page'], same: 0 },
     ...{ later: ['work/new/deep'], elsewhere: 0, repositories: ['work/site/.git'] },
   });

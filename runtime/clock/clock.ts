@@ -141,9 +141,9 @@ class RealClock implements Clock {
 /**
  * The clock of production. `now` follows the wall clock, including jumps; `elapsed` and timers do not. `elapsed`
  * includes the time that the machine sleeps, timers do not.
- * @param originMs origin of another clock (`originOf`), to measure the same elapsed time
+ * @param originMs origin of another clock (`clockOriginOf`), to measure the same elapsed time
  */
 export const createClock = (originMs?: number): Clock => new RealClock(originMs);
 
 /** Origin of a clock's elapsed time on the system's monotonic clock, ms, for a clock in another thread or process. */
-export const originOf = (clock: Clock): number => systemMs() - clock.elapsed();
+export const clockOriginOf = (clock: Clock): number => systemMs() - clock.elapsed();

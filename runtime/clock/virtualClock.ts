@@ -9,7 +9,14 @@
 
 import type { Clock, Timer } from '../world.ts';
 import { checkDelay } from './clock.ts';
-import { type Call, callOf, type Owner, type ThrowHandler, TimeLine, VirtualTimer } from './virtualClockLine.ts';
+import {
+  type CallbackOwner,
+  type ClockCallback,
+  callOf,
+  type ThrowHandler,
+  TimeLine,
+  VirtualTimer,
+} from './virtualClockLine.ts';
 
 // ── The clock of one node ───────────────────────────────────────────────────
 
@@ -37,12 +44,12 @@ interface Pause {
   readonly startMs: number;
   /** The stopped timers of a sleeping machine; undefined if only its loop is blocked. */
   readonly asleep: readonly VirtualTimer[] | undefined;
-  readonly late: Call[];
-  readonly arrived: Call[];
+  readonly late: ClockCallback[];
+  readonly arrived: ClockCallback[];
   endMs: number;
 }
 
-class LocalClock implements NodeClock, Owner {
+class LocalClock implements NodeClock, CallbackOwner {
   readonly #line: TimeLine;
   readonly #bornMs: number;
   readonly #rate: number;
@@ -100,7 +107,7 @@ class LocalClock implements NodeClock, Owner {
     else this.#pause.arrived.push(callOf(this, run));
   }
 
-  get late(): Call[] | undefined {
+  get late(): ClockCallback[] | undefined {
     return this.#pause?.late;
   }
 

@@ -11,32 +11,32 @@ const callbacksPerInstantMax = 1_000_000;
 export type ThrowHandler = (error: unknown) => void;
 
 /** The clock that a callback belongs to. */
-export interface Owner {
+export interface CallbackOwner {
   /** Its node was killed: no callback runs any more. */
   readonly isHalted: boolean;
   /** Defined while its event loop is blocked: collects what becomes due. */
-  readonly late: Call[] | undefined;
+  readonly late: ClockCallback[] | undefined;
   /** Timers that have not fired. */
   waiting: number;
 }
 
-export interface Call {
-  readonly owner: Owner;
+export interface ClockCallback {
+  readonly owner: CallbackOwner;
   readonly scope: AsyncResource;
   readonly run: () => void;
   readonly isCancelled: boolean;
 }
 
-export class VirtualTimer implements QueuedTimer, Call {
+export class VirtualTimer implements QueuedTimer, ClockCallback {
   dueMs: number;
   readonly order: number;
-  readonly owner: Owner;
+  readonly owner: CallbackOwner;
   readonly run: () => void;
   readonly scope = new AsyncResource('IsochronTimer');
   place = -1;
   isCancelled = false;
 
-  constructor(dueMs: number, order: number, owner: Owner, run: () => void) {
+  constructor(dueMs: number, order: number, owner: CallbackOwner, run: () => void) {
     this.dueMs = dueMs;
     this.order = order;
     this.owner = owner;
@@ -45,7 +45,7 @@ export class VirtualTimer implements QueuedTimer, Call {
 }
 
 /** Owner of the timers that the time line sets itself. */
-const nobody: Owner = { isHalted: false, late: undefined, waiting: 0 };
+const nobody: CallbackOwner = { isHalted: false, late: undefined, waiting: 0 };
 
 const guarded = (run: () => void, onThrow: ThrowHandler): void => {
   try {
@@ -56,7 +56,7 @@ const guarded = (run: () => void, onThrow: ThrowHandler): void => {
 };
 
 /** A callback without a delay. */
-export const callOf = (owner: Owner, run: () => void): Call => ({
+export const callOf = (owner: CallbackOwner, run: () => void): ClockCallback => ({
   owner,
   run,
   scope: new AsyncResource('IsochronSoon'),
@@ -69,7 +69,7 @@ export class TimeLine {
   readonly timers = new TimerQueue<VirtualTimer>();
   readonly #onThrow: ThrowHandler;
   elapsedMs = 0;
-  #soon: Call[] = [];
+  #soon: ClockCallback[] = [];
   #order = 0;
   #moving = false;
   #atThisInstant = 0;
@@ -78,7 +78,7 @@ export class TimeLine {
     this.#onThrow = onThrow;
   }
 
-  add(dueMs: number, owner: Owner, run: () => void): VirtualTimer {
+  add(dueMs: number, owner: CallbackOwner, run: () => void): VirtualTimer {
     const timer = new VirtualTimer(dueMs, this.#order++, owner, run);
     if (owner.isHalted) return timer;
     this.timers.add(timer);
@@ -98,7 +98,7 @@ export class TimeLine {
   }
 
   /** Removes all timers of a clock, to put them back later. */
-  lift(owner: Owner): readonly VirtualTimer[] {
+  lift(owner: CallbackOwner): readonly VirtualTimer[] {
     return this.timers.removeWhere((timer) => timer.owner === owner);
   }
 
@@ -107,12 +107,12 @@ export class TimeLine {
     else this.timers.add(timer);
   }
 
-  soon(owner: Owner, run: () => void): void {
+  soon(owner: CallbackOwner, run: () => void): void {
     this.#soon.push(callOf(owner, run));
   }
 
   /** Runs delayed calls next, in their order, before anything else that is due. */
-  resume(calls: readonly Call[]): void {
+  resume(calls: readonly ClockCallback[]): void {
     this.#soon = [...calls, ...this.#soon];
   }
 
@@ -180,7 +180,7 @@ export class TimeLine {
   }
 
   /** If one call throws, the following ones stay in the queue. */
-  #runAll(calls: Call[]): void {
+  #runAll(calls: ClockCallback[]): void {
     let done = 0;
     try {
       for (const call of calls) {
@@ -192,7 +192,7 @@ export class TimeLine {
     }
   }
 
-  #call(call: Call): void {
+  #call(call: ClockCallback): void {
     const { owner, scope, run } = call;
     if (owner.isHalted || call.isCancelled) return;
     if (owner.late !== undefined) {

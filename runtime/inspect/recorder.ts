@@ -5,15 +5,15 @@
 import type { ActorRefLike, AnyActorLogic, AnyActorRef, AnyEventObject, InspectionEvent, Snapshot } from 'xstate';
 import type { ProgramAnswer, ProgramMessage } from '../../protocol/programs/reports.ts';
 import { shownError } from '../log/redact.ts';
-import { previewOf } from '../preview.ts';
+import { previewEvent } from '../preview.ts';
 import { takenIn } from '../xstatePrivate.ts';
 import {
+  type InspectedStep,
   isMachine,
   type Known,
   type RecorderOptions,
   type ReportPart,
   ReportWriter,
-  type Step,
 } from './reportWriter.ts';
 
 /** Actors known at once; beyond it, the oldest are forgotten. */
@@ -30,7 +30,7 @@ export class Recorder {
   readonly #options: RecorderOptions;
   readonly #known = new Map<unknown, Known>();
   readonly #writer: ReportWriter;
-  #steps: Step[] = [];
+  #steps: InspectedStep[] = [];
   /** Actors whose state the listener does not know yet. Their steps are noted only from then on. */
   #untold = new Set<Known>();
   /** Until somebody listens for the first time, steps are noted too, so that a fault at the start can be looked up. */
@@ -161,7 +161,7 @@ export class Recorder {
     return known;
   }
 
-  #push(step: Omit<Step, 'atMs'>): void {
+  #push(step: Omit<InspectedStep, 'atMs'>): void {
     if (!this.#isOn) return;
     if (this.#untold.has(step.known)) {
       countDropped(step);
@@ -183,11 +183,11 @@ export class Recorder {
   }
 
   /** XState reports no snapshot when a machine throws: the event that it threw on gets one here. */
-  #tellCrash(known: Known, steps: Step[]): void {
+  #tellCrash(known: Known, steps: InspectedStep[]): void {
     const snapshot = known.ref.getSnapshot();
     if (snapshot.status !== 'error' || !this.#known.delete(known.ref)) return;
     const [event = { type: 'xstate.init' }] = known.waiting;
-    const isCause = (step: Step): boolean =>
+    const isCause = (step: InspectedStep): boolean =>
       step.known === known &&
       (step.event ?? { type: 'xstate.init' }).type === event.type &&
       step.type !== '@xstate.snapshot';
@@ -203,13 +203,13 @@ const tried = (ref: AnyActorRef | undefined, event: AnyEventObject): ProgramAnsw
   const { logic } = (ref ?? {}) as { readonly logic?: AnyActorLogic };
   if (ref === undefined || !isMachine(logic)) return { error: 'only a running machine can tell' };
   try {
-    return previewOf(ref, logic, ref.getSnapshot(), event);
+    return previewEvent(ref, logic, ref.getSnapshot(), event);
   } catch (error) {
     return { error: shownError(error) };
   }
 };
 
 /** An event and the snapshot it led to are one step. */
-const countDropped = ({ type, known }: Pick<Step, 'type' | 'known'>): void => {
+const countDropped = ({ type, known }: Pick<InspectedStep, 'type' | 'known'>): void => {
   if (type === '@xstate.snapshot') known.dropped++;
 };

@@ -31,7 +31,7 @@ export interface Known {
 }
 
 /** An actor that starts, an event sent to one, or the snapshot that an event led to. */
-export interface Step {
+export interface InspectedStep {
   readonly type: '@xstate.actor' | '@xstate.event' | '@xstate.snapshot';
   readonly known: Known;
   readonly atMs: number;
@@ -90,7 +90,7 @@ export class ReportWriter {
     this.#behind.clear();
   }
 
-  write(present: readonly Known[], steps: readonly Step[]): ReportPart | undefined {
+  write(present: readonly Known[], steps: readonly InspectedStep[]): ReportPart | undefined {
     const moved = new Set(steps.map(({ known }) => known));
     const late = [...this.#behind].filter((known) => !moved.has(known));
     this.#behind.clear();
@@ -118,7 +118,7 @@ export class ReportWriter {
     return this.#step(step, true);
   }
 
-  #step(step: Step, isLatest: boolean): ProgramEnvelope {
+  #step(step: InspectedStep, isLatest: boolean): ProgramEnvelope {
     const { type, known, atMs, event, source, snapshot, taken, actions, refusal } = step;
     const dropped = snapshot === undefined ? 0 : known.dropped;
     if (dropped > 0) known.dropped = 0;
@@ -160,7 +160,7 @@ export class ReportWriter {
     return key;
   }
 
-  #event(event: NonNullable<Step['event']>): NonNullable<ProgramEnvelope['event']> {
+  #event(event: NonNullable<InspectedStep['event']>): NonNullable<ProgramEnvelope['event']> {
     if (this.#left <= 0) return { type: event.type, cut: true };
     const { value } = this.#plain(event, 'event', eventBytesMax);
     return { ...(value as object), type: event.type };

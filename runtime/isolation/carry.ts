@@ -6,7 +6,7 @@ import { serialize } from 'node:v8';
 import type { Transferable } from 'node:worker_threads';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { MachineView } from '../engine.ts';
-import { plain } from '../plain.ts';
+import { plainData } from '../plain.ts';
 import { StoreError, type StoreErrorCode, storeErrorCodes } from '../store/storeErrors.ts';
 import { transferred } from '../transfer.ts';
 import type { CarriedError, CarriedResult, CarriedView, ToGuest, ToHost } from './messages.ts';
@@ -31,7 +31,7 @@ export const carriedError = ({ message, coded }: CarriedError): Error => {
 };
 
 /** The result or the error of `run`. */
-export const outcomeOf = (run: () => unknown): CarriedResult => {
+export const carriedResultOf = (run: () => unknown): CarriedResult => {
   try {
     return { value: run() };
   } catch (error) {
@@ -117,7 +117,7 @@ export const sendMessage = <T extends ToGuest | ToHost>(message: T, send: (messa
     const [first] = missing;
     // Nothing in the message was missing, so this is another error, such as that of a closed port.
     if (first === undefined) throw error;
-    if (readAsText.has(message.type)) send(plain(message) as T);
+    if (readAsText.has(message.type)) send(plainData(message) as T);
     // The bus leaves such parts out of a message, as it does for inline actors.
     else if (message.type === 'bus') send(copy);
     else if (mayMiss(message, missing)) send({ ...copy, missing });

@@ -18,9 +18,9 @@ import type { UnitHooks } from '../supervisor/tree.ts';
 import { startHeartbeat, startWatchdog } from '../watchdog/watchdog.ts';
 import type { Clock } from '../world.ts';
 import { definitionsMade, guestArgument, whileLoading } from './builtModule.ts';
-import { carriedError, carryView, outcomeOf, PendingCalls } from './carry.ts';
+import { carriedError, carriedResultOf, carryView, PendingCalls } from './carry.ts';
 import { createGuestWorld, type GuestWorld } from './guestWorld.ts';
-import { type GuestOrder, type GuestPort, type ToGuest, watchFd } from './messages.ts';
+import { type GuestOrder, type GuestPort, guestWatchFd, type ToGuest } from './messages.ts';
 
 /** How often gauges that are computed on reading are sent to the host, ms. */
 const refreshMs = 5_000;
@@ -97,7 +97,7 @@ class Guest {
       startHeartbeat({ clock, log });
       return;
     }
-    const options = { clock, log, name: id, hungAfterMs, watchFd, parentPid: process.ppid, group: true };
+    const options = { clock, log, name: id, hungAfterMs, watchFd: guestWatchFd, parentPid: process.ppid, group: true };
     void startWatchdog(options).watching.then((is) => is && this.#port.send({ type: 'watched' }));
   }
 
@@ -200,7 +200,7 @@ class Guest {
         ? { ...carryView(this.#instance.look()), rests: this.#instance.rests() }
         : this.#instance.preview(preview);
     };
-    this.#port.send({ type: 'inspected', call, outcome: outcomeOf(found) });
+    this.#port.send({ type: 'inspected', call, outcome: carriedResultOf(found) });
   }
 
   // ── The end ───────────────────────────────────────────────────────────────

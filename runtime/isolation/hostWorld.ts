@@ -5,7 +5,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { runUnattributed } from '../attribution.ts';
 import { errorCode, UnitStateError } from '../errors.ts';
 import type { RuntimeWorld } from '../runtimeWorld.ts';
-import { carryError, outcomeOf, outcomeOfPromise, PendingCalls } from './carry.ts';
+import { carriedResultOf, carryError, outcomeOfPromise, PendingCalls } from './carry.ts';
 import {
   type CarriedResult,
   type RemoteCall,
@@ -56,7 +56,7 @@ export class HostWorld {
 
   /** Carries out a blocking call of the guest. */
   call({ port, method, args }: SyncCall): CarriedResult {
-    return outcomeOf(() => (this.#world[port] as unknown as Methods)[method]?.(...args));
+    return carriedResultOf(() => (this.#world[port] as unknown as Methods)[method]?.(...args));
   }
 
   /** The guest has ended: ends its subscriptions and requests. */

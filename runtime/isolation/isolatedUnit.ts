@@ -15,12 +15,12 @@
 import { writeSync } from 'node:fs';
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
-import { originOf } from '../clock/clock.ts';
+import { clockOriginOf } from '../clock/clock.ts';
 import { type AnyDefinition, statedBy } from '../define.ts';
 import type { MachineView } from '../engine.ts';
 import { DefinitionError, UnitStateError } from '../errors.ts';
 import { Instance } from '../instance.ts';
-import type { Preview } from '../preview.ts';
+import type { EventPreview } from '../preview.ts';
 import { nobody, noteSource, type Reach } from '../recipient.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
 import type { PersistedState } from '../store/restore.ts';
@@ -32,7 +32,7 @@ import { builtModule, guestArgument, isModule, notModule } from './builtModule.t
 import { carriedView, PendingCalls } from './carry.ts';
 import { HostWorld } from './hostWorld.ts';
 import { HostProcesses, InFlight } from './leftBehind.ts';
-import { type Link, type LinkHooks, ProcessLink, ThreadLink } from './link.ts';
+import { type GuestLink, type LinkHooks, ProcessLink, ThreadLink } from './link.ts';
 import type { CarriedView, GuestOrder, RemoteObject, ToGuest, ToHost } from './messages.ts';
 
 /** Time for a guest to end after it reported its exit, ms. Only an `exit` handler can delay it. */
@@ -117,7 +117,7 @@ const orderFor = (definition: AnyDefinition, module: string, options: IsolatedUn
     module,
     isolation,
     hungAfterMs,
-    originMs: originOf(world.clock),
+    originMs: clockOriginOf(world.clock),
     identity: remoteOf(world.identity),
     data: Object.fromEntries(Object.entries(world).filter(([, value]) => isData(value))),
     bus: { node: bus.node, cluster: bus.cluster, status: bus.status() },
@@ -155,7 +155,7 @@ export class IsolatedUnit implements Unit {
   readonly id: string;
   readonly definition: AnyDefinition;
   readonly #options: IsolatedUnitOptions;
-  readonly #link: Link;
+  readonly #link: GuestLink;
   readonly #host: HostWorld;
   readonly #inFlight = new InFlight();
   readonly #processes: HostProcesses;
@@ -260,8 +260,8 @@ export class IsolatedUnit implements Unit {
   }
 
   /** What an event would do now. @throws PreviewError, UnitStateError */
-  async preview(event: AnyEventObject): Promise<Preview> {
-    return (await this.#ask(event)) as Preview;
+  async preview(event: AnyEventObject): Promise<EventPreview> {
+    return (await this.#ask(event)) as EventPreview;
   }
 
   async #ask(preview?: AnyEventObject): Promise<unknown> {

@@ -18,11 +18,11 @@ import {
   callsFd,
   frameHeadBytes,
   frameOf,
+  guestWatchFd,
   type SyncCall,
   type ThreadData,
   type ToGuest,
   type ToHost,
-  watchFd,
 } from './messages.ts';
 
 /** Longest time until the guest's heartbeat or watchdog runs, ms: it takes a tenth of a second on an idle machine. */
@@ -51,7 +51,7 @@ export interface LinkHooks {
   ended(reason: ExitReason): void;
 }
 
-export interface Link {
+export interface GuestLink {
   readonly pid: number | null;
   send(message: ToGuest): void;
   /** Ends it at once; `ended` follows. */
@@ -85,7 +85,7 @@ const mustBeText = process.execArgv.some((option) => /^--input[-_]type/.test(opt
 const threadProgram = mustBeText ? `import(${JSON.stringify(threadEntry.href)})` : threadEntry;
 
 /** A worker thread: its messages, its blocking calls, and its heartbeat in shared memory. */
-export class ThreadLink implements Link {
+export class ThreadLink implements GuestLink {
   readonly pid = null;
   readonly #worker: Worker;
   readonly #calls: MessagePort;
@@ -166,7 +166,7 @@ const complaintCharsMax = 8_192;
  * A child process: its messages, its blocking calls, its watchdog and its standard error. It leads a group, which is
  * killed when it ends, so that nothing it started outlives it.
  */
-export class ProcessLink implements Link {
+export class ProcessLink implements GuestLink {
   readonly #child: ChildProcess;
   readonly #options: LinkOptions;
   readonly #hooks: LinkHooks;
@@ -233,7 +233,7 @@ export class ProcessLink implements Link {
     // The types know only the first five pipes. All exist unless the start has failed.
     const pipes: readonly unknown[] = child.stdio ?? [];
     answerCalls(pipes[callsFd] as Duplex | undefined, this.#hooks);
-    const watched = pipes[watchFd] as Readable | undefined;
+    const watched = pipes[guestWatchFd] as Readable | undefined;
     this.#unwatch = readLife(watched, { clock, hungAfterMs }, ({ activity, heldMs }) =>
       this.#hooks.hung(activity, heldMs),
     );

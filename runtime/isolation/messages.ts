@@ -176,7 +176,7 @@ export interface ThreadData {
 
 /** `[stdin, stdout, stderr, ipc, calls, watch]` of a guest process. */
 export const callsFd = 4;
-export const watchFd = 5;
+export const guestWatchFd = 5;
 
 /** Blocking calls of a process and their answers on the pipe: a length, and that many bytes in V8's format. */
 export const frameHeadBytes = 4;

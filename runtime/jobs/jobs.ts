@@ -1,6 +1,6 @@
 /** `jobs` puts a pool of workers into a tree, and a `Pool` gives them work. */
 import { availableParallelism } from 'node:os';
-import { DefinitionError, type Fault, UnitStateError } from '../errors.ts';
+import { DefinitionError, type DefinitionFault, UnitStateError } from '../errors.ts';
 import { tokenOf } from '../keyed/record.ts';
 import { defaultMailbox, type MailboxOptions, overflows } from '../mailbox.ts';
 import type { ActorRef } from '../ref.ts';
@@ -83,7 +83,7 @@ const check = (
       'is missing: a worker finds its job by it (module: import.meta.url)',
     ],
   ];
-  const faults: Fault[] = rules.filter(([holds]) => !holds).map(([, path, message]) => ({ path, message }));
+  const faults: DefinitionFault[] = rules.filter(([holds]) => !holds).map(([, path, message]) => ({ path, message }));
   if (faults.length > 0) throw DefinitionError.of(job.name, faults);
 };
 

@@ -10,7 +10,7 @@ import type { DeadReason } from '../deadLetters.ts';
 import type { StoreValue } from '../world.ts';
 
 /** True: it was handled. False: no state handles it now. Otherwise it is a dead letter, for this reason. */
-export type Answer = boolean | DeadReason;
+export type KeyedAnswer = boolean | DeadReason;
 
 /** As earlier versions write it too, and the reasons by the places of their events, which they leave out. */
 export interface Told {
@@ -20,13 +20,13 @@ export interface Told {
 
 const noReasons: readonly (readonly [string, string])[] = [];
 
-export const toldOf = (answers: readonly Answer[]): Told => {
+export const toldOf = (answers: readonly KeyedAnswer[]): Told => {
   const why = answers.flatMap((answer, i) => (typeof answer === 'string' ? [[String(i), answer] as const] : noReasons));
   if (why.length === 0) return { answer: answers as readonly boolean[] };
   return { answer: answers.map((answer) => answer === true), why: Object.fromEntries(why) };
 };
 
-export const answersIn = ({ answer, why }: Told): readonly Answer[] =>
+export const answersIn = ({ answer, why }: Told): readonly KeyedAnswer[] =>
   why === undefined ? answer : answer.map((one, i) => (why[i] as DeadReason | undefined) ?? one);
 
 // ── Requests ────────────────────────────────────────────────────────────────
@@ -49,7 +49,7 @@ export const isRequest = (sender: string): boolean => sender.startsWith(marks.re
 const requestsMax = 1_000;
 const entryBytes = hashBytes + 1;
 /** By their places here answers are stored, so new ones go last. */
-const codes: readonly Answer[] = [false, true, 'crashed', 'hung', 'deadly', 'stopped', 'invalid', 'unsendable'];
+const codes: readonly KeyedAnswer[] = [false, true, 'crashed', 'hung', 'deadly', 'stopped', 'invalid', 'unsendable'];
 
 export class Requests {
   /** For each request its hash and the code of its answer. The last one comes last. */
@@ -60,14 +60,14 @@ export class Requests {
     this.#entries = Buffer.from((stored ?? []) as Uint8Array);
   }
 
-  answerTo(sender: string): Answer | undefined {
+  answerTo(sender: string): KeyedAnswer | undefined {
     const hash = Buffer.from(sender.slice(1), 'hex');
     let at = this.#entries.indexOf(hash);
     while (at % entryBytes > 0) at = this.#entries.indexOf(hash, at + 1);
     return at < 0 ? undefined : codes[this.#entries[at + hashBytes] ?? 0];
   }
 
-  note(sender: string, answer: Answer): void {
+  note(sender: string, answer: KeyedAnswer): void {
     const entry = Buffer.from([...Buffer.from(sender.slice(1), 'hex'), Math.max(0, codes.indexOf(answer))]);
     this.#entries = Buffer.concat([this.#entries, entry]).subarray(-requestsMax * entryBytes);
   }

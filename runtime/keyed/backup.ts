@@ -36,7 +36,11 @@ export class BackupInvalidError extends IsochronError {
 }
 
 /** Replaces the file once all is written. Returns how many actors it has. */
-export const writeBackup = async (file: string, items: AsyncIterable<KeptItem>, madeAtMs: number): Promise<number> => {
+export const writeActorBackup = async (
+  file: string,
+  items: AsyncIterable<KeptItem>,
+  madeAtMs: number,
+): Promise<number> => {
   const draft = `${file}.new`;
   const handle = await open(draft, 'w', 0o600);
   let [text, lines, actors] = [`${JSON.stringify({ format, version, madeAtMs })}\n`, 0, 0];

@@ -25,7 +25,7 @@ export class OvertakenError extends IsochronError {
 /** Of so many senders the last event is known, even if they never say that they have learned of its arrival. */
 const sendersMax = 1_000;
 
-export class Heard {
+export class HeardSenders {
   /** The number of the last event of each sender. Those that were heard last come last. */
   readonly #last: Map<string, number>;
   /** The highest ones so far. */

@@ -22,14 +22,14 @@ import { earlier, type InvokedWork, type PersistedState } from '../store/restore
 import { createSharedStore } from '../store/sharedStore.ts';
 import { decodeEntry, encodeEntry } from '../store/storeEntries.ts';
 import type { Clock, Store, StoreValue } from '../world.ts';
-import { type Answer, answersIn, isRequest, Requests } from './answers.ts';
-import { Heard } from './heard.ts';
+import { answersIn, isRequest, type KeyedAnswer, Requests } from './answers.ts';
+import { HeardSenders } from './heard.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
-import { type Past, pastEnd } from './past.ts';
+import { type KeptSteps, pastEnd } from './past.ts';
 import {
   decodeRecord,
   encodeRecord,
-  type Handled,
+  type HandledRequest,
   type KeyedRecord,
   RecordTooLargeError,
   type StoredRecord,
@@ -47,7 +47,7 @@ export interface KeptOptions {
   readonly onChange: () => void;
   readonly outbox: Omit<OutboxOptions, 'onChange'>;
   /** Its history, made from what is stored; undefined if none is kept. */
-  readonly past?: ((name: string, stored: StoreValue | undefined, clock: Clock) => Past) | undefined;
+  readonly past?: ((name: string, stored: StoreValue | undefined, clock: Clock) => KeptSteps) | undefined;
 }
 
 interface StoredState {
@@ -83,7 +83,7 @@ const skewMinMs = 1_000;
 
 export class KeptState {
   /** The last batch of each sender. */
-  readonly senders: Map<string, Handled>;
+  readonly senders: Map<string, HandledRequest>;
   /** Why nobody can go on from it here. It is never written then. */
   unreadable: string | undefined;
   /** The later version of the definition that could. */
@@ -100,9 +100,9 @@ export class KeptState {
   /** What it has sent. It outlives a `forgotten`. */
   readonly outbox: Outbox;
   /** What has happened to it, if that is kept. */
-  readonly past: Past | undefined;
+  readonly past: KeptSteps | undefined;
   /** Undefined until it gets an event that its sender has stored. */
-  #heard: Heard | undefined;
+  #heard: HeardSenders | undefined;
   /** Undefined until there is one with an id. */
   #requests: Requests | undefined;
   readonly #options: KeptOptions;
@@ -137,7 +137,7 @@ export class KeptState {
     this.outbox = before?.outbox ?? new Outbox({ ...options.outbox, onChange }, taken(outboxEnd));
     const heard = taken(heardEnd);
     if (before !== undefined) this.#heard = before.#heard;
-    else if (heard !== undefined) this.#heard = new Heard(heard);
+    else if (heard !== undefined) this.#heard = new HeardSenders(heard);
     this.past = options.past?.(id.split('/').slice(2).join('/'), taken(pastEnd), options.outbox.clock);
     const answers = taken(answersEnd);
     if (answers !== undefined) this.#requests = new Requests(answers);
@@ -175,8 +175,8 @@ export class KeptState {
       this.#memory.put(this.#stateKey, { ...rest, state: earlier(state, aheadMs) } as unknown as StoreValue);
   }
 
-  get heard(): Heard {
-    this.#heard ??= new Heard(undefined);
+  get heard(): HeardSenders {
+    this.#heard ??= new HeardSenders(undefined);
     return this.#heard;
   }
 
@@ -255,7 +255,7 @@ export class KeptState {
   }
 
   /** Another batch was handled. */
-  handled(sender: string, batch: Handled): void {
+  handled(sender: string, batch: HandledRequest): void {
     this.isProven = true;
     this.senders.delete(sender);
     this.senders.set(sender, batch);
@@ -263,7 +263,7 @@ export class KeptState {
     if (isRequest(sender)) this.#answered(sender, batch);
   }
 
-  #answered(sender: string, batch: Handled): void {
+  #answered(sender: string, batch: HandledRequest): void {
     this.#requests ??= new Requests(undefined);
     this.#requests.note(sender, answersIn(batch)[0] ?? false);
     for (const old of [...this.senders.keys()].filter(isRequest).slice(0, -requestsOfOldMax)) this.senders.delete(old);
@@ -272,7 +272,7 @@ export class KeptState {
   }
 
   /** What came of a batch that it has had already. */
-  answersTo(sender: string, number: number): readonly Answer[] | undefined {
+  answersTo(sender: string, number: number): readonly KeyedAnswer[] | undefined {
     const last = this.senders.get(sender);
     if (last !== undefined && last.number >= number) return answersIn(last);
     const answer = isRequest(sender) ? this.#requests?.answerTo(sender) : undefined;

@@ -12,7 +12,7 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { encodeCbor } from '../../bus/codec.ts';
 import type { JetStreamAccess } from '../../bus/jetStreamConnection.ts';
-import type { Place } from '../../bus/namesakes.ts';
+import type { ProgramPlace } from '../../bus/namesakes.ts';
 import type { Shards } from '../../bus/shards.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
@@ -36,7 +36,7 @@ import {
   type UnitView,
 } from '../supervisor/tree.ts';
 import type { Clock, StoreValue } from '../world.ts';
-import type { Answer } from './answers.ts';
+import type { KeyedAnswer } from './answers.ts';
 import { DueTimes } from './dueTimes.ts';
 import { KeyedActor, type KeyedHost } from './keyedActor.ts';
 import { Letters, lettersBytesMax, lettersMax, lettersOfKeyMax } from './letters.ts';
@@ -44,10 +44,10 @@ import { LocalLetters } from './localLetters.ts';
 import { LocalPast } from './localPast.ts';
 import { LocalRecords } from './localRecords.ts';
 import { type AnswerHearer, answerOther, askOther, type Batch, type Request } from './otherPrograms.ts';
-import { Past, type PastParts, type SanitizePast } from './past.ts';
+import { KeptSteps, type PastParts, type SanitizePast } from './past.ts';
 import { Reading } from './reading.ts';
-import { type Records, RecordTooLargeError, recordBytesMax, waitingText } from './record.ts';
-import { type Bring, bytesOf, KeyedSender, repeat } from './sender.ts';
+import { type ActorRecords, RecordTooLargeError, recordBytesMax, waitingText } from './record.ts';
+import { askPatiently, type Bring, estimatedBytesOf, KeyedSender } from './sender.ts';
 import { mayBeInterrupted } from './timeLimit.ts';
 import { Watchers } from './watchers.ts';
 
@@ -125,7 +125,7 @@ const againMs = 1_000;
 
 /** Some of the actors, while this program runs them. */
 interface Group {
-  readonly records: Records;
+  readonly records: ActorRecords;
   readonly awake: Map<string, KeyedActor>;
   readonly due: DueTimes;
 }
@@ -140,9 +140,9 @@ class KeyedUnit implements Unit, ActorsByKey {
   #past: PastParts | undefined;
   readonly #hooks: UnitHooks;
   readonly #host: KeyedHost;
-  readonly #groups = new Map<Records, Group>();
+  readonly #groups = new Map<ActorRecords, Group>();
   /** Actors that have to be awake now, and how many are being woken. */
-  readonly #due: [Records, string][] = [];
+  readonly #due: [ActorRecords, string][] = [];
   #waking = 0;
   #lastTurn: Promise<unknown> = Promise.resolve();
   readonly #watchers: Watchers;
@@ -154,7 +154,7 @@ class KeyedUnit implements Unit, ActorsByKey {
   #reading: Reading | undefined;
   #exit: ExitReason | undefined;
   #isGone = false;
-  #place: Place | undefined;
+  #place: ProgramPlace | undefined;
   #kept: Letters | undefined;
   readonly #failures: BurstLog;
   /** Why states cannot be read here, as far as the log says it. */
@@ -250,7 +250,7 @@ class KeyedUnit implements Unit, ActorsByKey {
     this.#shards = await this.#patiently(open, isPassing);
   }
 
-  async #findPlace(jetStream: JetStreamAccess): Promise<Place | undefined> {
+  async #findPlace(jetStream: JetStreamAccess): Promise<ProgramPlace | undefined> {
     const { service, bus, log } = this.#site.world;
     if (service === undefined) return undefined;
     const { findPlace } = await import('../../bus/namesakes.ts');
@@ -272,7 +272,7 @@ class KeyedUnit implements Unit, ActorsByKey {
 
   // ── The actors that run here ──────────────────────────────────────────────
 
-  async #take(records: Records): Promise<void> {
+  async #take(records: ActorRecords): Promise<void> {
     const due = new DueTimes(records.clock, (token) => {
       this.#due.push([records, token]);
       if (this.#waking < wakingMax) void this.#wakeAll();
@@ -296,11 +296,11 @@ class KeyedUnit implements Unit, ActorsByKey {
     this.#waking--;
   }
 
-  #each(records: Records, run: (actor: KeyedActor) => void): void {
+  #each(records: ActorRecords, run: (actor: KeyedActor) => void): void {
     for (const actor of this.#groups.get(records)?.awake.values() ?? []) run(actor);
   }
 
-  async #drop(records: Records, how: (actor: KeyedActor) => Promise<void>): Promise<void> {
+  async #drop(records: ActorRecords, how: (actor: KeyedActor) => Promise<void>): Promise<void> {
     const group = this.#groups.get(records);
     this.#groups.delete(records);
     group?.due.close();
@@ -308,7 +308,7 @@ class KeyedUnit implements Unit, ActorsByKey {
   }
 
   /** Undefined if this program must not run it. */
-  #awake(records: Records, token: string, key?: string): KeyedActor | undefined {
+  #awake(records: ActorRecords, token: string, key?: string): KeyedActor | undefined {
     const group = this.#groups.get(records);
     if (group === undefined || this.#exit !== undefined) return undefined;
     const known = group.awake.get(token);
@@ -346,7 +346,7 @@ class KeyedUnit implements Unit, ActorsByKey {
     return (await this.request(token, key, event)) === true;
   }
 
-  async request(token: string, key: string, event: AnyEventObject, request?: string): Promise<Answer> {
+  async request(token: string, key: string, event: AnyEventObject, request?: string): Promise<KeyedAnswer> {
     const plain = this.#plain(event);
     if (plain === undefined) return 'unsendable';
     // It comes from an actor that may hang. Otherwise the receiver would be interrupted with it, and stand still for ever.
@@ -364,7 +364,7 @@ class KeyedUnit implements Unit, ActorsByKey {
     try {
       const plain = storable(event, 'event') as unknown as AnyEventObject;
       // A text may take three times as many bytes as it has characters.
-      const bytes = 3 * bytesOf(plain) > recordBytesMax ? encodeCbor(plain).length : 0;
+      const bytes = 3 * estimatedBytesOf(plain) > recordBytesMax ? encodeCbor(plain).length : 0;
       if (bytes > recordBytesMax) throw new RecordTooLargeError('event', bytes);
       return plain;
     } catch (error) {
@@ -374,8 +374,8 @@ class KeyedUnit implements Unit, ActorsByKey {
     }
   }
 
-  async #bring(token: string, key: string, batch: Batch): Promise<readonly Answer[]> {
-    return (await this.#ask(token, { ...batch, do: 'handle', token, key })) as readonly Answer[];
+  async #bring(token: string, key: string, batch: Batch): Promise<readonly KeyedAnswer[]> {
+    return (await this.#ask(token, { ...batch, do: 'handle', token, key })) as readonly KeyedAnswer[];
   }
 
   async lookAt(token: string, key: string): Promise<MachineView> {
@@ -391,7 +391,7 @@ class KeyedUnit implements Unit, ActorsByKey {
 
   /** While a program takes over from another, nobody answers. */
   #patiently<T>(ask: () => Promise<T>, isPassing = (_: unknown): boolean => true): Promise<T> {
-    return repeat(this.#site.world.clock, ask, (error) => isPassing(error) && this.#exit === undefined);
+    return askPatiently(this.#site.world.clock, ask, (error) => isPassing(error) && this.#exit === undefined);
   }
 
   async #ask(token: string, request: Request): Promise<unknown> {
@@ -401,7 +401,7 @@ class KeyedUnit implements Unit, ActorsByKey {
     return askOther(this.#shards, `${this.id}/${token}`, request);
   }
 
-  async #do(records: Records, request: Request, hearer?: AnswerHearer): Promise<unknown> {
+  async #do(records: ActorRecords, request: Request, hearer?: AnswerHearer): Promise<unknown> {
     const { token, key } = request;
     const actor = this.#awake(records, token, key);
     if (actor === undefined) throw new UnitStateError(this.id, 'does not run it');
@@ -423,10 +423,10 @@ class KeyedUnit implements Unit, ActorsByKey {
     return this.#reading;
   }
 
-  #pastOf(name: string, stored: StoreValue | undefined, clock: Clock): Past {
+  #pastOf(name: string, stored: StoreValue | undefined, clock: Clock): KeptSteps {
     const { definition, sanitize } = this.#parts;
     const { random } = this.#site.world;
-    return new Past({ definition, sanitize, clock, random, parts: this.#past as PastParts }, name, stored);
+    return new KeptSteps({ definition, sanitize, clock, random, parts: this.#past as PastParts }, name, stored);
   }
 
   get letters(): Letters {

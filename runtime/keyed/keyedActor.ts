@@ -3,18 +3,18 @@
  * once its new state is stored; what comes meanwhile shares the next write.
  */
 import { encodeCbor } from '../../bus/codec.ts';
-import type { Hearer } from '../../bus/writer.ts';
+import type { WaitingProgram } from '../../bus/writer.ts';
 import { type Deferred, deferred } from '../clock/timing.ts';
 import type { DeadReason } from '../deadLetters.ts';
 import type { MachineView } from '../engine.ts';
 import { crashFields, UnitStateError } from '../errors.ts';
 import type { Clock, Timer } from '../world.ts';
-import { type Answer, isLetter, toldOf } from './answers.ts';
+import { isLetter, type KeyedAnswer, toldOf } from './answers.ts';
 import { type KeptOptions, KeptState } from './keptState.ts';
 import { KeyedMachine, type MachineHost } from './keyedMachine.ts';
 import { mayBeginAnew, type NewLetter } from './letters.ts';
 import type { AnswerHearer, Batch } from './otherPrograms.ts';
-import { keyOf, type Records, RecordTooLargeError, recordBytesMax } from './record.ts';
+import { type ActorRecords, keyOf, RecordTooLargeError, recordBytesMax } from './record.ts';
 
 /** What all actors of one definition share. */
 export interface KeyedHost extends MachineHost {
@@ -36,7 +36,7 @@ interface Task {
   readonly run: (machine: KeyedMachine) => Telling | Promise<Telling>;
   readonly reject: (error: unknown) => void;
   /** Another program that can hear from the server itself that the outcome is stored. */
-  readonly hearer: Hearer | undefined;
+  readonly hearer: WaitingProgram | undefined;
   /** It shares no write with others: together their state was too large. */
   readonly isAlone?: boolean;
 }
@@ -53,7 +53,7 @@ const againMs = 5_000;
 
 export class KeyedActor {
   readonly token: string;
-  readonly records: Records;
+  readonly records: ActorRecords;
   readonly #host: KeyedHost;
   readonly #key: string;
   #life: Life = 'resting';
@@ -67,7 +67,7 @@ export class KeyedActor {
   /** Set while the server is silent. Resolves when it goes on, or is over. */
   #pause: Deferred<void> | undefined;
 
-  constructor(host: KeyedHost, records: Records, token: string, key = keyOf(token), dueMs?: number) {
+  constructor(host: KeyedHost, records: ActorRecords, token: string, key = keyOf(token), dueMs?: number) {
     this.#host = host;
     this.#storedDueMs = dueMs;
     this.records = records;
@@ -97,9 +97,9 @@ export class KeyedActor {
   // ── What others ask of it ─────────────────────────────────────────────────
 
   /** Handles events that it has not handled yet. Resolves when its state is stored, with one answer each. */
-  async handle(batch: Batch, hearer?: AnswerHearer): Promise<readonly Answer[]> {
-    let answered: readonly Answer[] = [];
-    const keep = (answer: readonly Answer[]): readonly Answer[] => {
+  async handle(batch: Batch, hearer?: AnswerHearer): Promise<readonly KeyedAnswer[]> {
+    let answered: readonly KeyedAnswer[] = [];
+    const keep = (answer: readonly KeyedAnswer[]): readonly KeyedAnswer[] => {
       answered = answer;
       return answer;
     };
@@ -126,7 +126,7 @@ export class KeyedActor {
     }
   }
 
-  #answer(machine: KeyedMachine, batch: Batch): readonly Answer[] | Promise<readonly Answer[]> {
+  #answer(machine: KeyedMachine, batch: Batch): readonly KeyedAnswer[] | Promise<readonly KeyedAnswer[]> {
     const { state } = machine;
     const { sender, number, events, origins = [], settled = [], fences = {} } = batch;
     const before = state.answersTo(sender, number);
@@ -139,7 +139,7 @@ export class KeyedActor {
     heard?.check(fences);
     const isNew = heard?.areNew(origins) ?? [];
     const fresh = events.flatMap((event, i) => (isNew[i] === false ? [] : { event, id: idOf(batch, i) }));
-    const keep = (answers: readonly Answer[]): readonly Answer[] | Promise<readonly Answer[]> => {
+    const keep = (answers: readonly KeyedAnswer[]): readonly KeyedAnswer[] | Promise<readonly KeyedAnswer[]> => {
       const [...left] = answers;
       const answer = events.map((_, i) => (isNew[i] === false ? true : (left.shift() ?? false)));
       const dead = machine.takeDead();
@@ -180,7 +180,7 @@ export class KeyedActor {
     return wasThere;
   }
 
-  #do<T>(run: (machine: KeyedMachine) => T | Promise<T>, hearer?: Hearer): Promise<T> {
+  #do<T>(run: (machine: KeyedMachine) => T | Promise<T>, hearer?: WaitingProgram): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       if (this.#isOver) return reject(this.#movedError);
       const tell =
@@ -322,7 +322,7 @@ export class KeyedActor {
     });
   }
 
-  async #store(state: KeptState, hearer: Hearer | undefined): Promise<void> {
+  async #store(state: KeptState, hearer: WaitingProgram | undefined): Promise<void> {
     this.#becomes('storing');
     const { dueMs } = state;
     const record = state.take(this.#clock.now());

@@ -14,10 +14,10 @@ import { viewOfStored } from '../store/machineState.ts';
 import { type Backoff, describeExit, type ExitReason, isAbnormal, waitMs } from '../supervisor/model.ts';
 import type { ProgramSite, UnitHooks } from '../supervisor/tree.ts';
 import type { Clock } from '../world.ts';
-import type { Answer } from './answers.ts';
+import type { KeyedAnswer } from './answers.ts';
 import { type KeptState, workPrefix } from './keptState.ts';
 import type { NewLetter } from './letters.ts';
-import { type Records, StateWaitsError } from './record.ts';
+import { type ActorRecords, StateWaitsError } from './record.ts';
 import { type Ending, finishesWithin } from './timeLimit.ts';
 
 /** What all machines of one definition share. */
@@ -40,7 +40,7 @@ export interface KeyedMachineOptions {
   /** `<node>/<name>/<token>` */
   readonly id: string;
   readonly state: KeptState;
-  readonly records: Records;
+  readonly records: ActorRecords;
   /** Stores this record before a dangerous event is tried. */
   readonly note: (record: Uint8Array) => Promise<void>;
   /** Resolves when all is stored that it has done so far. */
@@ -122,8 +122,8 @@ export class KeyedMachine implements UnitHooks {
   // ── Events ────────────────────────────────────────────────────────────────
 
   /** What comes of each of them. One on which it hangs is given up. */
-  deliver(events: readonly KnownEvent[]): readonly Answer[] {
-    const answer: Answer[] = [];
+  deliver(events: readonly KnownEvent[]): readonly KeyedAnswer[] {
+    const answer: KeyedAnswer[] = [];
     // Otherwise what comes with its start would be held against the first event.
     if (this.state.done === undefined) this.start();
     for (let tries = 1; answer.length < events.length; ) {
@@ -143,7 +143,7 @@ export class KeyedMachine implements UnitHooks {
     return answer;
   }
 
-  #fails(known: KnownEvent, reason: DeadReason, why?: string): Answer {
+  #fails(known: KnownEvent, reason: DeadReason, why?: string): KeyedAnswer {
     this.#options.host.undelivered(known.event, reason);
     // What it threw says more.
     if (reason !== 'crashed') this.state.failed(known.event, reason);
@@ -158,7 +158,7 @@ export class KeyedMachine implements UnitHooks {
     return dead;
   }
 
-  #send(known: KnownEvent): Answer {
+  #send(known: KnownEvent): KeyedAnswer {
     const { event, id } = known;
     const { state } = this;
     this.#refusal = undefined;
@@ -270,13 +270,13 @@ export class KeyedMachine implements UnitHooks {
    * An event that ended its program comes again. So each event is noted before it is tried, and given up when two programs
    * that had noted it are dead; after the first one if nobody could go on in place of this one.
    */
-  async tryEach(events: readonly KnownEvent[]): Promise<readonly Answer[]> {
+  async tryEach(events: readonly KnownEvent[]): Promise<readonly KeyedAnswer[]> {
     const { state } = this;
     const { records, id, note } = this.#options;
     // Otherwise its start would be held against the first event.
     if (state.done === undefined) this.start();
     const before = state.image();
-    const answer: Answer[] = [];
+    const answer: KeyedAnswer[] = [];
     for (const known of events) {
       const { event } = known;
       if (this.#deathsBy(event) >= (records.isAlone ? 1 : deathsMax)) {

@@ -2,7 +2,7 @@
 import type { RecordHearer } from '../../bus/recordReader.ts';
 import type { Clock, StoreValue, World } from '../world.ts';
 import type { ReadRecords } from './reading.ts';
-import type { NewRecord, Records, StoredRecord } from './record.ts';
+import type { ActorRecords, NewRecord, StoredRecord } from './record.ts';
 
 export const recordPrefix = 'keyed.';
 export const duePrefix = 'keyed-due.';
@@ -16,7 +16,7 @@ interface Transaction {
   readonly written: Promise<void>;
 }
 
-export class LocalRecords implements Records {
+export class LocalRecords implements ActorRecords {
   readonly isShared = false;
   readonly isAlone = true;
   readonly isHeld = true;

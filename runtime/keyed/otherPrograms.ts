@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { decodeCbor, encodeCbor } from '../../bus/codec.ts';
 import type { Shards } from '../../bus/shards.ts';
 import type { Origin } from '../recipient.ts';
-import { type Answer, answersIn, type Told, toldOf } from './answers.ts';
+import { answersIn, type KeyedAnswer, type Told, toldOf } from './answers.ts';
 import { type Fences, OvertakenError } from './heard.ts';
 import { RecordTooLargeError, StateWaitsError } from './record.ts';
 
@@ -80,7 +80,7 @@ type Reply =
 /** Another program that waits for the answer, and for the write with that name. */
 export interface AnswerHearer {
   readonly program: string;
-  readonly begins: (name: string, answer: readonly Answer[]) => void;
+  readonly begins: (name: string, answer: readonly KeyedAnswer[]) => void;
 }
 
 /** Asks the program that runs an actor. @param id of the actor @throws when there is no answer, or it is an error */
@@ -104,14 +104,14 @@ export const answerOther = async (
   const asked = decodeCbor(data) as Request & Asker;
   const reply = (answer: Reply): void => respond(encodeCbor(answer));
   let isAnswered = false;
-  const begins = (storedAs: string, answers: readonly Answer[]): void => {
+  const begins = (storedAs: string, answers: readonly KeyedAnswer[]): void => {
     isAnswered = true;
     reply({ ...toldTo(answers), storedAs });
   };
   try {
     const hearer = asked.hearer === undefined ? undefined : { program: asked.hearer, begins };
     const result = await run(requestSchema.parse(asked) as Request, hearer);
-    if (!isAnswered) reply(asked.do === 'handle' ? toldTo(result as readonly Answer[]) : { result });
+    if (!isAnswered) reply(asked.do === 'handle' ? toldTo(result as readonly KeyedAnswer[]) : { result });
   } catch (error) {
     if (isAnswered) return;
     const reason = reasonFor(asked, error);
@@ -120,7 +120,7 @@ export const answerOther = async (
   }
 };
 
-const toldTo = (answers: readonly Answer[]): Reply => {
+const toldTo = (answers: readonly KeyedAnswer[]): Reply => {
   const { answer, ...why } = toldOf(answers);
   return { result: answer, ...why };
 };

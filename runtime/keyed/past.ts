@@ -84,7 +84,7 @@ type Image = {
   readonly steps: readonly Uint8Array[];
 };
 
-export class Past {
+export class KeptSteps {
   isChanged = false;
   readonly #options: PastOptions;
   readonly #name: string;

@@ -28,7 +28,7 @@
  */
 import { z } from 'zod';
 import { decodeCbor, encodeCbor } from '../../bus/codec.ts';
-import type { Hearer } from '../../bus/writer.ts';
+import type { WaitingProgram } from '../../bus/writer.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -80,7 +80,7 @@ export interface KeyedRecord {
   /** Its entries of the store: its state, and what its effects have put there. */
   readonly entries: Readonly<Record<string, Uint8Array>>;
   /** The last batch of each sender, so that one that is sent again is not handled again. */
-  readonly senders: Readonly<Record<string, Handled>>;
+  readonly senders: Readonly<Record<string, HandledRequest>>;
   /** Set when it has reached its final state. */
   readonly done?: Ended | undefined;
 }
@@ -92,7 +92,7 @@ interface Ended {
   readonly untilMs?: number | undefined;
 }
 
-export interface Handled extends Told {
+export interface HandledRequest extends Told {
   readonly number: number;
   readonly atMs: number;
 }
@@ -170,7 +170,7 @@ export interface NewRecord {
 }
 
 /** Some of the records, which only this program changes. */
-export interface Records extends Lives {
+export interface ActorRecords extends Lives {
   /** By which all programs agree that may have these actors: with NATS it shows the time of the server. */
   readonly clock: Clock;
   /** Whether the program that had them before has died a short while ago, perhaps of an event. */
@@ -189,7 +189,7 @@ export interface Records extends Lives {
   needs?(version: number): void;
   read(token: string): Promise<StoredRecord | undefined>;
   /** Resolves when it is stored. */
-  write(token: string, record: NewRecord, hearer?: Hearer): Promise<void>;
+  write(token: string, record: NewRecord, hearer?: WaitingProgram): Promise<void>;
   /** Resolves when what `isLess` said has left the disk, or needs longer and is sure to. */
   erased?(): Promise<void>;
   /** When which actors have to be awake, by this program's clock. */

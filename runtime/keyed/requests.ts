@@ -6,7 +6,7 @@ import type { DeadReason } from '../deadLetters.ts';
 import { checkEvent } from '../mailbox.ts';
 import type { ActorsByKey } from '../supervisor/tree.ts';
 import type { Clock } from '../world.ts';
-import { type Answer, senderOf } from './answers.ts';
+import { type KeyedAnswer, senderOf } from './answers.ts';
 import type { KeptLetter, LettersAsked, LettersPage } from './letters.ts';
 import { tokenOf } from './record.ts';
 
@@ -29,7 +29,7 @@ export interface RequestOptions {
   readonly withinMs?: number | undefined;
 }
 
-const outcomeOf = (answer: Answer): RequestOutcome => {
+const outcomeOf = (answer: KeyedAnswer): RequestOutcome => {
   if (answer === true) return { outcome: 'handled' };
   if (answer === false || answer === 'stopped') return { outcome: 'refused' };
   return answer === 'away' ? { outcome: 'unknown' } : { outcome: 'failed', reason: answer };
@@ -38,7 +38,7 @@ const outcomeOf = (answer: Answer): RequestOutcome => {
 const idLengthMax = 1_000;
 
 /** Sends an event to an actor with a key. @throws TypeError if it is not an event, or the id no text */
-export const request = async (
+export const requestByKey = async (
   { actors, token, key }: { readonly actors: ActorsByKey; readonly token: string; readonly key: string },
   event: AnyEventObject,
   { id, withinMs }: RequestOptions,

@@ -8,20 +8,20 @@ import type { DeadReason } from '../deadLetters.ts';
 import { Fifo } from '../fifo.ts';
 import type { Origin, StoredEvent } from '../recipient.ts';
 import type { Clock } from '../world.ts';
-import type { Answer } from './answers.ts';
+import type { KeyedAnswer } from './answers.ts';
 import { type Fences, OvertakenError } from './heard.ts';
 import type { Batch } from './otherPrograms.ts';
 import { RecordTooLargeError, StateWaitsError } from './record.ts';
 
 /** Brings a batch to the program that runs the actor. @throws when that is not known to have handled it */
-export type Bring = (token: string, key: string, batch: Batch) => Promise<readonly Answer[]>;
+export type Bring = (token: string, key: string, batch: Batch) => Promise<readonly KeyedAnswer[]>;
 
 /** No program has answered: it was not handled in time, nobody can read the state of its actor, or no message has room. */
 type NoAnswer = 'away' | 'unreadable' | 'unsendable';
 
 interface Waiting {
   readonly event: AnyEventObject;
-  readonly settle: (answer: Answer) => void;
+  readonly settle: (answer: KeyedAnswer) => void;
   readonly bytes: number;
   readonly sinceMs: number;
   /** Set if its sender has stored it: then it is repeated for as long as it takes. */
@@ -67,7 +67,7 @@ class Patience {
 }
 
 /** Asks again and again while `mayPass` says so of the error, but not for ever. @throws the last error */
-export const repeat = async <T>(
+export const askPatiently = async <T>(
   clock: Clock,
   ask: () => Promise<T>,
   mayPass: (error: unknown) => boolean,
@@ -123,10 +123,10 @@ export class KeyedSender {
     key: string,
     event: AnyEventObject,
     { stored, request }: Pick<Waiting, 'stored' | 'request'> = {},
-  ): Promise<Answer> {
+  ): Promise<KeyedAnswer> {
     return new Promise((settle) => {
       const waiting = this.#waiting.get(token) ?? new Fifo();
-      const bytes = bytesOf(event);
+      const bytes = estimatedBytesOf(event);
       const hasRoom = this.#count < waitingMax && this.#bytes + bytes <= waitingBytesMax;
       if (!hasRoom && waiting.size >= batchMax && stored === undefined) {
         this.#undelivered(event, 'overflow');
@@ -225,7 +225,7 @@ export class KeyedSender {
     key: string,
     batch: Batch,
     stored: readonly StoredEvent[],
-  ): Promise<readonly Answer[] | NoAnswer> {
+  ): Promise<readonly KeyedAnswer[] | NoAnswer> {
     const patience = new Patience(this.#clock);
     let isRepeated = false;
     // Another program may have sent these since, and later ones.
@@ -266,10 +266,10 @@ export class KeyedSender {
 const fieldBytes = 16;
 
 /** About how much memory plain data take. To encode them would cost more than a small event. */
-export const bytesOf = (value: unknown): number => {
+export const estimatedBytesOf = (value: unknown): number => {
   if (typeof value === 'string' || value instanceof Uint8Array) return fieldBytes + value.length;
   if (typeof value !== 'object' || value === null) return fieldBytes;
-  return Object.entries(value).reduce((sum, [name, part]) => sum + name.length + bytesOf(part), fieldBytes);
+  return Object.entries(value).reduce((sum, [name, part]) => sum + name.length + estimatedBytesOf(part), fieldBytes);
 };
 
 const fencesOf = (stored: readonly StoredEvent[]): Fences =>

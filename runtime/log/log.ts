@@ -9,8 +9,8 @@ import pino from 'pino';
 import type { Clock, Log, LogFields } from '../world.ts';
 import { flat, withoutSecrets } from './redact.ts';
 
-export const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
-export type LogLevel = (typeof logLevels)[number];
+export const logThresholds = ['debug', 'info', 'warn', 'error', 'silent'] as const;
+export type LogLevel = (typeof logThresholds)[number];
 
 /** Names that every line uses; a field with such a name gets a trailing underscore. */
 const ownFields: ReadonlySet<string> = new Set(['level', 'time', 'node', 'action']);
@@ -87,8 +87,8 @@ class PinoLog implements Log {
  */
 export const createLog = (options: LogOptions): NodeLog => {
   const { node, clock, level = 'info', destination = process.stdout, onError = nothing, onLine = nothing } = options;
-  if (!logLevels.includes(level))
-    throw new RangeError(`log level must be one of ${logLevels.join(', ')}; got ${String(level)}`);
+  if (!logThresholds.includes(level))
+    throw new RangeError(`log level must be one of ${logThresholds.join(', ')}; got ${String(level)}`);
   const sink = openLogSink(destination, clock, onError);
   const logger = pino(
     {

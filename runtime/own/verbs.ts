@@ -55,7 +55,11 @@ export const ask = async <Reply, Question>(
   const { name, subject, reply } = verb;
   if (to === '' && subject === undefined) throw new BusOptionError('to', `the node that answers ${name}`);
   const answer = await bus.ask(to, name, request, to === '' ? { ...options, subject } : options);
-  return checked(reply, answer, (field, message) => new ReplyInvalidError(to || 'a program', name, field, message));
+  return checkedBySchema(
+    reply,
+    answer,
+    (field, message) => new ReplyInvalidError(to || 'a program', name, field, message),
+  );
 };
 
 export interface OwnSayOptions extends Omit<SendOptions, 'subject'> {
@@ -150,7 +154,7 @@ const badRequest: Complaint = (field, message) => new BadRequestError(field, mes
  * The value as the schema gives it; a promise only if the schema needs one. Without a schema everything fits.
  * @throws what `complain` makes of the first issue; default: BadRequestError
  */
-export const checked = <T>(
+export const checkedBySchema = <T>(
   schema: Schema<unknown, T> | undefined,
   value: unknown,
   complain: Complaint = badRequest,

@@ -7,7 +7,7 @@ import type { DeadReason } from '../deadLetters.ts';
 import type { AnyDefinition } from '../define.ts';
 import { crashFields, exitOf, UnitStateError } from '../errors.ts';
 import { type CreateUnitOptions, createUnit } from '../isolation/isolatedUnit.ts';
-import { Heard } from '../keyed/heard.ts';
+import { HeardSenders } from '../keyed/heard.ts';
 import { RecordTooLargeError } from '../keyed/record.ts';
 import type { Origin } from '../recipient.ts';
 import { createSharedStore, type SharedStore } from '../store/sharedStore.ts';
@@ -63,7 +63,7 @@ export class Holding implements UnitHooks {
   #written = deferred<void>();
   #storedEntries: PlaceRecord['entries'] = {};
   #trial: Trial | undefined;
-  #heard = new Heard(undefined, heardMax);
+  #heard = new HeardSenders(undefined, heardMax);
   /** The event that is being handled, until its state is stored. */
   #event: AnyEventObject | undefined;
   /** Ends the present turn of the actor: its start, or an event. */
@@ -118,7 +118,7 @@ export class Holding implements UnitHooks {
     this.#handled = handled;
     this.#storedEntries = entries;
     this.#trial = trial && (decodeEntry(trialKey, trial, () => {}) as Trial | undefined);
-    this.#heard = new Heard(heard && decodeEntry(heardKey, heard, () => {}), heardMax);
+    this.#heard = new HeardSenders(heard && decodeEntry(heardKey, heard, () => {}), heardMax);
     this.#store = createSharedStore(options.id, new Map(Object.entries(own)), () => this.#changed());
     const bus = answeringOnceStored(site.world.bus, () => this.#stored());
     const world = { ...site.world, bus, store: this.#store, observerOf: () => undefined };

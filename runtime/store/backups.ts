@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock, Tables } from '../world.ts';
 import { syncFolder } from './bulkFile.ts';
-import { draftOf, removeDraft } from './sqliteFile.ts';
+import { draftFileOf, removeDraft } from './sqliteFile.ts';
 import { openTables } from './tables.ts';
 
 const ownerOnly = 0o600;
@@ -42,8 +42,8 @@ export const openBackups = (folder: string, clock: Pick<Clock, 'after'>): Backup
     const remove = (): void => removeDraft(opened);
     remove();
     try {
-      await writeFile(draftOf(opened), createReadStream(join(folder, name)), { mode: ownerOnly });
-      const tables = openTables(draftOf(opened), { clock, schema });
+      await writeFile(draftFileOf(opened), createReadStream(join(folder, name)), { mode: ownerOnly });
+      const tables = openTables(draftFileOf(opened), { clock, schema });
       const close = tables.close.bind(tables);
       return Object.assign(tables, {
         close: () => {

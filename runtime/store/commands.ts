@@ -21,7 +21,7 @@ export interface Commands {
   readonly checks: CommandChecks;
 }
 
-export interface Command {
+export interface SqlCommand {
   readonly name: string;
   readonly sql: string;
   readonly cells: readonly Cell[];
@@ -48,7 +48,7 @@ export class CommandBook {
   }
 
   /** @throws StoreError for SQL that is no command, or values of other types */
-  ofSql(sql: string, cells: readonly Cell[]): Command {
+  ofSql(sql: string, cells: readonly Cell[]): SqlCommand {
     const name = this.#names.get(oneLine(sql));
     if (name !== undefined) return this.named(name, cells);
     if (this.#former.has(oneLine(sql))) return { name: '', sql, cells };
@@ -56,7 +56,7 @@ export class CommandBook {
   }
 
   /** @throws StoreError */
-  named(name: string, cells: readonly Cell[]): Command {
+  named(name: string, cells: readonly Cell[]): SqlCommand {
     const found = Object.hasOwn(this.#commands.commands, name) ? this.#commands.commands[name] : undefined;
     if (found === undefined) throw refused(`there is no command '${name}'`);
     const [types, sql] = found;
@@ -69,7 +69,7 @@ export class CommandBook {
     return { name, sql, cells };
   }
 
-  check({ cells, name }: Command, tables: Tables): (() => void) | undefined {
+  check({ cells, name }: SqlCommand, tables: Tables): (() => void) | undefined {
     return Object.hasOwn(this.#commands.checks, name) ? this.#commands.checks[name]?.(tables, cells) : undefined;
   }
 }

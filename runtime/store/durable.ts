@@ -16,7 +16,7 @@ import type { AnyDefinition } from '../define.ts';
 import type { Engine } from '../engine.ts';
 import { DefinitionError } from '../errors.ts';
 import type { StoreValue, World } from '../world.ts';
-import { differOnlyIn, type Restoring, type TakenState } from './machineState.ts';
+import { differOnlyIn, type StateToRestore, type TakenState } from './machineState.ts';
 import { countsRemaining, type DurableOptions, findUnrestorable, type PersistedState } from './restore.ts';
 import { StoreError } from './storeErrors.ts';
 
@@ -60,7 +60,7 @@ export class StateSaver {
   }
 
   /** The state to start from: `restore`, or else the stored one. */
-  first(restore: PersistedState | undefined): Restoring | undefined {
+  first(restore: PersistedState | undefined): StateToRestore | undefined {
     const state = restore ?? this.#durable?.load();
     const { delays = {}, idempotent = [] } = this.#definition.restore ?? {};
     return state && { state, delays, idempotent };

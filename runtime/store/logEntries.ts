@@ -5,7 +5,7 @@
 import { decode, encode } from 'cbor-x';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Cell, Tables } from '../world.ts';
-import { type Command, CommandBook, type Commands } from './commands.ts';
+import { CommandBook, type Commands, type SqlCommand } from './commands.ts';
 import { StoreError } from './storeErrors.ts';
 
 /** `what` is the name of a command, or SQL. */
@@ -38,19 +38,19 @@ export class LogEntries {
   }
 
   /** @throws StoreError for SQL that is no command */
-  commandOf(sql: string, cells: readonly Cell[]): Command {
+  commandOf(sql: string, cells: readonly Cell[]): SqlCommand {
     return this.#book?.ofSql(sql, cells) ?? { name: '', sql, cells };
   }
 
   /** @param checks Gets what has to be checked after the last command of the same work. */
-  run(command: Command, checks: (() => void)[]): number {
+  run(command: SqlCommand, checks: (() => void)[]): number {
     const { own } = this.#options;
     const check = this.#book?.check(command, own);
     if (check !== undefined) checks.push(check);
     return own.change(command.sql, ...command.cells);
   }
 
-  encode(changes: readonly Command[]): Uint8Array {
+  encode(changes: readonly SqlCommand[]): Uint8Array {
     const { areKnown, version } = this.#options;
     const isSpoken = this.#book !== undefined && (this.#areSpoken() || areKnown?.() === true);
     const written = changes.map(({ cells, name, sql }): Change => [isSpoken ? name : sql, cells]);
@@ -89,7 +89,7 @@ export class LogEntries {
     throw new StoreError('STORE_UNREADABLE', 'the log', reason);
   }
 
-  #read([version, changes]: VersionedChanges): readonly Command[] {
+  #read([version, changes]: VersionedChanges): readonly SqlCommand[] {
     const book = this.#book;
     if (book === undefined) return changes.map(([sql, cells]) => ({ name: '', sql, cells }));
     if (version > this.#options.version) return changes.map(([name, cells]) => book.named(name, cells));

@@ -26,7 +26,7 @@ import {
 } from './restore.ts';
 
 /** A state to restore, and how. */
-export interface Restoring {
+export interface StateToRestore {
   readonly state: PersistedState;
   readonly delays: RestorePolicies;
   /** Names of invoked actors that may run again. */
@@ -118,7 +118,7 @@ export class MachineState {
   }
 
   /** After the start from a state: schedules the delays again, and reports work that was interrupted. */
-  goOn({ state, delays, idempotent }: Restoring): void {
+  goOn({ state, delays, idempotent }: StateToRestore): void {
     this.#delayAgain(this.#actor, state.delayed, delays);
     const { children } = this.#actor.getSnapshot() as AnyMachineSnapshot;
     for (const work of state.invoked) {
@@ -219,9 +219,9 @@ export const viewOfStored = (
 /** The state with what a new start brings: fields that are not stored, and what the definition makes of new input. */
 export const renewed = (
   { machine, durable, restore }: AnyDefinition,
-  restoring: Restoring,
+  restoring: StateToRestore,
   input: unknown,
-): Restoring => {
+): StateToRestore => {
   const { except = [] } = durable ?? {};
   const { state } = restoring;
   let context = state.context as Readonly<Record<string, unknown>>;
@@ -234,7 +234,7 @@ export const renewed = (
 };
 
 /** Converts to the form that XState restores. @throws UnrestorableError when the machine has no such state */
-export const snapshotOf = (machine: AnyStateMachine, { state, idempotent }: Restoring): Snapshot<unknown> => {
+export const snapshotOf = (machine: AnyStateMachine, { state, idempotent }: StateToRestore): Snapshot<unknown> => {
   const { value, context, history, invoked } = state;
   if (!isValueOf(machine.root as unknown as StateNode, value))
     throw new UnrestorableError(`the machine has no state ${JSON.stringify(value)}`);

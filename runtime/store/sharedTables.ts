@@ -12,7 +12,7 @@
  * Price: each change costs SQLite twice and a round trip to a majority; and a restore replaces the deliveries of all.
  */
 import type { Cell, Random, Row, Tables } from '../world.ts';
-import type { Command } from './commands.ts';
+import type { SqlCommand } from './commands.ts';
 import { LogEntries, type LogEntriesOptions } from './logEntries.ts';
 import { entriesBeyond, hasAll, type LogPosition, nextPosition, positionText, readPosition } from './logPosition.ts';
 import { StoreError } from './storeErrors.ts';
@@ -94,7 +94,7 @@ export class SharedTables implements Tables {
   readonly #options: SharedTablesOptions;
   #waiting: Work[] = [];
   readonly #entries: LogEntries;
-  #changes: Command[] = [];
+  #changes: SqlCommand[] = [];
   #checks: (() => void)[] = [];
   #running: Promise<void> | undefined;
   #catchingUp: Promise<boolean> | undefined;
@@ -305,7 +305,7 @@ export class SharedTables implements Tables {
   }
 
   async #rehearse(works: readonly Work[]) {
-    const changes: Command[] = [];
+    const changes: SqlCommand[] = [];
     let tell: (() => void)[] = [];
     const all = (): never => {
       tell = works.map((work) => this.#runOne(work, changes));
@@ -318,7 +318,7 @@ export class SharedTables implements Tables {
   }
 
   /** Undoes a work that fails, and keeps the others. */
-  #runOne({ run, resolve, reject }: Work, changes: Command[]): () => void {
+  #runOne({ run, resolve, reject }: Work, changes: SqlCommand[]): () => void {
     const { own } = this.#options;
     this.#changes = [];
     this.#checks = [];
@@ -337,12 +337,12 @@ export class SharedTables implements Tables {
   }
 
   /** Waits until other nodes have the changes; meanwhile the next ones may begin. */
-  async #stored(changes: readonly Command[]): Promise<void> {
+  async #stored(changes: readonly SqlCommand[]): Promise<void> {
     const { position } = this;
     if (changes.length > 0 && position !== undefined) await this.#options.onStored?.(position);
   }
 
-  async #append(changes: readonly Command[]): Promise<void> {
+  async #append(changes: readonly SqlCommand[]): Promise<void> {
     const { assertWriter, log, random } = this.#options;
     assertWriter();
     const bytes = this.#entries.encode(changes);

@@ -81,7 +81,7 @@ export const refuseFile = (file: string, reason: string): never => {
 /** The values of all rows, one after another. */
 export const rows = (db: Database.Database, sql: string): readonly unknown[] => db.prepare(sql).raw().all([]).flat();
 
-export interface Contents {
+export interface SqliteContents {
   /** Writes nothing: the file may be another database. @throws StoreError unless it is one of ours */
   readonly check: (db: Database.Database) => void;
   /** Creates the tables of a new file, and whatever an older version did not have. */
@@ -92,7 +92,7 @@ export interface Contents {
  * Opens a file, which is created (mode 0600) if there is none; its folder must exist.
  * @throws StoreError
  */
-export const openSqlite = (file: string, contents: Contents): Database.Database => {
+export const openSqlite = (file: string, contents: SqliteContents): Database.Database => {
   try {
     if (file !== ':memory:') {
       if (existsSync(file)) checkSize(file);
@@ -111,7 +111,7 @@ const checkSize = (file: string): void => {
   if (size < pageBytesMin) refuseFile(file, `${size} bytes cannot be a store; ${anew}`);
 };
 
-const create = (file: string, contents: Contents): void => {
+const create = (file: string, contents: SqliteContents): void => {
   const log = `${file}-wal`;
   if ((statSync(log, { throwIfNoEntry: false })?.size ?? 0) > 0)
     refuseFile(
@@ -151,7 +151,7 @@ const sqlite = (): typeof Database => {
   }
 };
 
-const connect = (file: string, journal: 'DELETE' | 'WAL', contents: Contents): Database.Database => {
+const connect = (file: string, journal: 'DELETE' | 'WAL', contents: SqliteContents): Database.Database => {
   const db = new (sqlite())(file, { timeout: lockWaitMs });
   try {
     // Exclusive mode must come before WAL: it avoids a shared memory file and keeps the lock all the time.
@@ -200,11 +200,11 @@ export const release = (db: Database.Database, isOurs = true): boolean => {
 };
 
 /** The name of a copy that is checked before it replaces the file. A killed process may have left one. */
-export const draftOf = (file: string): string => `${file}.new`;
+export const draftFileOf = (file: string): string => `${file}.new`;
 
 export const removeDraft = (file: string): void => {
   for (const end of ['', '-wal', '-journal']) {
-    const part = `${draftOf(file)}${end}`;
+    const part = `${draftFileOf(file)}${end}`;
     if (!existsSync(part)) continue;
     // libsql may still have the file open, which would keep its room on the disk. So it is emptied first.
     truncateSync(part);
@@ -223,7 +223,7 @@ export const replaceFile = (draft: string, file: string): void => {
  * The files of open tables. `file` stays open as long as SQLite has the database open, because to close it would end
  * the lock.
  */
-export interface Disk {
+export interface SqliteDescriptors {
   readonly file: number;
   readonly log: number;
   readonly sync: () => Promise<void>;
@@ -234,7 +234,7 @@ export interface Disk {
 const pieceBytes = 524_288;
 const syncData = (file: number): Promise<void> => promisify(fdatasync)(file);
 
-export const diskOf = (file: string): Disk | undefined => {
+export const diskOf = (file: string): SqliteDescriptors | undefined => {
   if (file === ':memory:') return undefined;
   const [database, log] = [openSync(file, 'r'), openSync(`${file}-wal`, 'r+')];
   let syncing: Promise<void> | undefined;

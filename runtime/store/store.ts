@@ -6,7 +6,7 @@
 import type Database from 'libsql';
 import type { Store, StoreEntry, StoreValue } from '../world.ts';
 import { BulkFile } from './bulkFile.ts';
-import { type Contents, closedError, openSqlite, refuseFile, release, rows, toStoreError } from './sqliteFile.ts';
+import { closedError, openSqlite, refuseFile, release, rows, type SqliteContents, toStoreError } from './sqliteFile.ts';
 import { checkKey, type DamageHandler, decodeEntry, decodeOwnEntry, encodeEntry } from './storeEntries.ts';
 import { StoreError } from './storeErrors.ts';
 
@@ -170,7 +170,7 @@ const checkSchema = (file: string, db: Database.Database): void => {
     refuseFile(file, `has schema ${String(version)}; this version reads ${schemaVersion}`);
 };
 
-const contentsOf = (file: string, bytesMax: number | undefined): Contents => ({
+const contentsOf = (file: string, bytesMax: number | undefined): SqliteContents => ({
   check: (db) => checkSchema(file, db),
   complete: (db, isNew) => {
     if (bytesMax !== undefined)

@@ -1,7 +1,7 @@
 import type { Cell, Clock, Log, OpenTables, Row, Tables } from '../world.ts';
 import { closedError, emptyLog, piecesOf, release, replaceFile, toStoreError } from './sqliteFile.ts';
 import { StoreError } from './storeErrors.ts';
-import { Drafts, type Opened, open, query, statement } from './tablesFile.ts';
+import { Drafts, type OpenedTables, open, query, statement } from './tablesFile.ts';
 
 export interface TablesOptions {
   readonly clock: Pick<Clock, 'after'>;
@@ -51,7 +51,7 @@ type TablesPhase = 'sound' | 'doubtful' | 'recovering' | 'closed';
 class SqliteTables implements Tables {
   readonly #file: string;
   readonly #options: TablesOptions;
-  #opened: Opened | undefined;
+  #opened: OpenedTables | undefined;
   #waiting: QueuedWork[] = [];
   #written: Written[] = [];
   #isSyncing = false;
@@ -104,7 +104,7 @@ class SqliteTables implements Tables {
     return this.#pieces(opened, copy);
   }
 
-  async *#pieces(opened: Opened, copy: { isRead: boolean }): AsyncIterable<Uint8Array> {
+  async *#pieces(opened: OpenedTables, copy: { isRead: boolean }): AsyncIterable<Uint8Array> {
     if (this.#copy !== copy) throw new StoreError('STORE_LOCKED', this.#file, 'there is a newer copy');
     copy.isRead = true;
     try {
@@ -265,7 +265,7 @@ class SqliteTables implements Tables {
     this.#do((opened) => statement(opened, sql).run([]));
   }
 
-  #do<T>(work: (opened: Opened) => T): T {
+  #do<T>(work: (opened: OpenedTables) => T): T {
     if (this.#phase === 'closed') throw closedError(this.#file);
     try {
       // After a restore the disk may have been too full to open the file.

@@ -3,15 +3,15 @@ import { writeFile } from 'node:fs/promises';
 import type Database from 'libsql';
 import { IsochronError } from '../../protocol/errors.ts';
 import {
-  type Contents,
-  type Disk,
   diskOf,
-  draftOf,
+  draftFileOf,
   openSqlite,
   refuseFile,
   release,
   removeDraft,
   rows,
+  type SqliteContents,
+  type SqliteDescriptors,
   toStoreError,
 } from './sqliteFile.ts';
 import { StoreError } from './storeErrors.ts';
@@ -21,26 +21,26 @@ const ownerOnly = 0o600;
 /** SQLite keeps up to this much of the file in memory, KiB. */
 const cacheKib = 16_384;
 
-export interface Opened {
+export interface OpenedTables {
   readonly db: Database.Database;
-  readonly disk: Disk | undefined;
+  readonly disk: SqliteDescriptors | undefined;
   readonly statements: Map<string, Database.Statement>;
 }
 
-export const statement = ({ db, statements }: Opened, sql: string): Database.Statement => {
+export const statement = ({ db, statements }: OpenedTables, sql: string): Database.Statement => {
   const known = statements.get(sql) ?? db.prepare(sql);
   statements.set(sql, known);
   return known;
 };
 
 /** A statement that gives each row as the list of its columns. */
-export const query = (opened: Opened, sql: string): Database.Statement =>
+export const query = (opened: OpenedTables, sql: string): Database.Statement =>
   opened.statements.get(sql) ?? statement(opened, sql).raw();
 
 /** Marks the file as one of ours: "isoc". */
 const applicationId = 0x69736f63;
 
-const contentsOf = (file: string, schema: readonly string[]): Contents => ({
+const contentsOf = (file: string, schema: readonly string[]): SqliteContents => ({
   check: (db) => {
     if (rows(db, 'PRAGMA application_id')[0] !== applicationId) refuseFile(file, 'a database, but not one of isochron');
     const version = Number(rows(db, 'PRAGMA user_version')[0]);
@@ -56,12 +56,12 @@ const contentsOf = (file: string, schema: readonly string[]): Contents => ({
       if (i >= version) db.exec(`BEGIN IMMEDIATE; ${sql}; PRAGMA user_version = ${i + 1}; COMMIT;`);
     // Creates the write-ahead log, on the disk too.
     db.pragma(`user_version = ${schema.length}`);
-    // From here on commits only write; `Disk.sync` waits for the disk without stopping the thread.
+    // From here on commits only write; `SqliteDescriptors.sync` waits for the disk without stopping the thread.
     db.pragma('synchronous = NORMAL');
   },
 });
 
-export const open = (file: string, schema: readonly string[]): Opened => {
+export const open = (file: string, schema: readonly string[]): OpenedTables => {
   const db = openSqlite(file, contentsOf(file, schema));
   try {
     return { db, disk: diskOf(file), statements: new Map() };
@@ -94,7 +94,7 @@ export class Drafts {
     parts: Readonly<Record<string, AsyncIterable<Uint8Array>>>,
     look: (draft: string) => void,
   ): Promise<void> {
-    const draft = draftOf(this.#file);
+    const draft = draftFileOf(this.#file);
     try {
       for (const [end, pieces] of Object.entries(parts))
         await writeFile(`${draft}${end}`, pieces, { mode: ownerOnly, flush: true });

@@ -18,12 +18,12 @@ import {
   withoutBackoff,
 } from './state.ts';
 
-export type Command = Extract<SupervisorInput, { readonly type: `command.${string}` }>;
+export type SupervisorCommand = Extract<SupervisorInput, { readonly type: `command.${string}` }>;
 
 // ── What is refused ─────────────────────────────────────────────────────────
 
 /** Why a command would be refused now, in the error atoms of OTP; undefined if it would not. */
-export const refusalOf = (state: SupervisorState, command: Command): CommandRefusal | undefined => {
+export const commandRefusalOf = (state: SupervisorState, command: SupervisorCommand): CommandRefusal | undefined => {
   if (state.phase === 'stopping' || state.phase === 'stopped') return 'stopping';
   if (command.type === 'command.add') return refusedAddition(state, command.rules);
   if (command.type === 'command.change') return isChangeable(state, command.rules) ? undefined : 'notAllowed';
@@ -68,8 +68,8 @@ const isChildSound = ({ autoShutdown, strategy }: SupervisorRules, { significant
 // ── What is done ────────────────────────────────────────────────────────────
 
 /** What a command changes; one that is refused changes nothing. */
-export const carryOut = (state: SupervisorState, command: Command): readonly SupervisorAction[] => {
-  if (refusalOf(state, command) !== undefined) return [];
+export const carryOut = (state: SupervisorState, command: SupervisorCommand): readonly SupervisorAction[] => {
+  if (commandRefusalOf(state, command) !== undefined) return [];
   const { children } = state;
   if (command.type === 'command.add') children.add(newChild(command.rules, 'discard'));
   else if (command.type === 'command.change') changeRules(state, command.rules);

@@ -11,9 +11,9 @@ import {
   type ChildState,
   type ExitReason,
   type FailureRule,
+  type InputMoment,
   type Isolation,
   isAbnormal,
-  type Moment,
   type Remedy,
   type SupervisorAction,
   type SupervisorInput,
@@ -25,7 +25,7 @@ import { forget, groupOf, isRunning, layDown, restartsBefore, type SupervisorSta
 type Actions = readonly SupervisorAction[];
 const nothing: Actions = [];
 
-export const decide = (state: SupervisorState, input: SupervisorInput, moment: Moment): Actions => {
+export const decide = (state: SupervisorState, input: SupervisorInput, moment: InputMoment): Actions => {
   if (state.phase === 'stopped') return nothing;
   const actions = [...apply(state, input, moment), ...advance(state)];
   state.phase = phaseOf(state);
@@ -41,7 +41,7 @@ const phaseOf = ({ phase, children }: SupervisorState): SupervisorPhase => {
 };
 
 /** What an input changes before `advance` takes the next step. */
-export const apply = (state: SupervisorState, input: SupervisorInput, moment: Moment): Actions => {
+export const apply = (state: SupervisorState, input: SupervisorInput, moment: InputMoment): Actions => {
   switch (input.type) {
     case 'start':
       return nothing;
@@ -80,7 +80,7 @@ const currentChild = (
 
 // ── It started ──────────────────────────────────────────────────────────────
 
-const started = (state: SupervisorState, named: IncarnationId, { nowMs }: Moment): Actions => {
+const started = (state: SupervisorState, named: IncarnationId, { nowMs }: InputMoment): Actions => {
   const child = currentChild(state, named, 'starting');
   if (child !== undefined) state.children.put({ ...child, status: 'up', upSinceMs: nowMs, ifStartFails: 'restart' });
   return nothing;
@@ -90,7 +90,7 @@ const started = (state: SupervisorState, named: IncarnationId, { nowMs }: Moment
  * OTP `ignore`: neither up nor failed. If a restart was requested meanwhile, the child starts again. One that declined
  * after it was told to stop has simply stopped.
  */
-const declined = (state: SupervisorState, named: IncarnationId, moment: Moment): Actions => {
+const declined = (state: SupervisorState, named: IncarnationId, moment: InputMoment): Actions => {
   if (state.children.get(named.id)?.status === 'stopping')
     return exited(state, { ...named, type: 'child.exited', reason: { type: 'normal' } }, moment);
   const child = currentChild(state, named, 'starting');
@@ -111,7 +111,7 @@ interface EndedChild {
 const exited = (
   state: SupervisorState,
   { id, incarnation, reason }: Extract<SupervisorInput, { type: 'child.exited' }>,
-  moment: Moment,
+  moment: InputMoment,
 ): Actions => {
   const was = state.children.get(id);
   if (was === undefined || was.incarnation !== incarnation || !isRunning(was)) return nothing;
@@ -146,7 +146,7 @@ const reportUnexpected = (ended: EndedChild): Actions => {
   return wasKilled || !isAbnormal(reason) ? nothing : [report(ended, down.wanted ? 'restart' : 'stay down')];
 };
 
-const endedByItself = (state: SupervisorState, ended: EndedChild, moment: Moment): Actions => {
+const endedByItself = (state: SupervisorState, ended: EndedChild, moment: InputMoment): Actions => {
   const remedy = remedyOf(ended.was, ended.reason);
   if (remedy === 'escalate') return giveUp(state, ended, ended.reason);
   if (remedy === 'stop' || !isRestarted(ended)) return endedForGood(state, ended);
@@ -189,7 +189,7 @@ const beginStop = (state: SupervisorState, exit: ExitReason): void => {
 // ── It is restarted ─────────────────────────────────────────────────────────
 
 /** Each attempt uses one restart of the budget, even if it fails; a group restart uses one too. */
-const restart = (state: SupervisorState, ended: EndedChild, resume: boolean, moment: Moment): Actions => {
+const restart = (state: SupervisorState, ended: EndedChild, resume: boolean, moment: InputMoment): Actions => {
   const { was, down, reason } = ended;
   const { id } = was.rules;
   if (countRestart(state, moment) > state.rules.intensity)
@@ -215,7 +215,7 @@ const restart = (state: SupervisorState, ended: EndedChild, resume: boolean, mom
 };
 
 /** OTP `add_restart`: a sliding window that includes its edge. Returns the number of restarts in it. */
-const countRestart = (state: SupervisorState, { nowMs }: Moment): number => {
+const countRestart = (state: SupervisorState, { nowMs }: InputMoment): number => {
   state.restartTimes.splice(0, restartsBefore(state, nowMs));
   return state.restartTimes.push(nowMs);
 };
@@ -256,7 +256,7 @@ const isWithin = (text: string, state: string): boolean =>
   text === state || text.startsWith(`${state}.`) || text.startsWith(`${state}(`);
 
 /** Consecutive failures including this one; a child that ran long enough starts again at one. */
-const failuresOf = ({ upSinceMs, failures, rules }: ChildState, { nowMs }: Moment): number => {
+const failuresOf = ({ upSinceMs, failures, rules }: ChildState, { nowMs }: InputMoment): number => {
   const ranLong = upSinceMs !== undefined && nowMs - upSinceMs >= rules.backoff.resetAfterMs;
   return ranLong ? 1 : failures + 1;
 };

@@ -184,7 +184,7 @@ export type CommandRefusal =
   | 'stopping';
 
 /** Time and chance at an input; `fraction` in [0, 1) spreads backoffs. */
-export interface Moment {
+export interface InputMoment {
   readonly nowMs: number;
   readonly fraction: number;
 }

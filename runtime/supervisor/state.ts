@@ -27,7 +27,7 @@ export const initialState = (rules: SupervisorRules): SupervisorState => {
 };
 
 /** A copy to try something out on. */
-export const copyOf = (state: SupervisorState): SupervisorState => {
+export const copyOfState = (state: SupervisorState): SupervisorState => {
   const children = new ChildStates();
   for (const child of state.children) children.put(child);
   return { ...state, children, restartTimes: [...state.restartTimes] };

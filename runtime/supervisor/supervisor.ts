@@ -12,7 +12,7 @@ import { countRestart } from '../metrics/metricsActor.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
 import type { Log } from '../world.ts';
 import { Child, type ChildChange, type OwnOptions } from './child.ts';
-import { type Command, refusalOf } from './commands.ts';
+import { commandRefusalOf, type SupervisorCommand } from './commands.ts';
 import { decide } from './decide.ts';
 import type { Directory } from './directory.ts';
 import {
@@ -29,16 +29,16 @@ import {
   type ChildDefinition,
   fromTemplate,
   nameOf,
-  namesOf,
   rulesOf,
   type SupervisorDefinition,
+  subtreeNamesOf,
   supervisorRulesOf,
   type Unit,
   type UnitHooks,
   type UnitView,
 } from './tree.ts';
-import { checkChild, checkName, checkTree } from './treeCheck.ts';
-import { type Explanation, explain, nodeOf, takenBetween, viewOf } from './views.ts';
+import { checkChild, checkChildName, checkSupervisor } from './treeCheck.ts';
+import { type Explanation, explainExit, nodeOf, takenBetween, viewOf } from './views.ts';
 
 /** Commands about one child that is already there. */
 export type ChildCommand = 'command.start' | 'command.stop' | 'command.restart' | 'command.delete';
@@ -148,7 +148,7 @@ export class SupervisorUnit implements Unit, Attributed {
     const rules = rulesOf(child);
     const input = { type: 'command.add', rules } as const;
     this.#check(input, rules.id);
-    this.#checkNames(namesOf(child));
+    this.#checkNames(subtreeNamesOf(child));
     const { template } = this.#definition;
     const added = own === undefined || template === undefined ? this.#enrol(child) : this.#enrol(template, own);
     if (settled !== undefined) added.wait(settled);
@@ -163,7 +163,7 @@ export class SupervisorUnit implements Unit, Attributed {
     const { template } = this.#definition;
     if (template === undefined)
       throw new DefinitionError(this.#definition.name, 'template', 'is missing: say which child to start');
-    checkName(this.#definition.name, name);
+    checkChildName(this.#definition.name, name);
     // As in OTP, the child keeps its input when the template changes.
     const { input: common } = template.options as { readonly input?: unknown };
     const own: OwnOptions = { name, ...(common !== undefined && { input: common }), ...input };
@@ -177,7 +177,7 @@ export class SupervisorUnit implements Unit, Attributed {
    * @throws DefinitionError when the definition is faulty, CommandRefusedError when the supervisor cannot change that way
    */
   change(definition: SupervisorDefinition): void {
-    checkTree(definition);
+    checkSupervisor(definition);
     const { template } = definition;
     const ofTemplate = [...this.#children.values()].flatMap(({ ownOptions }) =>
       template === undefined || ownOptions === undefined ? [] : fromTemplate(template, ownOptions),
@@ -186,7 +186,7 @@ export class SupervisorUnit implements Unit, Attributed {
     const input = { type: 'command.change', rules: supervisorRulesOf({ ...definition, children }) } as const;
     this.#check(input, this.#definition.name);
     const added = children.filter((child) => !this.#children.has(nameOf(child)));
-    this.#checkNames(added.flatMap(namesOf));
+    this.#checkNames(added.flatMap(subtreeNamesOf));
     this.#definition = definition;
     for (const child of children) {
       const known = this.#children.get(nameOf(child));
@@ -202,8 +202,8 @@ export class SupervisorUnit implements Unit, Attributed {
     this.#children.get(name)?.kill();
   }
 
-  #check(command: Command, name: string): void {
-    const refusal = this.over ? 'stopping' : refusalOf(this.state, command);
+  #check(command: SupervisorCommand, name: string): void {
+    const refusal = this.over ? 'stopping' : commandRefusalOf(this.state, command);
     if (refusal !== undefined) throw new CommandRefusedError(this.directory.idOf(name), refusal);
   }
 
@@ -422,7 +422,7 @@ export class SupervisorUnit implements Unit, Attributed {
   explain(name: string, reason?: ExitReason): Explanation | undefined {
     // Without code or event, because neither is known.
     const at = { state: this.childUnit(name)?.view().state ?? '', event: '' };
-    return explain(
+    return explainExit(
       this.state,
       name,
       this.world.clock.elapsed(),

@@ -5,7 +5,7 @@
 import type { AnyEventObject, AnyStateMachine, InputFrom } from 'xstate';
 import { type ActorDefinition, type AnyDefinition, anyDefinition } from '../define.ts';
 import type { MachineView } from '../engine.ts';
-import type { Answer } from '../keyed/answers.ts';
+import type { KeyedAnswer } from '../keyed/answers.ts';
 import type { Letters } from '../keyed/letters.ts';
 import type { Reading } from '../keyed/reading.ts';
 import type { MailboxOptions } from '../mailbox.ts';
@@ -26,7 +26,7 @@ import {
   type Strategy,
   type SupervisorRules,
 } from './model.ts';
-import { checkTree } from './treeCheck.ts';
+import { checkSupervisor } from './treeCheck.ts';
 
 // ── Children ───────────────────────────────────────────────────────────────────
 
@@ -188,7 +188,7 @@ interface DefineSupervisor {
 export const defineSupervisor = ((options: SupervisorOptions): SupervisorDefinition => {
   const { intensity = intensityDefault, periodMs = periodMsDefault, autoShutdown = 'never', children = [] } = options;
   const definition: SupervisorDefinition = { ...options, intensity, periodMs, autoShutdown, children };
-  checkTree(definition);
+  checkSupervisor(definition);
   return definition;
 }) as DefineSupervisor;
 
@@ -205,8 +205,8 @@ export const fromTemplate = (template: ChildDefinition, own: { readonly name: st
   ({ ...template, options: { ...template.options, ...own } }) as ChildDefinition;
 
 /** The names of a child and of everything below it. */
-export const namesOf = (child: ChildDefinition): readonly string[] =>
-  child.kind === 'supervisor' ? [nameOf(child), ...child.definition.children.flatMap(namesOf)] : [nameOf(child)];
+export const subtreeNamesOf = (child: ChildDefinition): readonly string[] =>
+  child.kind === 'supervisor' ? [nameOf(child), ...child.definition.children.flatMap(subtreeNamesOf)] : [nameOf(child)];
 
 /** The rules for `decide`; a supervisor has unlimited time to stop, as in OTP. */
 export const rulesOf = (child: ChildDefinition): ChildRules => {
@@ -245,7 +245,7 @@ export interface ActorsByKey {
   /** True once its new state is stored. */
   send(token: string, key: string, event: AnyEventObject): Promise<boolean>;
   /** What came of an event. @param request under which it is known when it comes again (keyed/answers.ts) */
-  request(token: string, key: string, event: AnyEventObject, request?: string): Promise<Answer>;
+  request(token: string, key: string, event: AnyEventObject, request?: string): Promise<KeyedAnswer>;
   /** Dead letters. @throws UnitStateError before it has begun */
   readonly letters: Letters;
   /** The same as `send` for an event that its sender has stored; undefined when it is not known to have arrived. */

@@ -4,7 +4,7 @@
  */
 import type { AnyStateMachine } from 'xstate';
 import { faultOfMachine, isActorName, namesAllowed } from '../define.ts';
-import { DefinitionError, type Fault } from '../errors.ts';
+import { DefinitionError, type DefinitionFault } from '../errors.ts';
 import { isModule, notModule } from '../isolation/builtModule.ts';
 import { overflows } from '../mailbox.ts';
 import { busyAfterMs } from '../watchdog/watchdogBoard.ts';
@@ -45,7 +45,7 @@ export const checkNesting = (definition: SupervisorDefinition): void => {
 };
 
 /** @throws DefinitionError with every fault of the whole tree */
-export const checkTree = (definition: SupervisorDefinition): void => {
+export const checkSupervisor = (definition: SupervisorDefinition): void => {
   if (!Array.isArray((definition as Partial<SupervisorDefinition> | undefined)?.children))
     throw new DefinitionError(
       definition?.name ?? 'tree',
@@ -63,14 +63,14 @@ export const checkChild = (supervisor: SupervisorDefinition, child: ChildDefinit
 };
 
 /** @throws DefinitionError when a child of `supervisor` cannot have that name */
-export const checkName = (supervisor: string, name: string): void => {
+export const checkChildName = (supervisor: string, name: string): void => {
   if (!isActorName(name)) throw new DefinitionError(supervisor, 'child.name', namesAllowed);
 };
 
 /** A fault if `holds` is false. */
-const unless = (holds: boolean, path: string, message: string): Fault[] => (holds ? [] : [{ path, message }]);
+const unless = (holds: boolean, path: string, message: string): DefinitionFault[] => (holds ? [] : [{ path, message }]);
 
-const oneOf = (value: unknown, known: readonly string[], path: string): Fault[] =>
+const oneOf = (value: unknown, known: readonly string[], path: string): DefinitionFault[] =>
   unless(value === undefined || known.includes(value as string), path, `must be one of ${known.join(', ')}`);
 
 const isWhole = (value: unknown, least: number): boolean => Number.isSafeInteger(value) && (value as number) >= least;
@@ -80,7 +80,7 @@ const isDuration = (value: unknown): value is number => typeof value === 'number
 // ── A supervisor ────────────────────────────────────────────────────────────
 
 /** `path` is '' or ends in a dot. */
-const faultsOf = (definition: SupervisorDefinition, path: string): Fault[] => {
+const faultsOf = (definition: SupervisorDefinition, path: string): DefinitionFault[] => {
   const { name, strategy, intensity, periodMs, autoShutdown, children, template } = definition;
   const isDynamic = strategy === 'dynamic';
   const known = words.strategy as readonly string[];
@@ -107,7 +107,7 @@ const faultsOf = (definition: SupervisorDefinition, path: string): Fault[] => {
 };
 
 /** Ids do not contain the supervisor, so a name must be unique in the whole tree. */
-const duplicates = (definition: SupervisorDefinition): Fault[] => {
+const duplicates = (definition: SupervisorDefinition): DefinitionFault[] => {
   const first = new Map<string, string>();
   return namesWithPaths(definition, '').flatMap(([name, path]) => {
     const known = first.get(name);
@@ -126,7 +126,7 @@ const namesWithPaths = ({ children }: SupervisorDefinition, path: string): (read
 
 // ── A child ─────────────────────────────────────────────────────────────────
 
-const faultsOfChild = (supervisor: SupervisorDefinition, child: ChildDefinition, path: string): Fault[] => {
+const faultsOfChild = (supervisor: SupervisorDefinition, child: ChildDefinition, path: string): DefinitionFault[] => {
   const { definition, options } = child ?? {};
   if (typeof definition !== 'object' || typeof options !== 'object')
     return [{ path, message: 'must be made by actor(), supervisor() or program()' }];
@@ -140,7 +140,7 @@ const faultsOfChild = (supervisor: SupervisorDefinition, child: ChildDefinition,
   ];
 };
 
-const faultsOfKind = (child: ChildDefinition, path: string): Fault[] => {
+const faultsOfKind = (child: ChildDefinition, path: string): DefinitionFault[] => {
   const { isolation = 'inline', promoteAfter } = child.options;
   const leaves = isolation !== 'inline' || promoteAfter !== undefined;
   switch (child.kind) {
@@ -170,12 +170,12 @@ const faultsOfKind = (child: ChildDefinition, path: string): Fault[] => {
   }
 };
 
-const faultsOfMachine = (machine: unknown, path: string): Fault[] => {
+const faultsOfMachine = (machine: unknown, path: string): DefinitionFault[] => {
   const message = faultOfMachine(machine);
   return message === undefined ? [] : [{ path: `${path}.machine`, message }];
 };
 
-const faultsOfOptions = (options: ChildOptions, path: string): Fault[] => {
+const faultsOfOptions = (options: ChildOptions, path: string): DefinitionFault[] => {
   const { restart, shutdown, isolation, promoteAfter, mailbox = {}, heapMb, hungAfterMs } = options;
   const timed = shutdown === undefined || shutdown === 'kill' || shutdown === 'infinity' || isDuration(shutdown);
   const { capacity, overflow } = mailbox;
@@ -198,7 +198,7 @@ const faultsOfOptions = (options: ChildOptions, path: string): Fault[] => {
 
 const wholeNumberText = 'must be a whole number, 1 or more';
 
-const faultsOfBackoff = ({ backoff }: ChildOptions, path: string): Fault[] => {
+const faultsOfBackoff = ({ backoff }: ChildOptions, path: string): DefinitionFault[] => {
   const { minMs, maxMs, jitter, resetAfterMs } = backoffOf(backoff);
   const ordered = isDuration(minMs) && isDuration(maxMs) && maxMs >= minMs;
   return [
@@ -213,7 +213,7 @@ const significance = (
   supervisor: SupervisorDefinition,
   { significant, restart }: ChildOptions,
   path: string,
-): Fault[] => {
+): DefinitionFault[] => {
   if (significant !== true)
     return unless(typeof (significant ?? false) === 'boolean', `${path}.significant`, 'must be true or false');
   const { autoShutdown = 'never', strategy } = supervisor;
@@ -230,13 +230,13 @@ const significance = (
 
 // ── Failure rules ───────────────────────────────────────────────────────────
 
-const faultsOfFailures = (child: ChildDefinition, path: string): Fault[] => {
+const faultsOfFailures = (child: ChildDefinition, path: string): DefinitionFault[] => {
   const { failures = [] } = child.options;
   if (!Array.isArray(failures)) return [{ path: `${path}.failures`, message: 'must be a list of rules' }];
   return failures.flatMap((rule: FailureRule, index) => faultsOfRule(child, rule, `${path}.failures[${index}]`));
 };
 
-const faultsOfRule = (child: ChildDefinition, rule: FailureRule, path: string): Fault[] => {
+const faultsOfRule = (child: ChildDefinition, rule: FailureRule, path: string): DefinitionFault[] => {
   const lists = (['states', 'events', 'codes', 'reasons'] as const).flatMap((field) =>
     unless(rule[field] === undefined || isTexts(rule[field]), `${path}.${field}`, 'must be a list of texts'),
   );
@@ -264,7 +264,11 @@ const faultsOfRule = (child: ChildDefinition, rule: FailureRule, path: string): 
 const isTexts = (list: unknown): boolean => Array.isArray(list) && list.every((item) => typeof item === 'string');
 
 /** Faults for states and events that the machine does not have: such a rule never matches. Allows events of XState. */
-const unknownTo = (machine: AnyStateMachine, { states = [], events = [] }: FailureRule, path: string): Fault[] => {
+const unknownTo = (
+  machine: AnyStateMachine,
+  { states = [], events = [] }: FailureRule,
+  path: string,
+): DefinitionFault[] => {
   const known = new Set(machine.events.map(String));
   const topmost = Object.keys(machine.states);
   return [

@@ -15,9 +15,9 @@ import {
   type SupervisorAction,
   type SupervisorPhase,
 } from './model.ts';
-import { copyOf, isRunning, restartsBefore, type SupervisorState } from './state.ts';
+import { copyOfState, isRunning, restartsBefore, type SupervisorState } from './state.ts';
 import type { SupervisorUnit } from './supervisor.ts';
-import { type ChildDefinition, nameOf, namesOf, type Unit } from './tree.ts';
+import { type ChildDefinition, nameOf, subtreeNamesOf, type Unit } from './tree.ts';
 
 // ── Its phase ───────────────────────────────────────────────────────────────
 
@@ -107,7 +107,7 @@ export const nodeOf = (state: ChildState, child: Child, nowMs: number): TreeNode
     id: child.id,
     actor: actorOf(definition),
     state: view?.state ?? '',
-    status: statusOf(state),
+    status: childStatusOf(state),
     restarts,
     incarnation,
     mailbox: mailbox.depth + (view?.mailbox ?? 0),
@@ -151,7 +151,7 @@ const actorOf = ({ kind, definition }: ChildDefinition): string =>
   kind === 'supervisor' ? 'supervisor' : definition.name;
 
 /** The status of a child in one word. */
-export const statusOf = ({ status, wanted, lastExit }: ChildState): TreeNode['status'] => {
+export const childStatusOf = ({ status, wanted, lastExit }: ChildState): TreeNode['status'] => {
   switch (status) {
     case 'up':
       return 'running';
@@ -182,7 +182,7 @@ export const whichChildren = ({ state, directory }: SupervisorUnit): readonly Ch
       id: directory.idOf(child.rules.id),
       name: child.rules.id,
       kind: child.rules.kind,
-      status: statusOf(child),
+      status: childStatusOf(child),
       incarnation: child.incarnation,
     }))
     .reverse();
@@ -219,7 +219,7 @@ export interface Explanation {
 }
 
 /** Decides on a copy of the state as for a real exit. `nowMs` is monotonic; undefined if there is no such child. */
-export const explain = (
+export const explainExit = (
   state: SupervisorState,
   name: string,
   nowMs: number,
@@ -227,7 +227,7 @@ export const explain = (
 ): Explanation | undefined => {
   const child = state.children.get(name);
   if (child === undefined) return undefined;
-  const tried = copyOf(state);
+  const tried = copyOfState(state);
   const { incarnation } = child;
   apply(tried, { type: 'child.exited', id: name, incarnation, reason }, { nowMs, fraction: 0 });
   const touched = [...tried.children].filter((one) => one !== state.children.get(one.rules.id));
@@ -281,7 +281,7 @@ const supervisorAsChild = ({ supervisor, directory }: Child): Child | undefined 
 
 /** The root would give up, so everything would end. */
 const wholeTree = ({ id, supervisor, directory }: Child, { remaining }: Explanation): BlastRadius => {
-  const stops = [...supervisor.definition.children.flatMap(namesOf).map(directory.idOf)].reverse();
+  const stops = [...supervisor.definition.children.flatMap(subtreeNamesOf).map(directory.idOf)].reverse();
   const text = `${id} would end the whole tree: nobody is above its supervisor.`;
   return { id, restarts: [], stops, escalates: true, remaining, text };
 };
@@ -293,7 +293,7 @@ const withAllBelow = (
 ): Pick<BlastRadius, 'restarts' | 'stops'> => {
   const below = (name: string): string[] => {
     const spec = supervisor.childSpec(name);
-    return (spec === undefined ? [name] : namesOf(spec)).map(directory.idOf);
+    return (spec === undefined ? [name] : subtreeNamesOf(spec)).map(directory.idOf);
   };
   const again = new Set(restarts);
   return {
@@ -330,7 +330,7 @@ const budget = (supervisor: string, remaining: number): string => {
 /** The sentence for a child that is not running. */
 const absent = ({ id, name, supervisor }: Child): string => {
   const state = supervisor.state.children.get(name);
-  const status = state && statusOf(state);
+  const status = state && childStatusOf(state);
   return status === 'restarting' || status === 'starting'
     ? `${id} does not run now: it is about to be started.`
     : `${id} is down, and stays so until somebody starts it.`;

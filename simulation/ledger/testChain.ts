@@ -16,9 +16,9 @@ import {
   type Block,
   type BlockHeader,
   blockHash,
+  blockHeaderBytes,
   decodeBlock,
   encodeHeader,
-  headerBytes,
   noStateRoot,
   originOf,
 } from '../../protocol/ledger/block.ts';
@@ -278,7 +278,9 @@ export const lies = {
   garbage: () => ({ bytes: new TextEncoder().encode('I am no block') }),
   /** Repeats headers, so that their number is right. */
   repeated: changing('headers', (bytes) =>
-    concatBytes(...new Array<Uint8Array>(Math.floor(bytes.length / headerBytes)).fill(bytes.subarray(0, headerBytes))),
+    concatBytes(
+      ...new Array<Uint8Array>(Math.floor(bytes.length / blockHeaderBytes)).fill(bytes.subarray(0, blockHeaderBytes)),
+    ),
   ),
 } satisfies Record<string, Cheat>;
 export type Lie = keyof typeof lies;

@@ -1,6 +1,6 @@
 /** The contract of a bus: what is asked and answered. One suite for both carriers. */
 import { expect, it } from 'vitest';
-import type { BusRequest, Frame, HeaderList, Refusal } from '../../bus/bus.ts';
+import type { BusRefusal, BusRequest, Frame, HeaderList } from '../../bus/bus.ts';
 import type { BusOptions } from '../../bus/core.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Role } from '../../protocol/roles.ts';
@@ -133,7 +133,7 @@ export const busAsksContract = (given: () => BusUnderTest): void => {
   });
 
   it('errors of a handler arrive typed, unexpected ones without their text', async () => {
-    const refusals = inbox<Refusal>();
+    const refusals = inbox<BusRefusal>();
     const one = await connect('validator-1', 'validator');
     const other = await connect('validator-2', 'validator', { onRefused: refusals.push });
     other.answer('test.echo', () => {

@@ -1,6 +1,6 @@
 /** The contract of a bus: what comes from outside, and how it is seen. One suite for both carriers. */
 import { expect, it } from 'vitest';
-import type { BusMessage, BusRequest, Refusal } from '../../bus/bus.ts';
+import type { BusMessage, BusRefusal, BusRequest } from '../../bus/bus.ts';
 import type { BusOptions } from '../../bus/core.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { type BusUnderTest, inbox, prefix } from './busContractSupport.ts';
@@ -21,7 +21,7 @@ export const busEdgesContract = (given: () => BusUnderTest): void => {
   });
 
   it('an ask whose reply points outside the inboxes is not handled', async () => {
-    const refusals = inbox<Refusal>();
+    const refusals = inbox<BusRefusal>();
     const client = await given().raw('device-1');
     const victim = await connect('validator-1', 'validator');
     const other = await connect('validator-2', 'validator', { onRefused: refusals.push });

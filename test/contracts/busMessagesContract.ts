@@ -1,6 +1,6 @@
 /** The contract of a bus: what is said and told. One suite for both carriers. */
 import { expect, it } from 'vitest';
-import type { BusMessage, HeaderList, Refusal } from '../../bus/bus.ts';
+import type { BusMessage, BusRefusal, HeaderList } from '../../bus/bus.ts';
 import type { BusOptions } from '../../bus/core.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Role } from '../../protocol/roles.ts';
@@ -69,7 +69,7 @@ export const busMessagesContract = (given: () => BusUnderTest): void => {
   });
 
   it('a handler that throws stops neither the others nor what comes next', async () => {
-    const refusals = inbox<Refusal>();
+    const refusals = inbox<BusRefusal>();
     const one = await connect('validator-1', 'validator');
     const other = await connect('validator-2', 'validator', { onRefused: refusals.push });
     const heard = inbox<BusMessage>();
@@ -131,7 +131,7 @@ export const busMessagesContract = (given: () => BusUnderTest): void => {
   });
 
   it('what cannot be decoded is refused with its reason and reaches no handler', async () => {
-    const refusals = inbox<Refusal>();
+    const refusals = inbox<BusRefusal>();
     const counted: unknown[] = [];
     const client = await given().raw('validator-1');
     const other = await connect('validator-2', 'validator', {

@@ -1,6 +1,6 @@
 /** The contract of a bus: discovery, absence, floods and the end. One suite for both carriers. */
 import { expect, it } from 'vitest';
-import type { BusMessage, BusStatus, Frame, Refusal } from '../../bus/bus.ts';
+import type { BusMessage, BusRefusal, BusStatus, Frame } from '../../bus/bus.ts';
 import { type BusOptions, outboxMessagesMax } from '../../bus/core.ts';
 import { turnMaxMs } from '../../bus/inbound.ts';
 import type { Role } from '../../protocol/roles.ts';
@@ -76,7 +76,7 @@ export const busResilienceContract = (given: () => BusUnderTest): void => {
   });
 
   it('while the server is away, asks fail at once, drop drops, keep keeps in order', async () => {
-    const refusals = inbox<Refusal>();
+    const refusals = inbox<BusRefusal>();
     const {
       bus: one,
       cut,
@@ -117,7 +117,7 @@ export const busResilienceContract = (given: () => BusUnderTest): void => {
   });
 
   it('what is kept for the reconnect is bounded, and the newest is refused', async () => {
-    const refusals = inbox<Refusal>();
+    const refusals = inbox<BusRefusal>();
     const { bus, cut } = await given().connectCuttable('validator-1', 'validator', { onRefused: refusals.push });
     const away = statusOf(bus, 'reconnecting');
     await cut();
@@ -129,7 +129,7 @@ export const busResilienceContract = (given: () => BusUnderTest): void => {
   });
 
   it('a consumer that falls behind loses the newest, is told, and goes on in order', async () => {
-    const dropped = inbox<Refusal>();
+    const dropped = inbox<BusRefusal>();
     const statuses = inbox<BusStatus>();
     const one = await connect('validator-1', 'validator');
     const slow = await connect('validator-2', 'validator', { pendingMax: 100, onRefused: dropped.push });
@@ -153,7 +153,7 @@ export const busResilienceContract = (given: () => BusUnderTest): void => {
   });
 
   it('drain answers what is in flight, then closes; afterwards nothing is sent', async () => {
-    const refusals = inbox<Refusal>();
+    const refusals = inbox<BusRefusal>();
     const one = await connect('validator-1', 'validator');
     const other = await connect('validator-2', 'validator', { onRefused: refusals.push });
     const late = held();

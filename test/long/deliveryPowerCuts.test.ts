@@ -6,7 +6,7 @@
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
-import { schema } from '../../actors/delivery/schema.ts';
+import { deliverySchema } from '../../actors/delivery/schema.ts';
 import type { Bus } from '../../bus/bus.ts';
 import { readDeliveryServer } from '../../cli/delivery/holders.ts';
 import { DeliveryClient } from '../../client/delivery/client.ts';
@@ -88,7 +88,7 @@ const work = async (dir: string, bus: Bus, power: AbortSignal, answered: Map<str
 const tablesOf = (dir: string, validator: string): string => {
   const copy = join(cli.root, 'copy.sqlite');
   for (const end of ['', '-wal']) cpSync(join(dir, 'nodes', validator, `delivery.sqlite${end}`), `${copy}${end}`);
-  const tables = openTables(copy, { clock, schema });
+  const tables = openTables(copy, { clock, schema: deliverySchema });
   const rows = ['client', 'backup', 'delivery', 'history'].map((name) =>
     tables.rows(`SELECT * FROM ${name} ORDER BY 1, 2`),
   );

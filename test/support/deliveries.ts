@@ -1,6 +1,6 @@
 /** A simulated cluster whose validators keep deliveries, and holders that ask it. */
 import '../../actors/delivery/service.ts';
-import { schema, tablesName } from '../../actors/delivery/schema.ts';
+import { deliverySchema, deliveryTablesName } from '../../actors/delivery/schema.ts';
 import { deliveryServerOf } from '../../cli/delivery/holders.ts';
 import { DeliveryClient, type DeliveryClientOptions } from '../../client/delivery/client.ts';
 import { Dealer } from '../../client/delivery/dealer.ts';
@@ -59,7 +59,7 @@ export class DeliveryCluster {
 
   /** The tables of a node, as its disk has them. */
   tablesOf(node: string): Tables {
-    return this.#openTables(node)(tablesName, schema);
+    return this.#openTables(node)(deliveryTablesName, deliverySchema);
   }
 
   /** Lets time pass until `work` has settled; an error is returned as `{code}`. */

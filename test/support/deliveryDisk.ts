@@ -6,7 +6,7 @@ import { registerClient } from '../../actors/delivery/clients.ts';
 import { deliveryCommands } from '../../actors/delivery/commands.ts';
 import { openDesk } from '../../actors/delivery/desk.ts';
 import { createBackup } from '../../actors/delivery/handing.ts';
-import { schema, tablesName } from '../../actors/delivery/schema.ts';
+import { deliverySchema, deliveryTablesName } from '../../actors/delivery/schema.ts';
 import { nodeMetrics } from '../../actors/metricsTable.ts';
 import { createNodeIdentity } from '../../actors/world.ts';
 import { Dealer, type DealerOptions } from '../../client/delivery/dealer.ts';
@@ -63,8 +63,8 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
     facts: { get: () => ({ byName: () => ({ kexKey }), adminProof }) },
     config: { systemKey: system.publicKey },
   } as unknown as ActorWorld;
-  const file = join(dir, `${tablesName}.sqlite`);
-  const tables = openTables(file, { clock, schema });
+  const file = join(dir, `${deliveryTablesName}.sqlite`);
+  const tables = openTables(file, { clock, schema: deliverySchema });
   const book = new CommandBook(deliveryCommands('lab', system.publicKey));
   // Everything that is written has to be a command of the log.
   const checked = new Proxy(tables, {

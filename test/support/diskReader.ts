@@ -3,7 +3,7 @@ import { copyFileSync, existsSync, readdirSync, readFileSync, statSync } from 'n
 import { join } from 'node:path';
 import { decode } from 'cbor-x';
 import type { ServerKeys } from '../../actors/delivery/keys.ts';
-import { schema } from '../../actors/delivery/schema.ts';
+import { deliverySchema } from '../../actors/delivery/schema.ts';
 import { fromHex, fromUtf8 } from '../../protocol/bytes.ts';
 import { createAgreer } from '../../protocol/crypto.ts';
 import { openCurve } from '../../protocol/delivery/curve.ts';
@@ -43,7 +43,7 @@ export const secretsIn = async (dir: string, keys: ServerKeys, held: readonly Sh
   for (const file of files.filter((one) => one.endsWith('.sqlite'))) {
     const copy = join(temporaryDirectory(), 'copy.sqlite');
     for (const end of ['', '-wal']) if (existsSync(`${file}${end}`)) copyFileSync(`${file}${end}`, `${copy}${end}`);
-    const tables = openTables(copy, { clock: createClock(), schema });
+    const tables = openTables(copy, { clock: createClock(), schema: deliverySchema });
     const names = tables
       .rows("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
       .flat();

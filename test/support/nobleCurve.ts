@@ -1,7 +1,7 @@
 /** The curve with noble: a third implementation, which the others must agree with. */
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { type Curve, CurveKeyError, checkPublicKey } from '../../protocol/delivery/curve.ts';
-import { keyBytes, signatureBytes } from '../../protocol/delivery/limits.ts';
+import { curveSignatureBytes, keyBytes } from '../../protocol/delivery/limits.ts';
 
 const checked = <T>(field: 'publicKey' | 'secret', work: () => T): T => {
   try {
@@ -21,7 +21,7 @@ export const nobleCurve: Curve = {
   },
   sign: (secret, message) => checked('secret', () => secp256k1.sign(message, secret)),
   verify: (publicKey, message, signature) => {
-    if (signature.length !== signatureBytes) return false;
+    if (signature.length !== curveSignatureBytes) return false;
     try {
       return secp256k1.verify(signature, message, checkPublicKey(publicKey));
     } catch {

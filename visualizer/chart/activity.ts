@@ -1,6 +1,6 @@
 /** What a running machine does in its chart: active states, the transitions it just took, and those it would take. */
-import type { Link } from './plan.ts';
-import { Family, type Statechart, type Transition, within } from './statechart.ts';
+import type { ChartLink } from './plan.ts';
+import { type Statechart, StateFamily, type Transition, within } from './statechart.ts';
 
 /** Paths of the active states of a state value, such as `{following: {hearing: 'listening'}}`; the machine's is first. */
 export const activePaths = (value: unknown): readonly string[] => ['', ...pathsIn(value, '')];
@@ -27,7 +27,7 @@ export const matches = (descriptor: string, event: string): boolean =>
  */
 export const transitionsOf = (chart: Statechart, value: unknown): readonly Transition[] => {
   const active = new Set(activePaths(value));
-  const family = new Family(chart);
+  const family = new StateFamily(chart);
   const states = family.states.filter(({ path }) => active.has(path)).toReversed();
   const hides = (path: string, event: string): boolean =>
     states.some(
@@ -39,7 +39,7 @@ export const transitionsOf = (chart: Statechart, value: unknown): readonly Trans
 };
 
 /** A transition that a machine has taken, as it reports it. */
-export interface Taken {
+export interface ReportedTransition {
   readonly from: string;
   readonly to: readonly string[];
   readonly event?: string;
@@ -48,7 +48,7 @@ export interface Taken {
 }
 
 /** The transition in the chart; undefined when it could be one of several. */
-export const transitionOf = (chart: Statechart, taken: Taken): Transition | undefined => {
+export const transitionOf = (chart: Statechart, taken: ReportedTransition): Transition | undefined => {
   const listed = within(chart.root).find(({ path }) => path === taken.from)?.transitions ?? [];
   const same = listed.filter(({ event, kind }) => event === taken.event && kind !== 'history');
   const fitting = taken.branch === undefined ? same.filter(({ to }) => String(to) === String(taken.to)) : same;
@@ -56,5 +56,5 @@ export const transitionOf = (chart: Statechart, taken: Taken): Transition | unde
 };
 
 /** Whether a line shows one of the transitions taken; those that are told as text have none. */
-export const isTaken = ({ from, to }: Pick<Link, 'from' | 'to'>, taken: readonly Taken[]): boolean =>
+export const isTaken = ({ from, to }: Pick<ChartLink, 'from' | 'to'>, taken: readonly ReportedTransition[]): boolean =>
   taken.some((one) => one.from === from && one.to.includes(to));

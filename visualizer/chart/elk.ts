@@ -1,6 +1,6 @@
 /** Lets ELK (Eclipse Layout Kernel) arrange boxes and lines, and takes small steps out of the lines. */
 import { type Arrangement, moved, overlap, type Point, type Rect, type Route } from './geometry.ts';
-import type { Box, Link } from './plan.ts';
+import type { Box, ChartLink } from './plan.ts';
 
 /** What the drawing needs of elkjs. */
 export interface Elk {
@@ -36,7 +36,7 @@ type Arranged = ReadonlyMap<string, Arrangement>;
 /** Lets ELK arrange a box and all in it. */
 export const arrangeBox = async (
   box: Box,
-  links: readonly Link[],
+  links: readonly ChartLink[],
   elk: Elk,
   seed: number,
   arranged: Arranged,
@@ -75,7 +75,7 @@ const nodeOf = (box: Box, seed: number, arranged: Arranged): ElkGraph => {
 const idsIn = (node: ElkGraph): readonly string[] => [node.id, ...(node.children ?? []).flatMap(idsIn)];
 
 /** A way back is turned round, so that ELK has no cycle to break and the main path runs down. */
-const edgeOf = ({ id, start, end, isBack, label: { lines, width, height } }: Link): ElkEdge => ({
+const edgeOf = ({ id, start, end, isBack, label: { lines, width, height } }: ChartLink): ElkEdge => ({
   id,
   sources: [isBack ? end : start],
   targets: [isBack ? start : end],
@@ -130,7 +130,7 @@ const parentOptions = ({ state, header, width, height }: Box, seed: number): Opt
 
 // ── The answer ───────────────────────────────────────────────────────────────
 
-const read = ({ children = [], edges = [] }: ElkGraph, box: Box, links: readonly Link[]): Arrangement => {
+const read = ({ children = [], edges = [] }: ElkGraph, box: Box, links: readonly ChartLink[]): Arrangement => {
   const boxes = new Map<string, Rect>();
   const visit = (node: ElkGraph): void => {
     boxes.set(node.id, rectOf(node));
@@ -166,7 +166,7 @@ interface End {
   x: number;
 }
 
-export const straightened = (arrangement: Arrangement, links: readonly Link[]): Arrangement => {
+export const straightened = (arrangement: Arrangement, links: readonly ChartLink[]): Arrangement => {
   const routes = new Map(arrangement.routes);
   const lines = links.flatMap(({ id, start, end }) => {
     const route = routes.get(id);

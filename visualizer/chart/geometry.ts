@@ -105,7 +105,7 @@ export const textPlace = ({ children, header, width }: Box, place: Rect, routes:
 const windowSize = { width: 1_400, height: 950 };
 
 /** The scale at which a drawing fills the window. */
-export const scaleOf = ({ width, height }: Pick<Rect, 'width' | 'height'>): number =>
+export const fittingScaleOf = ({ width, height }: Pick<Rect, 'width' | 'height'>): number =>
   Math.min(windowSize.width / width, windowSize.height / height);
 
 /** Lower is better. The weights were tried on the statecharts of this repository. */
@@ -117,7 +117,11 @@ export const costOf = (root: Box, arrangement: Arrangement): number => {
   const length = parts.reduce((sum, { width, height }) => sum + width + height, 0);
   const overlaps = Object.values(overlapsOf(root, arrangement)).reduce((sum, count) => sum + count, 0);
   return (
-    1_200 * (1 / Math.min(1, scaleOf(arrangement)) - 1) + 80 * crossings + 8 * bends + length / 12 + 500 * overlaps
+    1_200 * (1 / Math.min(1, fittingScaleOf(arrangement)) - 1) +
+    80 * crossings +
+    8 * bends +
+    length / 12 +
+    500 * overlaps
   );
 };
 

@@ -1,5 +1,5 @@
 /** Places without ELK: the regions of a parallel state side by side, and boxes in rows when ELK cannot help. */
-import { type Arrangement, assembled, moved, type Point, type Rect, scaleOf } from './geometry.ts';
+import { type Arrangement, assembled, fittingScaleOf, moved, type Point, type Rect } from './geometry.ts';
 import type { Box } from './plan.ts';
 
 // ── Regions ──────────────────────────────────────────────────────────────────
@@ -70,7 +70,7 @@ const groupings = (regions: readonly Region[]): readonly (readonly (readonly Reg
 
 /** Of grids that fit about as well, the smaller one is better. */
 const isBetter = (a: Grid, b: Grid): boolean => {
-  const gain = scaleOf(a) - scaleOf(b);
+  const gain = fittingScaleOf(a) - fittingScaleOf(b);
   const close = 0.02;
   return gain > close || (gain > -close && a.width * a.height < b.width * b.height);
 };

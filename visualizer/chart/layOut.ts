@@ -13,7 +13,7 @@ import {
   textPlace,
 } from './geometry.ts';
 import { arrangeGrid, arrangeSimply } from './grid.ts';
-import { type Box, type Link, type Plan, planOf } from './plan.ts';
+import { type Box, type ChartLink, type ChartPlan, chartPlanOf } from './plan.ts';
 import type { Statechart } from './statechart.ts';
 
 export interface Layout {
@@ -39,7 +39,7 @@ export interface PlacedBox extends Rect {
   readonly border: 'solid' | 'dashed' | 'top' | 'topLeft';
 }
 
-export interface PlacedLink extends Link {
+export interface PlacedLink extends ChartLink {
   readonly route: Route;
   /** Depth of the box that its label lies in. */
   readonly depth: number;
@@ -66,19 +66,19 @@ const correctionsMax = 4;
 export const layOut = async (chart: Statechart, elk: Elk, { signal }: LayoutOptions = {}): Promise<Layout> => {
   const asText = new Set<string>();
   for (let corrections = 0; ; corrections += 1) {
-    const plan = planOf(chart, (id) => asText.has(id));
+    const plan = chartPlanOf(chart, (id) => asText.has(id));
     const arrangement = await bestArrangement(plan, elk, corrections === 0 ? triesMax : triesAgain, signal);
     if (arrangement === undefined) break;
     const covering = linesThroughText(plan.root, arrangement);
     if (covering.length === 0 || corrections === correctionsMax) return placed(plan, arrangement, false);
     for (const id of covering) asText.add(id);
   }
-  const simple = planOf(chart, () => true);
+  const simple = chartPlanOf(chart, () => true);
   return placed(simple, arrangeSimply(simple.root), true);
 };
 
 const bestArrangement = async (
-  plan: Plan,
+  plan: ChartPlan,
   elk: Elk,
   most: number,
   signal: AbortSignal | undefined,
@@ -111,13 +111,13 @@ interface Scored {
 }
 
 class Arranger {
-  readonly #plan: Plan;
+  readonly #plan: ChartPlan;
   readonly #elk: Elk;
   readonly #parallels: readonly Box[];
   /** The best arrangement of each region so far. */
   readonly #regions = new Map<string, Scored>();
 
-  constructor(plan: Plan, elk: Elk) {
+  constructor(plan: ChartPlan, elk: Elk) {
     this.#plan = plan;
     this.#elk = elk;
     this.#parallels = closedParallels(plan);
@@ -169,12 +169,12 @@ const filled = (outer: Arrangement, arranged: ReadonlyMap<string, Arrangement>):
 };
 
 /** Parallel states whose regions no line leaves. Their regions are arranged singly, inner ones first. */
-const closedParallels = ({ root, links }: Plan): readonly Box[] =>
+const closedParallels = ({ root, links }: ChartPlan): readonly Box[] =>
   boxesIn(root)
     .filter(({ state, children }) => state?.type === 'parallel' && children.every((region) => isClosed(region, links)))
     .reverse();
 
-const isClosed = (region: Box, links: readonly Link[]): boolean => {
+const isClosed = (region: Box, links: readonly ChartLink[]): boolean => {
   const ids = new Set(boxesIn(region).map(({ id }) => id));
   return links.every(({ start, end }) => ids.has(start) === ids.has(end));
 };
@@ -183,7 +183,7 @@ const boxesIn = (box: Box): readonly Box[] => [box, ...box.children.flatMap(boxe
 
 // ── Places ───────────────────────────────────────────────────────────────────
 
-const placed = (plan: Plan, arrangement: Arrangement, isSimple: boolean): Layout => {
+const placed = (plan: ChartPlan, arrangement: Arrangement, isSimple: boolean): Layout => {
   const grids = new Set(isSimple ? [] : closedParallels(plan).map(({ id }) => id));
   const boxes = placedBoxes(plan.root, undefined, arrangement, grids);
   const links = plan.links.flatMap((link): readonly PlacedLink[] => {

@@ -1,10 +1,10 @@
 /** Writes a statechart as a Mermaid diagram, for pages that draw these. */
-import { type Box, planOf } from './plan.ts';
+import { type Box, chartPlanOf } from './plan.ts';
 import type { Statechart } from './statechart.ts';
 import type { Line } from './text.ts';
 
 export const mermaidOf = (chart: Statechart): string => {
-  const { root, links } = planOf(chart);
+  const { root, links } = chartPlanOf(chart);
   const ids = idsOf(root);
   const arrows = links.map(({ start, end, label }) => {
     const text = label.lines.map(({ line }) => lineText(line)).join('<br/>');

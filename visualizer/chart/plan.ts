@@ -1,27 +1,27 @@
 /** Plans the drawing of a chart: boxes with their text, and lines with their labels. Places come later. */
-import { Family, inOrder, type State, type Statechart, type Transition } from './statechart.ts';
+import { childrenInOrder, type State, type Statechart, StateFamily, type Transition } from './statechart.ts';
 import {
   actionWords,
   groupBy,
   type Line,
   lineHeight,
-  listed,
   phrasesOf,
   phraseWords,
-  run,
+  textRun,
   type Word,
   widthOf,
-  wrap,
+  withCommas,
+  wrapWords,
 } from './text.ts';
 
-export interface Plan {
+export interface ChartPlan {
   readonly name: string;
   readonly root: Box;
-  readonly links: readonly Link[];
+  readonly links: readonly ChartLink[];
 }
 
 /** Transitions between the same two states. */
-export interface Link {
+export interface ChartLink {
   readonly id: string;
   /** Paths of the states. */
   readonly from: string;
@@ -57,15 +57,15 @@ export interface Box {
 }
 
 /** @param isText whether the transitions between two states, known by the id of their link, are text and no line */
-export const planOf = (chart: Statechart, isText: (id: string) => boolean = () => false): Plan => {
-  const family = new Family(chart);
+export const chartPlanOf = (chart: Statechart, isText: (id: string) => boolean = () => false): ChartPlan => {
+  const family = new StateFamily(chart);
   const ways = waysOf(family, isText);
   const links = groupBy(
     [...ways.values()].flat().filter(({ shown }) => shown !== 'text'),
     ({ transition, to }) => JSON.stringify([transition.from, to]),
   ).map((group) => linkOf(group, family));
   const boxOf = (state: State): Box => {
-    const children = inOrder(state).flatMap((child) => [
+    const children = childrenInOrder(state).flatMap((child) => [
       ...links
         .filter(({ from, start, to }) => to === child.path && start !== boxId(from))
         .map(({ from, start }) => markBox(start, family.at(from), state)),
@@ -82,7 +82,7 @@ const linkId = (from: string, to: string): string => `${from} → ${to}`;
 // ── Which transitions are lines, and which are text ──────────────────────────
 
 /** A transition to one of its targets. */
-export interface Way {
+export interface TransitionWay {
   readonly transition: Transition;
   /** Path; `undefined` when the state stays. */
   readonly to: string | undefined;
@@ -94,9 +94,12 @@ export interface Way {
 const sharedMin = 3;
 
 /** The ways of each state, by path. */
-const waysOf = (family: Family, isText: (id: string) => boolean): ReadonlyMap<string, readonly Way[]> => {
+const waysOf = (
+  family: StateFamily,
+  isText: (id: string) => boolean,
+): ReadonlyMap<string, readonly TransitionWay[]> => {
   const isJump = jumpsOf(family);
-  const wayOf = (state: State, transition: Transition, to: string): Way => {
+  const wayOf = (state: State, transition: Transition, to: string): TransitionWay => {
     if (isText(linkId(state.path, to)) || to === state.path || family.isInside(state.path, to))
       return { transition, to, shown: 'text' };
     if (family.isInside(to, state.path)) {
@@ -108,7 +111,7 @@ const waysOf = (family: Family, isText: (id: string) => boolean): ReadonlyMap<st
   return new Map(
     family.states.map((state) => [
       state.path,
-      state.transitions.flatMap((transition): readonly Way[] =>
+      state.transitions.flatMap((transition): readonly TransitionWay[] =>
         transition.to.length === 0
           ? [{ transition, to: undefined, shown: 'text' }]
           : transition.to.map((to) => wayOf(state, transition, to)),
@@ -121,7 +124,7 @@ const waysOf = (family: Family, isText: (id: string) => boolean): ReadonlyMap<st
  * Jumps are what several states do in the same words: back to the same earlier state. Their target must have another way
  * in, or one could not see how it is reached.
  */
-const jumpsOf = (family: Family): ((transition: Transition) => boolean) => {
+const jumpsOf = (family: StateFamily): ((transition: Transition) => boolean) => {
   const transitions = family.states.flatMap((state) => state.transitions);
   const isShared = sharedBy(transitions.filter((one) => isBackToOne(one, family)));
   // The other branches of the event go with it.
@@ -137,7 +140,7 @@ const jumpsOf = (family: Family): ((transition: Transition) => boolean) => {
   return (one) => one.to.every(hasOtherWayIn) && goesAlong(one);
 };
 
-const isBackToOne = ({ from, to }: Transition, family: Family): boolean =>
+const isBackToOne = ({ from, to }: Transition, family: StateFamily): boolean =>
   to.length === 1 && to.every((path) => family.isBack(from, path));
 
 const sharedBy = (transitions: readonly Transition[]): ((transition: Transition) => boolean) => {
@@ -150,7 +153,7 @@ const sharedBy = (transitions: readonly Transition[]): ((transition: Transition)
 
 // ── Lines ────────────────────────────────────────────────────────────────────
 
-const linkOf = (ways: readonly [Way, ...Way[]], family: Family): Link => {
+const linkOf = (ways: readonly [TransitionWay, ...TransitionWay[]], family: StateFamily): ChartLink => {
   const [{ transition, to = '', shown }] = ways;
   const { from } = transition;
   const transitions = ways.map((way) => way.transition);
@@ -176,7 +179,7 @@ const labelOf = (transitions: readonly Transition[], all: readonly Transition[])
   let y = lineHeight - 2;
   const lines = phrasesOf(transitions, all).flatMap((phrase, i) => {
     if (i > 0) y += phraseGap;
-    return wrap(phraseWords(phrase), labelWidth).map((line) => {
+    return wrapWords(phraseWords(phrase), labelWidth).map((line) => {
       const placed = { line, y };
       y += lineHeight;
       return placed;
@@ -203,38 +206,40 @@ export const indent = 10;
 
 type Text = readonly Word[];
 
-const rowsOf = (state: State, ways: readonly Way[], family: Family): readonly Row[] => {
+const rowsOf = (state: State, ways: readonly TransitionWay[], family: StateFamily): readonly Row[] => {
   const max = state.children.length === 0 ? simpleWidth : parentWidth;
   const rowsFor = (texts: readonly Text[], isTransition: boolean): readonly Row[] =>
-    texts.flatMap((text) => wrap(text, max, indent).map((line, i) => ({ line, isContinued: i > 0, isTransition })));
+    texts.flatMap((text) =>
+      wrapWords(text, max, indent).map((line, i) => ({ line, isContinued: i > 0, isTransition })),
+    );
   const told = ways.filter(({ shown }) => shown === 'text');
   return [
     ...rowsFor(ownTexts(state), false),
     ...rowsFor([...outcomeTexts(told, state, family), ...ignoredTexts(told)], true),
-    ...rowsFor(state.isCut ? [[[run('…')]]] : [], false),
+    ...rowsFor(state.isCut ? [[[textRun('…')]]] : [], false),
   ];
 };
 
 const ownTexts = ({ entry, exit, invokes }: State): readonly Text[] => [
   ...actionTexts('entry', entry),
   ...actionTexts('exit', exit),
-  ...invokes.map((source) => [[run('do '), run(source, 'target')]]),
+  ...invokes.map((source) => [[textRun('do '), textRun(source, 'target')]]),
 ];
 
 /** That something nameless happens helps nobody. */
 const actionTexts = (when: string, actions: readonly string[]): readonly Text[] => {
   const named = actions.filter((action) => action !== 'inline');
-  return named.length === 0 ? [] : [[[run(when)], ...actionWords(named)]];
+  return named.length === 0 ? [] : [[[textRun(when)], ...actionWords(named)]];
 };
 
-const isIgnored = ({ transition: { to, missing, actions } }: Way): boolean =>
+const isIgnored = ({ transition: { to, missing, actions } }: TransitionWay): boolean =>
   to.length + missing.length + actions.length === 0;
 
 /** Actions are told only where there is no arrow. */
-const actionsOf = ({ transition: { to, missing, actions } }: Way): readonly string[] =>
+const actionsOf = ({ transition: { to, missing, actions } }: TransitionWay): readonly string[] =>
   to.length + missing.length === 0 ? actions : [];
 
-const outcomeTexts = (ways: readonly Way[], state: State, family: Family): readonly Text[] =>
+const outcomeTexts = (ways: readonly TransitionWay[], state: State, family: StateFamily): readonly Text[] =>
   groupBy(
     ways.filter((way) => !isIgnored(way)),
     outcomeOf,
@@ -245,19 +250,19 @@ const outcomeTexts = (ways: readonly Way[], state: State, family: Family): reado
     const targets = [...(to === undefined || isSelf ? [] : [family.nameOf(to)]), ...transition.missing];
     const transitions = group.map((way) => way.transition);
     return phrasesOf(transitions, state.transitions).map((phrase) => [
-      ...(isSelf ? [[run('↻', 'target')]] : []),
+      ...(isSelf ? [[textRun('↻', 'target')]] : []),
       ...phraseWords(phrase),
-      ...targets.map((target) => [run(`→ ${target}`, 'target')]),
+      ...targets.map((target) => [textRun(`→ ${target}`, 'target')]),
       ...actionWords(actionsOf(first)),
     ]);
   });
 
-const outcomeOf = (way: Way): string => JSON.stringify([way.to, way.transition.missing, actionsOf(way)]);
+const outcomeOf = (way: TransitionWay): string => JSON.stringify([way.to, way.transition.missing, actionsOf(way)]);
 
-const ignoredTexts = (ways: readonly Way[]): readonly Text[] => {
+const ignoredTexts = (ways: readonly TransitionWay[]): readonly Text[] => {
   const events = ways.filter((way) => isIgnored(way) && way.transition.text !== '');
-  const words = events.map(({ transition: { text, isElse } }) => [run(`${text}${isElse ? ' [else]' : ''}`)]);
-  return events.length === 0 ? [] : [[[run('ignores')], ...listed(words)]];
+  const words = events.map(({ transition: { text, isElse } }) => [textRun(`${text}${isElse ? ' [else]' : ''}`)]);
+  return events.length === 0 ? [] : [[[textRun('ignores')], ...withCommas(words)]];
 };
 
 // ── Boxes ────────────────────────────────────────────────────────────────────
@@ -272,11 +277,12 @@ const markHeight = 20;
 
 const stateBox = (id: string, state: State, rows: readonly Row[], children: readonly Box[]): Box => {
   if (isHistory(state)) {
-    return { ...small(id, [run(state.type === 'history' ? 'H' : 'H*', 'state')], historySize), state };
+    return { ...small(id, [textRun(state.type === 'history' ? 'H' : 'H*', 'state')], historySize), state };
   }
   const isParent = children.length > 0;
-  const title = [run(state.key, state.path === '' ? 'machine' : 'state')];
-  if (isParent && rows.some(({ isTransition }) => isTransition)) title.push(run('\u00a0\u00a0\u00a0in every state:'));
+  const title = [textRun(state.key, state.path === '' ? 'machine' : 'state')];
+  if (isParent && rows.some(({ isTransition }) => isTransition))
+    title.push(textRun('\u00a0\u00a0\u00a0in every state:'));
   const header = titleHeight + (rows.length === 0 ? 0 : rows.length * lineHeight + belowRows);
   const widths = [widthOf(title), ...rows.map(({ line, isContinued }) => widthOf(line) + (isContinued ? indent : 0))];
   const width = Math.ceil(Math.max(...widths)) + 2 * inset;
@@ -289,7 +295,7 @@ export const isHistory = (state: State | undefined): boolean =>
 
 /** `any state` in `parent`, or of a state around it. */
 const markBox = (id: string, from: State, parent: State): Box => {
-  const title = [run(from === parent ? 'any state' : `any state of ${from.key}`)];
+  const title = [textRun(from === parent ? 'any state' : `any state of ${from.key}`)];
   return { ...small(id, title, markHeight), width: Math.ceil(widthOf(title)) + 16 };
 };
 

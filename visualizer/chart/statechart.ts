@@ -290,12 +290,12 @@ export const ifString = (value: unknown): string | undefined =>
 export const within = (state: State): readonly State[] => [state, ...state.children.flatMap(within)];
 
 /** The initial state comes first, the others keep the author's order. */
-export const inOrder = ({ children, initial }: State): readonly State[] => [
+export const childrenInOrder = ({ children, initial }: State): readonly State[] => [
   ...children.filter(({ path }) => path === initial),
   ...children.filter(({ path }) => path !== initial),
 ];
 
-export class Family {
+export class StateFamily {
   readonly states: readonly State[];
   readonly #byPath: ReadonlyMap<string, State>;
   readonly #parents = new Map<string, State>();
@@ -351,7 +351,7 @@ export class Family {
     const fork = a.findIndex((state, i) => state !== b[i]);
     const [common, left, right] = [a[fork - 1], a[fork], b[fork]];
     if (common === undefined || left === undefined || right === undefined) return false;
-    const order = inOrder(common);
+    const order = childrenInOrder(common);
     return order.indexOf(left) > order.indexOf(right);
   }
 }

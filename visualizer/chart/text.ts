@@ -27,7 +27,7 @@ export type Line = readonly Run[];
 /** Distance between the baselines of two lines, px. */
 export const lineHeight = 17;
 
-export const run = (text: string, tone: Tone = 'plain'): Run => ({
+export const textRun = (text: string, tone: Tone = 'plain'): Run => ({
   text: text.length > lengthMax ? `${text.slice(0, lengthMax - 1)}…` : text,
   tone,
 });
@@ -77,27 +77,27 @@ export const groupBy = <T>(items: readonly T[], keyOf: (item: T) => string): rea
 export const phraseWords = ({ transitions, condition }: Phrase): readonly Word[] => {
   const triggers = transitions.map(triggerRun).filter((one) => one !== undefined);
   if (condition !== undefined) {
-    const guard = run(`[${condition}]`, triggers.length === 0 ? 'condition' : 'plain');
-    return [...listed(triggers.map((one) => [one])), [guard]];
+    const guard = textRun(`[${condition}]`, triggers.length === 0 ? 'condition' : 'plain');
+    return [...withCommas(triggers.map((one) => [one])), [guard]];
   }
   const isAlways = transitions.some(({ kind }) => kind === 'always');
-  return listed([...triggers.map((one) => [one]), ...(isAlways ? [[run('always')]] : [])]);
+  return withCommas([...triggers.map((one) => [one]), ...(isAlways ? [[textRun('always')]] : [])]);
 };
 
 const triggerRun = ({ kind, text }: Transition): Run | undefined => {
-  if (kind === 'event') return run(text, 'event');
-  if (kind === 'after') return run(`after ${text}`, 'delay');
+  if (kind === 'event') return textRun(text, 'event');
+  if (kind === 'after') return textRun(`after ${text}`, 'delay');
   if (kind === 'always' || kind === 'history') return undefined;
-  return run(`${kind} ${text}`.trim(), kind === 'error' ? 'error' : 'event');
+  return textRun(`${kind} ${text}`.trim(), kind === 'error' ? 'error' : 'event');
 };
 
 /** Puts a comma after all words but the last. */
-export const listed = (words: readonly Word[]): readonly Word[] =>
-  words.map((word, i) => (i < words.length - 1 ? [...word, run(',')] : word));
+export const withCommas = (words: readonly Word[]): readonly Word[] =>
+  words.map((word, i) => (i < words.length - 1 ? [...word, textRun(',')] : word));
 
 /** `/ a, b` */
 export const actionWords = (actions: readonly string[]): readonly Word[] =>
-  listed(actions.map((action, i) => [run(`${i === 0 ? '/ ' : ''}${action}`)]));
+  withCommas(actions.map((action, i) => [textRun(`${i === 0 ? '/ ' : ''}${action}`)]));
 
 // ── Widths and lines ─────────────────────────────────────────────────────────
 
@@ -139,7 +139,7 @@ export const isMeasured = (line: Line): boolean =>
   line.every(({ text }) => [...text].every((one) => tables[400].has(one)));
 
 /** Breaks words into lines of at most `max` px, then as narrow as the same number of lines allows. */
-export const wrap = (words: readonly Word[], max: number, indent = 0): readonly Line[] => {
+export const wrapWords = (words: readonly Word[], max: number, indent = 0): readonly Line[] => {
   const step = 8;
   let lines = broken(words, max, indent);
   for (let narrower = max - step; lines.length > 1 && narrower > 0; narrower -= step) {
@@ -150,7 +150,7 @@ export const wrap = (words: readonly Word[], max: number, indent = 0): readonly 
   return lines;
 };
 
-const space = run(' ');
+const space = textRun(' ');
 
 const broken = (words: readonly Word[], max: number, indent: number): readonly Line[] => {
   const lines: Run[][] = [];

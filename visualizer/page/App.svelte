@@ -1,35 +1,35 @@
 <script lang="ts">
 /** The frame of the page: what it is connected to, and which view it shows. */
 import ActorView from './actor/ActorView.svelte';
-import { Address, type View } from './address.svelte.ts';
+import { PageAddress, type PageView } from './address.svelte.ts';
 import FolderPage from './folders/FolderPage.svelte';
 import { Folders } from './folders/folders.svelte.ts';
 import KeyboardHelp from './KeyboardHelp.svelte';
 import KeysView from './keys/KeysView.svelte';
 import LoginForm from './LoginForm.svelte';
 import MembersView from './members/MembersView.svelte';
-import type { Administrator } from './members/members.svelte.ts';
+import type { PastedAdministrator } from './members/members.svelte.ts';
 import ClusterView from './overview/ClusterView.svelte';
 import { Mailboxes } from './overview/mailboxes.ts';
 import ProgramsView from './programs/ProgramsView.svelte';
 import { Programs } from './programs/programs.svelte.ts';
 import Search from './Search.svelte';
 import { Session } from './session.svelte.ts';
-import { duration } from './text.ts';
+import { roundedDuration } from './text.ts';
 import { ThemeChoice } from './theme.svelte.ts';
 import { flatten } from './tree/rows.ts';
 import TreeView from './tree/TreeView.svelte';
 
-const address = new Address();
+const address = new PageAddress();
 const session = new Session();
 const programs = new Programs();
 let isSearching = $state(false);
 let isLoggingIn = $state(false);
 let showsKeyboardHelp = $state(false);
 let folders = $state.raw<Folders>();
-let administrator = $state.raw<Administrator>();
+let administrator = $state.raw<PastedAdministrator>();
 
-const tabs: readonly { readonly view: View; readonly title: string }[] = [
+const tabs: readonly { readonly view: PageView; readonly title: string }[] = [
   { view: 'cluster', title: 'Cluster' },
   { view: 'actors', title: 'Actors' },
   { view: 'members', title: 'Members' },
@@ -64,7 +64,7 @@ const notice = $derived.by(() => {
   if (view !== 'programs' && session.trouble !== '') return session.trouble;
   if (contact?.isLost !== true) return folders?.trouble ?? '';
   const whom = view === 'programs' ? 'server of this page' : 'cluster';
-  return `The connection to the ${whom} is interrupted. What you see is ${duration(contact.silentMs)} old; trying again.`;
+  return `The connection to the ${whom} is interrupted. What you see is ${roundedDuration(contact.silentMs)} old; trying again.`;
 });
 
 const conflicts = $derived(folders?.all.reduce((sum, { status }) => sum + (status?.conflicts ?? 0), 0) ?? 0);
@@ -92,7 +92,7 @@ $effect.pre(() => {
   document.documentElement.dataset.theme = theme.now;
 });
 
-const useAdministrator = (next: Administrator | undefined): void => {
+const useAdministrator = (next: PastedAdministrator | undefined): void => {
   administrator = next;
   // Only operators may publish.
   if (next !== undefined && session.connected?.bus.rights !== 'operator')

@@ -4,13 +4,13 @@
  */
 import type { Login, Rights } from './bus.ts';
 
-export type View = 'cluster' | 'actors' | 'members' | 'programs' | FolderView;
+export type PageView = 'cluster' | 'actors' | 'members' | 'programs' | FolderView;
 /** Of replicated folders. */
 export type FolderView = 'folders' | 'conflicts' | 'versions';
-const views: readonly View[] = ['cluster', 'actors', 'members', 'programs', 'folders', 'conflicts', 'versions'];
+const views: readonly PageView[] = ['cluster', 'actors', 'members', 'programs', 'folders', 'conflicts', 'versions'];
 const rights: readonly Rights[] = ['operator', 'viewer'];
 
-export class Address {
+export class PageAddress {
   #parts = $state.raw(read());
 
   constructor() {
@@ -25,7 +25,7 @@ export class Address {
     return found && { rights: found, seed: this.#parts.get(found) ?? '' };
   }
 
-  get view(): View {
+  get view(): PageView {
     const view = this.#parts.get('view');
     return views.find((one) => one === view) ?? 'cluster';
   }
@@ -46,7 +46,7 @@ export class Address {
   }
 
   /** An address for links. */
-  to(view: View, actor?: string): string {
+  to(view: PageView, actor?: string): string {
     return this.#with({ view, actor });
   }
 
@@ -62,7 +62,7 @@ export class Address {
     return `#${parts.toString().replaceAll('%2F', '/')}`;
   }
 
-  open(view: View, actor?: string): void {
+  open(view: PageView, actor?: string): void {
     location.hash = this.to(view, actor);
   }
 }

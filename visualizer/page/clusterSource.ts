@@ -1,9 +1,10 @@
 /** The actors of a cluster, as the page shows them one by one. */
 import { askVerb } from '../../bus/asks.ts';
+import type { LogLine } from '../../cluster/view.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { PageBus } from './bus.ts';
 import type { ClusterWatch } from './overview/clusterWatch.svelte.ts';
-import type { ActorAbout, ActorEvent, Envelope, LogLine, Preview, Source, Standing } from './source.ts';
+import type { ActorAbout, ActorEvent, ActorStanding, InspectionEnvelope, ShownPreview, Source } from './source.ts';
 
 /** A node publishes what an actor does for so long, unless it is asked again. */
 const leaseMs = 10_000;
@@ -22,8 +23,8 @@ const placeOf = (id: string) => {
 };
 
 /** The stored steps of an actor with a key, and its present state if that is newer. Live steps have no numbers, so these lose theirs. */
-const untilNow = (steps: PastSteps['steps'], value: unknown, context: unknown): readonly Envelope[] => {
-  const past: readonly Envelope[] = steps.map(({ number: _, ...step }) => step);
+const untilNow = (steps: PastSteps['steps'], value: unknown, context: unknown): readonly InspectionEnvelope[] => {
+  const past: readonly InspectionEnvelope[] = steps.map(({ number: _, ...step }) => step);
   if (JSON.stringify(past.at(-1)?.snapshot?.value) === JSON.stringify(value)) return past;
   const snapshot = { value, tags: [], context, status: 'active' };
   return [...past, { type: '@xstate.actor', atMs: Date.now(), snapshot }];
@@ -31,7 +32,7 @@ const untilNow = (steps: PastSteps['steps'], value: unknown, context: unknown): 
 
 interface PastSteps {
   readonly isKept: boolean;
-  readonly steps: readonly (Envelope & { readonly number: number })[];
+  readonly steps: readonly (InspectionEnvelope & { readonly number: number })[];
 }
 
 export class ClusterSource implements Source {
@@ -68,14 +69,14 @@ export class ClusterSource implements Source {
     };
   }
 
-  standingOf(id: string): Standing {
+  standingOf(id: string): ActorStanding {
     return this.#watch.standingOf(placeOf(id).child);
   }
 
-  watch(id: string, listener: (envelope: Envelope) => void): () => void {
+  watch(id: string, listener: (envelope: InspectionEnvelope) => void): () => void {
     const { node, actor, key } = placeOf(id);
     const unwatch = this.#bus.watch(node, (path, envelope) => {
-      const told = envelope as Envelope & { readonly key?: string };
+      const told = envelope as InspectionEnvelope & { readonly key?: string };
       if (path !== actor || told.key !== key) return;
       // A `stored` message of an actor with a key has its new state, but not the event that led there.
       if (key !== undefined && told.event?.type === 'stored') {
@@ -106,11 +107,11 @@ export class ClusterSource implements Source {
     return ((await this.#bus.past(`logs?of=${id}&since=${sinceMs}`)) ?? []) as readonly LogLine[];
   }
 
-  async preview(id: string, event: ActorEvent): Promise<Preview | undefined> {
+  async preview(id: string, event: ActorEvent): Promise<ShownPreview | undefined> {
     const { node, child, key } = placeOf(id);
     if (key !== undefined) return undefined;
     try {
-      return (await this.#bus.ask(node, 'actor.preview', { id: child, event })) as Preview;
+      return (await this.#bus.ask(node, 'actor.preview', { id: child, event })) as ShownPreview;
     } catch (error) {
       // Nodes of 0.1.0 cannot tell.
       if (error instanceof IsochronError && error.code === 'UNKNOWN_VERB') return undefined;

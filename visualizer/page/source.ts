@@ -1,7 +1,9 @@
 /** Where the page's actors live: in a cluster, or in programs that report to it. Both speak in the same way. */
+import type { LogLine } from '../../cluster/view.ts';
+import type { ReportedTransition } from '../chart/activity.ts';
 
 /** The state of an actor at one moment. */
-export interface Snapshot {
+export interface ShownSnapshot {
   readonly value: unknown;
   readonly tags: readonly string[];
   readonly context: unknown;
@@ -12,23 +14,14 @@ export interface Snapshot {
   readonly error?: unknown;
 }
 
-/** A transition that was taken: paths of states such as `following.hearing`. Without a target nothing was left. */
-export interface Taken {
-  readonly from: string;
-  readonly to: readonly string[];
-  readonly event: string;
-  /** Which of several that the state lists for the event. */
-  readonly branch?: number | undefined;
-}
-
 /** What a watched actor publishes; nodes of other versions may leave fields out or add some. */
-export interface Envelope {
+export interface InspectionEnvelope {
   /** `@xstate.actor`, `@xstate.event`, `@xstate.snapshot`, … */
   readonly type: string;
   readonly atMs: number;
   readonly event?: ActorEvent;
-  readonly snapshot?: Snapshot;
-  readonly taken?: readonly Taken[];
+  readonly snapshot?: ShownSnapshot;
+  readonly taken?: readonly ReportedTransition[];
   /** Why the event did not reach a played machine. */
   readonly refusal?: string;
   /** Steps that were left out before this one, because they came too fast. */
@@ -57,28 +50,22 @@ export interface ActorAbout {
   readonly definition: unknown;
   /** Events that people may send to it. */
   readonly operable: readonly string[];
-  readonly snapshot: Snapshot;
+  readonly snapshot: ShownSnapshot;
   /** It is played from a file, so that it can start again with other input. */
   readonly isPlayed?: boolean;
   /** Its last steps until now, the oldest first, where its side keeps them. */
-  readonly past?: readonly Envelope[];
+  readonly past?: readonly InspectionEnvelope[];
 }
 
 /** What an event would do now. */
-export interface Preview {
+export interface ShownPreview {
   readonly value: unknown;
   readonly changed: boolean;
-  readonly taken: readonly Taken[];
-}
-
-/** A line of a log, as JSON. */
-export interface LogLine {
-  readonly timeMs: number;
-  readonly text: string;
+  readonly taken: readonly ReportedTransition[];
 }
 
 /** Whether an actor runs now. Every view that calls it live asks here. */
-export type Standing =
+export type ActorStanding =
   | { readonly kind: 'live' }
   /** It does not run, and why. */
   | { readonly kind: 'over'; readonly text: string; readonly isBad: boolean }
@@ -107,14 +94,14 @@ export interface Source {
   readonly sendsAtOnce: boolean;
   /** @throws the reason why the actor cannot be shown */
   about(id: string): Promise<ActorAbout>;
-  standingOf(id: string): Standing;
+  standingOf(id: string): ActorStanding;
   /** Runs of its program that are kept, the newest first. */
   runsOf?(id: string): readonly ProgramRun[];
   /** Calls `listener` with each envelope until the returned function is called; goes on by itself after an interruption. */
-  watch(id: string, listener: (envelope: Envelope) => void): () => void;
+  watch(id: string, listener: (envelope: InspectionEnvelope) => void): () => void;
   send(id: string, event: ActorEvent): Promise<void>;
   /** What an actor or a whole node has written since then, the oldest first. Programs keep no logs. */
   logs?(id: string, sinceMs: number): Promise<readonly LogLine[]>;
   /** Undefined when the actor's side cannot tell. */
-  preview(id: string, event: ActorEvent): Promise<Preview | undefined>;
+  preview(id: string, event: ActorEvent): Promise<ShownPreview | undefined>;
 }

@@ -7,18 +7,18 @@ const hourMs = 3_600_000;
 const dayMs = 86_400_000;
 
 /** `3 s`, `4 min`, `2 h 10 min`, `1 day`, `3 days`. */
-export const duration = (ms: number): string => {
+export const roundedDuration = (ms: number): string => {
   if (ms < secondMs) return `${Math.max(0, Math.round(ms))} ms`;
   if (ms < minuteMs) return `${Math.floor(ms / secondMs)} s`;
   if (ms < hourMs) return `${Math.floor(ms / minuteMs)} min`;
   if (ms < dayMs) return `${Math.floor(ms / hourMs)} h ${Math.floor((ms % hourMs) / minuteMs)} min`;
-  return count(Math.floor(ms / dayMs), 'day');
+  return countText(Math.floor(ms / dayMs), 'day');
 };
 
 /** `250 ms`, `1.5 s`, `3 min`. */
 export const durationText = (ms: number): string => {
   if (ms < 1_000) return `${Math.round(ms)} ms`;
-  return ms < 60_000 ? `${(ms / 1_000).toFixed(1)} s` : duration(ms);
+  return ms < 60_000 ? `${(ms / 1_000).toFixed(1)} s` : roundedDuration(ms);
 };
 
 const two = (part: number): string => String(part).padStart(2, '0');
@@ -42,7 +42,7 @@ export const dateTime = (atMs: number): string => {
 };
 
 /** `850 B`, `12 KB`, `3.4 MB`: units of 1,000, as file managers show them. */
-export const bytes = (size: number): string => {
+export const fileSizeText = (size: number): string => {
   const units = ['B', 'KB', 'MB', 'GB', 'TB'];
   const power = Math.min(units.length - 1, Math.floor(Math.log10(Math.max(1, size)) / 3));
   const shown = size / 1_000 ** power;
@@ -53,13 +53,13 @@ const numbers = new Intl.NumberFormat();
 export const number = (n: number): string => numbers.format(n);
 
 /** `+0.4`, `−1.2`, with a minus as wide as the plus. */
-export const signed = (n: number, digits = 0): string => {
+export const withSign = (n: number, digits = 0): string => {
   const text = Math.abs(n).toFixed(digits);
   return Number(text) === 0 ? text : `${n > 0 ? '+' : '−'}${text}`;
 };
 
 /** `1 file`, `20,000 files`. */
-export const count = (n: number, noun: string): string => `${number(n)} ${noun}${n === 1 ? '' : 's'}`;
+export const countText = (n: number, noun: string): string => `${number(n)} ${noun}${n === 1 ? '' : 's'}`;
 
 /** Characters that show nothing, or turn the order of others around, as the command line writes them. */
 export const visible = (text: string, allowed = ''): string =>
@@ -122,7 +122,7 @@ export const eventText = (event: { readonly type: string } | undefined): string 
 };
 
 /** The fields of an event without its type. */
-export const fieldsText = ({ type: _, ...fields }: { readonly type: string }, room?: number): string => {
+export const eventFieldsText = ({ type: _, ...fields }: { readonly type: string }, room?: number): string => {
   const text = valueText(fields, room);
   return text === '{}' ? '' : text.replace(/^\{|\}$/g, '');
 };

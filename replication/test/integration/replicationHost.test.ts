@@ -12,7 +12,7 @@ import { until } from '../../../test/support/until.ts';
 import { FolderHost } from '../../host/folderHost.ts';
 import { readHostFile } from '../../host/hostFile.ts';
 import { accessOf } from '../../program/login.ts';
-import { ask } from '../../program/questions.ts';
+import { askRegion } from '../../program/questions.ts';
 import { readRegionFile } from '../../program/regionFile.ts';
 
 const cli = lastingCli();
@@ -70,14 +70,14 @@ test('one line lets several folders join, of which one only reads; whoever is re
   ben.signal('SIGTERM');
   expect((await ben.ended).stderr).toContain('removed');
   // As the page does.
-  const { people } = await ask(placeOf('anna'), { ask: 'people' }, { clock: createClock() });
+  const { people } = await askRegion(placeOf('anna'), { ask: 'people' }, { clock: createClock() });
   expect(people).toMatchObject([
     { region: 'anna', may: 'write', isSelf: true },
     { region: 'rita', may: 'read' },
   ]);
 
   // It was a mistake.
-  const { line } = await ask(placeOf('anna'), { ask: 'invite' }, { clock: createClock() });
+  const { line } = await askRegion(placeOf('anna'), { ask: 'invite' }, { clock: createClock() });
   cli.start(['replicate', 'join', placeOf('ben'), line]);
   expect(await arrives('ben', 'secret')).toBe('not for ben');
   expect(await arrives('anna', 'late')).toBe('');

@@ -15,7 +15,7 @@ import { until } from '../../../test/support/until.ts';
 import { hashOf } from '../../messages/change.ts';
 import { startRegion } from '../../program/region.ts';
 import { type Coordinator, natsCoordinator } from '../../server/coordinator.ts';
-import { explain } from '../../server/explain.ts';
+import { throwExplained } from '../../server/explain.ts';
 import { replicatedFolders } from '../support/replicatedFolders.ts';
 
 const storeMb = 12;
@@ -71,8 +71,8 @@ test('a server that answers, and stores nothing, is named with what to do', asyn
   const connection = await access().open();
   onTestFinished(() => connection.close());
   const silence = new TimeoutError();
-  await expect(explain(silence, connection)).rejects.toThrow(/its disk may be full.*make room/);
-  await expect(explain(silence, undefined)).rejects.toThrow('the NATS server does not answer');
+  await expect(throwExplained(silence, connection)).rejects.toThrow(/its disk may be full.*make room/);
+  await expect(throwExplained(silence, undefined)).rejects.toThrow('the NATS server does not answer');
 });
 
 test('a content is whole although the answer to its last message was lost', async () => {

@@ -18,7 +18,7 @@ import { NodeTables } from '../../../runtime/store/tables.ts';
 import type { Running } from '../../../test/support/cli.ts';
 import { treeOf } from '../../../test/support/trees.ts';
 import { until } from '../../../test/support/until.ts';
-import { Records, schema, tablesName } from '../../region/records.ts';
+import { RegionRecords, regionSchema, regionTablesName } from '../../region/records.ts';
 import type { replicatedFolders } from './replicatedFolders.ts';
 
 const clock = createClock();
@@ -143,7 +143,7 @@ const marksIn = (root: string): readonly string[] => {
       marks.push(markOf(readFileSync(join(entry.parentPath, entry.name), 'utf8')));
   }
   const tables = new NodeTables((name) => join(root, '.isochron', `${name}.sqlite`), clock);
-  const records = new Records(tables.open(tablesName, schema));
+  const records = new RegionRecords(tables.open(regionTablesName, regionSchema));
   for (const { versions } of records.conflicts(-1))
     for (const { file } of versions) if (file.data !== undefined) marks.push(markOf(Buffer.from(file.data).toString()));
   tables.close();

@@ -12,14 +12,14 @@ import type { Clock, Tables } from '../../../runtime/world.ts';
 import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { NodeDisk } from '../../disk/nodeDisk.ts';
 import { hashOf } from '../../messages/change.ts';
-import type { Found } from '../../region/comparing.ts';
+import type { FoundFile } from '../../region/comparing.ts';
 import { showOthers } from '../../region/openDocuments.ts';
 import { passOn } from '../../region/passingOn.ts';
-import { decideAll, detect, fetch, join } from '../../region/receiving.ts';
+import { decideAll, detect, fetch, joinShare } from '../../region/receiving.ts';
 import { openReplica } from '../../region/replica.ts';
 import { scanAll } from '../../region/scanning.ts';
-import { push, supply } from '../../region/sending.ts';
-import { createSite, type FolderSite, type Site, type Strategy } from '../../region/site.ts';
+import { pushQueued, supply } from '../../region/sending.ts';
+import { type ConflictStrategy, createSite, type FolderSite, type Site } from '../../region/site.ts';
 import { tellState } from '../../region/status.ts';
 import { applyDue } from '../../region/writing.ts';
 import { Meeting } from './meeting.ts';
@@ -63,7 +63,7 @@ export const write = async ({ site }: Member, path: string): Promise<void> => {
   const data = utf8(path);
   const about = { size: data.length, hash: hashOf(data), data, modifiedMs: 1, isExecutable: false };
   await clock.advance(1_000);
-  await site.replica.write([{ file: { path, kind: 'file', ...about }, stamp: path } satisfies Found]);
+  await site.replica.write([{ file: { path, kind: 'file', ...about }, stamp: path } satisfies FoundFile]);
 };
 
 /** One round of each, as after a start. */
@@ -76,11 +76,11 @@ const exchangeOne = async ({ site, world }: Member): Promise<void> => {
   const hasDisk = site.disk !== undefined;
   const own = site as FolderSite;
   if (hasDisk) await scanAll(world, own, signal);
-  await join(world, site);
+  await joinShare(world, site);
   await fetch(world, site);
   await detect(world, site);
   if (hasDisk) while (await applyDue(world, own, 1_000, signal));
-  await push(world, site, 1_000, signal);
+  await pushQueued(world, site, 1_000, signal);
   await clock.advance(10_000);
   await tellState(world, site);
   if (hasDisk) await showOthers(world, own);
@@ -97,7 +97,7 @@ export const pairOf = () => {
 };
 
 /** The same, and they decide their conflicts. */
-export const decidingPair = (strategy: Strategy = 'lww') => {
+export const decidingPair = (strategy: ConflictStrategy = 'lww') => {
   const pair = pairOf();
   const turn = async (one: Member): Promise<void> => {
     Object.assign(one.site, { strategy });

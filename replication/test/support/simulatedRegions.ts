@@ -20,9 +20,9 @@ import { NodeDisk } from '../../disk/nodeDisk.ts';
 import { withKey } from '../../program/login.ts';
 import { replicationTree } from '../../region/actors.ts';
 import type { Disk } from '../../region/disk.ts';
-import { schema } from '../../region/records.ts';
+import { regionSchema } from '../../region/records.ts';
 import { openReplica, type Replica } from '../../region/replica.ts';
-import { createSite, type Strategy } from '../../region/site.ts';
+import { type ConflictStrategy, createSite } from '../../region/site.ts';
 import { Meeting } from './meeting.ts';
 
 export interface Simulated {
@@ -30,7 +30,7 @@ export interface Simulated {
   readonly regions: number;
   readonly files: number;
   readonly hours: number;
-  readonly strategy: Strategy;
+  readonly strategy: ConflictStrategy;
   /** Of an encrypted share, hex. */
   readonly shareKey?: string;
 }
@@ -131,7 +131,7 @@ export const simulate = async ({ files, hours, regions, seed, shareKey, strategy
     const about = { cluster: 'files', node: name, role: 'validator', clock: own, random } as const;
     const bus = new MemoryHub({ clock: own }).connect(about);
     const world = createWorld({ name, clock: own, random, bus, store: createMemoryStore() });
-    const tables = openTables(':memory:', { clock: own, schema });
+    const tables = openTables(':memory:', { clock: own, schema: regionSchema });
     return { name, folder, tables, world, life: 0, isOnline: true, isFull: false, system: undefined };
   };
   const all = Array.from({ length: regions }, (_, at) => create(at));

@@ -5,9 +5,9 @@ import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths, transitionOf, transitionsOf } from '../../chart/activity.ts';
 import type { Layout } from '../../chart/layOut.ts';
 import { readStatechart, type Statechart, within } from '../../chart/statechart.ts';
-import type { Address } from '../address.svelte.ts';
+import type { PageAddress } from '../address.svelte.ts';
 import RunsView from '../programs/RunsView.svelte';
-import type { Source, Standing } from '../source.ts';
+import type { ActorStanding, Source } from '../source.ts';
 import { guardText } from '../text.ts';
 import type { ActorRow } from '../tree/rows.ts';
 import ChartView from './ChartView.svelte';
@@ -20,18 +20,18 @@ import { layoutOf } from './layouts.ts';
 import Outline from './Outline.svelte';
 import QuickEvents from './QuickEvents.svelte';
 import RunStrip from './RunStrip.svelte';
-import { arrivalAt, errorLine, runningDelays, stopAt, takenIn } from './readSteps.ts';
-import { Recorder } from './recorder.svelte.ts';
+import { arrivalAt, errorLine, runningDelays, stopAt, takenBetweenSteps } from './readSteps.ts';
+import { StepRecorder } from './recorder.svelte.ts';
 import SaveMenu from './SaveMenu.svelte';
 import SendForm from './SendForm.svelte';
 import SequenceView from './SequenceView.svelte';
 import StepList from './StepList.svelte';
 import type { Selection } from './sheet.svelte.ts';
 import TimeBar from './TimeBar.svelte';
-import type { Trace, Traced } from './trace.ts';
+import type { ActorTrace, Traced } from './trace.ts';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly source: Source;
   readonly id: string;
   /** All actors that this one may be shown beside. */
@@ -57,7 +57,7 @@ const panes: Readonly<Record<string, string>> = $derived({
   ...(source.logs === undefined ? {} : { log: 'Log' }),
 });
 
-let recorder = $state.raw(new Recorder());
+let recorder = $state.raw(new StepRecorder());
 /** The machine of an open trace. */
 let traced = $state.raw<Traced>();
 let trouble = $state.raw('');
@@ -75,13 +75,13 @@ let planned = $state.raw<readonly string[]>([]);
 let nowMs = $state.raw(Date.now());
 
 $effect(() => {
-  const next = new Recorder();
+  const next = new StepRecorder();
   recorder = next;
   [traced, layout, selection, trouble, eventType] = [undefined, undefined, undefined, '', ''];
   return next.follow(source, id);
 });
 const live = $derived(recorder.about);
-const standing = $derived.by((): Standing => {
+const standing = $derived.by((): ActorStanding => {
   const known = source.standingOf(id);
   const isUnread = known.kind === 'live' && live === undefined && recorder.trouble !== '';
   return isUnread ? { kind: 'over', text: `cannot show it: ${recorder.trouble}`, isBad: true } : known;
@@ -128,7 +128,7 @@ const value = $derived(snapshot?.value);
 const active = $derived(activePaths(value));
 const arrival = $derived(arrivalAt(recorder.steps, recorder.index));
 const takenAt = (index: number) =>
-  chart === undefined ? [] : takenIn(chart, recorder.steps[index - 1], recorder.steps[index]);
+  chart === undefined ? [] : takenBetweenSteps(chart, recorder.steps[index - 1], recorder.steps[index]);
 const taken = $derived(takenAt(arrival));
 /** The guards that decided, for the lines of the chart. */
 const guards = $derived(
@@ -182,7 +182,7 @@ const tryEvent = (type: string): void => {
   eventType = type;
   pane = 'send';
 };
-const open = (trace: Trace): void => {
+const open = (trace: ActorTrace): void => {
   traced = trace.about;
   recorder.open(trace.envelopes);
 };

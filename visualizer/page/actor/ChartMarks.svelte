@@ -1,14 +1,14 @@
 <script lang="ts">
+import type { ReportedTransition } from '../../chart/activity.ts';
 /** What lies over the drawing: names of states while their own are too small, guards that decided, and delays that run. */
 import { isTaken } from '../../chart/activity.ts';
 import type { PlacedBox, PlacedLink } from '../../chart/layOut.ts';
-import type { Taken } from '../source.ts';
 import type { Running } from './readSteps.ts';
 
 interface Props {
   readonly boxes: readonly PlacedBox[];
   readonly links: readonly PlacedLink[];
-  readonly guards: readonly (Taken & { readonly text: string })[];
+  readonly guards: readonly (ReportedTransition & { readonly text: string })[];
   readonly active: readonly string[];
   readonly timers: readonly Running[];
   readonly scale: number;

@@ -1,10 +1,10 @@
 <script lang="ts">
 /** The drawing of a machine. It lights what is active, and can be dragged, zoomed and walked through with keys. */
 import { untrack } from 'svelte';
+import type { ReportedTransition } from '../../chart/activity.ts';
 import { isTaken } from '../../chart/activity.ts';
 import { chartSvg } from '../../chart/chartSvg.ts';
 import type { Layout } from '../../chart/layOut.ts';
-import type { Taken } from '../source.ts';
 import ChartMarks from './ChartMarks.svelte';
 import Minimap from './Minimap.svelte';
 import type { Running } from './readSteps.ts';
@@ -13,11 +13,11 @@ import {
   type Camera,
   type Direction,
   fitted,
-  isWhole,
   neighbour,
   type Selection,
   Sheet,
   showing,
+  showsWholeChart,
   touches,
 } from './sheet.svelte.ts';
 
@@ -26,11 +26,11 @@ interface Props {
   readonly theme: 'light' | 'dark';
   readonly active: readonly string[];
   /** What led to the present state. */
-  readonly taken: readonly Taken[];
+  readonly taken: readonly ReportedTransition[];
   /** The guards that decided it. */
-  readonly guards: readonly (Taken & { readonly text: string })[];
+  readonly guards: readonly (ReportedTransition & { readonly text: string })[];
   /** What has just happened; a new list each time. */
-  readonly flashes: readonly Taken[];
+  readonly flashes: readonly ReportedTransition[];
   /** Paths of the states that an event would lead to. */
   readonly planned: readonly string[];
   readonly timers: readonly Running[];
@@ -248,7 +248,7 @@ const pressed =
     <button aria-label="Zoom out" title="Zoom out (-)" onclick={sheet.zoomOut}>−</button>
     <button title="Show all of it (0)" onclick={sheet.fit}>Fit</button>
   </div>
-  {#if sheet.window.width > 0 && !isWhole(sheet.camera, layout, sheet.window)}
+  {#if sheet.window.width > 0 && !showsWholeChart(sheet.camera, layout, sheet.window)}
     <Minimap {layout} {active} camera={sheet.camera} size={sheet.window} onmove={sheet.move} />
   {/if}
 </section>

@@ -1,13 +1,13 @@
 <script lang="ts">
 /** What an actor knew at the moment that is shown, after which event, and what has changed with it. */
-import type { Snapshot } from '../source.ts';
+import type { ShownSnapshot } from '../source.ts';
 import { ownStackOf } from './readSteps.ts';
-import type { Recorder } from './recorder.svelte.ts';
+import type { StepRecorder } from './recorder.svelte.ts';
 import ValueTree from './ValueTree.svelte';
 
 interface Props {
-  readonly recorder: Recorder;
-  readonly snapshot: Snapshot;
+  readonly recorder: StepRecorder;
+  readonly snapshot: ShownSnapshot;
   /** Shows all changes of a field, such as `cart.total`. */
   readonly onfollow: (path: string) => void;
 }

@@ -1,7 +1,8 @@
 <script lang="ts">
+import type { LogLine } from '../../../cluster/view.ts';
 /** What the actor, or all of its node, has written. An older step that people look at shows the lines of its time. */
-import type { LogLine, Source } from '../source.ts';
-import { clockText, fieldsText } from '../text.ts';
+import type { Source } from '../source.ts';
+import { clockText, eventFieldsText } from '../text.ts';
 import Rows from './Rows.svelte';
 
 interface Props {
@@ -34,7 +35,7 @@ const chosen = $derived(atMs === undefined ? undefined : lines?.findLast(({ time
 const lineOf = ({ timeMs, text }: LogLine, number: number): Line => {
   try {
     const { time: _, level, node: _node, actor, action, ...fields } = JSON.parse(text);
-    const more = fieldsText({ type: '', ...(isWhole && actor !== undefined && { actor }), ...fields }, 1_000);
+    const more = eventFieldsText({ type: '', ...(isWhole && actor !== undefined && { actor }), ...fields }, 1_000);
     return { number, timeMs, level: String(level), action: String(action), fields: more };
   } catch {
     // What a process wrote when it crashed is plain text.

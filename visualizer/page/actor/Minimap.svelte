@@ -1,6 +1,6 @@
 <script lang="ts">
 import type { Layout } from '../../chart/layOut.ts';
-import { type Camera, type Size, visible } from './sheet.svelte.ts';
+import { type Camera, type Size, visiblePart } from './sheet.svelte.ts';
 
 interface Props {
   readonly layout: Layout;
@@ -17,7 +17,7 @@ const scale = $derived(Math.min(widest / layout.width, highest / layout.height))
 const line = $derived(2 / scale);
 /** The part of the chart that is seen. All of the frame lies inside the map, however far people drag the chart. */
 const frame = $derived.by(() => {
-  const { x, y, width, height } = visible(camera, size);
+  const { x, y, width, height } = visiblePart(camera, size);
   const [left, top] = [Math.max(x, 0) + line / 2, Math.max(y, 0) + line / 2];
   const [right, bottom] = [Math.min(x + width, layout.width), Math.min(y + height, layout.height)];
   return {

@@ -1,14 +1,14 @@
 <script lang="ts">
 /** How it is with the actor that is shown, when it does not run, and the ways to the other runs of its program. */
-import type { Address } from '../address.svelte.ts';
-import type { ProgramRun, Standing } from '../source.ts';
+import type { PageAddress } from '../address.svelte.ts';
+import type { ActorStanding, ProgramRun } from '../source.ts';
 import { dateTime } from '../text.ts';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   /** The node or the program. */
   readonly name: string;
-  readonly standing: Standing;
+  readonly standing: ActorStanding;
   /** The newest first. */
   readonly runs: readonly ProgramRun[];
   /** The run that is shown. */

@@ -7,7 +7,7 @@ import type { Layout } from '../../chart/layOut.ts';
 import { mermaidOf } from '../../chart/mermaid.ts';
 import type { Statechart } from '../../chart/statechart.ts';
 import type { Step } from './history.ts';
-import { pageText, readTrace, type Trace, type Traced, testText, traceText } from './trace.ts';
+import { type ActorTrace, pageText, readTrace, type Traced, testText, traceText } from './trace.ts';
 
 interface Props {
   readonly title: string;
@@ -17,7 +17,7 @@ interface Props {
   readonly theme: 'light' | 'dark';
   readonly active: readonly string[];
   readonly steps: readonly Step[];
-  readonly onopen: (trace: Trace) => void;
+  readonly onopen: (trace: ActorTrace) => void;
   readonly ontrouble: (sentence: string) => void;
 }
 const { title, about, chart, layout, theme, active, steps, onopen, ontrouble }: Props = $props();

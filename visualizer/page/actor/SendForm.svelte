@@ -5,8 +5,8 @@ import { errorText } from '../../../protocol/errors.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths, transitionsOf } from '../../chart/activity.ts';
 import type { Statechart } from '../../chart/statechart.ts';
-import type { ActorAbout, ActorEvent, Preview, Source } from '../source.ts';
-import { type Choice, choicesOf, draftOf, exampleOf, expectationsOf } from './eventDraft.ts';
+import type { ActorAbout, ActorEvent, ShownPreview, Source } from '../source.ts';
+import { choicesOf, type EventChoice, eventDraftOf, exampleOf, expectationsOf } from './eventDraft.ts';
 import type { Step } from './history.ts';
 
 interface Props {
@@ -30,7 +30,7 @@ const pauseMs = 250;
 const againMs = 1_000;
 
 let fields = $state('{}');
-let preview = $state.raw<Preview>();
+let preview = $state.raw<ShownPreview>();
 let trouble = $state.raw('');
 let sent = $state.raw('');
 let isSending = $state.raw(false);
@@ -43,7 +43,7 @@ const groups = $derived([
   { title: 'Other actors send; to look ahead only', choices: choices.filter(({ isOperable }) => !isOperable) },
 ]);
 const isOperable = $derived(about.operable.includes(type));
-const draft = $derived(draftOf(type, fields));
+const draft = $derived(eventDraftOf(type, fields));
 const expected = $derived(expectationsOf(type, transitions));
 
 $effect(() => {
@@ -93,7 +93,7 @@ $effect(() => {
 });
 $effect(() => () => onpreview([]));
 
-const show = (found: Preview | undefined): void => {
+const show = (found: ShownPreview | undefined): void => {
   preview = found;
   onpreview(found?.changed === true ? activePaths(found.value) : []);
 };
@@ -121,7 +121,7 @@ const onsubmit = (submitted: SubmitEvent): void => {
 let input = $state('{}');
 const startAgain = (submitted: SubmitEvent): void => {
   submitted.preventDefault();
-  const given = draftOf('xstate.init', `{"input": ${input}}`);
+  const given = eventDraftOf('xstate.init', `{"input": ${input}}`);
   if ('event' in given) void send(given.event);
   else trouble = given.trouble;
 };
@@ -130,7 +130,7 @@ const choose = (next: string): void => {
   sent = '';
   ontype(next);
 };
-const titleOf = ({ type: name, isHandled }: Choice): string => (isHandled ? name : `${name} (ignored now)`);
+const titleOf = ({ type: name, isHandled }: EventChoice): string => (isHandled ? name : `${name} (ignored now)`);
 </script>
 
 {#if choices.length === 0}

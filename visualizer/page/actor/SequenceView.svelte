@@ -3,12 +3,12 @@
 import { readStatechart, type Statechart } from '../../chart/statechart.ts';
 import Search from '../Search.svelte';
 import type { Source } from '../source.ts';
-import { clockText, fieldsText } from '../text.ts';
+import { clockText, eventFieldsText } from '../text.ts';
 import type { ActorRow } from '../tree/rows.ts';
 import type { Step } from './history.ts';
 import Rows from './Rows.svelte';
-import { enteredText, type Message, messagesIn, participantsOf, unknownSender } from './readSteps.ts';
-import { Recorder } from './recorder.svelte.ts';
+import { enteredText, participantsOf, type SequenceMessage, sequenceMessagesIn, unknownSender } from './readSteps.ts';
+import { StepRecorder } from './recorder.svelte.ts';
 
 interface Props {
   readonly name: string;
@@ -34,10 +34,12 @@ let width = $state.raw(0);
 // ── Other actors ────────────────────────────────────────────────────────────
 
 let isAdding = $state.raw(false);
-let others = $state.raw<readonly { readonly id: string; readonly recorder: Recorder; readonly end: () => void }[]>([]);
+let others = $state.raw<readonly { readonly id: string; readonly recorder: StepRecorder; readonly end: () => void }[]>(
+  [],
+);
 
 const add = (id: string): void => {
-  const recorder = new Recorder();
+  const recorder = new StepRecorder();
   others = [...others, { id, recorder, end: recorder.follow(source, id) }];
 };
 const remove = (participant: string): void => {
@@ -48,15 +50,15 @@ $effect(() => () => {
   for (const { end } of others) end();
 });
 
-const messagesOf = ({ about, steps }: Recorder): readonly Message[] => {
+const messagesOf = ({ about, steps }: StepRecorder): readonly SequenceMessage[] => {
   if (about === undefined) return [];
   const { name, actor, definition } = about;
-  return messagesIn(name, definition == null ? undefined : readStatechart(definition, actor), steps);
+  return sequenceMessagesIn(name, definition == null ? undefined : readStatechart(definition, actor), steps);
 };
 
 // ── The diagram ─────────────────────────────────────────────────────────────
 
-const own = $derived(messagesIn(name, chart, steps));
+const own = $derived(sequenceMessagesIn(name, chart, steps));
 const messages = $derived(
   others.length === 0
     ? own
@@ -64,7 +66,7 @@ const messages = $derived(
 );
 let isReading = $state(false);
 /** The messages stay as they are while people read further up. */
-let shown = $state.raw<readonly Message[]>([]);
+let shown = $state.raw<readonly SequenceMessage[]>([]);
 $effect.pre(() => {
   if (!isReading || chosen !== undefined) shown = messages;
 });
@@ -131,10 +133,10 @@ const chosenMessage = $derived(chosen && messages.find(({ step }) => step === ch
           kind,
           before,
           isIgnored,
-        }: Message)}
+        }: SequenceMessage)}
           {@const [start, end] = [middle(from), middle(to)]}
           {@const state = ['start', 'stop'].includes(kind) ? '' : enteredText(before, step.snapshot.value)}
-          {@const fields = kind === 'event' && step.event !== undefined ? fieldsText(step.event, 80) : ''}
+          {@const fields = kind === 'event' && step.event !== undefined ? eventFieldsText(step.event, 80) : ''}
           <button
             class="message quiet {kind}"
             tabindex="-1"

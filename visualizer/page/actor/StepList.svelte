@@ -1,10 +1,10 @@
 <script lang="ts">
 /** What the actor handles, as it comes. */
 import type { Statechart } from '../../chart/statechart.ts';
-import { clockText, eventText, fieldsText, valueText } from '../text.ts';
+import { clockText, eventFieldsText, eventText, valueText } from '../text.ts';
 import type { Step } from './history.ts';
 import Rows from './Rows.svelte';
-import { enteredText, fieldAt, filterOf, outcomeOf } from './readSteps.ts';
+import { enteredText, fieldAt, filterOf, stepOutcomeOf } from './readSteps.ts';
 
 interface Props {
   readonly chart: Statechart | undefined;
@@ -81,7 +81,7 @@ const hide = (type: string): void => {
   }: Row)}
     {@const state = enteredText(before?.snapshot.value, step.snapshot.value)}
     {@const { event, dropped, atMs } = step}
-    {@const outcome = outcomeOf(chart, before, step)}
+    {@const outcome = stepOutcomeOf(chart, before, step)}
     <div class={`row ${outcome.kind}`} class:chosen={step === chosen} data-step={step.number}>
       <button class="quiet" tabindex="-1" aria-current={step === chosen} onclick={() => onchoose(step)}>
         <time>{clockText(atMs)}</time>
@@ -100,7 +100,7 @@ const hide = (type: string): void => {
           {#if state !== ''}
             <span class="state">→ {state}</span>
           {/if}
-          <span class="fields">{event === undefined ? '' : fieldsText(event)}</span>
+          <span class="fields">{event === undefined ? '' : eventFieldsText(event)}</span>
         {/if}
       </button>
       {#if event !== undefined}

@@ -1,20 +1,20 @@
 <script lang="ts">
 /** Steps back and forth through what happened. */
-import type { Standing } from '../source.ts';
+import type { ActorStanding } from '../source.ts';
 import { clockText } from '../text.ts';
 import type { Step } from './history.ts';
 import type { Stop } from './readSteps.ts';
-import type { Recorder } from './recorder.svelte.ts';
+import type { StepRecorder } from './recorder.svelte.ts';
 
 interface Props {
-  readonly recorder: Recorder;
+  readonly recorder: StepRecorder;
   /** The steps that fit the filter: others are passed over. */
   readonly found: readonly { readonly step: Step }[];
   /** An event, a state or a condition at which the page stops. */
   stop: string;
   /** What the page made of it. */
   readonly place: Stop;
-  readonly standing: Standing;
+  readonly standing: ActorStanding;
   /** Lets a played machine go on from the step that is shown. */
   readonly ongoon: (() => void) | undefined;
 }

@@ -4,7 +4,7 @@
  */
 
 /** What a condition can name. A name that is none of these is a field of the context. */
-export interface Moment {
+export interface ConditionScope {
   readonly context: unknown;
   readonly event: unknown;
   /** The state value. */
@@ -12,13 +12,13 @@ export interface Moment {
 }
 
 interface Reader {
-  (moment: Moment): unknown;
+  (moment: ConditionScope): unknown;
   /** A name that stands alone. */
   readonly word?: string;
 }
 
 interface Condition {
-  readonly holds: (moment: Moment) => boolean;
+  readonly holds: (moment: ConditionScope) => boolean;
   /** The names that it begins with, such as `context`, `event` or a field. */
   readonly names: readonly string[];
 }
@@ -168,7 +168,7 @@ const named = (name: string): Reader => {
   if (Object.hasOwn(constants, name)) return () => constants[name];
   if (name === 'context') return ({ context }) => fieldOf(context, name) ?? context;
   if (name === 'event' || name === 'state') return (moment) => fieldOf(moment.context, name) ?? moment[name];
-  return Object.assign(({ context }: Moment) => fieldOf(context, name), { word: name });
+  return Object.assign(({ context }: ConditionScope) => fieldOf(context, name), { word: name });
 };
 
 /** `.name`, `?.name`, `[0]` and `['a name']` after a value. */

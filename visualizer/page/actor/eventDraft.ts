@@ -5,9 +5,9 @@ import type { ActorEvent } from '../source.ts';
 import { guardText } from '../text.ts';
 import type { Step } from './history.ts';
 
-export type Draft = { readonly event: ActorEvent } | { readonly trouble: string };
+export type EventDraft = { readonly event: ActorEvent } | { readonly trouble: string };
 
-export const draftOf = (type: string, fields: string): Draft => {
+export const eventDraftOf = (type: string, fields: string): EventDraft => {
   if (fields.trim() === '') return { event: { type } };
   let value: unknown;
   try {
@@ -42,7 +42,7 @@ export const exampleOf = (type: string, steps: readonly Step[]): string => {
   return JSON.stringify(fields, null, 2);
 };
 
-export interface Choice {
+export interface EventChoice {
   readonly type: string;
   readonly isOperable: boolean;
   /** The present state handles it. */
@@ -50,12 +50,12 @@ export interface Choice {
 }
 
 /** Events that people may send come first, then those that the state handles now. */
-export const choicesOf = (operable: readonly string[], transitions: readonly Transition[]): readonly Choice[] => {
+export const choicesOf = (operable: readonly string[], transitions: readonly Transition[]): readonly EventChoice[] => {
   const handled = new Set(transitions.map(({ event }) => event));
   const sent = transitions.filter(({ kind }) => kind === 'event').map(({ event }) => event);
   const types = [...new Set([...operable, ...sent])].filter((type) => !type.includes('*'));
   const choices = types.map((type) => ({ type, isOperable: operable.includes(type), isHandled: handled.has(type) }));
-  const rank = ({ isOperable, isHandled }: Choice): number => (isOperable ? 0 : 2) + (isHandled ? 0 : 1);
+  const rank = ({ isOperable, isHandled }: EventChoice): number => (isOperable ? 0 : 2) + (isHandled ? 0 : 1);
   return choices.toSorted((one, other) => rank(one) - rank(other));
 };
 

@@ -1,5 +1,7 @@
 /** The last steps of an actor, within a bound: what it handled, and where that led. */
-import type { ActorEvent, Envelope, Snapshot, Taken } from '../source.ts';
+
+import type { ReportedTransition } from '../../chart/activity.ts';
+import type { ActorEvent, InspectionEnvelope, ShownSnapshot } from '../source.ts';
 
 export interface Step {
   /** Counts on while older steps are forgotten. */
@@ -10,9 +12,9 @@ export interface Step {
   readonly event: ActorEvent | undefined;
   /** Who sent the event, where the actor's side can tell. */
   readonly source: string | undefined;
-  readonly snapshot: Snapshot;
+  readonly snapshot: ShownSnapshot;
   /** Missing when the actor's side does not tell. */
-  readonly taken: readonly Taken[] | undefined;
+  readonly taken: readonly ReportedTransition[] | undefined;
   /** Why the event did not reach a played machine. */
   readonly refusal: string | undefined;
   /** Steps that were left out before this one. */
@@ -25,9 +27,9 @@ export interface Step {
 /** About as much as a person scrolls through; at 500 steps a second it is four seconds. */
 export const stepsMax = 2_000;
 /** Large contexts that change in every step leave room for fewer steps. */
-export const bytesMax = 20 * 1024 * 1024;
+export const stepsBytesMax = 20 * 1024 * 1024;
 
-export class History {
+export class StepHistory {
   #steps: Step[] = [];
   #bytes = 0;
   #count = 0;
@@ -44,7 +46,7 @@ export class History {
     return this.#count;
   }
 
-  add(envelope: Envelope): void {
+  add(envelope: InspectionEnvelope): void {
     const { type, atMs, event, snapshot, taken, refusal, dropped = 0 } = envelope;
     // Apart from the sender, the `@xstate.snapshot` that follows says the same.
     if (type === '@xstate.event') this.#source = envelope.sender ?? envelope.source;
@@ -77,12 +79,12 @@ export class History {
     this.#push({ ...last, ...next, bytes: last.bytes + next.bytes });
   }
 
-  #shared(snapshot: Snapshot, last: Step | undefined): Pick<Step, 'snapshot' | 'isBehind' | 'bytes'> {
+  #shared(snapshot: ShownSnapshot, last: Step | undefined): Pick<Step, 'snapshot' | 'isBehind' | 'bytes'> {
     const isBehind = !Object.hasOwn(snapshot, 'context');
     const { value, tags = [], status = 'active', output, error } = snapshot;
     const context = isBehind ? last?.snapshot.context : snapshot.context;
     const shared = share(last?.snapshot, { value, tags, status, context, output, error });
-    return { snapshot: shared.value as Snapshot, isBehind, bytes: shared.bytes };
+    return { snapshot: shared.value as ShownSnapshot, isBehind, bytes: shared.bytes };
   }
 
   #push(step: Step): void {
@@ -93,7 +95,7 @@ export class History {
   #forget(): void {
     let first = Math.max(0, this.#steps.length - stepsMax);
     for (const { bytes } of this.#steps.slice(0, first)) this.#bytes -= bytes;
-    for (; this.#bytes > bytesMax && first < this.#steps.length - 1; first += 1) {
+    for (; this.#bytes > stepsBytesMax && first < this.#steps.length - 1; first += 1) {
       this.#bytes -= this.#steps[first]?.bytes ?? 0;
     }
     if (first > 0) this.#steps.splice(0, first);

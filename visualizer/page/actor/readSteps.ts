@@ -1,17 +1,21 @@
 /** What the steps of an actor tell: the transitions it took, the delays that run, and who told it what. */
 import { errorText } from '../../../protocol/errors.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
+import type { ReportedTransition } from '../../chart/activity.ts';
 import { activePaths, isInside, matches, transitionOf, transitionsOf } from '../../chart/activity.ts';
 import { type State, type Statechart, within } from '../../chart/statechart.ts';
-import type { Taken } from '../source.ts';
-import { eventText, fieldsText, guardText, valueText } from '../text.ts';
+import { eventFieldsText, eventText, guardText, valueText } from '../text.ts';
 import { readCondition } from './condition.ts';
 import type { Step } from './history.ts';
 
 // ── Transitions ──────────────────────────────────────────────────────────────
 
 /** What led from one step to the next. */
-export const takenIn = (chart: Statechart, before: Step | undefined, step: Step | undefined): readonly Taken[] => {
+export const takenBetweenSteps = (
+  chart: Statechart,
+  before: Step | undefined,
+  step: Step | undefined,
+): readonly ReportedTransition[] => {
   if (step?.taken !== undefined) return step.taken;
   if (before === undefined || step?.event === undefined) return [];
   const { type } = step.event;
@@ -33,7 +37,7 @@ export interface StepOutcome {
   readonly text: string;
 }
 
-export const outcomeOf = (chart: Statechart | undefined, before: Step | undefined, step: Step): StepOutcome => {
+export const stepOutcomeOf = (chart: Statechart | undefined, before: Step | undefined, step: Step): StepOutcome => {
   const { event, refusal, snapshot, taken } = step;
   if (snapshot.status === 'error' && before?.snapshot.status !== 'error')
     return { kind: 'failed', text: errorLine(snapshot.error) };
@@ -52,7 +56,7 @@ export const outcomeOf = (chart: Statechart | undefined, before: Step | undefine
 };
 
 /** `[isLong]`, `[else]`: the guards of the branches that were taken. */
-const guardsIn = (chart: Statechart, taken: readonly Taken[]): readonly string[] =>
+const guardsIn = (chart: Statechart, taken: readonly ReportedTransition[]): readonly string[] =>
   taken.flatMap((one) => {
     const transition = transitionOf(chart, one);
     return transition === undefined ? [] : guardText(transition) || [];
@@ -179,7 +183,7 @@ const isEntry = (chart: Statechart, steps: readonly Step[], index: number, path:
 };
 
 /** Whether a transition leaves `path` if that is active, as XState decides it. */
-export const reenters = (chart: Statechart, taken: Taken, path: string): boolean => {
+export const reenters = (chart: Statechart, taken: ReportedTransition, path: string): boolean => {
   const { from, to, event } = taken;
   if (to.length === 0 || path === '') return false;
   const source = within(chart.root).find((state) => state.path === from);
@@ -265,7 +269,7 @@ const isKnown = (name: string, context: unknown): boolean =>
 
 // ── Messages ─────────────────────────────────────────────────────────────────
 
-export interface Message {
+export interface SequenceMessage {
   readonly key: string;
   /** The step that it belongs to. */
   readonly step: Step;
@@ -284,10 +288,14 @@ export interface Message {
 export const unknownSender = '(sender not known)';
 
 /** Steps do not change: each is read once, however often a diagram is drawn. */
-const told = new WeakMap<Step, readonly Message[]>();
+const told = new WeakMap<Step, readonly SequenceMessage[]>();
 
 /** @param self name of the actor in the diagram */
-export const messagesIn = (self: string, chart: Statechart | undefined, steps: readonly Step[]): readonly Message[] => {
+export const sequenceMessagesIn = (
+  self: string,
+  chart: Statechart | undefined,
+  steps: readonly Step[],
+): readonly SequenceMessage[] => {
   const works = worksIn(chart);
   return steps.flatMap((step, i) => {
     const known = told.get(step) ?? messagesAt(self, works, steps, i).map((one) => marked(one, chart, steps[i - 1]));
@@ -296,12 +304,17 @@ export const messagesIn = (self: string, chart: Statechart | undefined, steps: r
   });
 };
 
-const marked = (message: Message, chart: Statechart | undefined, before: Step | undefined): Message =>
-  message.kind === 'event' && outcomeOf(chart, before, message.step).kind === 'ignored'
+const marked = (message: SequenceMessage, chart: Statechart | undefined, before: Step | undefined): SequenceMessage =>
+  message.kind === 'event' && stepOutcomeOf(chart, before, message.step).kind === 'ignored'
     ? { ...message, isIgnored: true }
     : message;
 
-const messagesAt = (self: string, works: readonly Work[], steps: readonly Step[], i: number): readonly Message[] => {
+const messagesAt = (
+  self: string,
+  works: readonly Work[],
+  steps: readonly Step[],
+  i: number,
+): readonly SequenceMessage[] => {
   const step = steps[i];
   if (step === undefined) return [];
   const value = steps[i - 1]?.snapshot.value;
@@ -310,7 +323,7 @@ const messagesAt = (self: string, works: readonly Work[], steps: readonly Step[]
   const [before, after] = [activePaths(value), activePaths(step.snapshot.value)];
   const begun = works
     .filter(({ path }) => before.includes(path) !== after.includes(path))
-    .map(({ path, name }): Message => {
+    .map(({ path, name }): SequenceMessage => {
       const kind = after.includes(path) ? 'start' : 'stop';
       return { key: `${self} ${step.number} ${kind} ${name}`, step, from: self, to: name, text: `${kind}s`, kind };
     });
@@ -319,7 +332,7 @@ const messagesAt = (self: string, works: readonly Work[], steps: readonly Step[]
 };
 
 /** Senders stand on the left of the actor, and the work that it starts on the right. */
-export const participantsOf = (actors: readonly string[], messages: readonly Message[]): readonly string[] => {
+export const participantsOf = (actors: readonly string[], messages: readonly SequenceMessage[]): readonly string[] => {
   const senders = messages
     .filter(({ kind, from }) => kind === 'event' && !actors.includes(from))
     .map(({ from }) => from);
@@ -348,7 +361,7 @@ const idOf = ({ transitions }: State, place: number): string | undefined => {
 
 const ended = /^xstate\.(done|error)\.actor\.(.+)$/;
 
-const eventOf = (self: string, works: readonly Work[], step: Step): Message => {
+const eventOf = (self: string, works: readonly Work[], step: Step): SequenceMessage => {
   const about = { key: `${self} ${step.number}`, step, to: self };
   const { type } = step.event ?? {};
   if (type === undefined) return { ...about, from: self, text: '', kind: 'begin' };
@@ -379,7 +392,7 @@ export const filterOf = (words: string): ((step: Step) => boolean) => {
     const name = event === undefined ? '' : `${event.type} ${eventText(event)}`.toLowerCase();
     if (hidden.some((word) => name.includes(word))) return false;
     if (wanted.every((word) => name.includes(word))) return true;
-    const fields = event === undefined ? '' : fieldsText(event, 1_000);
+    const fields = event === undefined ? '' : eventFieldsText(event, 1_000);
     const text = `${name} ${fields} ${stateText(snapshot.value)}`.toLowerCase();
     return wanted.every((word) => text.includes(word));
   };

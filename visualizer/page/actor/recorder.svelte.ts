@@ -3,17 +3,17 @@
  * come and shown at most ten times a second: nobody reads faster, and clicks are answered in between.
  */
 import { errorText } from '../../../protocol/errors.ts';
-import type { ActorAbout, Envelope, Source } from '../source.ts';
-import { History, type Step } from './history.ts';
+import type { ActorAbout, InspectionEnvelope, Source } from '../source.ts';
+import { type Step, StepHistory } from './history.ts';
 
 const refreshMs = 100;
 /** An actor that cannot be read may be restarting. */
 const retryMs = 2_000;
 
-export class Recorder {
-  #history = new History();
+export class StepRecorder {
+  #history = new StepHistory();
   /** What happens before the past of the actor is known. */
-  #waiting: Envelope[] | undefined = [];
+  #waiting: InspectionEnvelope[] | undefined = [];
   #timer: ReturnType<typeof setTimeout> | undefined;
   #shownAtMs = 0;
   /** Number of the last step, from sources that count. After a gap the past is read again. */
@@ -77,7 +77,7 @@ export class Recorder {
     const since = (this.#waiting ?? []).filter(({ number = 0 }) => last === undefined || number > last);
     this.#waiting = undefined;
     this.#number = since.at(-1)?.number ?? last ?? Number.NaN;
-    this.#history = new History();
+    this.#history = new StepHistory();
     const state = { type: '@xstate.actor', atMs: Date.now(), snapshot };
     for (const envelope of past.length + since.length === 0 ? [state] : [...past, ...since])
       this.#history.add(envelope);
@@ -85,7 +85,7 @@ export class Recorder {
     this.fresh = this.steps.length;
   }
 
-  readonly #add = (envelope: Envelope): void => {
+  readonly #add = (envelope: InspectionEnvelope): void => {
     if (this.#waiting !== undefined) return void this.#waiting.push(envelope);
     const { number = Number.NaN } = envelope;
     // The present state is told again after an interruption.
@@ -116,8 +116,8 @@ export class Recorder {
   };
 
   /** Shows the steps of a file until `live` is called. */
-  readonly open = (envelopes: readonly Envelope[]): void => {
-    const history = new History();
+  readonly open = (envelopes: readonly InspectionEnvelope[]): void => {
+    const history = new StepHistory();
     for (const envelope of envelopes) history.add(envelope);
     this.isTrace = true;
     this.steps = history.steps;

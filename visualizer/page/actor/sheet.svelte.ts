@@ -1,11 +1,8 @@
 /** A chart in its window: where it lies, how people drag and zoom it, and what they have chosen in it. */
-import { isInside } from '../../chart/activity.ts';
-import type { PlacedBox, PlacedLink } from '../../chart/layOut.ts';
 
-interface Point {
-  readonly x: number;
-  readonly y: number;
-}
+import { isInside } from '../../chart/activity.ts';
+import type { Point, Rect } from '../../chart/geometry.ts';
+import type { PlacedBox, PlacedLink } from '../../chart/layOut.ts';
 
 const zoomStep = 1.25;
 /** A hand that clicks moves a little. */
@@ -108,10 +105,6 @@ export interface Size {
   readonly width: number;
   readonly height: number;
 }
-export interface Rect extends Size {
-  readonly x: number;
-  readonly y: number;
-}
 
 const scaleMin = 0.05;
 const scaleMax = 4;
@@ -166,15 +159,15 @@ const kept = (camera: Camera, chart: Size, window: Size): Camera => {
 };
 
 /** The part of the chart that the window shows. */
-export const visible = ({ x, y, scale }: Camera, window: Size): Rect => ({
+export const visiblePart = ({ x, y, scale }: Camera, window: Size): Rect => ({
   x: -x / scale,
   y: -y / scale,
   width: window.width / scale,
   height: window.height / scale,
 });
 
-export const isWhole = (camera: Camera, chart: Size, window: Size): boolean => {
-  const { x, y, width, height } = visible(camera, window);
+export const showsWholeChart = (camera: Camera, chart: Size, window: Size): boolean => {
+  const { x, y, width, height } = visiblePart(camera, window);
   return x <= 1 && y <= 1 && x + width >= chart.width - 1 && y + height >= chart.height - 1;
 };
 

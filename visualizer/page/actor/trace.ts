@@ -2,16 +2,16 @@
 import { activePaths } from '../../chart/activity.ts';
 import { element, escaped } from '../../chart/chartSvg.ts';
 import type { Statechart } from '../../chart/statechart.ts';
-import type { ActorAbout, Envelope } from '../source.ts';
+import type { ActorAbout, InspectionEnvelope } from '../source.ts';
 import { clockText, eventText } from '../text.ts';
 import type { Step } from './history.ts';
-import { enteredText, outcomeOf } from './readSteps.ts';
+import { enteredText, stepOutcomeOf } from './readSteps.ts';
 
 /** The machine, so that the file can be opened without its cluster. */
 export type Traced = Pick<ActorAbout, 'id' | 'actor' | 'definition'>;
 
-export interface Trace {
-  readonly envelopes: readonly Envelope[];
+export interface ActorTrace {
+  readonly envelopes: readonly InspectionEnvelope[];
   readonly about: Traced | undefined;
 }
 
@@ -34,7 +34,7 @@ export const traceText = ({ id, actor, definition }: Traced, steps: readonly Ste
 };
 
 /** @throws Error that names the first line that is no envelope */
-export const readTrace = (text: string): Trace => {
+export const readTrace = (text: string): ActorTrace => {
   const lines = text.split('\n').map((line, i) => ({ line: line.trim(), number: i + 1 }));
   const envelopes = lines.filter(({ line }) => line !== '').map(({ line, number }) => envelopeIn(line, number));
   const [first] = envelopes;
@@ -44,11 +44,11 @@ export const readTrace = (text: string): Trace => {
     actor: id = '',
     name,
     definition,
-  } = first as Envelope & { actor?: string; name?: string; definition?: unknown };
+  } = first as InspectionEnvelope & { actor?: string; name?: string; definition?: unknown };
   return { envelopes, about: definition === undefined ? undefined : { id, actor: name ?? id, definition } };
 };
 
-const envelopeIn = (line: string, number: number): Envelope => {
+const envelopeIn = (line: string, number: number): InspectionEnvelope => {
   const value = parsed(line);
   if (!isEnvelope(value))
     throw new Error(`Line ${number} is no step of a trace: it needs "type", "atMs" and "snapshot".`);
@@ -66,7 +66,7 @@ const parsed = (line: string): unknown => {
 const isFields = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
-const isEnvelope = (value: unknown): value is Envelope =>
+const isEnvelope = (value: unknown): value is InspectionEnvelope =>
   isFields(value) &&
   typeof value.type === 'string' &&
   typeof value.atMs === 'number' &&
@@ -181,7 +181,7 @@ interface SavedPage {
 export const pageText = ({ title, svg, chart, steps, colours }: SavedPage): string => {
   const rows = steps.map((step, i) => {
     const { atMs, event, snapshot } = step;
-    const outcome = outcomeOf(chart, steps[i - 1], step);
+    const outcome = stepOutcomeOf(chart, steps[i - 1], step);
     const state = enteredText(steps[i - 1]?.snapshot.value, snapshot.value);
     const about = {
       ...{ class: outcome.kind, tabindex: 0, 'data-paths': JSON.stringify(activePaths(snapshot.value)) },

@@ -2,11 +2,11 @@
 /** Two people have committed to one branch of a git repository: both commits are there, and one command brings them together. */
 import { visible } from '../text.ts';
 import CopyText from './CopyText.svelte';
-import type { Conflict, Folder } from './folders.svelte.ts';
+import type { Folder, ShownConflict } from './folders.svelte.ts';
 
 interface Props {
   readonly folder: Folder;
-  readonly conflict: Conflict;
+  readonly conflict: ShownConflict;
   readonly mayChange: boolean;
   /** Called with what is told then. */
   readonly ondecided: (text: string) => void;

@@ -1,7 +1,7 @@
 <script lang="ts">
 /** Two versions of a file side by side, with what differs marked. On a narrow screen they stand below each other. */
 import { diffLines, diffWordsWithSpace } from 'diff';
-import { count, visible } from '../text.ts';
+import { countText, visible } from '../text.ts';
 
 interface Props {
   readonly left: string;
@@ -82,7 +82,7 @@ const words = (row: Row): ReturnType<typeof diffWordsWithSpace> | undefined =>
         {#each [start, end] as lines, part (part)}
           {#if part === 1 && hidden > 0}
             <button class="quiet gap" onclick={() => (opened = new Set([...opened, row]))}>
-              {count(hidden, 'equal line')}
+              {countText(hidden, 'equal line')}
             </button>
           {/if}
           {#if lines.length > 0}

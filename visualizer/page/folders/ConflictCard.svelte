@@ -1,12 +1,13 @@
 <script lang="ts">
+import type { ConflictVersion } from '../../../replication/door.ts';
 /** The versions of a conflict beside each other; a click ends it for everybody. */
-import { bytes, dateTime, visible } from '../text.ts';
+import { dateTime, fileSizeText, visible } from '../text.ts';
 import Comparison from './Comparison.svelte';
-import type { Conflict, ConflictVersion, Folder } from './folders.svelte.ts';
+import type { Folder, ShownConflict } from './folders.svelte.ts';
 
 interface Props {
   readonly folder: Folder;
-  readonly conflict: Conflict;
+  readonly conflict: ShownConflict;
   readonly mayChange: boolean;
   /** Called with what is told then. */
   readonly ondecided: (text: string) => void;
@@ -17,7 +18,7 @@ const winner = $derived(conflict.versions[0]);
 const losers = $derived(conflict.versions.slice(1));
 const files = $derived(conflict.versions.filter(({ kind }) => kind !== 'deleted'));
 /** The same with its texts; undefined until they are read. */
-let read = $state.raw<Conflict>();
+let read = $state.raw<ShownConflict>();
 let isDeciding = $state(false);
 let trouble = $state('');
 
@@ -62,7 +63,7 @@ const decide = async (take: ConflictVersion): Promise<void> => {
       <span class="dim">
         {one.isWinner ? 'in the folder now, ' : ''}{one.kind === 'deleted'
           ? 'deleted it'
-          : `${dateTime(one.atMs)} · ${bytes(one.size)}`}
+          : `${dateTime(one.atMs)} · ${fileSizeText(one.size)}`}
       </span>
     </p>
     {#if mayChange}

@@ -1,10 +1,10 @@
 <script lang="ts">
 /** Files that several people have changed without knowing of each other. */
 import { type Snippet, tick } from 'svelte';
-import { count, visible } from '../text.ts';
+import { countText, visible } from '../text.ts';
 import BranchCard from './BranchCard.svelte';
 import ConflictCard from './ConflictCard.svelte';
-import type { Conflict, Folder } from './folders.svelte.ts';
+import type { Folder, ShownConflict } from './folders.svelte.ts';
 
 interface Props {
   readonly folder: Folder;
@@ -18,7 +18,7 @@ const { choice, folder, mayChange }: Props = $props();
 const refreshMs = 10_000;
 /** With more conflicts than this, there is a field to search them. */
 const fewMax = 10;
-let conflicts = $state.raw<readonly Conflict[]>();
+let conflicts = $state.raw<readonly ShownConflict[]>();
 let filter = $state('');
 let opened = $state<string>();
 let done = $state('');
@@ -35,7 +35,7 @@ const read = async (): Promise<void> => {
   try {
     const found = await folder.ask({ ask: 'conflicts' });
     if (conflicts === undefined) opened = found[0]?.path;
-    conflicts = found as readonly Conflict[];
+    conflicts = found as readonly ShownConflict[];
     trouble = '';
   } catch (error) {
     trouble = (error as Error).message;
@@ -48,7 +48,7 @@ $effect(() => {
   return () => clearInterval(timer);
 });
 
-const titleOf = ({ git, path }: Conflict): readonly [place: string, name: string, more: string] => {
+const titleOf = ({ git, path }: ShownConflict): readonly [place: string, name: string, more: string] => {
   const whole = visible(git === undefined ? path : git.repository);
   const at = whole.lastIndexOf('/') + 1;
   return [
@@ -59,7 +59,7 @@ const titleOf = ({ git, path }: Conflict): readonly [place: string, name: string
 };
 
 /** Chooses the next conflict and moves the focus there. */
-const decided = async ({ path }: Conflict, text: string): Promise<void> => {
+const decided = async ({ path }: ShownConflict, text: string): Promise<void> => {
   const at = visibleConflicts.findIndex((one) => one.path === path);
   const next = visibleConflicts[at + 1] ?? visibleConflicts[at - 1];
   conflicts = (conflicts ?? []).filter((one) => one.path !== path);
@@ -103,7 +103,7 @@ const decideAll = async (event: SubmitEvent): Promise<void> => {
       if (one.status === 'rejected') failed.push((one.reason as Error).message);
   }
   if (failed.length === 0) return end();
-  refused = `${count(failed.length, 'conflict')} not decided: ${failed[0]}`;
+  refused = `${countText(failed.length, 'conflict')} not decided: ${failed[0]}`;
   at = undefined;
 };
 const end = async (): Promise<void> => {
@@ -111,7 +111,7 @@ const end = async (): Promise<void> => {
   const decidedCount = at;
   [isDecidingAll, take, at, refused] = [false, standing, undefined, ''];
   if (decidedCount === undefined) return;
-  done = `${count(decidedCount, 'conflict')} decided`;
+  done = `${countText(decidedCount, 'conflict')} decided`;
   await folder.look();
   await read();
 };
@@ -126,7 +126,7 @@ const end = async (): Promise<void> => {
     {#if conflicts !== undefined && conflicts.length > 0}
       <span class="dim"
         >{filter === ''
-          ? count(conflicts.length, 'conflict')
+          ? countText(conflicts.length, 'conflict')
           : `${visibleConflicts.length} of ${conflicts.length}`}</span
       >
     {/if}
@@ -182,7 +182,7 @@ const end = async (): Promise<void> => {
     onclose={end}
   >
     <form onsubmit={decideAll}>
-      <h2 id="all-title">Decide {count(files.length, 'conflict')} at once</h2>
+      <h2 id="all-title">Decide {countText(files.length, 'conflict')} at once</h2>
       <fieldset disabled={at !== undefined}>
         <label><input type="radio" bind:group={take} value={standing}> Keep what is in the folder now</label>
         {#each regions as region (region)}

@@ -1,15 +1,16 @@
 <script lang="ts">
+import type { RegionStatus } from '../../../replication/door.ts';
 /** One replicated folder. */
-import type { Address } from '../address.svelte.ts';
-import { bytes, count, duration, number as numberText, visible } from '../text.ts';
-import type { Folder, Status } from './folders.svelte.ts';
+import type { PageAddress } from '../address.svelte.ts';
+import { countText, fileSizeText, number as numberText, roundedDuration, visible } from '../text.ts';
+import type { Folder } from './folders.svelte.ts';
 import MovingList from './MovingList.svelte';
 import NewsList from './NewsList.svelte';
 import OpenList from './OpenList.svelte';
 import PeopleTable from './PeopleTable.svelte';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly folder: Folder;
   /** Its place in the address. */
   readonly number: number;
@@ -19,7 +20,7 @@ const { address, folder, mayChange, number }: Props = $props();
 const status = $derived(folder.status);
 
 const room = $derived(
-  status?.versions.bytesMax === undefined ? '' : `, and never more than ${bytes(status.versions.bytesMax)}`,
+  status?.versions.bytesMax === undefined ? '' : `, and never more than ${fileSizeText(status.versions.bytesMax)}`,
 );
 
 /** Younger changes are no news. */
@@ -34,13 +35,13 @@ const stateOf = ({
   lagSeconds,
   queued,
   refused,
-}: Status): readonly [tone: string, text: string] => {
+}: RegionStatus): readonly [tone: string, text: string] => {
   if (!isRunning) return ['bad', 'Stopped'];
   const lagMs = lagSeconds * 1_000;
-  const lag = lagMs < lagShownMs ? '' : ` for ${duration(lagMs)}`;
+  const lag = lagMs < lagShownMs ? '' : ` for ${roundedDuration(lagMs)}`;
   if (failures.length > 0) return ['warn', `Waiting${lag}`];
   if (queued + due > refused) return ['active', `Exchanging${lag}`];
-  return due > 0 ? ['warn', `All but ${count(due, 'file')}`] : ['good', 'Up to date'];
+  return due > 0 ? ['warn', `All but ${countText(due, 'file')}`] : ['good', 'Up to date'];
 };
 
 const sentence = (text: string): string => `${visible(text.slice(0, 1).toUpperCase() + text.slice(1))}.`;
@@ -96,7 +97,7 @@ const allow = async (): Promise<void> => {
             {#if waits(failure) && mayChange}
               {visible(failure.slice(0, -allowing.length))}
               <button onclick={() => (isDeleting = true)}>
-                Delete {status.doubted > 0 ? count(status.doubted, 'file') : 'them'} for everybody …
+                Delete {status.doubted > 0 ? countText(status.doubted, 'file') : 'them'} for everybody …
               </button>
             {:else}
               {sentence(failure)}
@@ -108,8 +109,8 @@ const allow = async (): Promise<void> => {
         {/if}
         {#if status.server?.isNearlyFull}
           <li>
-            The server has room for only {bytes(status.server.freeBytes)} more. Whoever looks after it must make room on
-            its disk.
+            The server has room for only {fileSizeText(status.server.freeBytes)} more. Whoever looks after it must make
+            room on its disk.
           </li>
         {/if}
         {#if status.conflicts > 0}
@@ -146,10 +147,10 @@ const allow = async (): Promise<void> => {
     </div>
 
     <p class="dim foot">
-      {count(status.files, 'file')}.
+      {countText(status.files, 'file')}.
       {#if status.versions.count > 0}
-        Old versions are kept for {duration(status.versions.keptMs)}. They take
-        {bytes(status.versions.bytes)}
+        Old versions are kept for {roundedDuration(status.versions.keptMs)}. They take
+        {fileSizeText(status.versions.bytes)}
         now{room}.
       {/if}
       <a href={address.toFolder('versions', number)}>Bring something back</a>
@@ -166,12 +167,14 @@ const allow = async (): Promise<void> => {
   >
     <h2 id="deleting-title">
       {status.doubted > 0
-        ? `Delete ${count(status.doubted, 'file')} on all computers?`
+        ? `Delete ${countText(status.doubted, 'file')} on all computers?`
         : 'Delete on all computers what was on the disk that is away?'}
     </h2>
     <p>Say yes only if you have deleted them. The other computers keep them among their old versions for a while.</p>
     <div class="end">
-      <button class="bad" onclick={allow}>Delete {status.doubted > 0 ? count(status.doubted, 'file') : 'them'}</button>
+      <button class="bad" onclick={allow}>
+        Delete {status.doubted > 0 ? countText(status.doubted, 'file') : 'them'}
+      </button>
       <button onclick={() => (isDeleting = false)}>Cancel</button>
     </div>
   </dialog>

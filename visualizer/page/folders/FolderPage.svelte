@@ -1,6 +1,6 @@
 <script lang="ts">
 /** The views of replicated folders. */
-import type { Address, FolderView } from '../address.svelte.ts';
+import type { FolderView, PageAddress } from '../address.svelte.ts';
 import { visible } from '../text.ts';
 import ConflictsView from './ConflictsView.svelte';
 import FoldersView from './FoldersView.svelte';
@@ -8,7 +8,7 @@ import type { Folders } from './folders.svelte.ts';
 import VersionsView from './VersionsView.svelte';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly folders: Folders;
   readonly view: FolderView;
 }

@@ -1,11 +1,11 @@
 <script lang="ts">
 /** Every folder of this page: who shares it, what is new, what waits and why. */
-import type { Address } from '../address.svelte.ts';
+import type { PageAddress } from '../address.svelte.ts';
 import FolderCard from './FolderCard.svelte';
 import type { Folders } from './folders.svelte.ts';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly folders: Folders;
 }
 const { address, folders }: Props = $props();

@@ -1,11 +1,12 @@
 <script lang="ts">
+import type { RegionStatus } from '../../../replication/door.ts';
 /** What is on its way between the computers. */
-import { bytes, count, duration, number, visible } from '../text.ts';
-import type { Folder, Status } from './folders.svelte.ts';
+import { countText, fileSizeText, number, roundedDuration, visible } from '../text.ts';
+import type { Folder } from './folders.svelte.ts';
 
 interface Props {
   readonly folder: Folder;
-  readonly status: Status;
+  readonly status: RegionStatus;
 }
 const { folder, status }: Props = $props();
 
@@ -39,7 +40,7 @@ const waiting = $derived(
     <h3>On the way</h3>
     <ul>
       {#each waiting as { left, most, what } (what)}
-        {@render moving(`${what} ${count(most, 'change')}`, most - left, most, `${number(left)} left`)}
+        {@render moving(`${what} ${countText(most, 'change')}`, most - left, most, `${number(left)} left`)}
       {/each}
       {#each status.moving as one (`${one.doing} ${one.path}`)}
         {@const leftMs = folder.leftMs(one)}
@@ -47,7 +48,7 @@ const waiting = $derived(
           `${one.doing === 'sending' ? 'Sending' : 'Receiving'} ${visible(one.path)}`,
           one.bytes,
           one.of,
-          `${bytes(one.bytes)} of ${bytes(one.of)}${leftMs === undefined ? '' : `, ${duration(leftMs)} left`}`,
+          `${fileSizeText(one.bytes)} of ${fileSizeText(one.of)}${leftMs === undefined ? '' : `, ${roundedDuration(leftMs)} left`}`,
         )}
       {/each}
     </ul>

@@ -1,18 +1,19 @@
 <script lang="ts">
+import type { FolderNews, RegionStatus } from '../../../replication/door.ts';
 /** Who has added, changed or deleted what. */
-import { count, dateTime, visible } from '../text.ts';
-import type { Folder, News, Status } from './folders.svelte.ts';
+import { countText, dateTime, visible } from '../text.ts';
+import type { Folder } from './folders.svelte.ts';
 
 interface Props {
   readonly folder: Folder;
-  readonly status: Status;
+  readonly status: RegionStatus;
 }
 const { folder, status }: Props = $props();
 
 const refreshMs = 10_000;
 const shownMax = 6;
 const namesMax = 3;
-let news = $state.raw<readonly News[]>();
+let news = $state.raw<readonly FolderNews[]>();
 let showsAll = $state(false);
 
 /** A change of these numbers is news. */
@@ -39,15 +40,15 @@ const commonFolder = (paths: readonly string[]): string => {
   const names = [...first].filter((name, at) => others.every((other) => other[at] === name));
   return names.join('/');
 };
-const whatOf = ({ count: all, paths, what }: News): string => {
+const whatOf = ({ count: all, paths, what }: FolderNews): string => {
   const [first = ''] = paths;
   if (what === 'committed') return `committed to ${first === '' ? 'the repository' : first}`;
   if (all === 1) return `${what} ${first}`;
   const place = commonFolder(paths);
-  return `${what} ${count(all, 'file')}${place === '' ? '' : ` in ${place}`}`;
+  return `${what} ${countText(all, 'file')}${place === '' ? '' : ` in ${place}`}`;
 };
 /** Of several files, the first ones. */
-const namesOf = ({ count: all, paths, what }: News): string => {
+const namesOf = ({ count: all, paths, what }: FolderNews): string => {
   if (all === 1 || what === 'committed') return '';
   const names = paths.slice(0, namesMax).map((path) => path.slice(path.lastIndexOf('/') + 1));
   return [...names, ...(all > namesMax ? ['…'] : [])].join(', ');

@@ -1,10 +1,10 @@
 <script lang="ts">
+import type { RegionStatus } from '../../../replication/door.ts';
 /** Documents that somebody has open in an office program. */
 import { dateTime, visible } from '../text.ts';
-import type { Status } from './folders.svelte.ts';
 
 interface Props {
-  readonly open: Status['open'];
+  readonly open: RegionStatus['open'];
 }
 const { open }: Props = $props();
 

@@ -1,14 +1,14 @@
 <script lang="ts">
-import type { Answers } from '../../../replication/door.ts';
+import type { RegionAnswers, RegionStatus } from '../../../replication/door.ts';
 /** The computers that share a folder; operators invite and remove. */
-import { count, dateTime, duration, visible } from '../text.ts';
+import { countText, dateTime, roundedDuration, visible } from '../text.ts';
 import CopyText from './CopyText.svelte';
-import type { Folder, Status } from './folders.svelte.ts';
+import type { Folder } from './folders.svelte.ts';
 import { Sharing } from './people.svelte.ts';
 
 interface Props {
   readonly folder: Folder;
-  readonly status: Status;
+  readonly status: RegionStatus;
   readonly mayChange: boolean;
 }
 const { folder, mayChange, status }: Props = $props();
@@ -17,10 +17,10 @@ const sharing = $derived(new Sharing(folder));
 const isRunning = $derived(status.isRunning);
 $effect(() => (isRunning ? sharing.follow() : undefined));
 
-type Other = Status['others'][number];
+type Other = RegionStatus['others'][number];
 const hasOf = ({ atMs, due, isRunning }: Other): string => {
-  if (!isRunning) return `those of ${duration(Date.now() - atMs)} ago`;
-  return due === 0 ? 'all' : `all but ${count(due, 'change')}`;
+  if (!isRunning) return `those of ${roundedDuration(Date.now() - atMs)} ago`;
+  return due === 0 ? 'all' : `all but ${countText(due, 'change')}`;
 };
 
 /** What is asked, and what came of it. */
@@ -29,7 +29,7 @@ let notes = $state.raw<readonly string[]>();
 let isInviting = $state(false);
 let name = $state('');
 let mayOnlyRead = $state(false);
-let invitation = $state.raw<Answers['invite']>();
+let invitation = $state.raw<RegionAnswers['invite']>();
 let isBusy = $state(false);
 let trouble = $state('');
 
@@ -86,7 +86,7 @@ const mayInvite = $derived(mayChange && sharing.people?.mayInvite === true);
       <tr>
         <th scope="row">{status.region}</th>
         <td>this computer</td>
-        <td>{status.due === 0 ? 'all' : `all but ${count(status.due, 'change')}`}</td>
+        <td>{status.due === 0 ? 'all' : `all but ${countText(status.due, 'change')}`}</td>
         {#if mayInvite}
           <td></td>
         {/if}
@@ -100,7 +100,7 @@ const mayInvite = $derived(mayChange && sharing.people?.mayInvite === true);
             {/if}
           </th>
           <td class={other.isRunning ? 'good' : 'dim'}>
-            {other.isRunning ? 'connected' : `away for ${duration(Date.now() - other.atMs)}`}
+            {other.isRunning ? 'connected' : `away for ${roundedDuration(Date.now() - other.atMs)}`}
           </td>
           <td>{hasOf(other)}</td>
           {#if mayInvite}

@@ -1,7 +1,8 @@
 <script lang="ts">
+import type { RestorePreview } from '../../../replication/door.ts';
 /** Brings a whole folder back as it was at a time, and first shows what that means. */
-import { count, dateTime, visible } from '../text.ts';
-import type { Folder, Preview } from './folders.svelte.ts';
+import { countText, dateTime, visible } from '../text.ts';
+import type { Folder } from './folders.svelte.ts';
 
 interface Props {
   readonly folder: Folder;
@@ -24,7 +25,7 @@ const fieldTime = (ms: number): string =>
 let chosen = $state<string>();
 /** At first, just before the last change. */
 const at = $derived(chosen ?? (changedMs === undefined ? '' : fieldTime(changedMs)));
-let preview = $state.raw<Preview & { readonly path: string; readonly atMs: number }>();
+let preview = $state.raw<RestorePreview & { readonly path: string; readonly atMs: number }>();
 let removeLater = $state(false);
 let trouble = $state('');
 
@@ -93,9 +94,9 @@ const restore = (): void => {
       {#if changed.length + missing.length + later.length === 0}
         <p>Nothing would change: it is as it was then.</p>
       {/if}
-      {@render files(`${count(missing.length, 'file')} would come back`, missing)}
-      {@render files(`${count(changed.length, 'file')} would change back`, changed)}
-      {@render files(`${count(later.length, 'file')} came later, and would ${removeLater ? 'go' : 'stay'}`, later)}
+      {@render files(`${countText(missing.length, 'file')} would come back`, missing)}
+      {@render files(`${countText(changed.length, 'file')} would change back`, changed)}
+      {@render files(`${countText(later.length, 'file')} came later, and would ${removeLater ? 'go' : 'stay'}`, later)}
       {#if later.length > 0 && mayChange}
         <label><input type="checkbox" bind:checked={removeLater}> Take away what came later</label>
       {/if}
@@ -103,7 +104,10 @@ const restore = (): void => {
         <p class="dim">{visible(one.replace(/\/?\.git$/, '') || title)} is a git repository and keeps its commits.</p>
       {/each}
       {#if preview.elsewhere > 0}
-        <p class="dim">{count(preview.elsewhere, 'file')} must come from another computer, which may take a while.</p>
+        <p class="dim">
+          {countText(preview.elsewhere, 'file')}
+          must come from another computer, which may take a while.
+        </p>
       {/if}
       <div class="end">
         {#if mayChange && changed.length + missing.length + later.length > 0}

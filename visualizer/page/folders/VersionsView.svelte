@@ -1,14 +1,15 @@
 <script lang="ts">
 /** What files were before somebody replaced or deleted them. */
 import type { Snippet } from 'svelte';
-import type { Address } from '../address.svelte.ts';
-import { bytes, count, dateTime, duration, visible } from '../text.ts';
+import type { RegionQuestion, ShownVersion } from '../../../replication/door.ts';
+import type { PageAddress } from '../address.svelte.ts';
+import { countText, dateTime, fileSizeText, roundedDuration, visible } from '../text.ts';
 import Comparison from './Comparison.svelte';
-import type { Folder, OldVersion, Question } from './folders.svelte.ts';
+import type { Folder } from './folders.svelte.ts';
 import RewindForm from './RewindForm.svelte';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly folder: Folder;
   /** Chooses another folder. */
   readonly choice: Snippet;
@@ -29,7 +30,7 @@ const namesMax = 3;
 const togetherFrom = 10;
 
 let name = $state('');
-let versions = $state.raw<readonly OldVersion[]>();
+let versions = $state.raw<readonly ShownVersion[]>();
 let trouble = $state('');
 let done = $state('');
 let isBusy = $state(false);
@@ -41,15 +42,15 @@ let looked = $state.raw<{
   readonly present: string | undefined;
 }>();
 
-const versionKey = ({ path, untilMs }: OldVersion): string => `${untilMs} ${path}`;
+const versionKey = ({ path, untilMs }: ShownVersion): string => `${untilMs} ${path}`;
 const keptMs = $derived(folder.status?.versions.keptMs ?? 0);
 
 interface Group {
   readonly key: string;
-  readonly versions: readonly OldVersion[];
+  readonly versions: readonly ShownVersion[];
 }
 const groups = $derived.by<readonly Group[]>(() => {
-  const found: OldVersion[][] = [];
+  const found: ShownVersion[][] = [];
   for (const one of versions ?? []) {
     const group = found.at(-1);
     const last = group?.at(-1);
@@ -85,7 +86,7 @@ $effect(() => {
   return () => clearTimeout(timer);
 });
 
-const bringBack = async (wish: Omit<Extract<Question, { ask: 'restore' }>, 'ask'>): Promise<void> => {
+const bringBack = async (wish: Omit<Extract<RegionQuestion, { ask: 'restore' }>, 'ask'>): Promise<void> => {
   isBusy = true;
   trouble = '';
   done = 'Bringing it back …';
@@ -100,7 +101,7 @@ const bringBack = async (wish: Omit<Extract<Question, { ask: 'restore' }>, 'ask'
     ] as const;
     done = parts
       .filter(([files]) => files > 0)
-      .map(([files, what]) => `${count(files, 'file')} ${what}`)
+      .map(([files, what]) => `${countText(files, 'file')} ${what}`)
       .join(', ');
     trouble = failed.map(({ path, reason }) => `${visible(path)}: ${reason}`).join('\n');
   } catch (error) {
@@ -112,14 +113,14 @@ const bringBack = async (wish: Omit<Extract<Question, { ask: 'restore' }>, 'ask'
   await read();
 };
 /** Files that went together. */
-const bringAll = (all: readonly OldVersion[]): Promise<void> =>
+const bringAll = (all: readonly ShownVersion[]): Promise<void> =>
   bringBack({
     path: folderOf(all).replace(/\/$/, ''),
     atMs: Math.min(...all.map(({ untilMs }) => untilMs)),
     only: all.map(({ path }) => path),
   });
 
-const look = async (one: OldVersion): Promise<void> => {
+const look = async (one: ShownVersion): Promise<void> => {
   const key = versionKey(one);
   if (looked?.key === key) {
     looked = undefined;
@@ -139,10 +140,10 @@ const look = async (one: OldVersion): Promise<void> => {
 const toggle = (key: string): void => {
   opened = new Set(opened.has(key) ? [...opened].filter((one) => one !== key) : [...opened, key]);
 };
-const how = ({ region, type }: OldVersion): string =>
+const how = ({ region, type }: ShownVersion): string =>
   region === '' ? 'replaced' : `${type === 'DELETE' ? 'deleted' : 'changed'} by ${region}`;
 /** The folder that holds them all, with a slash; '' for the top. */
-const folderOf = (all: readonly OldVersion[]): string =>
+const folderOf = (all: readonly ShownVersion[]): string =>
   all.reduce<string | undefined>((common, { path }) => {
     let folderPath = common ?? path.slice(0, path.lastIndexOf('/') + 1);
     while (!path.startsWith(folderPath))
@@ -152,7 +153,7 @@ const folderOf = (all: readonly OldVersion[]): string =>
 </script>
 
 {#snippet row(
-  one: OldVersion,
+  one: ShownVersion,
 )}
   {@const key = versionKey(one)}
   {@const at = one.path.lastIndexOf('/') + 1}
@@ -173,7 +174,7 @@ const folderOf = (all: readonly OldVersion[]): string =>
         </p>
         <p class="dim">
           {how(one)} <time datetime={new Date(one.untilMs).toISOString()}>{dateTime(one.untilMs)}</time> ·
-          {bytes(one.size)}{one.isHere ? '' : ' · on other computers'}
+          {fileSizeText(one.size)}{one.isHere ? '' : ' · on other computers'}
         </p>
       </div>
       <button class="quiet" aria-expanded={isLooked} aria-label="Look at {visible(one.path)}" onclick={() => look(one)}>
@@ -231,12 +232,12 @@ const folderOf = (all: readonly OldVersion[]): string =>
     <section class="panel empty">
       {#if name !== '' || address.path !== ''}
         <h2>No old version has this name</h2>
-        <p>Files that nobody has changed or deleted in the last {duration(keptMs)} have none.</p>
+        <p>Files that nobody has changed or deleted in the last {roundedDuration(keptMs)} have none.</p>
       {:else}
         <h2>No old versions yet</h2>
         <p>
-          When somebody changes or deletes a file, what it was before stays here for {duration(keptMs)}, and you can
-          bring it back.
+          When somebody changes or deletes a file, what it was before stays here for {roundedDuration(keptMs)}, and you
+          can bring it back.
         </p>
       {/if}
     </section>
@@ -253,7 +254,7 @@ const folderOf = (all: readonly OldVersion[]): string =>
               <div class="row">
                 <div class="what">
                   <p class="name">
-                    {count(group.versions.length, 'file')}
+                    {countText(group.versions.length, 'file')}
                     in {visible(folderOf(group.versions)) || 'this folder'}
                   </p>
                   <p class="dim">

@@ -1,17 +1,11 @@
 /** Replicated folders, as the page's server tells of them. */
-import type { Answers, Question } from '../../../replication/door.ts';
+import type { Conflict, RegionAnswers, RegionQuestion, RegionStatus } from '../../../replication/door.ts';
 import type { Login } from '../bus.ts';
 
-export type Status = Answers['status'];
 /** `command` merges the commits of a git repository. */
-export type Conflict = Answers['conflicts'][number] & { readonly command?: string };
-export type ConflictVersion = Conflict['versions'][number];
-export type OldVersion = Answers['versions'][number];
-export type News = Answers['news'][number];
-export type Preview = Answers['preview'];
-export type { Question };
+export type ShownConflict = Conflict & { readonly command?: string };
 
-type Moving = Status['moving'][number];
+type Moving = RegionStatus['moving'][number];
 
 interface About {
   readonly name: string;
@@ -40,7 +34,7 @@ export class Folder {
   readonly name: string;
   readonly path: string;
   readonly word: string;
-  status = $state.raw<Status>();
+  status = $state.raw<RegionStatus>();
   /** Why it does not answer. */
   trouble = $state('');
   /** The most changes that have waited since the queue was last empty: all of the progress bar. */
@@ -60,8 +54,8 @@ export class Folder {
   }
 
   /** @throws with the reason that the region gives */
-  async ask<Q extends Question>(question: Q): Promise<Answers[Q['ask']]> {
-    return (await post(this.#login, { folder: this.#number, question })) as Answers[Q['ask']];
+  async ask<Q extends RegionQuestion>(question: Q): Promise<RegionAnswers[Q['ask']]> {
+    return (await post(this.#login, { folder: this.#number, question })) as RegionAnswers[Q['ask']];
   }
 
   /** Asks for its state, now and from then on. */
@@ -89,7 +83,7 @@ export class Folder {
     return began === undefined || moved <= 0 ? undefined : ((Date.now() - began.atMs) / moved) * (of - bytes);
   }
 
-  #note({ due, moving, queued }: Status): void {
+  #note({ due, moving, queued }: RegionStatus): void {
     const { most } = this;
     this.most = {
       queued: queued === 0 ? 0 : Math.max(queued, most.queued),

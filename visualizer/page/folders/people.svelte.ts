@@ -1,11 +1,11 @@
 /** Who shares a folder, as its server knows. While that is away, whoever was there last is still shown. */
-import type { Answers } from '../../../replication/door.ts';
+import type { RegionAnswers } from '../../../replication/door.ts';
 import type { Folder } from './folders.svelte.ts';
 
 const everyMs = 15_000;
 
 export class Sharing {
-  people = $state.raw<Answers['people']>();
+  people = $state.raw<RegionAnswers['people']>();
   readonly #folder: Folder;
 
   constructor(folder: Folder) {

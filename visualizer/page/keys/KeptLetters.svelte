@@ -1,13 +1,13 @@
 <script lang="ts">
 /** Events on which actors with a key have failed. They are kept until somebody sends them again, or gives them up. */
 import { errorText } from '../../../protocol/errors.ts';
-import type { Address } from '../address.svelte.ts';
+import type { PageAddress } from '../address.svelte.ts';
 import type { ActorEvent } from '../source.ts';
-import { count, dateTime, fieldsText } from '../text.ts';
-import type { KeptLetter, KeysOf } from './keys.ts';
+import { countText, dateTime, eventFieldsText } from '../text.ts';
+import type { KeysOf, ListedLetter } from './keys.ts';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly source: KeysOf;
   readonly mayControl: boolean;
 }
@@ -15,7 +15,7 @@ const { address, source, mayControl }: Props = $props();
 
 const refreshMs = 5_000;
 let total = $state(0);
-let letters = $state.raw<readonly KeptLetter[]>([]);
+let letters = $state.raw<readonly ListedLetter[]>([]);
 /** What became of those that somebody has sent again. */
 let told = $state.raw<ReadonlyMap<number, string>>(new Map());
 
@@ -29,25 +29,26 @@ $effect(() => {
   return () => clearInterval(timer);
 });
 
-const act = async (letter: KeptLetter, does: () => Promise<string>): Promise<void> => {
+const act = async (letter: ListedLetter, does: () => Promise<string>): Promise<void> => {
   const say = (text: string) => (told = new Map([...told, [letter.number, text]]));
   say('…');
   say(await does().catch(errorText));
   await read();
 };
-const resend = (letter: KeptLetter): Promise<void> =>
+const resend = (letter: ListedLetter): Promise<void> =>
   act(letter, async () => {
     const { outcome, reason } = await source.resend(letter.number);
     return outcome === 'failed' ? `failed again: ${reason}` : outcome;
   });
-const discard = (letter: KeptLetter): Promise<void> => act(letter, () => source.discard(letter.number).then(() => ''));
+const discard = (letter: ListedLetter): Promise<void> =>
+  act(letter, () => source.discard(letter.number).then(() => ''));
 </script>
 
 {#if total > 0}
   <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
   <section class="panel" tabindex="0" aria-label="Events that failed">
     <h2>
-      {count(total, 'event')}
+      {countText(total, 'event')}
       failed <span class="dim">kept until sent again or removed</span>
     </h2>
     <table>
@@ -58,7 +59,7 @@ const discard = (letter: KeptLetter): Promise<void> => act(letter, () => source.
           <tr>
             <td class="dim"><time>{dateTime(atMs)}</time></td>
             <th scope="row"><a href={address.to('actors', `${source.id}/${key}`)}>{key}</a></th>
-            <td><code>{sent.type}</code> <span class="dim">{fieldsText(sent, 60)}</span></td>
+            <td><code>{sent.type}</code> <span class="dim">{eventFieldsText(sent, 60)}</span></td>
             <td class="why"><span class="bad">{reason}</span> {error ?? ''}</td>
             {#if mayControl}
               <td class="number">

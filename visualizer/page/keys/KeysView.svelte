@@ -4,14 +4,14 @@ import { errorText } from '../../../protocol/errors.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths } from '../../chart/activity.ts';
 import { readStatechart, type State, within } from '../../chart/statechart.ts';
-import type { Address } from '../address.svelte.ts';
+import type { PageAddress } from '../address.svelte.ts';
 import type { PageBus } from '../bus.ts';
-import { count, dateTime, duration, number, valueText } from '../text.ts';
+import { countText, dateTime, number, roundedDuration, valueText } from '../text.ts';
 import KeptLetters from './KeptLetters.svelte';
-import { type KeyFound, type KeysFound, KeysOf, type KeysWanted } from './keys.ts';
+import { KeysOf, type KeysQuery, type KeysReply, type ListedKey } from './keys.ts';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly bus: PageBus;
   readonly id: string;
 }
@@ -23,10 +23,10 @@ const refreshMs = 3_000;
 
 let text = $state('');
 let chosen = $state<string>();
-let order = $state<KeysWanted['order']>();
+let order = $state<KeysQuery['order']>();
 /** The last keys of the pages before this one. */
 let turned = $state.raw<readonly string[]>([]);
-let found = $state.raw<KeysFound>();
+let found = $state.raw<KeysReply>();
 let trouble = $state('');
 
 // ── Its states ──────────────────────────────────────────────────────────────
@@ -49,7 +49,7 @@ const counts = $derived.by((): readonly (readonly [path: string, count: number])
 
 /** Somebody who types the name of a state looks for that state. */
 const named = $derived(states.find(({ path, key }) => path !== '' && [path, key].includes(text.trim())));
-const wanted = $derived<KeysWanted>({
+const wanted = $derived<KeysQuery>({
   state: chosen ?? named?.path,
   search: named === undefined && text.trim() !== '' ? text.trim() : undefined,
   order,
@@ -83,7 +83,7 @@ const often = (everyMs: number, ask: () => Promise<void>): (() => void) => {
   };
 };
 
-const rows = $derived.by((): readonly KeyFound[] => {
+const rows = $derived.by((): readonly ListedKey[] => {
   if (found === undefined) return [];
   const { keys, actors = keys.map((key) => ({ key, value: undefined, fields: {}, atMs: undefined })) } = found;
   // Programs of earlier versions return all keys, whatever the search.
@@ -134,7 +134,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
       {onkeydown}
     >
     {#if found !== undefined}
-      <span class="dim" role="status">{count(found.total, 'actor')}</span>
+      <span class="dim" role="status">{countText(found.total, 'actor')}</span>
     {/if}
     <span class="space"></span>
     {#if found !== undefined && (turned.length > 0 || found.total > rows.length)}
@@ -207,7 +207,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
                     <td>{valueText(own[field])}</td>
                   {/each}
                   <td class="number" title={atMs === undefined ? undefined : dateTime(atMs)}>
-                    {atMs === undefined ? '–' : `${duration(Date.now() - atMs)} ago`}
+                    {atMs === undefined ? '–' : `${roundedDuration(Date.now() - atMs)} ago`}
                   </td>
                 {/if}
                 <td class="rest"></td>

@@ -6,10 +6,10 @@ import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
 import type { PageBus } from '../bus.ts';
 
 /** Without `actors`, the program is of an earlier version: it tells all keys and filters nothing. */
-export type KeysFound = VerbReply<'actor.keys'>;
-export type KeyFound = NonNullable<KeysFound['actors']>[number];
-export type KeysWanted = Omit<VerbRequest<'actor.keys'>, 'id' | 'details'>;
-export type KeptLetter = VerbReply<'actor.letters'>['letters'][number];
+export type KeysReply = VerbReply<'actor.keys'>;
+export type ListedKey = NonNullable<KeysReply['actors']>[number];
+export type KeysQuery = Omit<VerbRequest<'actor.keys'>, 'id' | 'details'>;
+export type ListedLetter = VerbReply<'actor.letters'>['letters'][number];
 
 const by = 'visualizer';
 
@@ -25,7 +25,7 @@ export class KeysOf {
     this.#node = id.slice(0, id.indexOf('/'));
   }
 
-  find(wanted: KeysWanted): Promise<KeysFound> {
+  find(wanted: KeysQuery): Promise<KeysReply> {
     return askVerb(this.#bus, this.#node, 'actor.keys', { ...wanted, id: this.id, details: true });
   }
 

@@ -13,13 +13,21 @@ import { errorText } from '../../../protocol/errors.ts';
 import { differenceBetween } from '../../../protocol/membership/successor.ts';
 import { dealTokenKey } from '../../../protocol/tokens/groupKey.ts';
 import type { PageBus } from '../bus.ts';
-import { type Administrator, adding, applied, type Edit, type Expected, leaving, signed } from './members.svelte.ts';
+import {
+  adding,
+  applied,
+  type Edit,
+  type Expected,
+  leaving,
+  type PastedAdministrator,
+  signEdits,
+} from './members.svelte.ts';
 
 interface Props {
   readonly bus: PageBus;
   readonly held: HeldMembership;
   readonly edits: readonly Edit[];
-  readonly administrator: Administrator;
+  readonly administrator: PastedAdministrator;
   readonly expected: Expected;
   readonly onedits: (edits: readonly Edit[]) => void;
   /** Resolves when the page shows the newest membership. */
@@ -75,7 +83,7 @@ const publish = async (): Promise<void> => {
     const tokenKey = isDealt
       ? await dealTokenKey(after.members, random, await thresholdAt(bus, held.snapshot, after.members))
       : undefined;
-    const next = signed(held, edits, administrator, expected, { nowMs, tokenKey });
+    const next = signEdits(held, edits, administrator, expected, { nowMs, tokenKey });
     const push = { envelope: next.envelope, present: held.snapshot, next: next.snapshot, by };
     const { isRefused, nodes } = await pushMembership(bus, push);
     if (isRefused) {

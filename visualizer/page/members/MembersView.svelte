@@ -1,41 +1,41 @@
 <script lang="ts">
 /** Who belongs to the cluster. With an admin bundle it can be changed here. */
 import { untrack } from 'svelte';
-import { fromHex, macText, readMac, toHex } from '../../../protocol/bytes.ts';
+import { fromHex, macWithColons, readMac, toHex } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { parseMultiaddr } from '../../../protocol/membership/multiaddr.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
 import type { PageBus } from '../bus.ts';
 import FileButton from '../FileButton.svelte';
-import { duration } from '../text.ts';
+import { roundedDuration } from '../text.ts';
 import DraftPanel from './DraftPanel.svelte';
 import {
-  type Administrator,
   changing,
   type Edit,
   type Expected,
-  Members,
-  readAdministrator,
+  type PastedAdministrator,
+  readPastedAdministrator,
   removing,
   revoking,
+  WatchedMembers,
 } from './members.svelte.ts';
 
 interface Props {
   readonly bus: PageBus;
   readonly expected: Expected;
-  readonly administrator: Administrator | undefined;
-  readonly onadministrator: (administrator: Administrator | undefined) => void;
+  readonly administrator: PastedAdministrator | undefined;
+  readonly onadministrator: (administrator: PastedAdministrator | undefined) => void;
 }
 const { bus, expected, administrator, onadministrator }: Props = $props();
 
 /** Whoever renews a proof needs the system key, which is often kept far away. */
 const warnBeforeMs = 30 * 86_400_000;
 
-let members = $state.raw<Members>();
+let members = $state.raw<WatchedMembers>();
 let edits = $state.raw<readonly Edit[]>([]);
 
 $effect(() => {
-  const current = new Members(
+  const current = new WatchedMembers(
     bus,
     expected,
     untrack(() => members?.held),
@@ -68,7 +68,7 @@ let trouble = $state('');
 
 const open = (next: 'bundle' | Member): void => {
   [form, bundle, trouble] = [next, '', ''];
-  if (next !== 'bundle') [mac, addresses] = [macText(toHex(next.mac)), next.addresses.join('\n')];
+  if (next !== 'bundle') [mac, addresses] = [macWithColons(toHex(next.mac)), next.addresses.join('\n')];
 };
 const change = (member: Member): void => {
   const digits = readMac(mac.trim());
@@ -80,7 +80,7 @@ const change = (member: Member): void => {
 const onsubmit = (event: SubmitEvent): void => {
   event.preventDefault();
   try {
-    if (form === 'bundle') onadministrator(readAdministrator(bundle, expected, Date.now()));
+    if (form === 'bundle') onadministrator(readPastedAdministrator(bundle, expected, Date.now()));
     else if (form !== undefined) change(form);
     form = undefined;
   } catch (error) {
@@ -118,7 +118,7 @@ const onsubmit = (event: SubmitEvent): void => {
       {#if leftMs !== undefined && untilMs !== undefined && leftMs < warnBeforeMs}
         <p class="warn" role="status">
           {leftMs > 0
-            ? `The proof of the administrator ends in ${duration(leftMs)}`
+            ? `The proof of the administrator ends in ${roundedDuration(leftMs)}`
             : 'The proof of the administrator has ended'}.
           <code>isochron membership renew</code>
           renews it with the system key.
@@ -184,7 +184,7 @@ const onsubmit = (event: SubmitEvent): void => {
               </td>
               <td class="number">{status === undefined ? '–' : `${status.online} of ${status.members}`}</td>
               <td class="number">{status?.snapshot?.seq ?? '–'}</td>
-              <td class="wide"><code>{macText(toHex(member.mac))}</code></td>
+              <td class="wide"><code>{macWithColons(toHex(member.mac))}</code></td>
               <td class="wide rest clip"><code title={member.addresses.join('\n')}>{member.peerId}</code></td>
               {#if administrator !== undefined}
                 <td class="number">

@@ -32,7 +32,7 @@ const pauseMs = 2_000;
 /** Each member is asked by itself, so a large cluster is read less often. */
 const pauseMsPerMember = 20;
 
-export class Members {
+export class WatchedMembers {
   held = $state.raw<HeldMembership>();
   /** By name; a member that does not answer has none. Undefined until all were asked. */
   statuses = $state.raw<ReadonlyMap<string, Status>>();
@@ -89,7 +89,7 @@ export class Members {
 // ── The administrator ────────────────────────────────────────────────────────
 
 /** An admin bundle as pasted. Its key stays in the memory of this tab, and signs there. */
-export interface Administrator {
+export interface PastedAdministrator {
   readonly signer: Signer;
   readonly proof: Envelope;
   /** When the proof ends, Unix ms. */
@@ -99,7 +99,11 @@ export interface Administrator {
 }
 
 /** @throws AdminBundleError, MembershipError; Error for a bundle of another cluster */
-export const readAdministrator = (text: string, { cluster, systemKey }: Expected, nowMs: number): Administrator => {
+export const readPastedAdministrator = (
+  text: string,
+  { cluster, systemKey }: Expected,
+  nowMs: number,
+): PastedAdministrator => {
   const bundle = decodeAdminBundle(text);
   if (bundle.clusterId !== cluster || bundle.systemKey !== systemKey)
     throw new Error(
@@ -161,10 +165,10 @@ interface Signing {
 }
 
 /** Signs what follows the membership in force, and checks it as every node will. @throws MembershipError */
-export const signed = (
+export const signEdits = (
   { snapshot }: HeldMembership,
   edits: readonly Edit[],
-  { proof, signer }: Administrator,
+  { proof, signer }: PastedAdministrator,
   { cluster, systemKey }: Expected,
   { nowMs, tokenKey }: Signing,
 ): HeldMembership => {

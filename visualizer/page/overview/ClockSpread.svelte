@@ -1,7 +1,7 @@
 <script lang="ts">
 /** How far the cluster clocks of the nodes were apart. */
 import type { Spread } from '../../../cluster/timeline.ts';
-import { signed } from '../text.ts';
+import { withSign } from '../text.ts';
 import { type Axis, ticksOf } from './axis.ts';
 
 interface Props {
@@ -50,7 +50,7 @@ const niceAbove = (value: number): number => {
     {/each}
     {#each [most, 0, -most] as ms (ms)}
       <path d="M{left} {y(ms)}H{width}" />
-      <text x={left - 8} y={y(ms) + 4} class="end">{signed(ms)} ms</text>
+      <text x={left - 8} y={y(ms) + 4} class="end">{withSign(ms)} ms</text>
     {/each}
     <path class="area" d={area} />
   </svg>

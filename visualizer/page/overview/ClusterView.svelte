@@ -1,8 +1,8 @@
 <script lang="ts">
 /** How a cluster is: who leads, what each node does, what needs a look, and what happened. */
-import { epochAt, headOf, healthOf, isAnswering, leadsMsOf, skewOf } from '../../../cluster/view.ts';
-import type { Address } from '../address.svelte.ts';
-import { count, duration, timeOfDay } from '../text.ts';
+import { epochAndPhaseAt, headOf, healthOf, isAnswering, leadsMsOf, skewOf } from '../../../cluster/view.ts';
+import type { PageAddress } from '../address.svelte.ts';
+import { countText, roundedDuration, timeOfDay } from '../text.ts';
 import type { ActorRow } from '../tree/rows.ts';
 import ClockSpread from './ClockSpread.svelte';
 import Concerns from './Concerns.svelte';
@@ -11,7 +11,7 @@ import { clusterConcerns } from './concerns.ts';
 import NodeTable from './NodeTable.svelte';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly watch: ClusterWatch;
   /** Its actors. */
   readonly rows: readonly ActorRow[];
@@ -32,7 +32,7 @@ const spreads = $derived(watch.seen > 0 ? watch.timeline.spreads : []);
 
 const nodesText = $derived.by(() => {
   const of = (role: string): number => view?.nodes.filter((node) => node.role === role).length ?? 0;
-  return `${count(of('validator'), 'validator')}, ${count(of('device'), 'device')}`;
+  return `${countText(of('validator'), 'validator')}, ${countText(of('device'), 'device')}`;
 });
 const apart = $derived.by(() => {
   const skews = view?.nodes.flatMap((node) => skewOf(view, node) ?? []) ?? [];
@@ -51,10 +51,10 @@ $effect(() => {
 });
 const dial = $derived.by(() => {
   if (reference === undefined) return undefined;
-  const { epoch, phase } = epochAt(reference, nowMs);
+  const { epoch, phase } = epochAndPhaseAt(reference, nowMs);
   const { epochDurationMs } = reference;
   const leftMs = (1 - phase) * epochDurationMs;
-  const title = `An epoch lasts ${duration(epochDurationMs)}; the next begins in ${duration(leftMs)}`;
+  const title = `An epoch lasts ${roundedDuration(epochDurationMs)}; the next begins in ${roundedDuration(leftMs)}`;
   return { epoch, passed: phase * dialRound, title };
 });
 
@@ -113,13 +113,13 @@ const axis = $derived.by(() => {
         {@render fact(
           'Health',
           health ?? '',
-          concerns.length === 0 ? 'all nodes agree' : `${count(concerns.length, 'thing')} to look at`,
+          concerns.length === 0 ? 'all nodes agree' : `${countText(concerns.length, 'thing')} to look at`,
           health === 'healthy' ? 'good' : health === 'degraded' ? 'warn' : 'bad',
         )}
         {@render fact(
           'Head',
           head?.head ?? 'nobody',
-          `term ${head?.term ?? '–'}${leadsMs == null ? '' : `, for ${duration(leadsMs)}`}`,
+          `term ${head?.term ?? '–'}${leadsMs == null ? '' : `, for ${roundedDuration(leadsMs)}`}`,
         )}
         {@render fact(
           'Nodes that answer',

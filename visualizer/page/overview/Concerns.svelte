@@ -1,13 +1,13 @@
 <script lang="ts">
 /** What people should look at, the worst first. */
-import type { Address, View } from '../address.svelte.ts';
-import { duration } from '../text.ts';
+import type { PageAddress, PageView } from '../address.svelte.ts';
+import { roundedDuration } from '../text.ts';
 import type { Concern } from './concerns.ts';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   /** The view that its links lead to. */
-  readonly view: View;
+  readonly view: PageView;
   readonly concerns: readonly Concern[];
 }
 const { address, view, concerns }: Props = $props();
@@ -34,7 +34,7 @@ const visibleConcerns = $derived(isWhole ? concerns : concerns.slice(0, shownMax
             {text}
           </span>
           {#if sinceMs !== undefined}
-            <span class="dim">{isBad ? `for ${duration(sinceMs)}` : `${duration(sinceMs)} ago`}</span>
+            <span class="dim">{isBad ? `for ${roundedDuration(sinceMs)}` : `${roundedDuration(sinceMs)} ago`}</span>
           {/if}
           {#if id !== undefined}
             <a href={address.to(view, id)} aria-label="Open {id}">Open</a>

@@ -6,18 +6,18 @@ import {
   headOf,
   isAnswering,
   type NodeView,
+  nodeStatusOf,
   restartsOf,
   skewOf,
-  statusOf,
   type TimedEpoch,
 } from '../../../cluster/view.ts';
-import type { Address } from '../address.svelte.ts';
-import { signed, timeOfDay } from '../text.ts';
+import type { PageAddress } from '../address.svelte.ts';
+import { timeOfDay, withSign } from '../text.ts';
 import { type Axis, ticksOf } from './axis.ts';
 import { chartOf } from './concerns.ts';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly view: ClusterView;
   readonly spans: ReadonlyMap<string, readonly Span[]>;
   readonly axis: Axis;
@@ -52,14 +52,14 @@ const epochOf = (ms: number): string => {
 
 const skewText = (node: NodeView): string => {
   const skew = skewOf(view, node);
-  return skew === null ? '–' : `${signed(skew, 1)} ms`;
+  return skew === null ? '–' : `${withSign(skew, 1)} ms`;
 };
 const tone = (node: NodeView): string => {
   if (!isAnswering(node)) return 'bad';
   return node.epoch?.synchronized === true ? 'good' : 'warn';
 };
 const doing = (node: NodeView): string => {
-  const status = statusOf(node);
+  const status = nodeStatusOf(node);
   if (status !== 'running') return status;
   const state = node.election?.state ?? (node.epoch?.synchronized === true ? 'following' : 'alone');
   return state === 'following' && node.epoch?.clusterHead ? `following ${node.epoch.clusterHead}` : state;

@@ -1,11 +1,11 @@
 /** Asks the cluster for its state, once a second while somebody looks. */
 import { Gatherer } from '../../../cluster/gather.ts';
-import { type Past, Timeline } from '../../../cluster/timeline.ts';
-import { type ClusterView, isAnswering, statusOf, whyAbsent } from '../../../cluster/view.ts';
+import { Timeline, type TimelinePast } from '../../../cluster/timeline.ts';
+import { type ClusterView, isAnswering, nodeStatusOf, whyAbsent } from '../../../cluster/view.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import type { PageBus } from '../bus.ts';
 import { Contact } from '../contact.svelte.ts';
-import type { Standing } from '../source.ts';
+import type { ActorStanding } from '../source.ts';
 
 const intervalMs = 1_000;
 /** In a tab that nobody sees. */
@@ -34,7 +34,7 @@ export class ClusterWatch {
     this.#gatherer = new Gatherer({ bus, clock: Date, find });
     // Where `up` serves the page, it knows what happened before.
     void bus.past('timeline').then((past) => {
-      if (past !== undefined) this.timeline.begin(past as Past);
+      if (past !== undefined) this.timeline.begin(past as TimelinePast);
       return this.#look();
     });
     document.addEventListener('visibilitychange', this.#whenSeen);
@@ -48,7 +48,7 @@ export class ClusterWatch {
   }
 
   /** Whether a node, a process of `host` or an actor runs; if not, why. */
-  standingOf(id: string): Standing {
+  standingOf(id: string): ActorStanding {
     if (this.contact.isLost) return { kind: 'lost' };
     const { host, nodes = [] } = this.view ?? {};
     const node = nodes.find(({ name }) => name === id.split('/', 1)[0]);
@@ -56,7 +56,7 @@ export class ClusterWatch {
       return {
         kind: 'over',
         text: whyAbsent(node, false).slice(node.name.length + 1),
-        isBad: statusOf(node) !== 'stopped',
+        isBad: nodeStatusOf(node) !== 'stopped',
       };
     const actor = treeNodeIn([node?.tree, node?.process, host], id);
     if (actor === undefined || actor.status === 'running') return { kind: 'live' };

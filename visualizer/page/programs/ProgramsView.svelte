@@ -1,5 +1,5 @@
 <script lang="ts">
-import type { Address } from '../address.svelte.ts';
+import type { PageAddress } from '../address.svelte.ts';
 import Concerns from '../overview/Concerns.svelte';
 import { actorConcerns } from '../overview/concerns.ts';
 import ActorTable from '../tree/ActorTable.svelte';
@@ -7,7 +7,7 @@ import type { Programs } from './programs.svelte.ts';
 import RunTable from './RunTable.svelte';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly programs: Programs;
 }
 const { address, programs }: Props = $props();

@@ -1,11 +1,11 @@
 <script lang="ts">
 /** Runs of programs: when, for how long, in which state, and how they ended. */
-import type { Address } from '../address.svelte.ts';
+import type { PageAddress } from '../address.svelte.ts';
 import type { ProgramRun } from '../source.ts';
-import { dateTime, duration } from '../text.ts';
+import { dateTime, roundedDuration } from '../text.ts';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly runs: readonly ProgramRun[];
   /** The run that is shown beside the table. */
   readonly shown?: string | undefined;
@@ -43,7 +43,7 @@ const { address, runs, shown, oncompare }: Props = $props();
         {#if shown === undefined}
           <td>{run.program}</td>
         {/if}
-        <td>{run.endedAtMs === undefined ? 'still runs' : duration(run.endedAtMs - run.startedAtMs)}</td>
+        <td>{run.endedAtMs === undefined ? 'still runs' : roundedDuration(run.endedAtMs - run.startedAtMs)}</td>
         <td>{run.state}</td>
         <td class="end {run.isBad ? 'bad' : 'dim'}">{run.cause}</td>
         {#if oncompare !== undefined}

@@ -3,17 +3,17 @@
 import { onMount } from 'svelte';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Step } from '../actor/history.ts';
-import { History } from '../actor/history.ts';
+import { StepHistory } from '../actor/history.ts';
 import Rows from '../actor/Rows.svelte';
 import { enteredText } from '../actor/readSteps.ts';
-import type { Address } from '../address.svelte.ts';
+import type { PageAddress } from '../address.svelte.ts';
 import type { ProgramRun, Source } from '../source.ts';
-import { clockText, dateTime, eventText, fieldsText } from '../text.ts';
+import { clockText, dateTime, eventFieldsText, eventText } from '../text.ts';
 import { type Pair, pairsOf } from './compare.ts';
 import RunTable from './RunTable.svelte';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly source: Source;
   readonly runs: readonly ProgramRun[];
   readonly run: string;
@@ -42,7 +42,7 @@ const toldIn = (all: readonly Step[]): readonly Told[] =>
 const compare = async (other: ProgramRun): Promise<void> => {
   try {
     const { past = [] } = await source.about(other.actor ?? '');
-    const history = new History();
+    const history = new StepHistory();
     for (const envelope of past) history.add(envelope);
     pairs = pairsOf(toldIn(steps), toldIn(history.steps), ({ text }) => text);
     [compared, trouble] = [other, ''];
@@ -66,7 +66,7 @@ const rows = $derived(
     .filter(({ at }) => !isBrief || pairs.slice(Math.max(0, at - 2), at + 3).some(isDifferent)),
 );
 const differences = $derived(pairs.filter(isDifferent).length);
-const fieldsOf = ({ step }: Told): string => (step.event === undefined ? '' : fieldsText(step.event));
+const fieldsOf = ({ step }: Told): string => (step.event === undefined ? '' : eventFieldsText(step.event));
 </script>
 
 <div class="runs">

@@ -2,11 +2,20 @@
 import type { ProgramEnvelope, ProgramNews, ShownProgram } from '../../../protocol/programs/reports.ts';
 import { readStatechart, within } from '../../chart/statechart.ts';
 import { Contact } from '../contact.svelte.ts';
-import type { ActorAbout, ActorEvent, Envelope, Preview, ProgramRun, Snapshot, Source, Standing } from '../source.ts';
+import type {
+  ActorAbout,
+  ActorEvent,
+  ActorStanding,
+  InspectionEnvelope,
+  ProgramRun,
+  ShownPreview,
+  ShownSnapshot,
+  Source,
+} from '../source.ts';
 import type { ActorRow } from '../tree/rows.ts';
 import { causeOf, isBadEnd, isSameProgram, lastStateOf, latestOf, rowsOf } from './runs.ts';
 
-type Listener = (envelope: Envelope) => void;
+type Listener = (envelope: InspectionEnvelope) => void;
 
 /** Where an actor is in its program, the same in every run. */
 interface Place {
@@ -102,7 +111,9 @@ export class Programs implements Source {
     await this.#told;
     if (!this.#actors.has(id)) throw new Error(`${id} has ended, or is not known here`);
     if (this.#runs.get(programOf(id))?.isConnected === true) this.#opened.set(id, this.#placeOf(id));
-    const { steps } = (await request(`programs/steps?actor=${encodeURIComponent(id)}`)) as { steps: Envelope[] };
+    const { steps } = (await request(`programs/steps?actor=${encodeURIComponent(id)}`)) as {
+      steps: InspectionEnvelope[];
+    };
     const { name = id, definition: key, snapshot } = this.#actors.get(id) ?? {};
     const definition = key === undefined ? undefined : this.#definitions.get(key);
     const isPlayed = this.#runs.get(programOf(id))?.runtime === 'file';
@@ -118,7 +129,7 @@ export class Programs implements Source {
         tags: [],
         context: undefined,
         status: 'active',
-        ...(snapshot as Partial<Snapshot>),
+        ...(snapshot as Partial<ShownSnapshot>),
       },
       isPlayed,
       past: steps,
@@ -135,11 +146,11 @@ export class Programs implements Source {
     await request('programs/events', { actor, event });
   }
 
-  async preview(actor: string, event: ActorEvent): Promise<Preview> {
-    return (await request('programs/preview', { actor, event })) as Preview;
+  async preview(actor: string, event: ActorEvent): Promise<ShownPreview> {
+    return (await request('programs/preview', { actor, event })) as ShownPreview;
   }
 
-  standingOf(id: string): Standing {
+  standingOf(id: string): ActorStanding {
     // Svelte calls the reader again when this has changed.
     void this.#arrivals;
     if (this.contact.isLost) return { kind: 'lost' };
@@ -235,7 +246,7 @@ export class Programs implements Source {
       const { atMs, number } = envelope;
       this.#actors.set(actor, { ...before, atMs, number, snapshot: { ...snapshot, context } });
     }
-    for (const listener of this.#listeners.get(actor) ?? []) listener(envelope as Envelope);
+    for (const listener of this.#listeners.get(actor) ?? []) listener(envelope as InspectionEnvelope);
   }
 
   /** A program with all of its actors, or one actor. */

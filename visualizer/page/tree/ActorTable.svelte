@@ -1,13 +1,13 @@
 <script lang="ts">
 import { untrack } from 'svelte';
-import type { Address, View } from '../address.svelte.ts';
-import { duration, number } from '../text.ts';
+import type { PageAddress, PageView } from '../address.svelte.ts';
+import { number, roundedDuration } from '../text.ts';
 import { type ActorRow, chosen, isBad, urgencyOf } from './rows.ts';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   /** The view that its links lead to. */
-  readonly view: View;
+  readonly view: PageView;
   readonly rows: readonly ActorRow[];
   /** Without it nobody may stop or restart them. */
   readonly oncontrol?: ((row: ActorRow) => void) | undefined;
@@ -62,7 +62,7 @@ const busy: Column = {
   text: (rate) => rate.toFixed(rate < 10 ? 1 : 0),
 };
 const ofTree: readonly Column[] = [
-  { title: 'Up', hint: 'Time since its last start', value: (row) => row.uptimeMs, text: duration },
+  { title: 'Up', hint: 'Time since its last start', value: (row) => row.uptimeMs, text: roundedDuration },
   busy,
   { title: 'Waiting', hint: 'Messages in its mailbox', value: (row) => row.mailbox, text: number },
   {

@@ -4,18 +4,18 @@ import { askVerb } from '../../../bus/asks.ts';
 import { isAnswering } from '../../../cluster/view.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { DeadLetter } from '../../../protocol/supervisor/verbs.ts';
-import type { Address } from '../address.svelte.ts';
+import type { PageAddress } from '../address.svelte.ts';
 import type { PageBus } from '../bus.ts';
 import { KeysOf } from '../keys/keys.ts';
 import Concerns from '../overview/Concerns.svelte';
 import type { ClusterWatch } from '../overview/clusterWatch.svelte.ts';
 import { actorConcerns, type Concern } from '../overview/concerns.ts';
-import { count, timeOfDay } from '../text.ts';
+import { countText, timeOfDay } from '../text.ts';
 import ActorTable from './ActorTable.svelte';
 import type { ActorRow } from './rows.ts';
 
 interface Props {
-  readonly address: Address;
+  readonly address: PageAddress;
   readonly bus: PageBus;
   readonly watch: ClusterWatch;
   readonly rows: readonly ActorRow[];
@@ -37,7 +37,7 @@ $effect(() => {
     const totals = await Promise.all(ids.map((id) => new KeysOf(bus, id).letters(1).catch(() => ({ total: 0 }))));
     failed = ids.flatMap((id, at) => {
       const total = totals[at]?.total ?? 0;
-      return total === 0 ? [] : [{ id, name: id, text: `keeps ${count(total, 'event')} that failed`, isBad: true }];
+      return total === 0 ? [] : [{ id, name: id, text: `keeps ${countText(total, 'event')} that failed`, isBad: true }];
     });
   };
   void look();

@@ -1,8 +1,8 @@
 /** The supervision trees of all nodes as rows of a table. Pure. */
 import { type ActorTrouble, troubleOf } from '../../../cluster/actorTrouble.ts';
-import { type ClusterView, statusOf } from '../../../cluster/view.ts';
+import { type ClusterView, nodeStatusOf } from '../../../cluster/view.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
-import { duration } from '../text.ts';
+import { roundedDuration } from '../text.ts';
 
 export interface ActorRow {
   readonly id: string;
@@ -53,10 +53,10 @@ export const flatten = (view: ClusterView, earlier: Earlier = new Map()): readon
       const { name, process, tree } = node;
       const known = process ?? tree;
       const keeper = process === undefined ? undefined : 'host';
-      if (known === undefined) return [{ ...emptyRow, id: name, name, title: name, status: statusOf(node) }];
+      if (known === undefined) return [{ ...emptyRow, id: name, name, title: name, status: nodeStatusOf(node) }];
       const lag = tree?.loopLagMs;
-      const state = lag === undefined ? '' : `timers up to ${duration(lag)} late`;
-      const own = { ...rowOf(known, 0, keeper, earlier), state, status: statusOf(node) };
+      const state = lag === undefined ? '' : `timers up to ${roundedDuration(lag)} late`;
+      const own = { ...rowOf(known, 0, keeper, earlier), state, status: nodeStatusOf(node) };
       return [own, ...(tree?.children ?? []).flatMap((child) => below(child, 1, name))];
     }),
   ];
@@ -104,7 +104,7 @@ export const fits = (text: string): ((row: ActorRow) => boolean) => {
   };
 };
 
-export interface Choice {
+export interface RowChoice {
   /** Words to look for. */
   readonly text: string;
   /** Ids of the folds that people have opened; a search looks into all. */
@@ -113,7 +113,7 @@ export interface Choice {
   readonly order: ((row: ActorRow) => number) | undefined;
 }
 
-export const chosen = (rows: readonly ActorRow[], { text, opened, order }: Choice): readonly ActorRow[] => {
+export const chosen = (rows: readonly ActorRow[], { text, opened, order }: RowChoice): readonly ActorRow[] => {
   if (order === undefined && text.trim() === '')
     return rows.filter(({ fold }) => fold === undefined || opened.has(fold));
   const found = rows.filter(({ isFold }) => isFold !== true).filter(fits(text));
