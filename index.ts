@@ -83,6 +83,7 @@ export type { ProgramWorld as World } from './runtime/programWorld.ts';
 export type { Recipient } from './runtime/recipient.ts';
 export type { ActorRef, View, WaitOptions } from './runtime/ref.ts';
 export { type SingletonOptions, singleton } from './runtime/singleton/singleton.ts';
+export { defineSupervisor, type SupervisorOptions } from './runtime/supervisor/defineSupervisor.ts';
 export {
   type AutoShutdown,
   type Backoff,
@@ -105,7 +106,7 @@ export type {
   UnitHooks,
   UnitView,
 } from './runtime/supervisor/tree.ts';
-export { actor, defineSupervisor, program, type SupervisorOptions, supervisor } from './runtime/supervisor/tree.ts';
+export { actor, program, supervisor } from './runtime/supervisor/tree.ts';
 export type { BlastRadius, ChildCounts, ChildSummary } from './runtime/supervisor/views.ts';
 export { transfer } from './runtime/transfer.ts';
 export type { Clock, Log, Metrics, Store } from './runtime/world.ts';

@@ -10,7 +10,7 @@ import { Members, type Snapshot } from '../protocol/membership/types.ts';
 import { type Beacon, type CoordinatorMessage, type Heartbeat, rankOf } from '../protocol/messages.ts';
 import type { TreeNode } from '../protocol/supervisor/verbs.ts';
 import { decodeMessage, verifyMessage } from '../protocol/wire.ts';
-import { defineSupervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
 import {
   boundedMailboxes,
   epochsNeverGoBack,

@@ -20,6 +20,7 @@ import type { ProgramWorld } from './programWorld.ts';
 import { type ActorRef, refTo, type View } from './ref.ts';
 import { attributeStrays } from './strayErrors.ts';
 import type { ChildChange } from './supervisor/child.ts';
+import { checkNesting, checkSupervisor } from './supervisor/defineSupervisor.ts';
 import { type ExitReason, isAbnormal } from './supervisor/model.ts';
 import type { SupervisorUnit } from './supervisor/supervisor.ts';
 import {
@@ -29,7 +30,6 @@ import {
   type PoolDefinition,
   type SupervisorDefinition,
 } from './supervisor/tree.ts';
-import { checkNesting, checkSupervisor } from './supervisor/treeCheck.ts';
 import {
   type BlastRadius,
   type ChildCounts,

@@ -8,7 +8,8 @@ import { defineActor } from '../runtime/define.ts';
 import { keyed } from '../runtime/keyed/keyed.ts';
 import { createVirtualWorld } from '../runtime/libraryWorld.ts';
 import { singleton } from '../runtime/singleton/singleton.ts';
-import { actor, type ChildDefinition, defineSupervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
+import { actor, type ChildDefinition } from '../runtime/supervisor/tree.ts';
 
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;

@@ -6,13 +6,8 @@ import { defineActor } from '../runtime/define.ts';
 import { createVirtualWorld } from '../runtime/libraryWorld.ts';
 import { createMetrics } from '../runtime/metrics/metrics.ts';
 import { action } from '../runtime/placeholder.ts';
-import {
-  actor,
-  type ChildOptions,
-  defineSupervisor,
-  type SupervisorOptions,
-  supervisor,
-} from '../runtime/supervisor/tree.ts';
+import { defineSupervisor, type SupervisorOptions } from '../runtime/supervisor/defineSupervisor.ts';
+import { actor, type ChildOptions, supervisor } from '../runtime/supervisor/tree.ts';
 import { atOnce } from './support/programs.ts';
 
 const machine = setup({

@@ -6,7 +6,8 @@ import { createSystem } from '../runtime/createSystem.ts';
 import { defineActor } from '../runtime/define.ts';
 import { createVirtualWorld } from '../runtime/libraryWorld.ts';
 import { action, task } from '../runtime/placeholder.ts';
-import { actor, defineSupervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
+import { actor } from '../runtime/supervisor/tree.ts';
 import { atOnce } from './support/programs.ts';
 
 const machine = setup({

@@ -6,7 +6,8 @@ import { anyDefinition, defineActor } from '../runtime/define.ts';
 import { createVirtualWorld } from '../runtime/libraryWorld.ts';
 import { task } from '../runtime/placeholder.ts';
 import type { DurableOptions, PersistedState } from '../runtime/store/restore.ts';
-import { actor, defineSupervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
+import { actor } from '../runtime/supervisor/tree.ts';
 
 /** Runs one program after the other on the same store. */
 const program = () => {

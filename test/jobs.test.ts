@@ -13,7 +13,8 @@ import { createVirtualWorld, type VirtualWorld } from '../runtime/libraryWorld.t
 import type { Overflow } from '../runtime/mailbox.ts';
 import { task } from '../runtime/placeholder.ts';
 import { createMemoryStore, type StoreImage } from '../runtime/store/memoryStore.ts';
-import { actor, defineSupervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
+import { actor } from '../runtime/supervisor/tree.ts';
 import { failDisk } from './trouble/disks.ts';
 import { killedAtEachWrite } from './trouble/writes.ts';
 

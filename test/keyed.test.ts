@@ -7,7 +7,8 @@ import { keyed } from '../runtime/keyed/keyed.ts';
 import { keyOf, tokenOf } from '../runtime/keyed/record.ts';
 import { createVirtualWorld, type VirtualWorld } from '../runtime/libraryWorld.ts';
 import { action, task } from '../runtime/placeholder.ts';
-import { actor, defineSupervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
+import { actor } from '../runtime/supervisor/tree.ts';
 import { killedAtEachWrite } from './trouble/writes.ts';
 
 /** What orders have done, and how often one was started. */

@@ -13,7 +13,7 @@ import { KeyedSender } from '../runtime/keyed/sender.ts';
 import { createVirtualWorld } from '../runtime/libraryWorld.ts';
 import { action, task } from '../runtime/placeholder.ts';
 import { createMemoryStore } from '../runtime/store/memoryStore.ts';
-import { defineSupervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
 
 /** Has the last numbers that it got, and counts those that came after the one before them. */
 const stock = defineActor({

@@ -9,7 +9,7 @@ import { keyed } from '../runtime/keyed/keyed.ts';
 import { createVirtualWorld, type VirtualWorld } from '../runtime/libraryWorld.ts';
 import { action, task } from '../runtime/placeholder.ts';
 import { createMemoryStore, type StoreImage } from '../runtime/store/memoryStore.ts';
-import { defineSupervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
 import { failDisk } from './trouble/disks.ts';
 
 const hourMs = 3_600_000;

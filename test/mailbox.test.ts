@@ -6,7 +6,8 @@ import { type ActorDefinition, defineActor } from '../runtime/define.ts';
 import { createVirtualWorld } from '../runtime/libraryWorld.ts';
 import { Mailbox, Scheduler } from '../runtime/mailbox.ts';
 import { action } from '../runtime/placeholder.ts';
-import { actor, type ChildOptions, defineSupervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
+import { actor, type ChildOptions } from '../runtime/supervisor/tree.ts';
 import { atOnce } from './support/programs.ts';
 
 type Does = (what: string) => void;

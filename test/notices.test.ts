@@ -6,14 +6,8 @@ import { defineActor, noticesOf } from '../runtime/define.ts';
 import { createVirtualWorld } from '../runtime/libraryWorld.ts';
 import type { Notice } from '../runtime/notices.ts';
 import { action, task } from '../runtime/placeholder.ts';
-import {
-  actor,
-  type ChildDefinition,
-  type ChildOptions,
-  defineSupervisor,
-  type SupervisorOptions,
-  supervisor,
-} from '../runtime/supervisor/tree.ts';
+import { defineSupervisor, type SupervisorOptions } from '../runtime/supervisor/defineSupervisor.ts';
+import { actor, type ChildDefinition, type ChildOptions, supervisor } from '../runtime/supervisor/tree.ts';
 import { atOnce } from './support/programs.ts';
 
 /** Does one job after the other; `bad` ones fail while they run, `worse` ones at once. */

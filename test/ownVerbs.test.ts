@@ -6,7 +6,8 @@ import { createSystem } from '../runtime/createSystem.ts';
 import { type ActorDefinition, defineActor, refuse } from '../runtime/define.ts';
 import { createVirtualWorld } from '../runtime/libraryWorld.ts';
 import { ask, defineMessage, defineVerb, type Schema, say } from '../runtime/own/verbs.ts';
-import { actor, defineSupervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
+import { actor } from '../runtime/supervisor/tree.ts';
 
 const item = z.object({ item: z.string(), count: z.number().default(1) });
 const price = defineVerb('shop.price', { subject: 'prices', request: item, reply: z.object({ price: z.number() }) });

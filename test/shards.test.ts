@@ -20,7 +20,7 @@ import { keyed } from '../runtime/keyed/keyed.ts';
 import { RecordTooLargeError } from '../runtime/keyed/record.ts';
 import { createVirtualWorld } from '../runtime/libraryWorld.ts';
 import { action, task } from '../runtime/placeholder.ts';
-import { defineSupervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
 
 const stored = vi.hoisted(() => ({ seq: 0 }));
 vi.mock('../bus/letterStream.ts', () => ({

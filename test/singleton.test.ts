@@ -14,7 +14,7 @@ import { eventKey, Holding } from '../runtime/singleton/holding.ts';
 import { singleton } from '../runtime/singleton/singleton.ts';
 import { createSharedStore } from '../runtime/store/sharedStore.ts';
 import { encodeEntry } from '../runtime/store/storeEntries.ts';
-import { defineSupervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
 import { testWorld } from './support/runtime.ts';
 
 const machine = setup({

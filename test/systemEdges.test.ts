@@ -12,14 +12,8 @@ import { ProgramEnd } from '../runtime/programEnd.ts';
 import { refTo } from '../runtime/ref.ts';
 import { openStore } from '../runtime/store/store.ts';
 import { attributeStrays } from '../runtime/strayErrors.ts';
-import {
-  actor,
-  type ChildDefinition,
-  defineSupervisor,
-  program,
-  supervisor,
-  type UnitHooks,
-} from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
+import { actor, type ChildDefinition, program, supervisor, type UnitHooks } from '../runtime/supervisor/tree.ts';
 import type { System } from '../runtime/system.ts';
 import { Stage } from './support/programs.ts';
 import { temporaryDirectory } from './support/temporary.ts';

@@ -4,7 +4,8 @@ import { setup } from 'xstate';
 import { createSystem } from '../runtime/createSystem.ts';
 import { defineActor } from '../runtime/define.ts';
 import { DefinitionError } from '../runtime/errors.ts';
-import { actor, defineSupervisor, program, supervisor } from '../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
+import { actor, program, supervisor } from '../runtime/supervisor/tree.ts';
 
 const machine = setup({ types: { events: {} as { type: 'go' } } }).createMachine({
   initial: 'idle',

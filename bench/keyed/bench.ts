@@ -3,6 +3,7 @@
  * asleep, beside the same by hand: a read and a write of a NATS key-value bucket. What sleeping actors cost. The part
  * `finding` (finding.ts): lists of 100,000, and events through three programs.
  */
+
 import { jetstream } from '@nats-io/jetstream';
 import { Kvm } from '@nats-io/kv';
 import { connectJetStream } from '../../bus/jetStreamConnection.ts';
@@ -11,13 +12,8 @@ import { delay } from '../../runtime/clock/timing.ts';
 import { bar, benchOf, figure, median, type Part } from '../report.ts';
 import { finding } from './finding.ts';
 import { idleMs } from './meter.ts';
+import type { Scale } from './programs.ts';
 import { timesOf, withActors } from './programs.ts';
-
-export interface Scale {
-  readonly say: (line: string) => void;
-  readonly rounds: number;
-  readonly sleeping: number;
-}
 
 const clock = createClock();
 const eventsARound = 100;

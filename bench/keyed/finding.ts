@@ -13,8 +13,8 @@ import { restoreItems } from '../../runtime/keyed/restoring.ts';
 import { createRandom } from '../../runtime/random.ts';
 import { encodeEntry } from '../../runtime/store/storeEntries.ts';
 import { bar, figure, median, type Part } from '../report.ts';
-import type { Scale } from './bench.ts';
 import { meter } from './meter.ts';
+import type { Scale } from './programs.ts';
 import { openOffice, startProgram, timesOf, withServer } from './programs.ts';
 
 const pageSize = 100;

@@ -3,7 +3,7 @@ import { assign, setup } from 'xstate';
 import { createSystem } from '../../runtime/createSystem.ts';
 import { defineActor } from '../../runtime/define.ts';
 import { keyed } from '../../runtime/keyed/keyed.ts';
-import { defineSupervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 
 export const meter = defineActor({
   name: 'meter',

@@ -11,9 +11,15 @@ import { createClock } from '../../runtime/clock/clock.ts';
 import { type ActorSystem, createSystem } from '../../runtime/createSystem.ts';
 import { keyed } from '../../runtime/keyed/keyed.ts';
 import { createRandom } from '../../runtime/random.ts';
-import { defineSupervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { median } from '../report.ts';
 import { meter } from './meter.ts';
+
+export interface Scale {
+  readonly say: (line: string) => void;
+  readonly rounds: number;
+  readonly sleeping: number;
+}
 
 interface Heap {
   readonly heapMb: number;

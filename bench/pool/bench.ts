@@ -12,7 +12,7 @@ import { createSystem } from '../../runtime/createSystem.ts';
 import { builtModule } from '../../runtime/isolation/builtModule.ts';
 import { jobs } from '../../runtime/jobs/jobs.ts';
 import { WorkerDiedError } from '../../runtime/jobs/task.ts';
-import { defineSupervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { bar, benchOf, figure, findPeers, median, type Part } from '../report.ts';
 import { hash, marked } from './isochronJob.ts';
 import { roundsOfOneMs } from './work.ts';

@@ -5,13 +5,9 @@ import type { Bus } from '../../bus/bus.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Preset } from '../../protocol/parameters.ts';
 import { createMemoryStore } from '../../runtime/store/memoryStore.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import type { Backoff, ExitReason } from '../../runtime/supervisor/model.ts';
-import {
-  type ChildDefinition,
-  defineSupervisor,
-  type ProgramDefinition,
-  program,
-} from '../../runtime/supervisor/tree.ts';
+import { type ChildDefinition, type ProgramDefinition, program } from '../../runtime/supervisor/tree.ts';
 import { System } from '../../runtime/system.ts';
 import type { Clock, Identity, Log, Metrics, Random, Tracing } from '../../runtime/world.ts';
 import type { WholeCluster } from '../files/readCluster.ts';

@@ -11,7 +11,8 @@ import { BusOptionError, NatsServerMissingError, PortInUseError } from '../../bu
 import { type ServerConfig, serverName } from '../../bus/serverConfig.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { pause } from '../../runtime/clock/timing.ts';
-import { type ChildDefinition, defineSupervisor, program, supervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
+import { type ChildDefinition, program, supervisor } from '../../runtime/supervisor/tree.ts';
 import type { System } from '../../runtime/system.ts';
 import type { Clock, Log } from '../../runtime/world.ts';
 import { messageOf } from '../errors.ts';

@@ -1,7 +1,8 @@
 /** The actors of one region: `folder` sees what people change, `replication` speaks with the others, `conflictResolver` decides. */
 import { errorText } from '../../protocol/errors.ts';
 import { type ActorWorld, defineActor } from '../../runtime/define.ts';
-import { actor, defineSupervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
+import { actor } from '../../runtime/supervisor/tree.ts';
 import { conflictResolverMachine, folderMachine, replicationMachine } from '../machines.ts';
 import { pieceBytes } from '../messages/change.ts';
 import { collect } from './collecting.ts';

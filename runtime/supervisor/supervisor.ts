@@ -14,6 +14,7 @@ import type { Log } from '../world.ts';
 import { Child, type ChildChange, type OwnOptions } from './child.ts';
 import { commandRefusalOf, type SupervisorCommand } from './commands.ts';
 import { decide } from './decide.ts';
+import { checkChild, checkChildName, checkSupervisor } from './defineSupervisor.ts';
 import type { Directory } from './directory.ts';
 import {
   type ChildState,
@@ -37,7 +38,6 @@ import {
   type UnitHooks,
   type UnitView,
 } from './tree.ts';
-import { checkChild, checkChildName, checkSupervisor } from './treeCheck.ts';
 import { type Explanation, explainExit, nodeOf, takenBetween, viewOf } from './views.ts';
 
 /** Commands about one child that is already there. */

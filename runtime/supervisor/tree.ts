@@ -1,6 +1,6 @@
 /**
- * How to define a supervision tree: as data, checked completely before any child starts (OTP `check_childspec`); and the
- * port between a supervisor and each running child.
+ * A supervision tree as data, which `defineSupervisor.ts` makes and checks; and the port between a supervisor and each
+ * running child.
  */
 import type { AnyEventObject, AnyStateMachine, InputFrom } from 'xstate';
 import { type ActorDefinition, type AnyDefinition, anyDefinition } from '../define.ts';
@@ -26,7 +26,6 @@ import {
   type Strategy,
   type SupervisorRules,
 } from './model.ts';
-import { checkSupervisor } from './treeCheck.ts';
 
 // ── Children ───────────────────────────────────────────────────────────────────
 
@@ -147,50 +146,6 @@ export interface SupervisorDefinition {
 export interface PoolDefinition<M extends AnyStateMachine = AnyStateMachine> extends SupervisorDefinition {
   readonly template: ActorChild<M>;
 }
-
-/** OTP allows one restart in five seconds. We allow more, because children depend on radios and disks. */
-const intensityDefault = 5;
-const periodMsDefault = 10_000;
-
-export interface SupervisorOptions {
-  /** The last part of its id: letters, digits and dashes. */
-  readonly name: string;
-  /** Who restarts with a failed child: nobody, all, those started later. `dynamic`: children are added at run time. */
-  readonly strategy: Strategy;
-  /** It gives up after more restarts than this within `periodMs`. Default: 5. */
-  readonly intensity?: number;
-  /** Default: 10 000. */
-  readonly periodMs?: number;
-  /** Ends it with the first (`any`) or last (`all`) significant child; not for `dynamic`. Default: `never`. */
-  readonly autoShutdown?: AutoShutdown;
-  /** In start order; empty for `dynamic`. */
-  readonly children?: readonly ChildDefinition[];
-  /** For `dynamic`: the definition of each child. */
-  readonly template?: ChildDefinition;
-}
-
-interface DynamicOptions<M extends AnyStateMachine> extends Omit<SupervisorOptions, 'children' | 'template'> {
-  readonly strategy: 'dynamic';
-  readonly template: ActorChild<M>;
-}
-
-interface DefineSupervisor {
-  <M extends AnyStateMachine>(options: DynamicOptions<M>): PoolDefinition<M>;
-  (options: SupervisorOptions): SupervisorDefinition;
-}
-
-/**
- * Defines a supervisor and its children, in start order.
- * @throws DefinitionError with every fault and its path: bad names, names used twice in the tree, unknown words, limits
- * and backoffs that contradict each other, combinations that OTP refuses, an actor without a machine or, if it runs in
- * a thread or process, without `module`
- */
-export const defineSupervisor = ((options: SupervisorOptions): SupervisorDefinition => {
-  const { intensity = intensityDefault, periodMs = periodMsDefault, autoShutdown = 'never', children = [] } = options;
-  const definition: SupervisorDefinition = { ...options, intensity, periodMs, autoShutdown, children };
-  checkSupervisor(definition);
-  return definition;
-}) as DefineSupervisor;
 
 // ── Names and rules ────────────────────────────────────────────────────────────
 

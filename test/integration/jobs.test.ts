@@ -5,7 +5,8 @@ import { createSystem } from '../../runtime/createSystem.ts';
 import type { ActorDefinition } from '../../runtime/define.ts';
 import type { JobDefinition } from '../../runtime/jobs/job.ts';
 import { jobs } from '../../runtime/jobs/jobs.ts';
-import { actor, defineSupervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
+import { actor } from '../../runtime/supervisor/tree.ts';
 import { transfer } from '../../runtime/transfer.ts';
 import { isolations } from '../support/isolated.ts';
 

@@ -14,7 +14,7 @@ import { defineActor } from '../../runtime/define.ts';
 import { keyed } from '../../runtime/keyed/keyed.ts';
 import { task } from '../../runtime/placeholder.ts';
 import type { PersistedState } from '../../runtime/store/restore.ts';
-import { defineSupervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { type PlainServer, startJetStream, startRouted } from '../support/jetStreamServer.ts';
 import { lastingDirectory, temporaryDirectory } from '../support/temporary.ts';
 import { until } from '../support/until.ts';

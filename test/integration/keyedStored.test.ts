@@ -6,7 +6,7 @@ import { assign, setup } from 'xstate';
 import { createSystem } from '../../runtime/createSystem.ts';
 import { defineActor } from '../../runtime/define.ts';
 import { type KeyedOptions, keyed } from '../../runtime/keyed/keyed.ts';
-import { defineSupervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { lastingCli } from '../support/cli.ts';
 import { startJetStream } from '../support/jetStreamServer.ts';
 import { lastingDirectory } from '../support/temporary.ts';

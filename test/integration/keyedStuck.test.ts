@@ -11,7 +11,7 @@ import { jobs } from '../../runtime/jobs/jobs.ts';
 import { keyed } from '../../runtime/keyed/keyed.ts';
 import { action } from '../../runtime/placeholder.ts';
 import { singleton } from '../../runtime/singleton/singleton.ts';
-import { defineSupervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { createCli } from '../support/cli.ts';
 import { type PlainServer, startJetStream } from '../support/jetStreamServer.ts';
 import { lastingDirectory } from '../support/temporary.ts';

@@ -5,7 +5,8 @@ import type { AnyStateMachine } from 'xstate';
 import { createSystem } from '../../runtime/createSystem.ts';
 import type { ActorDefinition } from '../../runtime/define.ts';
 import { ask, defineVerb } from '../../runtime/own/verbs.ts';
-import { actor, defineSupervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
+import { actor } from '../../runtime/supervisor/tree.ts';
 import { type PlainServer, startJetStream } from '../support/jetStreamServer.ts';
 import { lastingDirectory } from '../support/temporary.ts';
 

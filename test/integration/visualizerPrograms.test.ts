@@ -16,7 +16,7 @@ import { createSystem } from '../../runtime/createSystem.ts';
 import { defineActor } from '../../runtime/define.ts';
 import { keyed } from '../../runtime/keyed/keyed.ts';
 import { createRandom } from '../../runtime/random.ts';
-import { defineSupervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { openBrowser } from '../support/browser.ts';
 import { lastingCli } from '../support/cli.ts';
 import { type PlainServer, startJetStream } from '../support/jetStreamServer.ts';

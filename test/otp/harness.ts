@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { type ActorSystem, createSystem } from '../../runtime/createSystem.ts';
 import type { ActorRef } from '../../runtime/ref.ts';
+import { defineSupervisor, type SupervisorOptions } from '../../runtime/supervisor/defineSupervisor.ts';
 import type { ChildRules, SupervisorRules } from '../../runtime/supervisor/model.ts';
 import {
   describeExit,
@@ -17,9 +18,7 @@ import {
   type ActorOptions,
   actor,
   type ChildDefinition,
-  defineSupervisor,
   type SupervisorDefinition,
-  type SupervisorOptions,
   supervisor,
 } from '../../runtime/supervisor/tree.ts';
 import type { SupervisorContext } from '../../runtime/supervisor/views.ts';

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { renderLog } from '../../cli/commands/logs.ts';
 import { createLog } from '../../runtime/log/log.ts';
-import { defineSupervisor, type SupervisorDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
+import { type SupervisorDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
 import { unpainted } from '../support/terminal.ts';
 import type { Cases } from './case.ts';
 import { group, type Harness, type Run } from './harness.ts';

@@ -15,7 +15,8 @@ import { action, activity, task } from '../../dist/runtime/placeholder.js';
 import { createRandom } from '../../dist/runtime/random.js';
 import { createMemoryStore } from '../../dist/runtime/store/memoryStore.js';
 import { installCrashHandlers } from '../../dist/runtime/strayErrors.js';
-import { actor, defineSupervisor } from '../../dist/runtime/supervisor/tree.js';
+import { defineSupervisor } from '../../dist/runtime/supervisor/defineSupervisor.js';
+import { actor } from '../../dist/runtime/supervisor/tree.js';
 import { System } from '../../dist/runtime/system.js';
 
 const failing = (boom) => ({

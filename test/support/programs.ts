@@ -1,15 +1,14 @@
 /** Programs whose every step the test takes, and a supervisor to run them under. */
 
 import { Memory } from '../../runtime/memory.ts';
+import { defineSupervisor, type SupervisorOptions } from '../../runtime/supervisor/defineSupervisor.ts';
 import { Directory } from '../../runtime/supervisor/directory.ts';
 import type { ExitReason } from '../../runtime/supervisor/model.ts';
 import { SupervisorUnit } from '../../runtime/supervisor/supervisor.ts';
 import {
   type ChildDefinition,
   type ChildOptions,
-  defineSupervisor,
   program,
-  type SupervisorOptions,
   type Unit,
   type UnitHooks,
 } from '../../runtime/supervisor/tree.ts';

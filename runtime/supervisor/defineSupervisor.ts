@@ -1,6 +1,6 @@
 /**
- * Finds every fault of a tree with its path, before any child starts (OTP `check_flags`, `check_childspec`). It does
- * not rely on types, because trees may be written in plain JavaScript.
+ * Defines a supervisor, and finds every fault of its tree with its path before any child starts (OTP `check_flags`,
+ * `check_childspec`). The checks do not rely on types, because trees may be written in plain JavaScript.
  */
 import type { AnyStateMachine } from 'xstate';
 import { faultOfMachine, isActorName, namesAllowed } from '../define.ts';
@@ -8,8 +8,54 @@ import { DefinitionError, type DefinitionFault } from '../errors.ts';
 import { isModule, notModule } from '../isolation/builtModule.ts';
 import { overflows } from '../mailbox.ts';
 import { busyAfterMs } from '../watchdog/watchdogBoard.ts';
-import { backoffOf, type FailureRule } from './model.ts';
-import type { ChildDefinition, ChildOptions, SupervisorDefinition } from './tree.ts';
+import { type AutoShutdown, backoffOf, type FailureRule, type Strategy } from './model.ts';
+import type { ActorChild, ChildDefinition, ChildOptions, PoolDefinition, SupervisorDefinition } from './tree.ts';
+
+/** OTP allows one restart in five seconds. We allow more, because children depend on radios and disks. */
+const intensityDefault = 5;
+const periodMsDefault = 10_000;
+
+export interface SupervisorOptions {
+  /** The last part of its id: letters, digits and dashes. */
+  readonly name: string;
+  /** Who restarts with a failed child: nobody, all, those started later. `dynamic`: children are added at run time. */
+  readonly strategy: Strategy;
+  /** It gives up after more restarts than this within `periodMs`. Default: 5. */
+  readonly intensity?: number;
+  /** Default: 10 000. */
+  readonly periodMs?: number;
+  /** Ends it with the first (`any`) or last (`all`) significant child; not for `dynamic`. Default: `never`. */
+  readonly autoShutdown?: AutoShutdown;
+  /** In start order; empty for `dynamic`. */
+  readonly children?: readonly ChildDefinition[];
+  /** For `dynamic`: the definition of each child. */
+  readonly template?: ChildDefinition;
+}
+
+interface DynamicOptions<M extends AnyStateMachine> extends Omit<SupervisorOptions, 'children' | 'template'> {
+  readonly strategy: 'dynamic';
+  readonly template: ActorChild<M>;
+}
+
+interface DefineSupervisor {
+  <M extends AnyStateMachine>(options: DynamicOptions<M>): PoolDefinition<M>;
+  (options: SupervisorOptions): SupervisorDefinition;
+}
+
+/**
+ * Defines a supervisor and its children, in start order.
+ * @throws DefinitionError with every fault and its path: bad names, names used twice in the tree, unknown words, limits
+ * and backoffs that contradict each other, combinations that OTP refuses, an actor without a machine or, if it runs in
+ * a thread or process, without `module`
+ */
+export const defineSupervisor = ((options: SupervisorOptions): SupervisorDefinition => {
+  const { intensity = intensityDefault, periodMs = periodMsDefault, autoShutdown = 'never', children = [] } = options;
+  const definition: SupervisorDefinition = { ...options, intensity, periodMs, autoShutdown, children };
+  checkSupervisor(definition);
+  return definition;
+}) as DefineSupervisor;
+
+// ── A whole tree ────────────────────────────────────────────────────────────
 
 const words = {
   strategy: ['one_for_one', 'one_for_all', 'rest_for_one', 'dynamic'],
