@@ -20,6 +20,7 @@ import type { ProgramWorld } from './programWorld.ts';
 import { type ActorRef, refTo, type View } from './ref.ts';
 import { attributeStrays } from './strayErrors.ts';
 import type { ChildChange } from './supervisor/child.ts';
+import { checkNesting, checkSupervisor } from './supervisor/defineSupervisor.ts';
 import { type ExitReason, isAbnormal } from './supervisor/model.ts';
 import type { SupervisorUnit } from './supervisor/supervisor.ts';
 import {
@@ -29,7 +30,6 @@ import {
   type PoolDefinition,
   type SupervisorDefinition,
 } from './supervisor/tree.ts';
-import { checkNesting, checkTree } from './supervisor/treeCheck.ts';
 import {
   type BlastRadius,
   type ChildCounts,
@@ -86,7 +86,7 @@ type Parent = string | SupervisorDefinition;
  */
 export const createSystem = async (options: CreateSystemOptions): Promise<ActorSystem> => {
   if (isModuleLoading()) throw new DefinitionError(options.tree.name, 'module', startsAgain);
-  checkTree(options.tree);
+  checkSupervisor(options.tree);
   checkNesting(options.tree);
   const { world, close } = await worldFor(options);
   const uninstall = options.attributeErrors === false ? doNothing : attributeStrays();

@@ -1,7 +1,8 @@
 /** The actors of one region: `folder` sees what people change, `replication` speaks with the others, `conflictResolver` decides. */
 import { errorText } from '../../protocol/errors.ts';
 import { type ActorWorld, defineActor } from '../../runtime/define.ts';
-import { actor, defineSupervisor } from '../../runtime/supervisor/tree.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
+import { actor } from '../../runtime/supervisor/tree.ts';
 import { conflictResolverMachine, folderMachine, replicationMachine } from '../machines.ts';
 import { pieceBytes } from '../messages/change.ts';
 import { collect } from './collecting.ts';
@@ -11,9 +12,9 @@ import { lenderOf } from './handing.ts';
 import { giveUp, spareKept } from './keeping.ts';
 import { showOthers } from './openDocuments.ts';
 import { passOn } from './passingOn.ts';
-import { decideAll, detect, fetch, join } from './receiving.ts';
+import { decideAll, detect, fetch, joinShare } from './receiving.ts';
 import { lookAtTouched, scanAll } from './scanning.ts';
-import { push, supply } from './sending.ts';
+import { pushQueued, supply } from './sending.ts';
 import { type FolderSite, hasDisk, type Site } from './site.ts';
 import { isReader, tellState } from './status.ts';
 import { applyDue } from './writing.ts';
@@ -71,7 +72,7 @@ const replicationOf = (site: Site) =>
         const stopLending = site.coordinator.lend?.(site.replica.region, lenderOf(world, site));
         signal.addEventListener('abort', () => [stop(), stopLending?.()], { once: true });
       },
-      connect: () => join(world, site),
+      connect: () => joinShare(world, site),
       fetch: () => fetch(world, site),
       detect: () => detect(world, site),
       apply: async (_input, signal) => {
@@ -87,7 +88,7 @@ const replicationOf = (site: Site) =>
           await tellState(world, site);
           return { isMore: false };
         }
-        const { isMore } = await push(world, site, stepMs, signal);
+        const { isMore } = await pushQueued(world, site, stepMs, signal);
         await tellState(world, site);
         if (hasDisk(site)) await showOthers(world, site);
         const isSupplying = await supply(world, site, stepMs, signal);

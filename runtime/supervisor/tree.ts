@@ -1,11 +1,11 @@
 /**
- * How to define a supervision tree: as data, checked completely before any child starts (OTP `check_childspec`); and the
- * port between a supervisor and each running child.
+ * A supervision tree as data, which `defineSupervisor.ts` makes and checks; and the port between a supervisor and each
+ * running child.
  */
 import type { AnyEventObject, AnyStateMachine, InputFrom } from 'xstate';
 import { type ActorDefinition, type AnyDefinition, anyDefinition } from '../define.ts';
 import type { MachineView } from '../engine.ts';
-import type { Answer } from '../keyed/answers.ts';
+import type { KeyedAnswer } from '../keyed/answers.ts';
 import type { Letters } from '../keyed/letters.ts';
 import type { Reading } from '../keyed/reading.ts';
 import type { MailboxOptions } from '../mailbox.ts';
@@ -26,7 +26,6 @@ import {
   type Strategy,
   type SupervisorRules,
 } from './model.ts';
-import { checkTree } from './treeCheck.ts';
 
 // ── Children ───────────────────────────────────────────────────────────────────
 
@@ -148,50 +147,6 @@ export interface PoolDefinition<M extends AnyStateMachine = AnyStateMachine> ext
   readonly template: ActorChild<M>;
 }
 
-/** OTP allows one restart in five seconds. We allow more, because children depend on radios and disks. */
-const intensityDefault = 5;
-const periodMsDefault = 10_000;
-
-export interface SupervisorOptions {
-  /** The last part of its id: letters, digits and dashes. */
-  readonly name: string;
-  /** Who restarts with a failed child: nobody, all, those started later. `dynamic`: children are added at run time. */
-  readonly strategy: Strategy;
-  /** It gives up after more restarts than this within `periodMs`. Default: 5. */
-  readonly intensity?: number;
-  /** Default: 10 000. */
-  readonly periodMs?: number;
-  /** Ends it with the first (`any`) or last (`all`) significant child; not for `dynamic`. Default: `never`. */
-  readonly autoShutdown?: AutoShutdown;
-  /** In start order; empty for `dynamic`. */
-  readonly children?: readonly ChildDefinition[];
-  /** For `dynamic`: the definition of each child. */
-  readonly template?: ChildDefinition;
-}
-
-interface DynamicOptions<M extends AnyStateMachine> extends Omit<SupervisorOptions, 'children' | 'template'> {
-  readonly strategy: 'dynamic';
-  readonly template: ActorChild<M>;
-}
-
-interface DefineSupervisor {
-  <M extends AnyStateMachine>(options: DynamicOptions<M>): PoolDefinition<M>;
-  (options: SupervisorOptions): SupervisorDefinition;
-}
-
-/**
- * Defines a supervisor and its children, in start order.
- * @throws DefinitionError with every fault and its path: bad names, names used twice in the tree, unknown words, limits
- * and backoffs that contradict each other, combinations that OTP refuses, an actor without a machine or, if it runs in
- * a thread or process, without `module`
- */
-export const defineSupervisor = ((options: SupervisorOptions): SupervisorDefinition => {
-  const { intensity = intensityDefault, periodMs = periodMsDefault, autoShutdown = 'never', children = [] } = options;
-  const definition: SupervisorDefinition = { ...options, intensity, periodMs, autoShutdown, children };
-  checkTree(definition);
-  return definition;
-}) as DefineSupervisor;
-
 // ── Names and rules ────────────────────────────────────────────────────────────
 
 /** OTP: a worker has five seconds to stop gracefully. */
@@ -205,8 +160,8 @@ export const fromTemplate = (template: ChildDefinition, own: { readonly name: st
   ({ ...template, options: { ...template.options, ...own } }) as ChildDefinition;
 
 /** The names of a child and of everything below it. */
-export const namesOf = (child: ChildDefinition): readonly string[] =>
-  child.kind === 'supervisor' ? [nameOf(child), ...child.definition.children.flatMap(namesOf)] : [nameOf(child)];
+export const subtreeNamesOf = (child: ChildDefinition): readonly string[] =>
+  child.kind === 'supervisor' ? [nameOf(child), ...child.definition.children.flatMap(subtreeNamesOf)] : [nameOf(child)];
 
 /** The rules for `decide`; a supervisor has unlimited time to stop, as in OTP. */
 export const rulesOf = (child: ChildDefinition): ChildRules => {
@@ -245,7 +200,7 @@ export interface ActorsByKey {
   /** True once its new state is stored. */
   send(token: string, key: string, event: AnyEventObject): Promise<boolean>;
   /** What came of an event. @param request under which it is known when it comes again (keyed/answers.ts) */
-  request(token: string, key: string, event: AnyEventObject, request?: string): Promise<Answer>;
+  request(token: string, key: string, event: AnyEventObject, request?: string): Promise<KeyedAnswer>;
   /** Dead letters. @throws UnitStateError before it has begun */
   readonly letters: Letters;
   /** The same as `send` for an event that its sender has stored; undefined when it is not known to have arrived. */
