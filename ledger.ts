@@ -1,6 +1,6 @@
 /**
- * `isochron/ledger`: keeps a program in step with a chain of blocks through peers that it does not trust. The chain may be
- * any whose validators sign as docs/wire.md says; docs/ledger.md shows how.
+ * `isochron/ledger`: keeps a program in step with a chain of blocks through peers that it does not trust. It works with
+ * any chain whose validators sign as docs/wire.md says; docs/ledger.md shows how.
  */
 
 export type {

@@ -1,4 +1,4 @@
-/** Which rules of deploy/alerts.yaml would fire now. Only those that compare one metric; promtool tests the others. */
+/** Which rules of deploy/alerts.yaml would fire now. Only rules that compare one metric; promtool tests the rest. */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parse } from 'yaml';
@@ -17,7 +17,7 @@ const counts = /^(count|sum) by \(cluster\) \((.+)\) (==|>|<) ([\d.]+)$/;
 const holds = (value: number, operator: string, limit: string): boolean =>
   operator === '==' ? value === Number(limit) : operator === '>' ? value > Number(limit) : value < Number(limit);
 
-/** Such as `IsochronNodeDown validator-1`, without the prefix. Waiting times (`for`) are left out. */
+/** The firing alerts without the prefix `Isochron`, such as `NodeDown validator-1`. Ignores waiting times (`for`). */
 export const firingAlerts = async (site: Site): Promise<readonly string[]> => {
   const scraped = await Promise.all(nodeNames.map((name) => samplesOf(site, name)));
   const samples = scraped.flat();

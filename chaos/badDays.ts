@@ -1,6 +1,6 @@
 /**
- * `npm run chaos -- --hosts`: bad days on five hosts, one after another. After each begins, it asks what an operator
- * would: `status`, `doctor`, the probes and the alerts, and compares that with what is true (docs/simulation.md).
+ * `npm run chaos -- --hosts`: causes outages ("bad days") on five hosts, one after another. During each, it checks that
+ * `status`, `doctor`, the probes and the alerts tell an operator the truth (docs/simulation.md).
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -19,15 +19,15 @@ import { type NodeName, Site, serverOf } from './site.ts';
 
 interface BadDay {
   readonly what: string;
-  /** Returns nothing when it cannot be undone. */
+  /** Causes the outage. Returns a function that ends it, or nothing if it cannot be undone. */
   readonly begin: (site: Site, head: NodeName) => Promise<Lift | undefined> | Lift | undefined;
-  /** What each must say; `{head}` is the head when the day begins. */
+  /** Patterns that the outputs must match; `{head}` is the head when the day begins. */
   readonly says: Readonly<Partial<Record<Light, string>>>;
-  /** What nobody may say, because it is not true. */
+  /** A false diagnosis that no output may contain. */
   readonly never?: RegExp;
 }
 
-/** `readyz <node>` is a probe on that machine. */
+/** An indicator that an operator reads. `readyz <node>` is a probe on the host of that node. */
 type Light = 'status' | 'doctor' | 'alerts' | `readyz ${NodeName}`;
 
 const [nobody, divided] = ['^(ready)?$', /divided/];
@@ -130,7 +130,7 @@ const statusOf = async (site: Site): Promise<StatusJson> =>
 
 const look = async (site: Site, light: Light): Promise<string> => {
   if (light === 'status') return (await statusOf(site)).problems.join('; ');
-  // One machine runs all hosts, so timers that are late tell of that.
+  // Ignores alerts about late timers: all hosts share one machine, whose load causes them.
   if (light === 'alerts') return (await firingAlerts(site)).filter((one) => !one.startsWith('LoopLate')).join('; ');
   if (light === 'doctor') {
     const { checks } = JSON.parse(await site.isochron(`doctor --json --dir ${site.dir}`));
@@ -145,7 +145,7 @@ const look = async (site: Site, light: Light): Promise<string> => {
   return checks.flatMap(({ ready, reason }) => (ready ? [] : [reason])).join('; ') || 'ready';
 };
 
-/** Servers of 2.9 need a minute to notice a cable that was cut without a word. */
+/** nats-server 2.9 needs a minute to notice a cut cable, because nothing closes the connection. */
 const patienceMs = 90_000;
 const againMs = 2_000;
 
@@ -157,7 +157,7 @@ interface Judged {
   readonly afterMs: number;
 }
 
-/** Asks until a light says what is true, or patience ends. */
+/** Polls an indicator until it shows the truth or the time limit has passed. */
 const judge = async (site: Site, clock: Clock, day: BadDay, head: NodeName, light: Light): Promise<Judged> => {
   const startMs = clock.elapsed();
   const wanted = new RegExp((day.says[light] ?? '').replaceAll('{head}', head));
@@ -170,7 +170,7 @@ const judge = async (site: Site, clock: Clock, day: BadDay, head: NodeName, ligh
   }
 };
 
-/** Waits until `status` has nothing to say. @throws ChaosError */
+/** Waits until `status` reports a head and no problems. @throws ChaosError */
 const quiet = async (site: Site, clock: Clock): Promise<NodeName> => {
   const endMs = clock.elapsed() + 2 * patienceMs;
   let last = '';
@@ -189,7 +189,7 @@ const quiet = async (site: Site, clock: Clock): Promise<NodeName> => {
 
 // ── The run ─────────────────────────────────────────────────────────────────
 
-/** Resolves with the number of lights that were wrong. @throws ChaosError */
+/** Resolves with the number of indicators that were wrong. @throws ChaosError */
 export const runBadDays = async (output: Output, clock: Clock, signal: AbortSignal): Promise<number> => {
   if (noHosts !== undefined) throw new ChaosError(`this machine makes no hosts: ${noHosts}`);
   const site = new Site(mkdtempSync(join(tmpdir(), 'isochron-days-')));

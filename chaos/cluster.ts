@@ -54,7 +54,7 @@ export interface ChaosCluster {
   stop(): Promise<readonly string[]>;
 }
 
-/** `onEnd` collects what cleans up, last in, first out. @throws ChaosError */
+/** `onEnd` registers cleanup steps; the caller runs them in reverse order. @throws ChaosError */
 export const startChaosCluster = async (
   plan: ChaosPlan,
   clock: Clock,
@@ -186,8 +186,8 @@ export interface Process {
 }
 
 /**
- * The processes of the cluster in `dir`, recognised by the paths in their arguments. Look them up for each signal, because
- * the system may have reused the id of a process that has ended.
+ * The processes of the cluster in `dir`, recognised by the paths in their arguments. Look them up before each signal,
+ * because the system may have reused the id of a process that has ended.
  */
 export const processesOf = (dir: string): readonly Process[] => {
   const { nodes, natsConf } = clusterPaths(dir);

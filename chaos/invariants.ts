@@ -158,7 +158,7 @@ const restartsWithinBudget: ChaosInvariant = {
   },
 };
 
-/** A freeze this much shorter than `hungAfterMs` can still reach it, because signs of life come only every second. */
+/** A freeze this much shorter than `hungAfterMs` can still reach it, because a watchdog reports only every second. */
 const nearlyHungMs = 1_500;
 
 /** Processes end only because a fault has killed or frozen them. */

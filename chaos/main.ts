@@ -1,6 +1,6 @@
 /**
- * `npm run chaos`: applies random faults to a real cluster and checks its promises (docs/simulation.md). Exits 0 when all
- * were kept, 1 when one was broken, 2 for an invalid option, 6 when the cluster could not be started.
+ * `npm run chaos`: applies random faults to a real cluster and checks its promises (docs/simulation.md). Exits with 0
+ * when all were kept, 1 when one was broken, 2 for an invalid option, 6 when the cluster could not be started.
  */
 import { parseArgs } from 'node:util';
 import { type ExitCode, exitCodes } from '../cli/exitCodes.ts';

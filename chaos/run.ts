@@ -200,7 +200,7 @@ export interface Seen {
   epoch: number;
 }
 
-/** Passes answers of the nodes and broadcasts of heads to the invariants. A silent node is a violation only at the end. */
+/** Feeds the invariants with answers of nodes and broadcasts of heads. Silence is a violation only at the end. */
 class ChaosWatch {
   readonly violations: Violation[] = [];
   readonly seen: Seen = { answers: 0, messages: 0, terms: new Set(), epoch: 0 };
@@ -300,7 +300,7 @@ class ChaosWatch {
       }
       if (election?.clusterHead == null || !statesWithHead.has(election.state)) continue;
       const { clusterHead: name, term } = election;
-      // Not `self`, which is for broadcasts: they arrive at once, and this answer only at the end of the round.
+      // `self` marks only broadcasts, which arrive in order. This answer is noted later, at the end of the round.
       this.#note({ atMs, node, type: 'head', value: { name, term, self: false } });
     }
   }

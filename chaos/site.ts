@@ -1,6 +1,6 @@
 /**
- * A site on one machine: three validators with their servers, a device, and the safe machine with the keys, each a host
- * of its own (a network namespace) at one switch. Whoever pulls a cable or the power does so here.
+ * Emulates a site on one machine: three validators with their servers, a device, and the safe machine, which holds the
+ * keys. Each is a host of its own (a network namespace) on one switch. Its methods pull cables and cut the power.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import {
@@ -49,7 +49,7 @@ export class Site {
     this.root = root;
   }
 
-  /** Lays the cables, makes the cluster, and starts every node on its host. */
+  /** Connects the hosts, creates the cluster, and starts every node on its host. */
   async open(): Promise<void> {
     this.#switch = await makeHost();
     this.#switch.run('for one in near far; do ip link add $one type bridge; ip link set $one up; done');
@@ -74,7 +74,7 @@ export class Site {
     }
   }
 
-  /** Of the cluster, on the safe machine. */
+  /** The directory of the cluster, on the safe machine. */
   get dir(): string {
     return join(this.root, 'site');
   }
@@ -95,7 +95,10 @@ export class Site {
     return () => void this.plug('near', ...names);
   }
 
-  /** As systemd would: again after any end, until the power is off. @param nodeArgs for Node, not for the command */
+  /**
+   * Starts a node and, like systemd, restarts it after every exit until its power is cut.
+   * @param nodeArgs options for Node.js, not for `isochron`
+   */
   start(name: NodeName, nodeArgs: readonly string[] = []): void {
     const child = this.host(name).start(process.execPath, [...nodeArgs, mainFile, 'node', this.folder(name)]);
     child.stdout?.pipe(createWriteStream(join(this.root, `${name}.log`), { flags: 'a' }));
@@ -107,7 +110,7 @@ export class Site {
     });
   }
 
-  /** A machine with a copy of the disk of a node gets power, on the host `on`. */
+  /** Starts a copy of a node's disk on the host `on`, as if a cloned machine were switched on. */
   startCopy(name: NodeName, on: HostName): Lift {
     const folder = join(this.root, 'machines', 'copy');
     cpSync(this.folder(name), folder, { recursive: true, filter: (path) => !path.endsWith('.sock') });
@@ -118,7 +121,7 @@ export class Site {
     };
   }
 
-  /** Everything on the host ends without a word. */
+  /** Kills every process on the host with SIGKILL, so that none can shut down in order. */
   cutPower(name: NodeName): Lift {
     this.#running.delete(name);
     for (const pid of pidsOn(this.host(name))) signalTo(pid, 'SIGKILL');
@@ -129,14 +132,14 @@ export class Site {
     return freeze(this.#running.get(name)?.pid);
   }
 
-  /** Runs a command of the product on the safe machine. @returns its results @throws Error with what it complains about */
+  /** Runs an `isochron` command on the safe machine. @returns its stdout @throws Error if it writes only to stderr */
   async isochron(line: string): Promise<string> {
     const { errors, text } = await this.#run('safe', process.execPath, [mainFile, ...line.split(' ')]);
     if (text === '' && errors !== '') throw new Error(errors.trim());
     return text;
   }
 
-  /** What a probe on the machine of a node, or a scraper on the safe one, gets; empty without an answer. */
+  /** Fetches `readyz` from the node's own host, or `metrics` from the safe machine; empty without an answer. */
   async fetch(path: 'readyz' | 'metrics', name: NodeName): Promise<string> {
     const [from, address] = path === 'readyz' ? ([name, '127.0.0.1'] as const) : (['safe', addresses[name]] as const);
     return (await this.#run(from, 'curl', ['-s', '-m', '3', `http://${address}:${healthPort}/${path}`])).text;
@@ -155,12 +158,12 @@ export class Site {
   async close(): Promise<void> {
     for (const name of nodeNames) if (this.#hosts.has(name)) this.cutPower(name);
     for (const host of [...this.#hosts.values(), this.#switch]) await host?.close();
-    // A process that was killed may still be ending there.
+    // Unmounts lazily, because a killed process may still have files open on this disk.
     execFileSync('sh', ['-c', `umount --lazy ${this.folder('validator-3')} 2>/dev/null || true`]);
   }
 }
 
-/** All processes in the network of a host but the one that holds it. */
+/** All processes in the network namespace of a host, except the one that keeps the namespace alive. */
 const pidsOn = (host: Host): readonly number[] => {
   const netOf = (pid: string | number): string => {
     try {

@@ -189,7 +189,7 @@ const addEcho = (sum: Float64Array, delay: number, re: number, im: number): void
 // ── Noise ────────────────────────────────────────────────────────────────────
 
 const layers = 128;
-/** Start of the tail, and area of each layer. */
+/** Constants of the ziggurat method for normal numbers: start of the tail, and area of each layer. */
 const tailFrom = 3.442619855899;
 const layerArea = 9.91256303526217e-3;
 const scale = 2 ** 31;

@@ -1,6 +1,6 @@
 /**
- * The package's entry `isochron/hardware`: reads the channel from captures (docs/hardware.md) and from raw samples
- * (docs/hardware.md), and makes the pilots that a radio sends.
+ * The package's entry `isochron/hardware`: reads the channel from captures and from raw samples, and makes the pilots
+ * that a radio sends (docs/hardware.md).
  */
 export { type Amplitudes, amplitudesOf } from './csi/amplitudes.ts';
 export { type ByteStream, openCapture } from './csi/capture.ts';

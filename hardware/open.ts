@@ -4,9 +4,9 @@
  *
  * `isochron capture` leaves out preambles with a correlation below 0.7. Samples do not say who sent them, and frames
  * of two stations taken together describe neither channel: in one radiated recording, 47 preambles belong to one
- * station and 13 to another that is ten decibels weaker. Price: strong echoes lower the correlation too, to a half in
- * a simulated room, so fewer frames are shown than were sent. A node knows its own pilots by their training pattern,
- * however distorted they are.
+ * station and 13 to another that is ten decibels weaker. The drawback: strong echoes lower the correlation too, to a
+ * half in a simulated room, so fewer frames are shown than were sent. A node knows its own pilots by their training
+ * pattern, however distorted they are.
  */
 import { existsSync } from 'node:fs';
 import { open, stat } from 'node:fs/promises';
@@ -64,8 +64,8 @@ const splitName = (source: string): { readonly path: string; readonly options: s
 const isSigmf = (path: string): boolean => /\.sigmf-(meta|data)$/.test(path);
 
 /**
- * Why a file is no recording of samples; `undefined` if it may be one. A type that the user gives decides about bytes
- * that look like a capture, but makes no samples of a text or a packed file.
+ * Why a file is not a recording of samples; `undefined` if it may be one. With `type=`, bytes that only look like a
+ * capture are read as samples, but a text or a packed file is still refused.
  */
 const otherThanSamples = (head: Buffer, path: string, options: string): SourceError | undefined => {
   const reason = whyNoCapture(head);
@@ -78,7 +78,7 @@ const otherThanSamples = (head: Buffer, path: string, options: string): SourceEr
   return reason === undefined ? undefined : new SourceError('CAPTURE_UNKNOWN_FORMAT', `${path}: ${reason}`);
 };
 
-/** Opens a source of samples; `undefined` if it is a capture, whatever its name. @throws SourceError for a wrong option */
+/** Opens a source of samples; `undefined` for a capture, whatever its name. @throws SourceError for a wrong option */
 const samplesOf = async (source: string, world: SourceWorld): Promise<SampleSource | undefined> => {
   if (isLive(source) || source.startsWith('-?')) return openSamples(source, world);
   const { path, options } = splitName(source);

@@ -24,13 +24,13 @@ export interface SampleBlock {
   readonly firstSample: number;
   /** Samples lost just before this block, if the source can detect that. */
   readonly droppedBefore: number;
-  /** Unix time of the first sample, µs, where a recording tells it. */
+  /** Unix time of the first sample, µs, if the recording has it. */
   readonly unixUs?: number | undefined;
 }
 
 /** A receiver or a recording. Commands run one after another. */
 export interface SampleSource {
-  /** What was assumed because a description does not say it; known when it is open. */
+  /** Assumptions made where the metadata is incomplete; known once the source is open. */
   readonly remarks?: readonly string[];
   /** If it is open already, this only returns its settings. @throws SourceError if it is missing or damaged */
   open(signal: AbortSignal): Promise<Tuning>;
@@ -38,7 +38,7 @@ export interface SampleSource {
   tune(wanted: Partial<Tuning>): Promise<Tuning>;
   /**
    * Ends with the recording, with the signal, or with a SourceError.
-   * @param isTransient whether the samples of a block may be gone when the next one is asked for, which is faster
+   * @param isTransient whether the samples of a block may be overwritten by the next block, which is faster
    */
   stream(signal: AbortSignal, isTransient?: boolean): AsyncIterable<SampleBlock>;
   close(): Promise<void>;
@@ -97,7 +97,7 @@ export const unknownFields = {
 
 type Measured = Pick<CsiFrame, 'format' | 'tones' | 'csi'> & Partial<CsiFrame>;
 
-/** A frame with `unknownFields` where nothing else is given. Naming each field is hundred times faster than spreading. */
+/** Fills in `unknownFields` as defaults. Naming each field is a hundred times faster than spreading. */
 export const csiFrame = (measured: Measured): CsiFrame => ({
   format: measured.format,
   timeUs: measured.timeUs,
@@ -133,7 +133,7 @@ export const damagedIn = ({ damaged }: Readonly<CaptureCounts>): number =>
 export interface CsiSource {
   readonly format: CsiFormat;
   readonly counts: Readonly<CaptureCounts>;
-  /** What was assumed because a description does not say it; known with the first frame. */
+  /** Assumptions made where the metadata is incomplete; known with the first frame. */
   readonly remarks?: readonly string[];
   frames(signal: AbortSignal): AsyncIterable<CsiFrame>;
   close(): Promise<void>;

@@ -40,7 +40,7 @@ export type AirEvent =
   | { readonly type: 'beacon.own'; readonly beacon: Beacon }
   | { readonly type: 'beacon.caught'; readonly caught: Caught };
 
-/** Beacons used to estimate the clock: with fewer, the delay of one beacon shows; with more, the drift of crystals. */
+/** Beacons used to estimate the clock. With fewer, one late beacon distorts the estimate; with more, drift does. */
 const basesMax = 8;
 /** Tolerated difference between arrival and timestamp, as a part of the beacon interval. */
 const jitter = 0.25;

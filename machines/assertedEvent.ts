@@ -1,7 +1,7 @@
-/** For the named actions and guards of a statechart, which get the event that leads to them. */
+/** XState gives a named action or guard the type of all events of its machine; this narrows it. */
 import { assertEvent, type EventObject } from 'xstate';
 
-/** The event, typed as one of these. @throws when a statechart names the part for another event */
+/** The event, narrowed to these types. @throws when the action or guard is used for another event */
 export const assertedEvent = <E extends EventObject, T extends E['type']>(
   event: E,
   ...types: readonly T[]

@@ -4,7 +4,7 @@
  *   idle ──delivery.used──▶ serving, with upkeep every `upkeepDelay`
  *   idle, serving ──operator.drain──▶ draining ──operator.resume──▶ idle
  *
- * A validator whose cluster shares no backups stays in `idle` and loads nothing of it.
+ * A validator whose cluster shares no backups stays in `idle` and does not load the code for deliveries.
  */
 import { setup } from 'xstate';
 import { action, task } from '../runtime/placeholder.ts';

@@ -1,6 +1,6 @@
 /**
- * Delivery: the life of one share on its way to its holder. It runs without an actor: a delivery that nobody asks for is
- * a row in a table, and each event is one step (`deliveryStep`) to the next row.
+ * Delivery: the states of one share on its way to its holder. No actor runs this machine: each delivery is a row in a
+ * table, and `deliveryStep` computes the new row for an event.
  *
  *   PENDING ──share.requested──▶ DELIVERED ──share.proven──▶ CONFIRMED
  *      ▲ └──time.over──▶ FAILED ◀──time.over, share.rejected──┘
@@ -71,7 +71,7 @@ interface ShareStep {
   readonly isFailure: boolean;
 }
 
-/** Learnt from the machine once each, because XState makes an actor for every transition. */
+/** Caches the step for each state and event type, because XState creates an actor for every `transition` call. */
 const steps = new Map<string, ShareStep>();
 const context: DeliveryContext = { retryCount: 0, lastError: '' };
 const reason = 'a reason';
@@ -83,7 +83,7 @@ const learn = (value: DeliveryStatus, event: ShareEvent): ShareStep => {
   return { value: after.value, retries: retryCount, isFailure: lastError === reason };
 };
 
-/** Where an event leads from a stored state; the same state when the event is not for it. */
+/** Where an event leads from a stored state; the same state if that state ignores the event. */
 export const deliveryStep = (
   value: DeliveryStatus,
   { retryCount, lastError }: DeliveryContext,

@@ -25,8 +25,8 @@
  * whenever a still stronger validator is absent, because waiting for its answer takes longer than a heartbeat
  * interval.
  *
- * A repeated heartbeat is no sign of life. Followers remember the number of the last heartbeat of a term and refuse
- * the same or an older one.
+ * A replayed heartbeat does not show that the head is alive. Followers remember the number of the last heartbeat of a
+ * term and refuse the same or an older one.
  */
 import { assign, setup } from 'xstate';
 import { nextTerm, roundOf } from '../protocol/messages.ts';
@@ -139,7 +139,7 @@ const election = setup({
     }),
     learnTerm: assign(({ context }, { term }: TermParams) => ({ term: Math.max(context.term, term) })),
     loseHead: assign({ head: null }),
-    /** Others that ask must not learn that this validator still leads. If another node is the head, it stays so. */
+    /** After a failed claim, this validator must not name itself as head in answers. Another node as head is kept. */
     clearOwnHead: assign(({ context: { head, self } }) => ({ head: head?.name === self ? null : head })),
     claimTerm: assign(({ context }) => {
       const term = nextTerm(context);

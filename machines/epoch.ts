@@ -2,7 +2,7 @@
  * Epoch: keeps the cluster time and the current epoch of a node.
  *
  *   trust                                               count        calibration
- *   unsynchronized ──time.proved──▶ synchronized        waiting      resting ──calibrationInterval──▶ asking
+ *   unsynchronized ──time proved──▶ synchronized        waiting      resting ──calibrationInterval──▶ asking
  *         │                          │        ▲            │            ▲ ◀──── time.answered ────────┘
  *         │ counted before     beaconTimeout  │ proved     ▼            └────── answerTimeout ────────┘
  *         │                          ▼        │         ticking
@@ -166,9 +166,9 @@ export const epochsAround = (epoch: number, tolerance: number): number[] => {
   return Array.from({ length: epoch + tolerance - first + 1 }, (_, i) => first + i);
 };
 
-/** Most a crystal drifts: 100 ppm. The error of a measurement grows with its age by this rate. */
+/** Largest drift of a crystal: 100 ppm. The error of a measurement grows with its age by this rate. */
 const driftMax = 1e-4;
-/** The other clock is read in whole milliseconds. */
+/** Rounding error of a measurement: the other clock is read in whole milliseconds. */
 const readingMs = 0.5;
 
 /** The measurement with the least error: half its round trip plus the drift since (NTP clock filter, RFC 5905 §10). */
@@ -305,7 +305,7 @@ const believed = {
   reenter: true,
   actions: ['accept', storeRecord, storeConfig],
 } as const;
-/** What a node believes that does not know the time. */
+/** The only events from which an unsynchronised node takes the time. A broadcast beacon alone could be a replay. */
 const proofs = { 'time.answered': believed, 'beacon.paired': believed, 'beacon.own': believed };
 
 // ── Diagram ─────────────────────────────────────────────────────────────────

@@ -1,5 +1,5 @@
 /**
- * Fast sync: a snapshot of the state that a proven block vouches for, then only the blocks after it, with the stages of
+ * Fast sync: installs a snapshot of the state at a proven block, then fetches only the later blocks with the stages of
  * `parallelSync.ts`.
  *
  *   idle ──▶ installing ──▶ linking ──▶ downloading ──▶ verifying ──▶ idle

@@ -36,7 +36,7 @@ export type GossipEvent =
   | { readonly type: 'revocations.heard'; readonly revocations: readonly Revocation[] }
   /** The membership names no other validator. */
   | { readonly type: 'peers.none' }
-  /** `hasSlept`: the machine slept, so an old confirmation is no longer valid. */
+  /** `hasSlept`: the computer was suspended, so an old confirmation is no longer valid. */
   | { readonly type: 'epoch.began'; readonly epoch: number; readonly hasSlept: boolean };
 
 export type KnownParams = { readonly to: string };
@@ -77,7 +77,7 @@ const tellEntries = {
 const heard = { target: 'hearing', reenter: true } as const;
 const agreed = { guard: 'agrees', target: 'confirmed' } as const;
 const confirmed = { ...agreed, reenter: true } as const;
-/** The `patience` timer stopped while the machine slept. */
+/** The `patience` timer stood still while the computer was suspended, so the confirmation may be too old. */
 const outdated = { guard: 'hasSlept', target: 'unconfirmed' } as const;
 const forget = {
   type: 'forget',

@@ -58,7 +58,7 @@ export type KeyFailure = { readonly error: unknown };
 export type AgreementParams = { readonly worth: ChannelWorth };
 export type NoChannelParams = { readonly reason: string };
 
-/** `NO_WINDOW` holds until a radio has measured something. */
+/** The reason stays `NO_WINDOW` until a radio has measured a window. */
 const noKeys = { devices: 0, channel: 'test', agreed: 0, reason: 'NO_WINDOW' } as const;
 
 const keysInput = ({ context }: { context: KeyRotationContext }): KeysInput => ({
@@ -84,7 +84,7 @@ const keyRotation = setup({
   actors: {
     deriveKeys: task<{ readonly devices: number }, KeysInput>(),
     agreeKeys: task<ChannelWorth, KeysInput>(),
-    /** A validator gets from the others which devices are enrolled. */
+    /** A validator learns from the other validators which devices are enrolled. */
     shareFleet: activity(),
   },
   actions: {

@@ -1,5 +1,5 @@
 /**
- * Ledger: the head writes what has changed into a block that the other validators decide on with it.
+ * Ledger: the head proposes a block with the latest changes, and the validators vote on it.
  *
  *   following ──head.won──▶ leading.resting ⇄ leading.deciding
  *       ▲                        │

@@ -110,7 +110,7 @@ const mat = setup({
       stock: without(context.stock, [...silent, ...cheated]),
       cheaters: [...context.cheaters, ...cheated],
     })),
-    /** A bad part may come from an outdated share, which may have been replaced since. */
+    /** A validator may have signed wrongly because its key share was outdated, and may have a new one by now. */
     forgetCheaters: assign({ cheaters: [] }),
   },
   guards: {

@@ -16,7 +16,7 @@ import { assertedEvent } from './assertedEvent.ts';
 export type MembershipContext = { readonly snapshot: Snapshot | null; readonly reason: string | null };
 export type MembershipEvent =
   | { readonly type: 'operator.verify' }
-  /** Another machine has the name of this one, and goes on in its place. */
+  /** Another computer runs under the name of this node and has replaced it. */
   | { readonly type: 'name.taken'; readonly reason: string }
   /** A newer snapshot was verified and stored. `isMember`: whether it lists this node. */
   | { readonly type: 'snapshot.taken'; readonly snapshot: Snapshot; readonly isMember: boolean };
@@ -107,7 +107,7 @@ export const membershipMachine = membership.createMachine({
     confirmed: { description: 'The members are known; every signature is checked against them.', tags: 'confirmed' },
     replaced: {
       description: 'Another machine has the name of this one and goes on in its place. Nothing else runs here.',
-      // It is held all the same, and decides who goes on.
+      // A newer snapshot does not end this state. It is still stored, and decides which computer keeps the name.
       on: { 'operator.verify': 'verifying', 'snapshot.taken': {} },
     },
     unconfigured: {

@@ -1,6 +1,6 @@
 /**
- * Parallel sync: headers backwards from a proven block, then payloads from many peers at once, applied in order. The other
- * strategies have the same stages.
+ * Parallel sync: fetches headers backwards from a proven block, then payloads from many peers at once, and applies them
+ * in order. The other strategies have the same stages.
  *
  *   idle ──▶ linking ──▶ downloading ──▶ verifying ──▶ idle
  */
@@ -8,7 +8,7 @@ import { setup } from 'xstate';
 import { action, task } from '../runtime/placeholder.ts';
 
 export type StrategyEvent = { readonly type: 'strategy.begin' } | { readonly type: 'strategy.cancel' };
-/** `code` of the error that ended it; null when all is here. */
+/** `code` of the error that ended it; null when all blocks have arrived. */
 export type ReportParams = { readonly code: string | null };
 
 type StageFailed = { readonly event: { readonly error: unknown } };
@@ -16,14 +16,14 @@ const failureOf = ({ event }: StageFailed): ReportParams => ({
   code: (event.error as { readonly code?: string } | undefined)?.code ?? 'CRASH',
 });
 
-/** What a strategy is made of. */
+/** The setup that all strategies share. */
 export const strategyParts = {
   types: { events: {} as StrategyEvent },
   actors: { linkHeaders: task(), downloadBlocks: task(), verifyState: task() },
   actions: { report: action<ReportParams>() },
 };
 
-/** How a stage ends when it fails, and when nobody needs it any more. */
+/** Transitions for a stage that fails or is cancelled. */
 export const endings = {
   failed: { target: 'idle', actions: { type: 'report', params: failureOf } },
   cancelled: { 'strategy.cancel': 'idle' },

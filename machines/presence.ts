@@ -5,8 +5,8 @@
  *      ▲                          │
  *      └───────member.left────────┘
  *
- * What is known of each member lies beside the statechart (actors/membership/sightings.ts), because a message of one of
- * a thousand members must not copy a thousand entries. The context has what others act on: who is connected.
+ * The state of each member is kept outside the context (actors/membership/sightings.ts): with a thousand members, every
+ * message would otherwise copy a thousand entries. The context holds only what others act on: who is connected.
  */
 import { assign, setup } from 'xstate';
 import { action, activity } from '../runtime/placeholder.ts';
@@ -19,7 +19,7 @@ export type HereParams = {
   readonly from: string;
   readonly count: number;
   readonly lateMs: number;
-  /** Members that the sender has lost. */
+  /** Members that the sender no longer hears. */
   readonly missing: readonly string[];
 };
 export type PresenceEvent =

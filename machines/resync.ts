@@ -1,5 +1,5 @@
 /**
- * Resync: what a node that hears no beacons may still do.
+ * Resync: limits how long a node keeps working without beacons.
  *
  *   listening ──time.known──▶ synchronized ──time.lost──▶ progressing ──more than maxLocalEpochs──▶ resyncing ⟲ backoff
  *                                  ▲                          │                                        │

@@ -12,13 +12,13 @@ import type { StrategyName } from '../protocol/ledger/config.ts';
 import { action, task } from '../runtime/placeholder.ts';
 
 export type SyncInput = {
-  /** Time between two looks at the heads of the peers while nothing is missing. */
+  /** Interval at which peers are asked for their newest block while nothing is missing. */
   readonly lookIntervalMs: number;
   /** Wait after the first failure; doubles with each further one. */
   readonly retryMs: number;
   readonly defaultStrategy: StrategyName;
 };
-/** What an operator or a program asked for. It holds until it is reached; then the node follows the chain as always. */
+/** What an operator or a program asked for. It applies until it is done; then the node follows the chain as usual. */
 export type SyncWish = {
   /** Get the blocks up to this height first; null: all. */
   readonly to: number | null;
@@ -40,7 +40,7 @@ export type Look = {
   readonly target: number;
   /** Whether enough peers have answered to know the end of the chain. */
   readonly isCertain: boolean;
-  /** Whether so few blocks are missing that one after the other is quick enough. */
+  /** Whether so few blocks are missing that fetching them one by one is fast enough. */
   readonly isNear: boolean;
   /** Whether a snapshot is the only way, because no peer has the next block any more. */
   readonly needsSnapshot: boolean;
@@ -48,19 +48,19 @@ export type Look = {
 export type SyncEvent =
   | ({ readonly type: 'sync.start' } & SyncWish)
   | { readonly type: 'sync.stop' }
-  /** Somebody spoke of a block that this node does not have. */
+  /** A peer announced a block that this node does not have. */
   | { readonly type: 'head.heard' }
   /** `code` is that of the error; null when all blocks are here. */
   | { readonly type: 'strategy.ended'; readonly strategy: StrategyName; readonly code: string | null };
 
-/** The height that is missing; null to pause in any case. */
+/** The height to catch up to: consensus pauses only if the node is far behind it. Null: it pauses in any case. */
 export type PauseParams = { readonly target: number | null };
 export type BeginParams = { readonly strategy: StrategyName | null };
 type Chosen = { readonly target: number; readonly current: StrategyName | null };
 type SyncFailure = { readonly code: string };
 type StrategyEnd = { readonly strategy: StrategyName; readonly code: string | null };
 
-/** Two final blocks of one height: no peer and no repetition can repair that. */
+/** Two final blocks have the same height. Neither another peer nor a retry can repair that. */
 export const conflictCode = 'LEDGER_CONFLICT';
 const retryMsMax = 60_000;
 const noWish: SyncWish = { to: null, strategy: null };
@@ -206,7 +206,7 @@ export const syncMachine = sync.createMachine({
           {
             guard: { type: 'isCurrent', params: ended },
             target: 'waiting',
-            // One that somebody asked for may be impossible; the next look chooses.
+            // A requested strategy may be impossible, so the next attempt chooses one itself.
             actions: [{ type: 'noteFailure', params: endedBadly }, 'forgetStrategy'],
           },
         ],

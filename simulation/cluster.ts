@@ -189,7 +189,7 @@ export class SimulatedCluster {
     this.#start(this.member(name), name);
   }
 
-  /** Starts another machine with the keys of a node; here it is called `copy`. */
+  /** Starts a second machine with the keys of a node, as from a cloned disk. The simulation addresses it as `copy`. */
   startCopy(name: string, copy: string): void {
     this.#start(this.member(name), copy);
   }

@@ -1,4 +1,4 @@
-/** Draws a random scenario from a seed: a small cluster, a network, clocks and a few faults; and shrinks one that fails. */
+/** Draws a random scenario from a seed (a small cluster, a network, clocks, a few faults); shrinks one that fails. */
 import { createSeededRandom, type SeededRandom } from '../runtime/random.ts';
 import {
   type Deed,

@@ -1,6 +1,6 @@
 /**
  * Runs simulations in worker threads. Each run stays in one thread, so the number of threads does not change the
- * results. The calling thread stays free to draw and to stop everything at any time.
+ * results. The calling thread stays free to show progress and to stop everything at any time.
  */
 import { Worker } from 'node:worker_threads';
 import { builtModule } from '../runtime/isolation/builtModule.ts';

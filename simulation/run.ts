@@ -1,4 +1,4 @@
-/** Runs a scenario, applies its faults, and checks all invariants. Broken promises are part of the result, not errors. */
+/** Runs a scenario, applies its faults, and checks all invariants. Violations are returned, not thrown. */
 import { SimulatedCluster, type SimulationOptions } from './cluster.ts';
 import type { Lift } from './network.ts';
 import { endOf, type Fault, parseScenario, type Scenario } from './scenario.ts';
@@ -60,7 +60,7 @@ const resultOf = (cluster: SimulatedCluster, watch: Watch, scenario: Scenario, v
 
 const nothing: Lift = () => {};
 
-/** The begin or the end of a fault. */
+/** The start or the end of a fault. */
 interface FaultStep {
   readonly atMs: number;
   readonly order: number;

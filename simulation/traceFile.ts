@@ -2,9 +2,10 @@
  * Trace files: NDJSON with a header (scenario and hash), then one line for each entry and violation in order of time.
  * They are written and read in blocks, so memory does not grow with the length of the run.
  *
- * The header is `{format: 'isochron-trace', version: 1, isochron, traceHash, entries, violations, virtualMs, scenario}`, every
- * other line `{atMs, node, type, …}`; `type` is `started`, `head`, `clock`, `fault` or `violation`, and `node` is `*` where
- * several are meant. Two runs with the same hash are the same run, on every version of Node.
+ * The header is `{format: 'isochron-trace', version: 1, isochron, traceHash, entries, violations, virtualMs,
+ * scenario}`, every other line `{atMs, node, type, …}`; `type` is `started`, `head`, `clock`, `fault` or `violation`,
+ * and `node` is `*` for an entry about several nodes. Two runs with the same hash are the same run, on every version of
+ * Node.
  */
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
@@ -47,7 +48,7 @@ export interface TraceLine {
   /** Position of its first byte in the file. */
   readonly offset: number;
   readonly record: TraceRecord;
-  /** The line as it stands in the file. */
+  /** The raw text of the line. */
   readonly text: string;
 }
 

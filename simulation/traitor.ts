@@ -115,7 +115,7 @@ export class Traitor {
   }
 }
 
-/** Turns a message into the next one of its sender. */
+/** Raises sequence number and timestamp, so that a forged message looks like the next one of its sender. */
 const raised = (message: RadioMessage): object => ({
   ...('beaconSeq' in message ? { beaconSeq: message.beaconSeq + 1 } : {}),
   ...('seq' in message ? { seq: message.seq + 1 } : {}),

@@ -127,7 +127,7 @@ class AtherosReader implements CaptureRecordReader {
   }
 }
 
-/** First byte from newer tools on a router; on a PC it is another one. */
+/** Newer tools begin a log with this byte if it is big-endian, as on a router; on a PC they write another value. */
 const bigEndianFlag = 0xff;
 /** Used only to recognise the format. */
 const probes = [true, false].map((isLittle) => ({ isLittle, reader: new AtherosReader(isLittle, false) }));

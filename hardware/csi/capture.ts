@@ -3,9 +3,9 @@
  *
  * The content of a capture decides how it is read, never its name, its magic number or one field alone. Firmware and
  * tools change their layouts without saying so: Nexmon has four headers with one magic number, and an ESP32-C6 prints
- * its rows under the header of another chip. What fits no known layout is refused with a reason, because plausible
- * wrong values cost more than none. A line of text is read as the tools write it, which is fast; only where that fails
- * a CSV reader takes over, at a fifth of the speed.
+ * its rows under the header of another chip. What fits no known layout is refused with a reason, because plausible but
+ * wrong values do more harm than no values. A line of text is read as the tools write it, which is fast; only where
+ * that fails a CSV reader takes over, at a fifth of the speed.
  */
 import { createReadStream } from 'node:fs';
 import { errorText } from '../../protocol/errors.ts';
@@ -95,7 +95,7 @@ class CaptureSource implements CsiSource {
   async *frames(signal: AbortSignal): AsyncGenerator<CsiFrame, void, undefined> {
     let piece: Uint8Array | undefined = new Uint8Array();
     while (piece !== undefined) {
-      // A loop is faster than `yield*`, which makes a promise more for each frame.
+      // A loop is faster than `yield*`, which creates an extra promise for each frame.
       for (const frame of this.#settled(this.#scanner.add(piece, this.#pieces.bytes), false)) yield frame;
       piece = await this.#pieces.next(signal);
       if (signal.aborted) return;
@@ -123,7 +123,7 @@ class CaptureSource implements CsiSource {
 /** Formats with a magic number come first, because they are the most certain. */
 const binary: readonly CaptureFormat[] = [pcap, pcapng, picoscenes, intel5300, feitcsi, atheros];
 
-/** Those with a magic number, which no other file has. */
+/** Formats with a magic number, which an archive or another known file cannot be mistaken for. */
 const marked: readonly CaptureFormat[] = [pcap, pcapng, picoscenes];
 
 const formatNames: readonly string[] = [...binary, esp32].map(({ name }) => name);
@@ -180,7 +180,7 @@ class Pieces {
   readonly #iterator: AsyncIterator<Uint8Array>;
   #rest: Uint8Array = new Uint8Array();
   #convert: ConvertText | undefined;
-  /** Bytes that came, before any conversion. */
+  /** Bytes received so far, counted before any conversion. */
   bytes = 0;
 
   constructor(name: string, stream: ByteStream) {
@@ -201,7 +201,7 @@ class Pieces {
     return piece;
   }
 
-  /** Finds out how a text is saved. @param first the first piece, which may be too short for that */
+  /** Detects the encoding of a text. @param first the first piece, which may be too short for that */
   async #begin(first: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
     let head = first;
     while (head.length < encodingBytes) {
@@ -289,7 +289,7 @@ export class Scanner {
     this.counts.bytes = pending.end;
   }
 
-  /** Returns the frames that this piece completes. @param bytes of the capture so far, where a text was converted */
+  /** Returns the frames that this piece completes. @param bytes total read so far, before any text conversion */
   add(piece: Uint8Array, bytes = this.counts.bytes + piece.length): readonly CsiFrame[] {
     this.counts.bytes = bytes;
     this.#pending.append(piece);

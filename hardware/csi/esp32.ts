@@ -70,7 +70,7 @@ const integer = (buffer: Buffer, from: number, to: number): number | undefined =
   return isNegative ? -value : value;
 };
 
-/** Behind the list stand a quotation mark, CR and LF. More than that may be a time. */
+/** A quotation mark, CR and LF follow the list. A longer rest may contain a time. */
 const endBytesMax = 8;
 const macBytes = 17;
 /** Unix time in seconds has ten digits. */
@@ -91,7 +91,7 @@ interface Line {
   number(column: number): number | undefined;
 }
 
-/** Numbers of the tones that no packet uses, in a legacy field of 20 MHz and in one beside a secondary channel. */
+/** Indices of the numbers that no packet uses, in a legacy field of 20 MHz and in one beside a secondary channel. */
 const unused: readonly (readonly number[])[] = [
   Array.from({ length: 22 }, (_, i) => 54 + i),
   // The first four may be invalid.
@@ -99,8 +99,8 @@ const unused: readonly (readonly number[])[] = [
 ];
 
 /**
- * The length is that of the values, so there are half as many amplitudes or phases. The numbers of a legacy field may all
- * be positive too, but are 0 in other places than a list of amplitudes.
+ * Whether a list with half the stated length holds amplitudes or phases, one for each complex value. The numbers of a
+ * legacy field may all be positive too, but they are 0 in other places than amplitudes are.
  */
 const areHalf = (csi: Float64Array): boolean => {
   if (csi.some((one) => !Number.isInteger(one))) return true;
@@ -186,7 +186,7 @@ class Esp32Reader implements CaptureRecordReader {
   readonly #finder = new ColumnFinder();
   readonly #commas = new Int32Array(columnsMax);
   readonly #numbers = new Float64Array(numbersMax);
-  /** Most lines are from the same sender. */
+  /** The last MAC that was parsed, because most lines are from the same sender. */
   #sender: { readonly text: string; readonly mac: string | undefined } = { text: '', mac: undefined };
 
   begins({ buffer, end }: Bytes, at: number): boolean {
@@ -216,7 +216,7 @@ class Esp32Reader implements CaptureRecordReader {
     return this.#readAgain(bytes, at, taken, found);
   }
 
-  /** @param fault of a line as the tools write it */
+  /** The slow path, for a line in another form. @param fault why the fast path has refused it */
   #readAgain(bytes: Bytes, at: number, taken: number, fault: string | undefined): FoundRecord {
     const whole = wholeList(bytes, at, taken);
     if (whole === undefined) return more(bytes.end - at + 1);
@@ -229,7 +229,7 @@ class Esp32Reader implements CaptureRecordReader {
     return reason === undefined ? other(taken) : damaged(taken, reason);
   }
 
-  /** Returns a frame, the fault of the line, or `undefined` if it is another one. */
+  /** Returns a frame, the fault of the line, or `undefined` for a line without CSI. */
   #readText(text: string): CsiFrame | string | undefined {
     const isMarked = markPattern.test(text);
     if (!isMarked && !this.#finder.isTold && !/mac|rssi/i.test(text)) return undefined;
@@ -308,7 +308,7 @@ class Esp32Reader implements CaptureRecordReader {
       if (value < 0 || value > 9) return undefined;
       for (byte = buffer[at] as number; byte >= zero && byte <= nine; byte = buffer[++at] as number)
         value = value * 10 + byte - zero;
-      // Numbers of eight or twelve bits, times the gain where the firmware evens it out.
+      // Numbers of eight or twelve bits, multiplied by the gain if the firmware compensates for it.
       if (value > numberMax || count === numbersMax || (byte !== space && byte !== comma && byte !== close))
         return undefined;
       // The imaginary part comes first.
@@ -318,7 +318,7 @@ class Esp32Reader implements CaptureRecordReader {
   }
 }
 
-/** The time of the PC behind a line, or before it. */
+/** The time that a PC has written after a line, or before it. */
 const timeAround = (
   buffer: Buffer,
   lineStart: number,
@@ -348,7 +348,7 @@ const wholeList = ({ buffer, end, isAll }: Bytes, at: number, taken: number): nu
   return isAll ? end - at : undefined;
 };
 
-/** A line with its first columns, and not the same word in JSON, in prose or among bytes that are no text. */
+/** Matches `CSI_DATA` with its first columns, but not the same word in JSON, in prose or in binary data. */
 const lineStart =
   /csi_data["']?\s*[,;\t|](?![^\n]{0,60}(?:"\s*:|(?![\s\x80-\x9f])\p{Cc}(?!\[)))(?:[^,;\t|\n]{0,40}[,;\t|]){3}/iu;
 

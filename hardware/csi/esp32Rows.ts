@@ -1,13 +1,13 @@
 /**
- * Lines of an ESP32 in other forms: as a spreadsheet, a script or a person has saved them again (other separators,
- * quoted cells, numbers with decimals, lists over several lines), and the columns before the numbers, by tool and chip
- * or as the header of a file names them. `esp32.ts` reads the lines as the tools write them, which is faster.
+ * Reads lines of an ESP32 that a spreadsheet, a script or a person has saved again: with other separators, quoted
+ * cells, decimals, or lists over several lines. Also finds the columns before the numbers, by tool and chip or from the
+ * header of the file. `esp32.ts` has the fast path for lines as the tools write them.
  */
 import Papa from 'papaparse';
 
 export const markPattern = /csi_data/i;
 
-/** A line in cells. The list of numbers is one of them, whatever stands between its numbers. */
+/** A line split into cells. The list of numbers is one cell, whatever separates its numbers. */
 export interface Esp32Row {
   readonly cells: readonly string[];
   /** Index of the cell with `CSI_DATA`; −1 if there is none. */
@@ -50,7 +50,10 @@ const otherBrackets = /[({]((?:\s*-?[\d.]+\s*[\s,;|]){16}[^\])}]*)[)}]/;
 const wrapped = /(?:'|np\.int\d+\()(-?\d+)(?:'|\))/g;
 const betweenPairs = /(\d)\s*\]\s*,\s*\[/g;
 
-/** A list as scripts save it, as the tools write it: whole numbers in square brackets, the imaginary part first. */
+/**
+ * Rewrites a list that a script has saved into the form of the tools: integers in square brackets, the imaginary part
+ * first.
+ */
 const withUsualList = (text: string): string =>
   text
     .replace(wrapped, '$1')
@@ -68,7 +71,7 @@ export const rowOf = (text: string): Esp32Row => {
   return { cells: joined, mark: joined.findIndex((cell) => /^csi_data$/i.test(cell)), list };
 };
 
-/** The same row, whose numbers had a cell each. */
+/** Joins numbers that have a cell each into one list cell. */
 export const gathered = (
   { cells, mark }: Esp32Row,
   { list, length }: { readonly list: number; readonly length: number },
@@ -89,7 +92,7 @@ export const numberIn = (cell: string | undefined, hasDecimals: boolean): number
     .normalize('NFKC')
     .replace(/[\u2212\u2013]/g, '-')
     .replace(/^['+]/, '')
-    // As accountants write negative numbers.
+    // Accounting formats write −5 as `(5)` or `5-`.
     .replace(/^\((.+)\)$|^([\d.,]+)-$/, '-$1$2');
   const isGrouped = grouped.test(text) && (!hasDecimals || text.replace(/\d/g, '').replace('-', '').length > 1);
   const plain = isGrouped ? text.replace(/[^\d-]/g, '') : text.replace(',', '.');
@@ -117,11 +120,11 @@ const times = [
   /(?<![\d:])\d{1,2}:\d{2}:\d{2}(?:[.,]\d+)?(?![\d:])/,
 ];
 
-/** The time of a PC in the column of the device's clock, which counts whole microseconds from its start. */
+/** The PC time that a script has put into the column of the device's clock, which counts whole µs since its start. */
 export const pcTimeInstead = (cell: string | undefined): string | undefined =>
   cell !== undefined && (/\D/.test(cell.replace(/^-/, '')) || cell.length > 12) ? pcTimeOfCell(cell) : undefined;
 
-/** The time that a PC has written before or behind a line, as it stands there. */
+/** The time that a PC has written before or after a line, unchanged. */
 export const pcTimeIn = (text: string): string | undefined => {
   for (const time of times) {
     const [found] = time.exec(text) ?? [];
@@ -130,7 +133,10 @@ export const pcTimeIn = (text: string): string | undefined => {
   return undefined;
 };
 
-/** The time in a column of its own, where `1,1400000000000001` are seconds since the start and not the year 2014. */
+/**
+ * The time in a cell, only if the cell begins with it: `1,1400000000000001` is seconds since the start, not a Unix time
+ * of 2014.
+ */
 export const pcTimeOfCell = (cell = ''): string | undefined => {
   const found = pcTimeIn(cell);
   return found !== undefined && cell.trimStart().startsWith(found) ? found : undefined;
@@ -141,7 +147,7 @@ export const pcTimeOfCell = (cell = ''): string | undefined => {
 const radio =
   'rssi,rate,sig_mode,mcs,bandwidth,smoothing,not_sounding,aggregation,stbc,fec_coding,sgi,noise_floor,ampdu_cnt,channel,secondary_channel,local_timestamp,ant,sig_len,rx_state';
 
-/** ESP32-CSI-Tool, then esp-csi and its radar, then the ESP32-C5 and -C6. Each has another number of columns. */
+/** ESP32-CSI-Tool, then esp-csi and its radar, then the ESP32-C5 and -C6. Their numbers of columns all differ. */
 const layouts: readonly (readonly string[])[] = [
   `type,role,mac,${radio},real_time_set,real_timestamp,len`,
   `type,id,mac,${radio},len,first_word`,
@@ -163,7 +169,10 @@ export interface Columns {
   readonly signalMode: number;
   readonly time: number;
   readonly length: number;
-  /** Time of the PC, in the files of esp-csi's radar tool; the other tool is told it, or has the time since its start. */
+  /**
+   * Time of the PC in files of esp-csi's radar tool. With ESP32-CSI-Tool it is the time that the chip was given, or
+   * else the time since its start.
+   */
   readonly pcTime: number;
   /** Numeric columns for display. */
   readonly details: readonly (readonly [column: number, name: string])[];
@@ -224,7 +233,7 @@ const plainName = (title: string): string => {
   return otherWords[words] ?? words;
 };
 
-/** Columns that a header must name, because frames are worth nothing without them. */
+/** Columns that a header must name, because frames are useless without them. */
 const essential: readonly string[] = ['mac', 'rssi'];
 
 /** Where the columns of a line are. */
@@ -237,10 +246,10 @@ export interface PlacedColumns {
 /** Finds the columns of a line by their number, and by the last header where it says otherwise. */
 export class ColumnFinder {
   #header: (PlacedColumns & { readonly length: number; readonly list: number }) | undefined;
-  /** Number of columns before the numbers that the last header has in another order than the tools. */
+  /** Number of columns before the list, if the last header orders them differently than the tools do. */
   #unusual: number | undefined;
 
-  /** Whether these cells are a header. */
+  /** Returns whether these cells are a header, and if so remembers its columns. */
   tell(cells: readonly string[]): boolean {
     const names = cells.map(plainName);
     const list = names.findLastIndex((name) => listNames.includes(name));
@@ -248,7 +257,7 @@ export class ColumnFinder {
     const first = Math.max(0, names.indexOf('type'));
     const usual = known.get(list - first);
     const own = names.slice(first);
-    // A header in other words is no other layout, and neither is one of another chip.
+    // A header with other names for the columns, or one meant for another chip, does not change the layout.
     const isUsual = usual?.names.every((name, at) => own[at] === name || !usual.names.includes(own[at] ?? '')) === true;
     const isWhole = essential.every((name) => names.includes(name));
     this.#unusual = isUsual || !isWhole ? undefined : list - first;
@@ -271,7 +280,7 @@ export class ColumnFinder {
   }
 
   /**
-   * Where the numbers begin and how many there are, in a line that has each in a cell of its own; the length tells it.
+   * Where the numbers begin and how many there are, in a line with a cell for each; the `len` column gives the count.
    * @param mark index of the cell with `CSI_DATA`
    */
   spread(cells: readonly string[], mark: number): { readonly list: number; readonly length: number } | undefined {

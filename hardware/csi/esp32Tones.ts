@@ -69,7 +69,7 @@ const narrow = byCount([
 /** Always in ascending order. A C5 leaves out the edges, a C6 writes zeros there. */
 const centred = (last: number): Int16Array => ranges([-last, last]);
 const ascending = byCount([
-  // A C5 with 12 bits a number has room for every second tone of the legacy field.
+  // With 12-bit numbers, a C5 has room only for every second tone of the legacy field.
   ranges([-26, -2, 2], [2, 26, 2]),
   sentTones(52),
   sentTones(56),
@@ -85,15 +85,15 @@ const wideTwice = repeated(ranges([-64, 63]), 2);
 const isZero = (csi: Float64Array, place: number): boolean => csi[2 * place] === 0 && csi[2 * place + 1] === 0;
 const areZero = (csi: Float64Array, places: readonly number[]): boolean => places.every((place) => isZero(csi, place));
 
-/** Places around the carrier of a second field, and at the edge between two. */
+/** Places that are 0 if the numbers are two fields: around the carrier of each, and at the edge between them. */
 const secondFields: ReadonlyMap<number, readonly [places: readonly number[], tones: Int16Array]> = new Map([
   [128, [[32, 61, 62, 66, 67, 96], narrowTwice]],
   [256, [[63, 64, 65, 191, 192, 193], wideTwice]],
 ]);
 
 /**
- * Chips up to Wi-Fi 4 and some firmware for the C6 begin with the carrier. Then something was received at the edges of
- * the ascending order, where else nothing is sent, and nothing at its own edges or carrier.
+ * Chips up to Wi-Fi 4 and some firmware for the C6 write the carrier first. Zeros tell the two orders apart: such a
+ * list has values where the ascending order has its unused edges, and zeros at its own edges or carrier.
  */
 const ascendingEdges = [1, 2, 3, 61, 62, 63];
 const carrierFirstEdges = [29, 30, 31, 33, 34, 35];
@@ -103,22 +103,25 @@ const beginsWithCarrier = (csi: Float64Array): boolean =>
   ascendingEdges.filter((place) => isZero(csi, place)).length < 3 &&
   (areZero(csi, carrierFirstEdges) || (csi.length === 128 && isZero(csi, 0)));
 
-/** The legacy field of a C5 has 12 bits a number: its 53 pairs are then words of two bytes, of which the last is none. */
+/**
+ * The legacy field of a C5 has 12-bit numbers: each of its 53 pairs is then one 16-bit word, and the last pair is not a
+ * value.
+ */
 const wordPairs = 53;
 const nibbleMax = 15;
 
-/** The high bytes stand where else the real parts do, which are hardly ever all positive. */
+/** Recognises words by their high bytes: none is negative, which hardly ever holds for all real parts of a frame. */
 const hasWords = (csi: Float64Array): boolean => {
   if (csi.length !== 2 * wordPairs) return false;
   for (let i = 0; i < csi.length; i += 2) if ((csi[i] ?? -1) < 0) return false;
   return csi.some((value) => value !== 0);
 };
 
-/** Firmware that evens out the gain multiplies each byte, which spoils the words. */
+/** Whether the words are intact. Firmware with gain compensation multiplies each byte, which destroys them. */
 const areWhole = (csi: Float64Array): boolean =>
   csi.every((value, i) => (i % 2 === 0 ? value <= nibbleMax : value >= -128 && value <= 255));
 
-/** Whether neighbours are alike, as in values of a channel; bytes of words jump. */
+/** Whether neighbouring values are similar, as in a channel response; the bytes of words are not. */
 const isSmooth = (csi: Float64Array): boolean => {
   let [steps, power] = [0, 0];
   for (let i = 2; i < csi.length; i++) {
@@ -128,7 +131,7 @@ const isSmooth = (csi: Float64Array): boolean => {
   return steps < power / 2;
 };
 
-/** The low byte stands where else the imaginary part does. */
+/** The high byte takes the place of the real part, the low byte that of the imaginary part. */
 const wordAt = (csi: Float64Array, pair: number): number =>
   ((((csi[2 * pair] ?? 0) << 8) | ((csi[2 * pair + 1] ?? 0) & 0xff)) << 20) >> 20;
 
@@ -152,7 +155,7 @@ export interface PlacedTones {
   readonly isWide?: boolean;
 }
 
-/** Numbers of tones that an ESP32-C5 and -C6 have of 40 MHz; 256 are also those of 20 MHz in 802.11ax. */
+/** Tone counts that mean 40 MHz on an ESP32-C5 or -C6. Not 256, which 802.11ax also has at 20 MHz. */
 const wideCounts: readonly number[] = [117, 128, 234];
 
 const unknown = 'unknown number of tones';

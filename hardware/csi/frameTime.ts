@@ -1,12 +1,12 @@
-/** When frames were received: clocks of devices wrap and start anew, and PCs write their time in many ways. */
+/** When frames were received: device clocks wrap and restart, and PCs write their time in many formats. */
 import type { CsiFrame } from '../ports.ts';
 
 /** Most clocks of devices count 32 bits of microseconds. */
 const wrapUs = 2 ** 32;
-/** Unix times, µs: 2001 to 2100. A device counts from its start. */
+/** Plausible Unix times, µs: 2001 to 2100. A device counts from its start, so its times are far smaller. */
 const [unixUsMin, unixUsMax] = [1e15, 4.1e15];
 
-/** Seconds since the first frame; of several files one after another, without the time between them. */
+/** Seconds since the first frame. With several files in a row, the gaps between them do not count. */
 export class Elapsed {
   #last: number | undefined;
   #file: unknown;
@@ -20,7 +20,7 @@ export class Elapsed {
     const step = isSameFile ? now - (this.#last ?? now) : 0;
     this.#last = now;
     this.#file = frame.details.file;
-    // A clock that started anew goes on where the old one ended.
+    // A large step back is a wrap. After any other, the device has restarted, and time continues where it stopped.
     this.#elapsedUs += step >= 0 ? step : step < -wrapUs / 2 && step > -wrapUs ? step + wrapUs : 0;
     return this.#elapsedUs / 1e6;
   }
@@ -34,14 +34,14 @@ const unixIn = (text: string): number | undefined => {
   return whole === '' ? undefined : Number(`0.${whole}${fraction}`) * 1e16;
 };
 
-/** Only dates that begin with the year: whether 01/02/2026 is in January or February, nobody can tell. */
+/** Only dates that begin with the year: 01/02/2026 may be in January or in February. */
 const calendarIn = (text: string): number | undefined => {
   if (!/^\d{4}[-/.]/.test(text)) return undefined;
   const [, micros = ''] = /\.\d{3}(\d{1,3})/.exec(text) ?? [];
   return 1_000 * Date.parse(text) + Number(micros.padEnd(3, '0'));
 };
 
-/** The time of the PC as Unix time, µs, where the frame tells one with its date. */
+/** The time of the PC as Unix time, µs, if the frame has one with a date. */
 export const unixUsOf = ({ timeUs, details }: CsiFrame): number | undefined => {
   if (isUnix(timeUs)) return timeUs;
   // A comma may stand between date and time, or before the milliseconds, as in the log of Python.

@@ -1,7 +1,7 @@
 /** Values of two 16-bit numbers each. Typed arrays convert them faster than a loop, but need an even offset. */
 import { endianness } from 'node:os';
 
-/** Numbers of the longest matrix that is converted at once; it grows when a longer one comes. */
+/** Aligned scratch buffer for one matrix; it grows when a longer one arrives. */
 let words = new Int16Array(1_024);
 let wordBytes = Buffer.from(words.buffer);
 

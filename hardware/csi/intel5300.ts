@@ -21,7 +21,7 @@ import {
 import { groups20, groups40 } from './tones.ts';
 
 const csiCode = 0xbb;
-/** The packet whose channel the next record has. */
+/** A record with a received packet; the next record has its CSI. */
 const packetCode = 0xc1;
 /** Records with received packets and headers, which are optional in a log. */
 const otherCodes: readonly number[] = [0xc0, packetCode, 0xc3];
@@ -88,7 +88,7 @@ const readWsr = ({ buffer, view }: Bytes, at: number) => ({
   },
 });
 
-/** @param extra bytes between head and values @param heard the sender of the packet before */
+/** @param extra bytes between header and values @param heard the sender in the preceding packet record */
 const readFrame = (bytes: Bytes, at: number, extra: number, heard: string | undefined): CsiFrame => {
   const { view } = bytes;
   const wsr = extra === wsrBytes ? readWsr(bytes, at + bodyBytes) : undefined;

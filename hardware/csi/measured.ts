@@ -1,8 +1,8 @@
 /**
- * Where a frame holds a measurement. Chips and firmware also write other words among the values, often far above them: the
- * state of the receiver, remains at the edges of the band, pilots that the chip does not measure.
+ * Finds the values of a frame that are measurements. Chips and firmware also write other data among them, often far
+ * larger: the state of the receiver, leftovers at the edges of the band, pilot tones that the chip does not measure.
  *
- * Price: two views of a frame, and a program has to ask `measuredTones`.
+ * Frames stay as the device wrote them, so a program has to call `measuredTones` to skip such values.
  */
 import type { CsiFrame } from '../ports.ts';
 import { isAlwaysSent, pilotTones } from './tones.ts';
@@ -18,8 +18,8 @@ const lastTones: readonly (readonly [half: number, lastTone: number])[] = [
 const firstWord = 2;
 
 /**
- * Three words of Nexmon hold the state of the receiver, since the firmware that also tells the RSSI. At 20 MHz older
- * firmware has remains of other values there.
+ * Nexmon firmware that reports the RSSI overwrites three words with the state of the receiver. At 20 MHz, older
+ * firmware has leftovers of other values in the same place.
  */
 const stateWords = 3;
 const stateAt = ({ tones, rssiDbm }: CsiFrame): number =>
@@ -31,7 +31,7 @@ const lacksPilots = ({ format, details }: CsiFrame): boolean =>
 
 const areAllTones = ({ format }: CsiFrame): boolean => format === 'nexmon' || format === 'esp32';
 
-/** What may stand at a tone. At the edge of 20 MHz a 0 says that nothing was sent there; elsewhere it is a deep fade. */
+/** What a tone may hold. At the edge of 20 MHz a 0 means that nothing was sent; elsewhere it is a deep fade. */
 const [nothing, value, valueOrZero] = [0, 1, 2];
 
 /** Tools that write all tones of the FFT also write those that no packet uses. */
@@ -54,7 +54,7 @@ const kindsOf = (frame: CsiFrame): Uint8Array => {
   return Uint8Array.from(frame.tones, (tone) => (pilots.has(tone) ? nothing : value));
 };
 
-/** By the shared array of tones, because frames of a capture are mostly of a few kinds. */
+/** Cached by the shared array of tones, because a capture has only a few kinds of frames. */
 const known = new WeakMap<Int16Array, Map<string, Uint8Array>>();
 
 const sharedKindsOf = (frame: CsiFrame): Uint8Array => {
@@ -66,7 +66,7 @@ const sharedKindsOf = (frame: CsiFrame): Uint8Array => {
   return kinds;
 };
 
-/** For each tone, the same for all pairs of antennas: 1 where the frame has a measurement, 0 where other words stand. */
+/** For each tone: 1 where the frame has a measurement, 0 where it has other data. The same for all antenna pairs. */
 export const measuredTones = (frame: CsiFrame): Uint8Array => {
   const { csi, details, format } = frame;
   const kinds = sharedKindsOf(frame);
@@ -74,7 +74,7 @@ export const measuredTones = (frame: CsiFrame): Uint8Array => {
   for (let i = 0; i < kinds.length; i++)
     measured[i] =
       kinds[i] === value || (kinds[i] === valueOrZero && (csi[2 * i] !== 0 || csi[2 * i + 1] !== 0)) ? 1 : 0;
-  // Nothing is sent at its first tone, so a value there tells that the first word is invalid.
+  // If nothing is sent on the first tone of an ESP32, a value there shows that its first word is invalid.
   const isWordWrong = details.first_word === 1 || (kinds[0] === nothing && (csi[0] !== 0 || csi[1] !== 0));
   if (format === 'esp32' && isWordWrong) measured.fill(0, 0, firstWord);
   return measured;

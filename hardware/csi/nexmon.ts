@@ -1,7 +1,7 @@
 /**
  * CSI of Broadcom chips with the Nexmon firmware: UDP datagrams to port 5500, one for each pair of core and stream.
  * Layout: github.com/seemoo-lab/nexmon_csi, src/csi_extractor.c; numbers of the 4358 and 4366c0:
- * utils/matlab/unpack_float.c. All firmware has the same magic number, so length and fields tell the header.
+ * utils/matlab/unpack_float.c. All firmware has the same magic number, so length and fields identify the header.
  */
 import { type CsiFrame, csiFrame } from '../ports.ts';
 import { readInt16 } from './int16.ts';
@@ -30,7 +30,7 @@ const chips: ReadonlyMap<number, readonly [name: string, numbers: Numbers]> = ne
 
 /** Number of words that the firmware overwrites with the state of the receiver since June 2020. */
 const stateWords = 3;
-/** The first of them: in 20 MHz where no tone is, else at the carrier. */
+/** Index of the first overwritten word: among the unused tones at 20 MHz, otherwise at the carrier. */
 const stateAt = (chanspec: number): number => (widthOf(chanspec) === narrowest ? 28 : 0);
 
 /** For unknown chips: int16 with 14 used bits repeat their sign bit, and the smaller float leaves nine bits empty. */
@@ -62,7 +62,7 @@ const scaled = (mantissa: number, isNegative: boolean, shift: number): number =>
 
 /**
  * The chip chooses the exponents freely, so each frame is scaled to its largest value.
- * @param state first of the words that are no values, and become 0; `undefined` if all are
+ * @param state index of the first state word; these become 0. `undefined` if there are none
  */
 const readFloats = (view: DataView, at: number, csi: Float64Array, numbers: Numbers, state?: number): void => {
   const { mantissaBits, exponentBits } = numbers;
@@ -123,7 +123,7 @@ const plusRssi = 26;
 /** The first firmware for the Nexus 5, of 2018: sender and rate, then 255 tones of 80 MHz. */
 const first = { bytes: 14, sender: 4, tones: fftOrder(256).subarray(0, 255) };
 
-/** Sent instead of the chip until October 2019. */
+/** Sent instead of the chip ID until October 2019. */
 const noChip = 0xdead;
 
 const fits = (view: DataView, at: number, bytes: number, head: Head): boolean => {

@@ -1,17 +1,19 @@
 /**
- * Firmware of Nexmon with the header of before June 2020 writes the imaginary part first, but some later firmware with the
- * same header the real one (nexmonster: pi-4.19.97, release-pi-buster-5.4.51). The values tell them apart: a receiver
- * often begins some samples before a packet and hardly ever after it, so phases fall over the tones. Read in the wrong
+ * Nexmon firmware from before June 2020 writes the imaginary part first, but some later firmware with the same header
+ * writes the real part first (nexmonster: pi-4.19.97, release-pi-buster-5.4.51). The values tell them apart: a receiver
+ * often starts some samples before a packet and hardly ever after it, so phases fall over the tones. Read in the wrong
  * order, they rise.
  *
- * Price: the first frames wait until five packets more speak for one order than for the other.
+ * The first frames are therefore held back until one order leads by five packets.
  */
 import type { CsiFrame } from '../ports.ts';
 import { isAlwaysSent } from './tones.ts';
 
-/** Samples (at 20 Msps) by which a packet must be early or late to count: echoes alone seem like two. */
+/** Samples (at 20 Msps) by which a packet must be early or late to count: echoes alone can look like a shift of two. */
 const shiftMin = 2.5;
-/** So many more packets on one side decide. In 28 public captures none had a majority of two for the wrong side. */
+/**
+ * The lead, in packets, that decides the order. In 28 public captures none had a majority of two for the wrong side.
+ */
 const majority = 5;
 const majorityAtEnd = 3;
 /** Frames held back at most until the order is known: some seconds of a live capture. */
@@ -38,11 +40,11 @@ const swap = ({ csi }: CsiFrame): void => {
   for (let i = 0; i < csi.length; i += 2) [csi[i], csi[i + 1]] = [csi[i + 1] ?? 0, csi[i] ?? 0];
 };
 
-/** Only this header does not tell the RSSI, and only these chips have two orders. */
+/** Whether the order is in doubt: only the old header lacks the RSSI, and only these chips have both orders. */
 const isDoubtful = ({ details, rssiDbm, channel }: CsiFrame): boolean =>
   rssiDbm === undefined && channel !== undefined && (details.chip === '43455c0' || details.chip === '4339');
 
-/** `assumed`: the packets did not tell, so the older firmware is taken for granted. */
+/** `assumed`: the packets were inconclusive, so the order of the older firmware is used. */
 type Order = 'unknown' | 'assumed' | 'imaginaryFirst' | 'realFirst';
 
 export class NexmonOrder {
@@ -73,7 +75,7 @@ export class NexmonOrder {
     return this.#order === 'unknown' ? [] : this.settle(held, isAll);
   }
 
-  /** Asked with the first frame that was returned. */
+  /** Called with the first frame that was returned. */
   remarkOn(frame: CsiFrame): string | undefined {
     return this.#order === 'assumed' && isDoubtful(frame)
       ? 'phases may run backwards: firmware with this header writes either part of a value first, and these packets do not tell which'

@@ -1,8 +1,8 @@
-/** What a text seems to be that is no capture: amplitudes, samples as numbers, JSON. Tells what to give instead. */
+/** Guesses what a text that is not a capture holds (amplitudes, samples, JSON), and says what to give instead. */
 
 const giveCapture = 'give the log or capture that it was made of';
 
-/** By what stands in it, wherever that is. */
+/** Texts that a pattern identifies, and the advice for each. */
 const known: readonly (readonly [pattern: RegExp, reason: string])[] = [
   [
     /^(?:\S+ )?\d\d:\d\d:\d\d\.\d+ (?:IP6?|ARP|\S+ (?:In|Out) )/m,
@@ -20,7 +20,7 @@ const known: readonly (readonly [pattern: RegExp, reason: string])[] = [
 
 /** Titles of columns with an amplitude or a phase each, as scripts name them. */
 const amplitudeTitle = /^(?:.*[^a-z])?(?:amp|amplitudes?|mag|magnitudes?|phases?|sub|subcarriers?|sc)[ _-]*-?\d+\b/i;
-/** Where other separators stand, a comma belongs to a number. */
+/** In a line with other separators, a comma is a decimal comma. */
 const cellsOf = (line: string): readonly string[] =>
   /[;\t|]/.test(line)
     ? line
@@ -31,7 +31,7 @@ const cellsOf = (line: string): readonly string[] =>
 const linesRead = 40;
 /** A time, I and Q. */
 const sampleCells = 3;
-/** A row with as many numbers has one for each tone. */
+/** A row with at least this many numbers is taken to have one for each tone. */
 const tonesMin = 16;
 
 const isNumber = (cell: string): boolean => /^[-+]?(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?$/i.test(cell);
@@ -56,7 +56,7 @@ const titledAmplitudes = (line: string): string | undefined => {
   return found.length >= tonesMin ? found[0] : undefined;
 };
 
-/** A table of amplitudes has a title for each of them. @param text from its beginning */
+/** The reason to refuse a table of amplitudes, found by its column titles. @param text the start of the file */
 export const amplitudeTable = (text: string): string | undefined => {
   const title = titledAmplitudes(text.trimStart().split('\n', 1)[0] ?? '');
   return (

@@ -17,7 +17,7 @@ import {
   other,
 } from './records.ts';
 
-/** Bytes before the IP header, by link type: loopback (two kinds), Ethernet, raw IP, Linux "any" device (two versions). */
+/** Bytes before the IP header, by link type: loopback (two kinds), Ethernet, raw IP, Linux "any" (two versions). */
 const linkBytes: ReadonlyMap<number, number> = new Map([
   [0, 4],
   [1, 14],
@@ -70,7 +70,7 @@ const readPacket = ({ buffer, view }: Bytes, { at, bytes, linkType, timeUs }: Pa
   return typeof frame === 'string' ? damaged(taken, frame) : { kind: 'frame', bytes: taken, frame };
 };
 
-/** What both kinds of packet captures share: frames of one firmware, whose order is found once. */
+/** Base of the pcap and pcapng readers: a capture is from one firmware, so its real/imaginary order is found once. */
 abstract class PacketReader {
   readonly #order = new NexmonOrder();
 
@@ -175,7 +175,7 @@ export const pcap: CaptureFormat = {
 
 const sectionBlock = 0x0a0d0d0a;
 const interfaceBlock = 1;
-/** Packets as they are written today, as they were until 2012, and without time and interface. */
+/** Packet blocks: enhanced (today's), obsolete (written until 2012), and simple (without time and interface). */
 const packetBlock = 6;
 const oldPacketBlock = 2;
 const simplePacketBlock = 3;
@@ -202,7 +202,7 @@ class PcapngReader extends PacketReader implements CaptureRecordReader {
     this.#isLittle = isLittle;
   }
 
-  /** Only known blocks, because a search may find data that looks like another. */
+  /** Accepts only known block types, because a search after damage may find data that looks like a block. */
   begins({ view }: Bytes, at: number): boolean {
     const type = view.getUint32(at, this.#isLittle);
     const isKnown = type === sectionBlock || (type > 0 && type <= 10);
@@ -261,7 +261,7 @@ class PcapngReader extends PacketReader implements CaptureRecordReader {
     return readPacket(bytes, { at: at + 28, bytes: captured, linkType: heard.linkType, timeUs }, taken);
   }
 
-  /** Its length is that on the wire, of which less may have been captured. */
+  /** A simple packet block has only the length on the wire; fewer bytes may have been captured. */
   #readSimplePacket(bytes: Bytes, at: number, taken: number): FoundRecord {
     const [heard] = this.#interfaces;
     if (heard === undefined) return damaged(taken, 'no packet');

@@ -1,6 +1,6 @@
 /**
- * Phases without what depends on the receiver: when it began (a slope over the tones) and how its oscillator stood (the
- * same for all tones). What is left tells of the channel.
+ * Removes what the receiver adds to phases: its timing offset (a slope over the tones) and the phase of its oscillator
+ * (the same for all tones). What is left describes the channel.
  */
 import type { CsiFrame } from '../ports.ts';
 import { measuredTones } from './measured.ts';
@@ -11,13 +11,13 @@ interface Tone {
   readonly imaginary: number;
 }
 
-/** Distance between most neighbours: an Intel 5300 measures every second or fourth tone. */
+/** Median distance between neighbouring tones: an Intel 5300 measures every second or fourth tone. */
 const usualStep = (steps: readonly number[]): number => {
   const sorted = steps.toSorted((a, b) => a - b);
   return sorted[sorted.length >> 1] ?? 1;
 };
 
-/** The turn from tone to tone, radians, by all neighbours together: the strong ones count most. */
+/** Phase step from tone to tone, radians, averaged over all neighbours and weighted by their strength. */
 const slopeOf = (tones: readonly Tone[]): number => {
   const steps = tones.slice(1).map(({ tone }, i) => tone - (tones[i]?.tone ?? 0));
   const step = usualStep(steps);
@@ -62,7 +62,7 @@ const remainder = (tones: readonly Tone[], slope: number): number => {
   return spread === 0 ? 0 : (weight * sumBoth - sumTone * sumPhase) / spread;
 };
 
-/** The values of a frame, turned so that their phases have neither slope nor mean. */
+/** The values of a frame, rotated so that their phases have neither slope nor mean. */
 export const turnedFlat = (frame: CsiFrame): Float64Array => {
   const { csi, tones } = frame;
   const measured = measuredTones(frame);

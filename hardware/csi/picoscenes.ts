@@ -99,7 +99,7 @@ const tonesMax = 8192;
 const chainsMax = 16;
 
 /**
- * Length of the header by version. Later ones add the offset of the tones, the number of measurements, the firmware, and
+ * Length of the header by version. Later versions add the tone offset, the number of measurements, the firmware, and
  * a second carrier with a flag.
  */
 const csiHeadBytes: ReadonlyMap<number, number> = new Map([

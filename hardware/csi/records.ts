@@ -35,9 +35,9 @@ export interface CaptureRecordReader {
   /** Whether a record seems to begin at `at`. The caller guarantees `headBytes` bytes. */
   begins(bytes: Bytes, at: number): boolean;
   readonly headBytes: number;
-  /** Holds frames back until the capture has told how to read them. @param isAll whether no more will come */
+  /** Holds frames back until it is clear how to read them. @param isAll whether no more will come */
   settle?(frames: readonly CsiFrame[], isAll: boolean): readonly CsiFrame[];
-  /** What the user must know about values of this kind; asked with the first frame. */
+  /** What the user must know about values of this kind; called with the first frame. */
   remarkOn?(frame: CsiFrame): string | undefined;
 }
 
@@ -67,7 +67,7 @@ export const channelOf = (mhz: number): number | undefined => {
   return base > 0 && Number.isInteger(number) ? number : undefined;
 };
 
-/** Most frames are from the sender of the one before, so its address is not written anew. */
+/** The last address, cached because most frames have the same sender as the one before. */
 let last = { key: Number.NaN, mac: '' };
 
 /** The MAC at a position, 12 hex digits. */
@@ -87,7 +87,7 @@ export const senderIn = (buffer: Buffer, at: number, end: number): string | unde
   return sender === '000000000000' ? undefined : sender;
 };
 
-/** Times of a PC in captures lie between these, µs: 2001 and 2100. Fields without one contain anything. */
+/** Plausible times of a PC, µs: 2001 to 2100. Where no time was written, the field may contain anything. */
 const pcTimes = [1e15, 4.1e15] as const;
 
 /** `details.pcTime` for the Unix time at which a program on the PC has saved a record. */
@@ -97,7 +97,7 @@ export const pcTimeOf = (us: number): { readonly pcTime?: string } => {
   return { pcTime: `${seconds}.${String(Math.floor(us % 1e6)).padStart(6, '0')}Z` };
 };
 
-/** Intel's chips report −127 or −128, others 0. */
+/** For a level that they did not measure, Intel's chips report −127 or −128, and others 0. */
 const isMeasured = (dbm: number): boolean => dbm < 0 && dbm > -127;
 
 /** Some firmware prints the signed byte without its sign. */

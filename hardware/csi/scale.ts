@@ -1,16 +1,16 @@
-/** Makes the values of frames comparable with each other: a receiver amplifies each packet as it needs. */
+/** Makes the values of frames comparable with each other: a receiver's gain control differs from packet to packet. */
 import type { CsiFrame } from '../ports.ts';
 import { measuredTones } from './measured.ts';
 
 const power = (db: number): number => 10 ** (db / 10);
 
-/** An Intel 5300 that did not measure its noise is taken to have this, dBm. */
+/** Noise floor that is assumed when an Intel 5300 has not measured it, dBm. */
 const usualNoiseDbm = -92;
 const intelGroups = 30;
-/** What the chip takes from each stream when it sends several, as power. */
+/** Factor by which the chip lowers the power of each stream, by the number of streams that it sends. */
 const streamPowers: Readonly<Record<number, number>> = { 2: 2, 3: power(4.5) };
 
-/** So that the square of a value is a signal-to-noise ratio (linux-80211n-csitool-supplementary, get_scaled_csi.m). */
+/** Scales so that the square of a value is its SNR (linux-80211n-csitool-supplementary, get_scaled_csi.m). */
 const intelScale = ({ csi, receivers, transmitters, noiseDbm }: CsiFrame, rssiDbm: number): number => {
   const sum = csi.reduce((all, value) => all + value * value, 0);
   const scale = power(rssiDbm) / (sum / intelGroups);
@@ -19,8 +19,8 @@ const intelScale = ({ csi, receivers, transmitters, noiseDbm }: CsiFrame, rssiDb
 };
 
 /**
- * The factor for the values of a frame; undefined without an RSSI. The mean square is then the received power, mW; for an
- * Intel 5300 the square of each value is its signal-to-noise ratio, as its own tool has it.
+ * The scale factor for a frame; undefined without an RSSI. The mean square is then the received power, mW; for an
+ * Intel 5300 the square of each value is its signal-to-noise ratio, as in the CSI Tool.
  */
 export const csiScaleOf = (frame: CsiFrame): number | undefined => {
   const { csi, rssiDbm } = frame;

@@ -21,7 +21,7 @@ const symmetric = (...positive: readonly (readonly [from: number, to: number])[]
 
 const wideVht = symmetric([6, 126], [130, 250]);
 
-/** Used tones by their number. 242 is the same for 80 MHz of VHT and 20 MHz of HE. */
+/** The used tones, by how many there are. 242 is the same for 80 MHz of VHT and 20 MHz of HE. */
 const sent: ReadonlyMap<number, Int16Array> = new Map([
   [52, symmetric([1, 26])],
   [56, symmetric([1, 28])],
@@ -39,7 +39,7 @@ export const sentTones = (count: number, isVht = false): Int16Array => {
   return sent.get(count) ?? ranges([-half, -1], [1, count - half]);
 };
 
-/** Every 20 MHz of a channel have so many tones, and all packets use those up to this distance from their middle. */
+/** Tones in each 20 MHz of a channel, and the largest distance from their centre that all kinds of packets use. */
 const [partTones, lastOfAll] = [64, 26];
 
 /**

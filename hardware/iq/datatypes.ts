@@ -8,7 +8,7 @@ export interface Datatype {
   readonly bytesPerSample: number;
   /**
    * Converts whole samples. May change the byte order of `bytes` in place.
-   * @param into takes the samples, if it has the right length; new memory takes as long as the conversion
+   * @param into receives the samples if its length fits; allocating takes as long as the conversion
    */
   decode(bytes: Uint8Array, into?: Float32Array): Float32Array;
 }
@@ -120,7 +120,7 @@ interface Named {
   readonly unixUs: number | undefined;
 }
 
-/** `HDSDR_20260101_120000Z_…`; Gqrx leaves out the Z. Other programs write local times, which tell no moment. */
+/** `HDSDR_20260101_120000Z_…`; Gqrx leaves out the Z. Other programs write local times, whose time zone is unknown. */
 const starts = /_(?<date>\d{8})_(?<time>\d{6})Z|^gqrx_(?<gqrxDate>\d{8})_(?<gqrxTime>\d{6})/i;
 
 const startIn = (name: string): number | undefined => {
@@ -147,7 +147,7 @@ const typeIn = (name: string): Datatype | undefined => {
 
 const perUnit: Readonly<Record<string, number>> = { '': 1, k: 1e3, m: 1e6, g: 1e9 };
 
-/** Universal Radio Hacker writes `433_92MHz` behind a hyphen. */
+/** Universal Radio Hacker writes `433_92MHz` after a hyphen. */
 const decimal = String.raw`(?<number>(?<=-)\d+_\d+|\d+(?:\.\d+)?(?:e\d+)?)`;
 const named = (pattern: string, flags = 'gi'): RegExp => new RegExp(pattern.replace('NUMBER', decimal), flags);
 
@@ -182,7 +182,7 @@ export const readName = (name: string): Named => {
   const { center, rate, type } = gqrx.exec(name)?.groups ?? {};
   if (type !== undefined)
     return { datatype: datatypeOf(type), rateHz: Number(rate), centerHz: Number(center), unixUs: startIn(name) };
-  // A width in Hz may stand beside the carrier, which is larger. Without a rate it is the rate.
+  // A name may give both carrier and bandwidth in Hz; the larger is the carrier. The bandwidth is the default rate.
   const [centerHz, widthHz] = numbersIn(name, carriers).toSorted((a, b) => b - a);
   return { datatype: typeIn(name), rateHz: numbersIn(name, rates)[0] ?? widthHz, centerHz, unixUs: startIn(name) };
 };

@@ -31,7 +31,7 @@ export interface IqCsiOptions {
 
 /**
  * Estimates the channel from every legacy frame in the samples. The source is opened with the first call of `frames`,
- * and closed with this one. `counts.bytes` counts 8 bytes per sample, `others` periodic signals that are no preamble,
+ * and closed by `close`. `counts.bytes` counts 8 bytes per sample, `others` periodic signals that are no preamble,
  * and `damaged` preambles that were `weak`, `distorted`, `cut` by an end or a gap, or `without Q`, and each `gap`.
  */
 export const iqCsi = (source: SampleSource, options: IqCsiOptions = {}): CsiSource => new IqCsi(source, options);
@@ -145,7 +145,7 @@ const cellSamples = shortPeriod;
 const windowCells = 8;
 
 /**
- * Autocorrelation of samples with a lag of 16 (Schmidl & Cox 1997), which is high in the short training field and low in
+ * Autocorrelation with a lag of 16 samples (Schmidl & Cox 1997), which is high in the short training field and low in
  * noise and data. Sums are computed for cells of 16 samples, and a window adds up 8 cells. Unlike a sliding sum, this
  * cannot drift after a strong signal or keep a NaN for ever.
  */

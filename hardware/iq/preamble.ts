@@ -114,10 +114,10 @@ export const pilotDatatypes = Object.keys(bytesOfSample) as readonly PilotDataty
 
 /** Most samples in a file: 1 GB at eight bytes. */
 const samplesMax = 2 ** 27;
-/** Highest value, of full scale 1: filters of transmitters overshoot. */
+/** Peak value, below full scale (1) because the filters of transmitters overshoot. */
 const peak = 0.8;
 const msPerSecond = 1_000;
-/** Tells files of this program from others. */
+/** Marks the files that this program has written. */
 export const pilotRecorder = 'isochron pilots';
 
 export interface PilotFileOptions {

@@ -154,7 +154,7 @@ class FileDigest {
 export interface RecordedFile {
   readonly file: string;
   readonly recording: SampleRecording;
-  /** Where the samples are, if the file contains others too. */
+  /** Where the samples are, if the file also contains other data, as an archive or a WAV file does. */
   readonly part?: { readonly from: number; readonly bytes: number };
   /** What was missing or wrong in the metadata, and what was assumed. */
   readonly remarks?: readonly string[];
@@ -206,7 +206,7 @@ export class RecordedSource implements SampleSource {
     return this.open();
   }
 
-  /** Closes the file at the end: newer versions of Node end a program that forgets one. */
+  /** Closes the file at the end: newer versions of Node end a program that leaks a file handle. */
   async *stream(signal: AbortSignal, isTransient = false): AsyncGenerator<SampleBlock, void> {
     try {
       yield* this.#blocks(signal, isTransient);

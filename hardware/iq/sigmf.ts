@@ -78,7 +78,7 @@ interface Sigmf {
 const invalid = (field: string, message: string): SourceError =>
   new SourceError('SIGMF_INVALID', `${field}: ${message}`, { field });
 
-/** Objects around a description. */
+/** How deeply the metadata may be nested in other objects. */
 const wrappersMax = 3;
 
 const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
@@ -87,7 +87,7 @@ const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
 const isDescription = (value: unknown): boolean =>
   isObject(value) && isObject(value.global) && typeof value.global['core:datatype'] === 'string';
 
-/** Some programs save the description within an object of their own, as the writer of the ORACLE recordings. */
+/** Some programs save the description within an object of their own, as in the ORACLE recordings. */
 const unwrapped = (json: unknown, wrappers = 0): unknown => {
   if (isDescription(json) || !isObject(json) || wrappers === wrappersMax) return json;
   if (typeof json['core:datatype'] === 'string') return { ...json, global: json };
@@ -178,7 +178,7 @@ export const parseSigmf = (text: string): Sigmf => {
   };
 };
 
-/** Names the file in what `parseSigmf` says about it. @throws SourceError */
+/** Like `parseSigmf`, but errors name the file. @throws SourceError */
 export const parseSigmfOf = (path: string, text: string): Sigmf => {
   try {
     return parseSigmf(text);
@@ -188,7 +188,7 @@ export const parseSigmfOf = (path: string, text: string): Sigmf => {
   }
 };
 
-/** Some recordings of complex doubles are described as floats; the number of samples tells. */
+/** Some recordings of complex doubles are described as floats; file size and sample count reveal that. */
 export const withTrueType = (sigmf: Sigmf, bytes: number): Pick<Sigmf, 'recording' | 'remarks'> => {
   const { recording, remarks, annotated } = sigmf;
   const doubles = datatypeOf('cf64_le');
@@ -201,7 +201,7 @@ export const withTrueType = (sigmf: Sigmf, bytes: number): Pick<Sigmf, 'recordin
 // ── Archives (`.sigmf`): a tar whose samples are read where they are. POSIX.1-2017, pax
 
 const blockBytes = 512;
-/** Of files, and of long names before them. */
+/** Most tar headers that are read, counting those for long names. */
 const blocksMax = 20_000;
 
 interface Member {
@@ -281,7 +281,7 @@ const describe = async (path: string, file: FileHandle): Promise<RecordedFile> =
   return { file: path, ...withTrueType(sigmf, data.bytes), part: data };
 };
 
-/** @throws SourceError if it has not exactly one recording */
+/** @throws SourceError unless the archive has exactly one recording */
 export const describeArchive = async (path: string): Promise<RecordedFile> => {
   const file = await open(path, 'r');
   try {

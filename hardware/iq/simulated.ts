@@ -52,7 +52,7 @@ const echoesOf = (response: Float64Array): Float64Array => {
 /** Weaker echoes are skipped to save time: 90 dB below the signal. */
 const echoPowerMin = 1e-9;
 
-/** Convolves `sent` with the echoes. The result begins 32 samples earlier and is 63 samples longer. */
+/** Convolves `sent` with the echoes. The result begins 32 samples earlier and is 64 samples longer. */
 const through = (sent: Float64Array, echoes: Float64Array): Float64Array => {
   const came = new Float64Array(sent.length + echoes.length);
   for (let echo = 0; echo < echoes.length; echo += 2) {

@@ -12,7 +12,7 @@ export const isWav = (head: Buffer): boolean =>
   /^(RIFF|RF64|BW64)$/.test(head.toString('latin1', 0, 4)) && head.toString('latin1', 8, 12) === 'WAVE';
 
 const chunkBytes = 8;
-/** Chunks before the samples that are read as a whole; others are skipped. */
+/** Most bytes that are read of a chunk before the samples; its rest is ignored. */
 const headBytesMax = 4096;
 const chunksMax = 64;
 
@@ -86,7 +86,7 @@ const describe = async (path: string, file: FileHandle): Promise<RecordedFile> =
     if (chunk.name === 'ds64') longBytes = Number((await readChunk(file, chunk)).readBigUInt64LE(8));
     if (chunk.name === 'auxi') centerHz = carrierIn(await readChunk(file, chunk), centerHz);
     if (chunk.name !== 'data' || format === undefined || format.length < 16) continue;
-    // A recording that was not ended has no length, and one above 4 GB a wrong one.
+    // An interrupted recording has no length in its header, and one above 4 GB has a wrong one.
     const told = longBytes > 0 ? longBytes : chunk.bytes;
     const isTold = told > 0 && told < 2 ** 32 - 1 && chunk.at + told <= size;
     const bytes = isTold || longBytes > 0 ? Math.min(told, size - chunk.at) : size - chunk.at;

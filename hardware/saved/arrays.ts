@@ -41,9 +41,7 @@ export type Saved = SavedArray | SavedText | SavedRecords;
 
 export const isArray = (saved: Saved | undefined): saved is SavedArray => saved !== undefined && 'real' in saved;
 
-/**
- * An array to be written. `part` gives the numbers between two frames, so that a long recording is never twice in memory.
- */
+/** An array to be written. `part` returns a range of frames, so that a long recording is never in memory twice. */
 export interface ArrayToWrite {
   readonly name: string;
   /** The first size is the number of frames, or of whatever the array lists. */

@@ -1,5 +1,5 @@
 /**
- * `.mat` files of MATLAB 5 to 7.2, which SciPy and Octave write too. Layout: MathWorks, MAT-File Format (R2019b), level 5.
+ * `.mat` files of MATLAB 5 to 7.2, also from SciPy and Octave. Layout: MathWorks, MAT-File Format (R2019b), level 5.
  */
 import { inflateSync } from 'node:zlib';
 import { SourceError } from '../ports.ts';
@@ -44,7 +44,7 @@ interface Element {
   readonly content: Buffer;
 }
 
-/** The elements one after another. Those of up to four bytes stand in the tag itself. */
+/** Yields the data elements. Content of up to four bytes is stored in the tag itself. */
 function* elementsOf(bytes: Buffer): Generator<Element> {
   for (let at = 0; at + 8 <= bytes.length; ) {
     const type = bytes.readUInt32LE(at);
@@ -53,7 +53,7 @@ function* elementsOf(bytes: Buffer): Generator<Element> {
     const from = at + (isSmall ? 4 : 8);
     if (from + length > bytes.length) throw damaged('it ends within an array: copy it again');
     yield { type: type & 0xffff, content: bytes.subarray(from, from + length) };
-    // Compressed elements are not filled up to eight bytes.
+    // Compressed elements are not padded to a multiple of eight bytes.
     at = isSmall ? at + 8 : from + (type === miCompressed ? length : 8 * Math.ceil(length / 8));
   }
 }
@@ -163,7 +163,7 @@ const written = {
   text: [charClass, miUint16, 2],
 } as const;
 
-/** Numbers of all rows at one place after another, as MATLAB orders them. @param step from one place to the next */
+/** Yields the numbers in column order, as MATLAB stores them. @param step distance between two places in a row */
 function* columnsOf({ part, sizes, type }: ArrayToWrite, offset: number, step: number): Generator<Buffer> {
   const [rows = 0, ...others] = sizes;
   const places = product(others);
@@ -189,7 +189,7 @@ function* columnsOf({ part, sizes, type }: ArrayToWrite, offset: number, step: n
   }
 }
 
-/** Where a place, counted in column order, stands in a row whose last dimension changes fastest. */
+/** Converts an index in column order (first dimension fastest) to row order (last dimension fastest). */
 const placeInRow = (place: number, sizes: readonly number[]): number => {
   let [left, at, step] = [place, 0, product(sizes)];
   for (const size of sizes) {

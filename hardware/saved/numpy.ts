@@ -1,4 +1,4 @@
-/** `.npy` and `.npz` of NumPy: github.com/numpy/numpy, doc/neps/nep-0001-npy-format.rst. An `.npz` is a ZIP of `.npy`. */
+/** NumPy's `.npy`, and `.npz`, a ZIP of those: github.com/numpy/numpy, doc/neps/nep-0001-npy-format.rst. */
 import { endianness } from 'node:os';
 import { crc32, inflateRawSync } from 'node:zlib';
 import { SourceError } from '../ports.ts';
@@ -22,7 +22,7 @@ const headOf = ({ sizes, type }: ArrayToWrite, width: number): Buffer => {
   return Buffer.concat([magic, length, Buffer.from(`${padded}\n`)]);
 };
 
-/** Characters of four bytes. */
+/** NumPy stores text as UTF-32. */
 const textBytes = (lines: readonly string[], width: number): Buffer => {
   const bytes = Buffer.alloc(4 * width * lines.length);
   for (const [row, line] of lines.entries())
@@ -47,7 +47,7 @@ function* npyOf(array: ArrayToWrite): Generator<Buffer> {
     yield bytesOf(array.part(from, Math.min(rows, from + rowsAtOnce)), width);
 }
 
-/** Lengths and check sums stand behind the content, because they are known only then. */
+/** ZIP flags: lengths and checksum follow the content, because they are known only then; names are UTF-8. */
 const behindContent = 0x808;
 const zipVersion = 20;
 /** 1 January 1980: the file is the same whenever it is written. */
@@ -187,7 +187,7 @@ const savedIn = (name: string, npy: Buffer): Saved | undefined => {
     .map(Number);
   const count = product(sizes);
   const bytes = npy.subarray(start);
-  // Objects of Python are programs as well, so they are never read.
+  // Python objects are pickles, which can run code, so they are never read.
   if (type === '' || type.includes('O')) return undefined;
   const [, length] = /^<U(\d+)$/.exec(type) ?? [];
   if (length !== undefined) return { name, lines: linesIn(bytes, Number(length), count) };

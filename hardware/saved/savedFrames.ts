@@ -90,13 +90,16 @@ const findAxes = (array: SavedArray, isOne: boolean): Axes => {
   };
 };
 
-/** The amplitude at some places that a quarter of them exceeds, or does not reach. */
+/** The upper or the lower quartile of the amplitudes at these places. */
 const quarterAt = (frames: readonly Float64Array[], places: readonly number[], isLoud: boolean): number => {
   const all = frames.flatMap((csi) => places.map((at) => Math.hypot(csi[2 * at] ?? 0, csi[2 * at + 1] ?? 0)));
   return all.toSorted((a, b) => (isLoud ? b - a : a - b))[all.length >> 2] ?? 0;
 };
 
-/** Tools write the carrier first. Somebody has sorted the tones if the array is quiet at its ends and loud in its middle. */
+/**
+ * Whether somebody has sorted the tones. Tools write the carrier first, which puts the unused band edges in the middle
+ * of the array; a sorted array is weak at its ends and strong in its middle.
+ */
 const areSorted = (frames: readonly Float64Array[], count: number): boolean => {
   const edge = [-5, -4, -3, -2, 2, 3, 4];
   const inMiddle = edge.map((distance) => count / 2 + distance);
@@ -113,7 +116,7 @@ const tonesOf = (frames: readonly Float64Array[], count: number): Int16Array => 
   return areSorted(frames, count) ? tones.toSorted() : tones;
 };
 
-/** Frames that tell the order of the tones. */
+/** Frames that are examined to find the order of the tones. */
 const framesLooked = 32;
 
 const fromArray = (array: SavedArray, isOne = false): SavedFrames => {
@@ -145,7 +148,7 @@ const numberAt = (saved: Saved | undefined, at: number): number | undefined => {
 const textAt = (saved: Saved | undefined, at: number): string | undefined =>
   (saved !== undefined && 'lines' in saved && saved.lines[at]) || undefined;
 
-/** Numbers of frames in `details`, by the names of their arrays. */
+/** Numeric fields of `details` that are saved, each as an array of the same name. */
 export const detailNames: readonly string[] = ['core', 'stream', 'agc', 'rssiA', 'rssiB', 'rssiC', 'rate'];
 export const detailTexts: readonly string[] = ['pcTime', 'modulation', 'device', 'chip', 'file'];
 
@@ -234,7 +237,7 @@ const fromRecords = ({ name, records }: SavedRecords): SavedFrames | undefined =
   const [first] = whole;
   if (first === undefined) return undefined;
   const isIntel = first.record.has('rssi_a');
-  // A struct around one array.
+  // A single struct only wraps an array of all frames.
   if (!isIntel && whole.length === 1) return fromArray({ ...first.csi, name: `${name}.csi` });
   if (!isIntel && !first.record.has('nr')) {
     const frames = fromArray({ ...first.csi, name }, true);

@@ -61,7 +61,7 @@ interface Tree {
 const fullest = (tree: Tree): Tree =>
   tree.children.map(fullest).reduce((most, one) => (one.mailbox > most.mailbox ? one : most), tree);
 
-/** No amount of messages can fill the memory of a node. */
+/** No number of messages can fill the memory of a node. */
 export const boundedMailboxes: Invariant<OutsideView> = {
   promise: 'every mailbox is bounded',
   watch: ({ cluster }, broken) => ({

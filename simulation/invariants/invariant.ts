@@ -11,7 +11,7 @@ export interface OutsideView {
     readonly nodes: readonly string[];
     /** The largest error of any node's wall clock so far, ms. */
     readonly clockErrorMs: number;
-    /** Not known of clusters of real processes, whose trace says when a node is silent. */
+    /** Missing for clusters of real processes; their trace has `silent` entries instead. */
     readonly isRunning?: (node: string) => boolean;
     /** The supervision tree of a running node. */
     tree(node: string): TreeNode | undefined;

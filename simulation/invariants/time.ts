@@ -142,8 +142,9 @@ export const epochsNeverGoBack = neverBack('epoch', 'epochs never go back');
 export const termsPersist = neverBack('term', 'terms persist across crashes');
 
 /**
- * With a larger clock error, a head that led alone may be an epoch ahead, ms. It stays ahead until the others reach its
- * epoch, because epochs never go back; test/wrongClocks.test.ts covers that case.
+ * Largest clock error at which agreement is checked, ms. Beyond it, a head that led alone may be an epoch ahead. It
+ * stays ahead until the others reach its epoch, because epochs never go back; test/wrongClocks.test.ts covers that
+ * case.
  */
 const wrongMs = 10_000;
 
@@ -158,7 +159,7 @@ export const followersAgree: Invariant<OutsideView> = {
         if (entry.type !== 'clock') return;
         latest.delete(entry.node);
         const { epoch, head, synchronized, term } = entry.value;
-        // A traitor that leads can tell each node another epoch.
+        // Not checked with very wrong clocks, or under a traitor, which as head can tell each node another epoch.
         if (cluster.clockErrorMs > wrongMs) return;
         if (!synchronized || head === null || traitors.has(head) || traitors.has(entry.node)) return;
         latest.set(entry.node, { epoch, term });
@@ -176,8 +177,8 @@ export const followersAgree: Invariant<OutsideView> = {
 // ── Synchronisation ──────────────────────────────────────────────────────────
 
 /**
- * A beacon makes such a node ask the head for the time; if another request is still pending, the next beacon does.
- * Holds only without lost or late messages and without a new fault.
+ * A node that has counted alone for too long asks the head for the time at the next beacon, or at the one after it if a
+ * request is still pending. Holds only without lost or late messages and without a new fault.
  */
 export const soonResynchronized: Invariant = {
   promise: 'a node that has counted alone for too long resynchronises within one beacon interval of receiving a beacon',

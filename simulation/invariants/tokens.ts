@@ -93,7 +93,7 @@ class TestTokens {
       issuedAtMs: Math.floor(time.nowMs),
     } as const;
     const mat = decodeMat(signMessage(fields, 'sim', this.#sign));
-    // Two epochs longer than tokens are valid, so that one accepted too late is noticed.
+    // Keeps tokens for two epochs after they expire, to catch a validator that still accepts one.
     const oldest = time.epoch - epochTolerance - 2;
     if (mat !== undefined) this.#live = [...this.#live, mat].filter(({ epoch }) => epoch >= oldest);
     return mat;

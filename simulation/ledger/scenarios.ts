@@ -1,6 +1,6 @@
 /**
- * Situations in which a node must catch up, each in virtual time. Every method ends with the whole chain, checked, or
- * throws, and returns what it took.
+ * Situations in which a node must catch up, each in virtual time. Every method syncs and checks the whole chain and
+ * returns the time and the requests that it took, or throws.
  */
 import type { ConsensusLink, PeerId } from '../../actors/ledger/chain.ts';
 import { KeyValueMachine } from '../../actors/ledger/keyValue.ts';
@@ -44,7 +44,7 @@ export interface TestSyncManager {
   readonly network: TestNetwork;
   readonly clock: VirtualClock;
   readonly store: Store;
-  /** Moves time until the synchronisation has this height and is in step. @throws Error when it takes longer */
+  /** Advances time until the node has this height and is in step. @throws Error when it takes longer */
   settle(height: number, limitMs?: number): Promise<number>;
   close(): Promise<void>;
 }
@@ -94,7 +94,7 @@ export const assertSyncConsistency = (manager: SyncManager, expectedHeight: numb
 
 export interface ScenarioResult {
   readonly blocks: number;
-  /** Virtual time from the moment when the blocks were there to get. */
+  /** Virtual time that the node needed once the blocks were available. */
   readonly virtualMs: number;
   readonly requests: number;
   /** Share of the received bytes that were of use, 0 to 1. */
@@ -106,7 +106,7 @@ export interface BenchmarkResult extends ScenarioResult {
   readonly strategy: StrategyName;
 }
 
-/** The blocks of a chain that have these heights: with gaps, no validator may accept them as a chain. */
+/** The blocks of a chain at these heights, to test that a chain with gaps is refused. */
 export const createBlockchainWithGaps = (heights: readonly number[]): readonly Block[] => {
   const chain = new TestChain().extend(Math.max(...heights));
   return heights.map((height) => blockAt(chain, height));
@@ -114,7 +114,7 @@ export const createBlockchainWithGaps = (heights: readonly number[]): readonly B
 
 export type NetworkScenario = (sync: TestSyncManager) => Promise<void>;
 
-/** No peer answers for so long. */
+/** Cuts off all peers for this duration. */
 export const simulateNetworkPartitionScenario =
   (durationMs: number): NetworkScenario =>
   async ({ network, clock }) => {
@@ -133,7 +133,7 @@ interface ScenarioRun {
   readonly bytesPerSecond?: number;
 }
 
-/** Peers so slow that it counts how many there are. */
+/** Slow enough that the number of peers decides how long a sync takes. */
 const slowBytesPerSecond = 1_000_000;
 
 const honestPeers =
@@ -163,7 +163,7 @@ export class SyncTestFramework {
     return this.#run({ peers: honestPeers(peerCount), targetHeight: 5_000, bytesPerSecond: slowBytesPerSecond });
   }
 
-  /** Each question remains without an answer with this probability. */
+  /** Each request goes unanswered with this probability. */
   testPeerFailureRecovery(failureRate: number): Promise<ScenarioResult> {
     const random = createSeededRandom(this.#seed);
     const failing =

@@ -1,6 +1,6 @@
 /**
- * A chain with its validators' keys, for tests: it grows at will, changes its validators, and proves any block. Blocks
- * are in the product's own store, and its own code serves them.
+ * A chain with its validators' keys, for tests: a test can add blocks, change the validators, and prove any block. The
+ * production code stores and serves the blocks.
  */
 
 import { BlockStore } from '../../actors/ledger/blockStore.ts';
@@ -42,7 +42,7 @@ import type { Clock, Store } from '../../runtime/world.ts';
 export interface TestChainOptions {
   readonly chain?: string;
   readonly validators?: number;
-  /** Makes the keys; chains with the same seed have the same validators. Default: 1. */
+  /** Seed of the keys; chains with the same seed have the same validators. Default: 1. */
   readonly seed?: number;
   /** Whether payloads are deltas of a state. Default: true. */
   readonly hasState?: boolean;
@@ -196,7 +196,7 @@ const defaultPayload = (height: number): Uint8Array =>
 
 // ── Peers ─────────────────────────────────────────────────────────────────────
 
-/** Answers one question; a promise that never settles is a peer that says nothing. */
+/** Answers one request. A promise that never settles simulates a silent peer. */
 export type TestPeer = (question: Question, from: PeerId) => Reply | Promise<Reply>;
 
 export interface TestNetwork extends PeerLink {
@@ -276,7 +276,7 @@ export const lies = {
   /** Sends chunks that do not belong to the snapshot. */
   badSnapshot: changing('chunk', flip),
   garbage: () => ({ bytes: new TextEncoder().encode('I am no block') }),
-  /** Repeats headers, so that their number is right. */
+  /** Sends the right number of headers, but all are copies of the first. */
   repeated: changing('headers', (bytes) =>
     concatBytes(
       ...new Array<Uint8Array>(Math.floor(bytes.length / blockHeaderBytes)).fill(bytes.subarray(0, blockHeaderBytes)),
