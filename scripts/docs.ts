@@ -7,6 +7,7 @@ import { apiPage } from './api.ts';
 import { asyncApiYaml } from './asyncapi.ts';
 import { configurationPage } from './configuration.ts';
 import { deliveryOpenApiYaml } from './deliveryOpenapi.ts';
+import { logPage } from './log.ts';
 import { machineDrawings, machineLayouts } from './machineDrawings.ts';
 import { machinesPage } from './machines.ts';
 import { metricsPage } from './metrics.ts';
@@ -19,6 +20,7 @@ const pages: Readonly<Record<string, () => string>> = {
   'configuration.md': configurationPage,
   'delivery.proto': protoText,
   'delivery.yaml': deliveryOpenApiYaml,
+  'log.md': logPage,
   'machines.md': machinesPage,
   'metrics.md': metricsPage,
   'openapi.yaml': openApiYaml,

@@ -37,18 +37,6 @@ const rows = (table: MetricTable): readonly string[] => [
 const ownMetrics = (): MetricTable =>
   Object.fromEntries(Object.entries(nodeMetrics).filter(([name]) => !Object.hasOwn(runtimeMetrics, name)));
 
-/** A test compares them with the code. */
-const refusals: Readonly<Record<string, string>> = {
-  'the message itself': '`not_a_radio_message`, `wrong_type`, `malformed`, and `wire_…` for damage',
-  'its sender': '`bad_signature`, `no_membership`, `not_a_member`, `wrong_sender`, `not_a_validator`, `wrong_rank`',
-  'its time':
-    '`replayed`, `stale_term`, `implausible_term`, `not_fresh`, `too_late`, `implausible_epoch`, `wrong_epoch_start`',
-  'its content': '`wrong_delta_t`, `wrong_nonce`, `replayed_nonce`',
-  'that it came at all':
-    '`unasked`: an answer to no question; `too_many_nonces`: more questions in one epoch than anybody needs; `weaker`: an answer to an election from a validator that would lose it; `not_synchronized`: it needs the time, which this node does not know yet',
-  'this node': '`receiver_failed`: a bug in the program, in `error` at level debug',
-};
-
 export const metricsPage = (): string =>
   [
     '# Metrics',
@@ -77,14 +65,6 @@ export const metricsPage = (): string =>
     '## Of the process',
     '',
     'The default metrics of prom-client, under the names that dashboards expect: `process_cpu_seconds_total`, `process_resident_memory_bytes`, `process_open_fds`, `process_start_time_seconds`, `nodejs_heap_size_used_bytes`, `nodejs_gc_duration_seconds`, `nodejs_eventloop_lag_p99_seconds` and more of these families.',
-    '',
-    '## Reasons for which messages are refused',
-    '',
-    'Label `reason` of `isochron_messages_refused_total`, and `reason` of the log line `message_refused`.',
-    '',
-    '| what is wrong | reasons |',
-    '|---|---|',
-    ...Object.entries(refusals).map(([what, reasons]) => `| ${what} | ${reasons} |`),
     '',
     '## Questions they answer',
     '',

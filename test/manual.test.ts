@@ -6,6 +6,7 @@ import { parseCommandLine } from '../cli/commandLine.ts';
 import { UsageError } from '../cluster/errors.ts';
 import { apiPage, doors, examplesOf, functionsOf } from '../scripts/api.ts';
 import { configurationPage } from '../scripts/configuration.ts';
+import { logPage } from '../scripts/log.ts';
 import { variables } from '../scripts/variables.ts';
 import { blocksOf, generatedPages, isMoved, pageText, writtenPages } from './support/pages.ts';
 import { isProduct, readRepository } from './support/repository.ts';
@@ -17,6 +18,7 @@ describe('pages made from the code', () => {
   it.each([
     ['api', apiPage],
     ['configuration', configurationPage],
+    ['log', logPage],
   ])('docs/%s.md is up to date (npm run docs)', (name, generate) => {
     expect(pageText(`docs/${name}.md`)).toBe(generate());
   });

@@ -98,7 +98,7 @@ export const runtimeMetrics = {
   restore_failures_total: counter('Stored states that could not be restored: the actor started afresh.', { actor }),
   messages_refused_total: counter('Messages that were decoded but refused.', {
     topic: 'topic of the message',
-    reason: 'why ([all reasons](#reasons-for-which-messages-are-refused))',
+    reason: 'why ([all reasons](log.md#reasons-for-which-messages-are-refused))',
   }),
   bus_refused_total: counter('Messages that the bus could not send, read or deliver.', {
     reason: '`malformed`, `offline`, `slowConsumer`, `handlerFailed`, …',

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { isMoved, pageText, writtenPages } from '../support/pages.ts';
 import { root } from '../support/repository.ts';
 
-const pagesMax = 27;
+const pagesMax = 28;
 /** Without the pages that are made from the code. */
 const wordsMax = 35_000;
 

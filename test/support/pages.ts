@@ -17,7 +17,7 @@ import { temporaryDirectory } from './temporary.ts';
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
 /** These are made from the code, and tests of their own compare them. */
-export const generatedPages: readonly string[] = ['api', 'cli', 'configuration', 'machines', 'metrics'].map(
+export const generatedPages: readonly string[] = ['api', 'cli', 'configuration', 'log', 'machines', 'metrics'].map(
   (name) => `docs/${name}.md`,
 );
 
