@@ -8,9 +8,9 @@
  * When the server is silent for two seconds, a program no longer knows whether others have taken its shards. A payment
  * that an actor is making must not be interrupted for that: its work runs on, and nothing new begins (`onSilent`). Once
  * the server is back, the program claims each shard again. If nobody else has, its actors go on with the state that
- * they have in memory (`onBack`); otherwise they end without being stored again (`onLost`), as they do after 15 s of
- * silence. Events for them are sent again for a few seconds more (runtime/keyed/sender.ts), and those that a sender has
- * stored for as long as it takes.
+ * they have in memory (`onBack`); otherwise they end without being stored again (`onLost`), as they do after 15 s more
+ * of silence. Events for them are sent again for a few seconds more (runtime/keyed/sender.ts), and those that a sender
+ * has stored for as long as it takes.
  */
 import { type Msg, type NatsConnection, type Subscription, TimeoutError } from 'nats';
 import { toHex } from '../protocol/bytes.ts';

@@ -58,7 +58,7 @@ export type StoreEntry = readonly [key: string, value: StoreValue | undefined];
 /** The durable state of one node. When `put` returns, the value survives a crash. Keys are `concern.name`. */
 export interface Store {
   get(key: string): StoreValue | undefined;
-  /** @throws StoreError `STORE_FULL` when the disk is full, `STORE_FAILED` otherwise; the old value is kept. */
+  /** @throws StoreError `STORE_FULL`: the old value is kept. `STORE_FAILED`: the disk may have the old value or the new. */
   put(key: string, value: StoreValue): void;
   /** Writes all entries or none. */
   putAll(entries: Readonly<Record<string, StoreValue>>): void;

@@ -12,8 +12,11 @@
  * - Its keys: validators make none for it any more, and give it none (actors/identity/fleet.ts, validatorKeys.ts).
  * - Its voice: nodes refuse messages that it signs (actors/signedMessages.ts), and tokens that it has issued
  *   (protocol/tokens/mats.ts). The other validators sign with a new key (`followTokenKey` in cluster/world.ts).
- * - Its vote on the ledger, with the next block (actors/ledger/content.ts).
+ * - Its vote on the ledger, with the next block (`nextSet` in actors/ledger/content.ts).
  * - The key of the deliveries: the others encrypt them anew (actors/delivery/keys.ts, `share`).
+ *
+ * While nodes of an earlier version run, token key and route secret stay until `mat redeal`. `revoke` also bans its keys
+ * for ever, and changes the route secret at once if JetStream keeps a majority.
  *
  * Its own service for programs stays open, but gets no time, keys and tokens from others any more. A device keeps the
  * tokens that it has until they expire or somebody revokes them.

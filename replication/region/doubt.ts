@@ -5,6 +5,7 @@
 
 /** Fewer deletions are never doubted. */
 const doubtedFrom = 10;
+/** From so many on, deleting more than half of the files is doubted; below, only deleting all. */
 const manyFrom = 100;
 /** Deletions so close together count as one: a large folder is deleted in many steps, and each may be small beside what is left. */
 const togetherMs = 60_000;

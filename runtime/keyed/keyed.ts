@@ -8,6 +8,8 @@
  * spread over 32 streams, each held by one program. One program at a time writes each of them. The holder of an actor
  * tells who waits what the answer is once the state is stored, and the server tells both that it is, which saves a
  * third of the way.
+ *
+ * While the server is silent, actors pause: bus/shards.ts tells the story, and keyedActor.ts has `pause`, `goOn` and `lose`.
  */
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { encodeCbor } from '../../bus/codec.ts';

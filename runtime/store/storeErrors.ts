@@ -6,7 +6,9 @@
  *   write tries again (actors/tryStore.ts; durable.ts for the states of actors).
  * - A validator that cannot store its term does not lead (actors/time/election.ts).
  * - Any other write throws: whoever has asked for it gets the error, and an actor whose effect fails is restarted.
- * - Tables (tables.ts) undo the whole transaction. After a failed sync they open their file anew before the next one.
+ * - Tables (tables.ts) undo a transaction that cannot be committed. After a failed sync its changes are rejected but may
+ *   survive, and the file is opened anew before the next one.
+ * - A file of a replicated folder that cannot be written is tried again (`#try` in replication/region/writing.ts).
  */
 import { IsochronError } from '../../protocol/errors.ts';
 

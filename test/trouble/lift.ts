@@ -1,9 +1,11 @@
 /**
- * Every trouble of this folder is a function that begins it and returns one that ends it. Add a new one to the file of what
- * it disturbs: disks, clocks, processes, the network (relay.ts) or a nats-server (server.ts).
+ * A trouble that lasts is a function that begins it and returns a `Lift`, which ends it. Add a new one to the file of what it
+ * disturbs: disks, clocks, processes, writes, the network (relay.ts) or a nats-server (server.ts). offices.ts and answers.ts
+ * are no troubles: they run programs in trouble, and judge them.
  *
- * Faults of whole clusters are elsewhere: simulation/scenario.ts in virtual time, chaos/plan.ts and chaos/badDays.ts on real
- * processes. test/holds.ts lists which test shows what is promised in which trouble.
+ * Faults of whole clusters are elsewhere: simulation/scenario.ts in virtual time, chaos/plan.ts (applied by
+ * chaos/faults.ts) and chaos/badDays.ts on real processes. test/holds.ts lists which test shows what is promised in which
+ * trouble; a new kind there needs a row in docs/troubleshooting.md.
  */
 import { createClock } from '../../runtime/clock/clock.ts';
 import { delay } from '../../runtime/clock/timing.ts';
