@@ -1,6 +1,6 @@
 /** Inviting and joining where `isochron replicate serve` runs the server: everybody gets a login of their own there. */
 import { hostname } from 'node:os';
-import { BusDeniedError } from '../../bus/errors.ts';
+import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
 import { connectorOf } from '../../bus/natsLogin.ts';
 import { clusterNameOf } from '../../cluster/files/makeCluster.ts';
 import { fromHex } from '../../protocol/bytes.ts';
@@ -11,7 +11,7 @@ import { ReplicationError } from '../messages/errors.ts';
 import { type HostAnswer, invitationLogin, invitationOver } from '../messages/hosting.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { askToJoin } from '../server/hostLink.ts';
-import { pinnedTls } from './login.ts';
+import { despiteReloads, pinnedTls } from './login.ts';
 import type { RegionFile } from './regionFile.ts';
 
 const retryMs = 100;
@@ -30,25 +30,28 @@ interface Wish {
 export const ownName = (): string => clusterNameOf(hostname().split('.')[0] ?? '');
 
 /** Uses the invitation up. @throws ReplicationError `INVITATION_OVER`, `REGION_TAKEN`; BusUnavailableError */
-export const joinHost = async ({ about, isChosen, secret }: Wish): Promise<HostAnswer<'join'>> => {
+export const joinHost = async ({ about, isChosen, secret }: Wish, clock: Clock): Promise<HostAnswer<'join'>> => {
   const { authority = '', key, nats = '', region } = about;
   const login = invitationLogin(secret);
   const open = connectorOf(
     { servers: nats, seed: login.seed, tls: pinnedTls(fromHex(authority)), node: region, echo: false },
     () => retryMs,
   );
-  const connection = await open().catch((error: unknown) => {
-    if (error instanceof BusDeniedError) throw new ReplicationError('INVITATION_OVER', invitationOver);
-    throw error;
+  const wish = { region, isChosen, key: nkeyOf(fromHex(key)).publicKey };
+  const join = async (): Promise<HostAnswer<'join'>> => {
+    const connection = await open();
+    return askToJoin(connection, login.publicKey, wish).finally(() => connection.close());
+  };
+  // Behind a firewall each try waits for its timeout.
+  const endMs = clock.elapsed() + admittedWithinMs;
+  const mayBeReload = (error: unknown): boolean =>
+    error instanceof BusDeniedError || (error instanceof BusUnavailableError && clock.elapsed() < endMs);
+  return despiteReloads(join, mayBeReload).catch((error: unknown) => {
+    throw error instanceof BusDeniedError ? new ReplicationError('INVITATION_OVER', invitationOver) : error;
   });
-  try {
-    return await askToJoin(connection, login.publicKey, { region, isChosen, key: nkeyOf(fromHex(key)).publicKey });
-  } finally {
-    await connection.close();
-  }
 };
 
-/** Returns when the server knows the new login. */
+/** Returns when the server has reloaded: it knows the new login, and JetStream answers again. */
 export const untilAdmitted = async (coordinator: Coordinator, clock: Clock): Promise<void> => {
   const endMs = clock.elapsed() + admittedWithinMs;
   for (;;)
@@ -57,8 +60,9 @@ export const untilAdmitted = async (coordinator: Coordinator, clock: Clock): Pro
       return;
     } catch (error) {
       // Any other answer comes from a server that has let it in.
-      const isLate = !(error instanceof ReplicationError) || error.code !== 'LOGIN_OVER';
-      if (isLate || clock.elapsed() > endMs) return;
+      const isReloading =
+        error instanceof BusUnavailableError || (error instanceof ReplicationError && error.code === 'LOGIN_OVER');
+      if (!isReloading || clock.elapsed() > endMs) return;
       await pause(clock, retryMs, new AbortController().signal);
     }
 };

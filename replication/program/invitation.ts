@@ -278,7 +278,7 @@ const hostedJoining = (options: JoinOptions, about: RegionFile, isChosen: boolea
   const join = async (): Promise<void> => {
     // With the same key the command can be repeated, whatever happens to the answer.
     if (!isIn) writeRegionFile(folder, about);
-    const answer = await joinHost({ about, isChosen, secret }).catch((error: unknown) => {
+    const answer = await joinHost({ about, isChosen, secret }, clock).catch((error: unknown) => {
       // It goes on with the login that it has.
       if (isIn) return undefined;
       if (!isKnown && error instanceof IsochronError && error.status < 500) removeRegionFile(folder);

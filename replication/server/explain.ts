@@ -9,6 +9,10 @@ const remedy =
 const hostRemedy =
   'Nothing is lost: make room on its disk, or allow more with --room of isochron replicate serve; sending then goes on by itself';
 
+const noJetStream = 'this NATS server has no JetStream: start it with -js';
+/** JetStream is away while nats-server reloads, which waits for connections that are in their TLS handshake. */
+const reloads = 'the server is busy for a moment, because somebody joins or leaves';
+
 /** Throws what a person can act on. */
 export const throwExplained = async (
   error: unknown,
@@ -25,8 +29,7 @@ export const throwExplained = async (
       `the NATS server is there, but does not answer when it shall store something: its disk may be full. ${isHosted ? hostRemedy : remedy}`,
     );
   }
-  if (name === 'JetStreamNotEnabled')
-    throw new BusUnavailableError('this NATS server has no JetStream: start it with -js', { cause: error });
+  if (name === 'JetStreamNotEnabled') throw new BusUnavailableError(isHosted ? reloads : noJetStream, { cause: error });
   if (!hasNoRoom(error)) throw error;
   throw new ReplicationError('STORE_FULL', `the server has no room left. ${isHosted ? hostRemedy : remedy}`, {
     server: error.message,

@@ -9,6 +9,8 @@ import { createRandom } from '../../../runtime/random.ts';
 import { lastingCli, linesOf, type Running } from '../../../test/support/cli.ts';
 import { treeOf } from '../../../test/support/trees.ts';
 import { until } from '../../../test/support/until.ts';
+import { forMs } from '../../../test/trouble/lift.ts';
+import { relayTo } from '../../../test/trouble/relay.ts';
 import { FolderHost } from '../../host/folderHost.ts';
 import { readHostFile } from '../../host/hostFile.ts';
 import { accessOf } from '../../program/login.ts';
@@ -131,6 +133,25 @@ test('whoever may only read can change nothing at the server, with any program',
   const asked = { ask: 'remove', region: 'owner' };
   expect((await program.request('isochron.host', JSON.stringify(asked))).string()).toContain('may only read');
   expect(await stored()).toEqual(before);
+});
+
+test('a folder joins although the server reloads, for somebody else, while it logs in', async () => {
+  const { line } = await serve('crowded');
+  const relay = await relayTo(readHostFile(placeOf('crowded')).port);
+  onTestFinished(() => relay.close());
+  const joinOnce = (name: string, ...more: readonly string[]) =>
+    cli.run('replicate', 'join', placeOf(name), '--region', name, '--once', ...more, line);
+  const lift = relay.hold();
+  const slow = joinOnce('slow', '--nats', `tls://127.0.0.1:${relay.port}`);
+  await until('it connects', () => existsSync(placeOf('slow/.isochron')) || undefined);
+  const quick = joinOnce('quick');
+  const people = (): object => readHostFile(placeOf('crowded')).shares.files?.people ?? {};
+  await until('the other one has asked', () => 'quick' in people() || undefined);
+  // The server reloads a quarter of a second later.
+  await forMs(1_500, lift);
+  expect((await slow).stderr).toContain("is slow in the share 'files'");
+  expect((await quick).stderr).toContain("is quick in the share 'files'");
+  expect(people()).toMatchObject({ quick: {}, slow: {} });
 });
 
 test('a server without room says so, and goes on by itself when it gets more', async () => {
