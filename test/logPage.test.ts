@@ -18,7 +18,7 @@ const reasonsInCode = (): readonly string[] => {
 
 it('docs/log.md has every reason of message_refused', () => {
   const page = readFileSync(new URL('../docs/log.md', import.meta.url), 'utf8');
-  const table = /\n\| what is wrong \| reasons \|\n([\s\S]*?)\n\n/.exec(page)?.[1] ?? '';
+  const table = /\n\| what is wrong \| reasons \|\n((?:\|.*\n)+)/.exec(page)?.[1] ?? '';
   const named = [...table.matchAll(/`([a-z_]+)`/g)].map(([, reason = '']) => reason);
   // A field of the log, not a reason.
   expect(named.filter((name) => name !== 'error').sort()).toEqual(reasonsInCode());
