@@ -3,12 +3,16 @@ import { availableParallelism } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { productFromBuild } from './test/support/productFromBuild.ts';
 
 /** How long `expect.poll` looks, ms: far beyond what any healthy machine needs. Vitest's own second is none for a process. */
 const expect = { poll: { timeout: 40_000 } };
 
+/** `npm test` leaves these out; `npm run test:slow` runs them, and so does CI. */
+const tags = [{ name: 'slow', description: 'takes seconds, and finds only rare faults that quicker tests miss' }];
+
 const project = (name: string, include: string[], timeoutMs: number, more: object = {}) => ({
-  test: { name, include, testTimeout: timeoutMs, hookTimeout: timeoutMs, expect, ...more },
+  test: { name, include, testTimeout: timeoutMs, hookTimeout: timeoutMs, expect, tags, ...more },
 });
 
 /** Tests start hundreds of processes. Node 22 and later keep what they have compiled, which saves a seventh of their time. */
@@ -29,41 +33,54 @@ const storingFiles = storing.map((name) => `{test,replication/test}/integration/
 const longFile =
   /\/integration\/(isolation|keyed|manual|membership|replication|servers|sim|up|visualizer|watchdog)\.test\.ts$/;
 
+/** It counts objects in the heap, which takes ten times as long in a worker that other files have filled. */
+const heapFile = /\/comeAndGo\.test\.ts$/;
+
 /** Another copy of XState to test with (test/long/newestXstate.test.ts). */
 const alias = process.env.XSTATE === undefined ? {} : { xstate: process.env.XSTATE };
 
 /** The longest files come first, so that none is left to run alone. */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const isLong = ({ moduleId }: TestSpecification): boolean => longFile.test(moduleId);
+    const isLong = ({ moduleId }: TestSpecification): boolean => longFile.test(moduleId) || heapFile.test(moduleId);
     const sorted = await super.sort(files);
     return [...sorted.filter(isLong), ...sorted.filter((file) => !isLong(file))];
   }
 }
 
 // `isolate: false`: files share what they import, as loading it again for each takes longer than half of them run.
-export default defineConfig({
+const projects = [
+  // One worker: to start another takes longer than the tests.
+  project('house', ['test/house/**/*.test.ts'], 30_000, {
+    isolate: false,
+    pool: 'threads',
+    maxWorkers: 1,
+    sequence: { groupOrder: 10 },
+  }),
+  project('unit', ['{test,replication/test}/*.test.ts', 'test/contracts/**/*.test.ts'], patienceMs, {
+    maxWorkers: Math.max(2, availableParallelism()),
+    isolate: false,
+    setupFiles: ['test/support/seed.ts'],
+    alias,
+  }),
+  project('integration', ['{test,replication/test}/integration/**/*.test.ts'], patienceMs, fourAtOnce),
+  ...moreServers.map((path, i) =>
+    project(`integration with ${path}`, storingFiles, patienceMs, {
+      ...fourAtOnce,
+      // One server after the other.
+      sequence: { groupOrder: 2 + i },
+      env: { ...env, NATS_SERVER_BIN: path },
+    }),
+  ),
+  project('long', ['{test,replication/test}/long/**/*.test.ts'], 10_800_000, {
+    fileParallelism: false,
+    sequence: { groupOrder: 11 },
+  }),
+];
+
+export default defineConfig(({ mode }) => ({
   test: {
     sequence: { sequencer: LongestFirst },
-    projects: [
-      // One worker: to start another takes longer than the tests.
-      project('house', ['test/house/**/*.test.ts'], 30_000, { isolate: false, pool: 'threads', maxWorkers: 1 }),
-      project('unit', ['{test,replication/test}/*.test.ts', 'test/contracts/**/*.test.ts'], patienceMs, {
-        maxWorkers: Math.max(2, availableParallelism()),
-        isolate: false,
-        setupFiles: ['test/support/seed.ts'],
-        alias,
-      }),
-      project('integration', ['{test,replication/test}/integration/**/*.test.ts'], patienceMs, fourAtOnce),
-      ...moreServers.map((path, i) =>
-        project(`integration with ${path}`, storingFiles, patienceMs, {
-          ...fourAtOnce,
-          // One server after the other.
-          sequence: { groupOrder: 2 + i },
-          env: { ...env, NATS_SERVER_BIN: path },
-        }),
-      ),
-      project('long', ['{test,replication/test}/long/**/*.test.ts'], 10_800_000, { fileParallelism: false }),
-    ],
+    projects: mode === 'built' ? projects.map((one) => ({ ...one, plugins: [productFromBuild()] })) : projects,
   },
-});
+}));

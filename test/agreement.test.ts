@@ -22,7 +22,9 @@ const four = (channel = createChannel({ seed: 4 })) => {
 };
 
 describe('two ends of one channel', () => {
-  it('agree in 99 of 100 windows at 20 dB, and a listener has no more than the estimate allows', () => {
+  it('agree in 99 of 100 windows at 20 dB, and a listener has no more than the estimate allows', {
+    tags: 'slow',
+  }, () => {
     const { agreed, listeners } = listen(7, 300, [0.5, 0.95]);
     process.stdout.write(`${listeners.map((one) => lineOf(one, agreed)).join('\n')}\n`);
     expect(agreed).toBeGreaterThanOrEqual(297);

@@ -14,7 +14,7 @@ it('docs/asyncapi.yaml is up to date (npm run docs)', () => {
   expect(written).toBe(asyncApiYaml());
 });
 
-it('docs/asyncapi.yaml is valid AsyncAPI 3, without an error or a warning', async () => {
+it('docs/asyncapi.yaml is valid AsyncAPI 3, without an error or a warning', { tags: 'slow' }, async () => {
   const { document, diagnostics } = await new Parser().parse(written);
   const complaints = diagnostics.filter(({ severity }) => severity <= 1);
   expect(complaints.map(({ message, path }) => `${path.join('.')}: ${message}`)).toEqual([]);

@@ -14,7 +14,9 @@ test('three nodes started together elect a head, hear its beacons and agree on t
 });
 
 // A day of it: test/long/soak.test.ts.
-test(`20 minutes of loss, jitter, partitions and deaths break no promise (seed ${seed})`, async () => {
+test(`20 minutes of loss, jitter, partitions and deaths break no promise (seed ${seed})`, {
+  tags: 'slow',
+}, async () => {
   const scenario = soak({ seed, hours: 1 / 3, partitionEveryMs: 300_000, partitionForMs: 60_000 });
   const { violations } = await runScenario(scenario);
   expect(violations).toEqual([]);

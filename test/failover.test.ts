@@ -43,7 +43,9 @@ const failover = async (seed: number, violations: Violation[]): Promise<Failover
   return { tookMs, ledAgainAfterMs };
 };
 
-test(`a killed head is replaced, and leads again only after its hold-down (seeds ${first}…${first + count - 1})`, async () => {
+test(`a killed head is replaced, and leads again only after its hold-down (seeds ${first}…${first + count - 1})`, {
+  tags: 'slow',
+}, async () => {
   const violations: Violation[] = [];
   const runs: Failover[] = [];
   for (let seed = first; seed < first + count; seed += 1) runs.push(await failover(seed, violations));

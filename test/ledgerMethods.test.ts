@@ -274,7 +274,7 @@ test('SyncPerformanceMonitor: each of its seven records is a metric', () => {
 describe('SyncTestFramework', () => {
   const framework = new SyncTestFramework();
 
-  test('each strategy, many peers, a partition, and every size', async () => {
+  test('each strategy, many peers, a partition, and every size', { tags: 'slow' }, async () => {
     expect((await framework.testFastSyncScenario(100, 3_000)).requests).toBeLessThan(80);
     expect(await framework.testIncrementalSyncScenario(30)).toMatchObject({ blocks: 30, usefulShare: 1 });
     expect(await framework.testParallelSyncPerformance(8)).toMatchObject({ usefulShare: 1, banned: [] });

@@ -24,7 +24,9 @@ const divided = (loss: number) =>
     ],
   });
 
-test('both sides of a partition have one head, and one head leads all when they meet again', async () => {
+test('both sides of a partition have one head, and one head leads all when they meet again', {
+  tags: 'slow',
+}, async () => {
   expect((await runScenario(divided(0))).violations).toEqual([]);
 });
 

@@ -113,7 +113,9 @@ const skewMs = (cluster: SimulatedCluster): number => {
   return Math.max(...times) - Math.min(...times);
 };
 
-test('after 150 s alone, with crystals that drift by up to 100 ppm, clocks lie within 20 ms', async () => {
+test('after 150 s alone, with crystals that drift by up to 100 ppm, clocks lie within 20 ms', {
+  tags: 'slow',
+}, async () => {
   const skews: number[] = [];
   for (let seed = 1; seed <= 4; seed += 1) {
     const cluster = await running(

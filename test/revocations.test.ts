@@ -60,7 +60,7 @@ describe('revocations', () => {
     expect(toHex(ahead.hash(11))).not.toBe(toHex(behind.hash(10)));
   });
 
-  it('that reached the limit in two halves of a cluster are the same set once both know all', () => {
+  it('that reached the limit in two halves of a cluster are the same set once both know all', { tags: 'slow' }, () => {
     const half = (n: number): Revocation[] =>
       Array.from({ length: revocationsMax }, (_, i) => ({
         matId: fromHex((2 * i + n).toString(16).padStart(32, '0')),

@@ -103,6 +103,7 @@ const firstSeed = Number(process.env.ISOCHRON_SEED ?? 1);
 // `npm run test:long` runs thousands more, `isochron sim` any number.
 it.each([0, 1, 2].map((i) => firstSeed + i))(
   'six virtual minutes of random faults break no promise: seed %i',
+  { tags: 'slow' },
   async (seed) => {
     expect((await runScenario(drawScenario(seed))).violations).toEqual([]);
   },

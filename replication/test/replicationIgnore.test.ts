@@ -249,16 +249,20 @@ describe('beside git', () => {
     return new Set(git(root, ['check-ignore', '--no-index', '-z', '--stdin'], paths.join('\0')).stdout.split('\0'));
   };
 
-  it.skipIf(isMissing)(`1 000 random files hide the same names${isMissing ? ' (git is missing here)' : ''}`, () => {
-    // Since 2.52, git reads the stars of `a**/b` as one.
-    const isLater = !hiddenByGit([{ lines: ['a**/b'], paths: ['ab'] }]).has('0/ab');
-    const rounds = roundsOf(6, 1_000).filter(({ lines }) => !isLater || !/[^/*]\*\*/.test(lines.join('\n')));
-    const hidden = hiddenByGit(rounds);
-    const differing = rounds.flatMap(({ lines, paths }, i) => {
-      const ours = new Set(ignored(lines.join('\n'), paths));
-      return paths.filter((path) => ours.has(path) !== hidden.has(`${i}/${path}`)).map((path) => ({ lines, path }));
-    });
-    expect(differing).toEqual([]);
-    expect(hidden.size).toBeGreaterThan(1_000);
-  });
+  it.skipIf(isMissing)(
+    `1 000 random files hide the same names${isMissing ? ' (git is missing here)' : ''}`,
+    { tags: 'slow' },
+    () => {
+      // Since 2.52, git reads the stars of `a**/b` as one.
+      const isLater = !hiddenByGit([{ lines: ['a**/b'], paths: ['ab'] }]).has('0/ab');
+      const rounds = roundsOf(6, 1_000).filter(({ lines }) => !isLater || !/[^/*]\*\*/.test(lines.join('\n')));
+      const hidden = hiddenByGit(rounds);
+      const differing = rounds.flatMap(({ lines, paths }, i) => {
+        const ours = new Set(ignored(lines.join('\n'), paths));
+        return paths.filter((path) => ours.has(path) !== hidden.has(`${i}/${path}`)).map((path) => ({ lines, path }));
+      });
+      expect(differing).toEqual([]);
+      expect(hidden.size).toBeGreaterThan(1_000);
+    },
+  );
 });

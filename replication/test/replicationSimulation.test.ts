@@ -2,22 +2,26 @@
 import { expect, it } from 'vitest';
 import { simulate } from './support/simulatedRegions.ts';
 
-it.each(['lww', 'fork'] as const)('five regions are equal in the end, with the strategy %s', async (strategy) => {
-  const { trees, crashes, forgotten, written } = await simulate({
-    seed: 4,
-    regions: 5,
-    files: 60,
-    hours: 0.5,
-    strategy,
-  });
-  const [first = {}, ...others] = trees;
-  expect(crashes).toBeGreaterThan(0);
-  // A region that joined after the server was cleared is among them.
-  expect(forgotten).toBeGreaterThan(0);
-  expect(written).toBeGreaterThan(20);
-  expect(Object.keys(first).length).toBeGreaterThan(10);
-  for (const other of others) expect(other).toEqual(first);
-});
+it.each(['lww', 'fork'] as const)(
+  'five regions are equal in the end, with the strategy %s',
+  { tags: 'slow' },
+  async (strategy) => {
+    const { trees, crashes, forgotten, written } = await simulate({
+      seed: 4,
+      regions: 5,
+      files: 60,
+      hours: 0.5,
+      strategy,
+    });
+    const [first = {}, ...others] = trees;
+    expect(crashes).toBeGreaterThan(0);
+    // A region that joined after the server was cleared is among them.
+    expect(forgotten).toBeGreaterThan(0);
+    expect(written).toBeGreaterThan(20);
+    expect(Object.keys(first).length).toBeGreaterThan(10);
+    for (const other of others) expect(other).toEqual(first);
+  },
+);
 
 it('regions that decide conflicts at different times make the same copies, also in an encrypted share', async () => {
   const shareKey = '07'.repeat(32);

@@ -4,7 +4,9 @@ import { forMs } from '../trouble/lift.ts';
 import { openOffices } from '../trouble/offices.ts';
 import { fillStore } from '../trouble/server.ts';
 
-test('nothing is lost or there twice while the server stands still, loses answers and has a full disk, and programs sleep and die', async () => {
+test('nothing is lost or there twice while the server stands still, loses answers and has a full disk, and programs sleep and die', {
+  tags: 'slow',
+}, async () => {
   const { freeze, haveWorked, judge, relay, restart, server, workDuring } = await openOffices(2);
   await workDuring(async () => {
     await haveWorked(20);

@@ -53,7 +53,7 @@ afterEach(async () => {
 });
 
 describe(`10 seconds of chaos with seed ${seed}`, () => {
-  it('break no promise, come back to one head, and leave nothing', async () => {
+  it('break no promise, come back to one head, and leave nothing', { tags: 'slow' }, async () => {
     const run = chaos('--seconds', '10', '--validators', '2', '--devices', '1');
     expect(await run.code, run.lines.map((line) => JSON.stringify(line)).join('\n')).toBe(0);
     const plan = await run.of('plan');

@@ -23,7 +23,9 @@ const inTheEvening = (): { readonly day: string; readonly timeZone: string } => 
 const patienceMs = 30_000;
 const hours = ['09:00', '10:00', '11:00', '12:00', '14:00', '15:00', '16:00', '17:00'];
 
-test('of two patients who want the same hour one gets it, pays once and hears of it once, though each program is killed', async () => {
+test('of two patients who want the same hour one gets it, pays once and hears of it once, though each program is killed', {
+  tags: 'slow',
+}, async () => {
   const nats = await startJetStream(temporaryDirectory());
   const [services = 0, ...ports] = await freePorts(createRandom(), 4);
   const env = { ...process.env, NATS_URL: nats.url, SERVICES_URL: `http://127.0.0.1:${services}` };

@@ -12,7 +12,9 @@ import { until } from '../support/until.ts';
 const file = fileURLToPath(new URL('../support/shopProgram.mjs', import.meta.url));
 const keys = Array.from({ length: 40 }, (_, i) => `order ${i}`);
 
-test('while programs are killed, paused and stopped, each payment reaches the warehouse and the cashier once', async () => {
+test('while programs are killed, paused and stopped, each payment reaches the warehouse and the cashier once', {
+  tags: 'slow',
+}, async () => {
   const server = await startJetStream(temporaryDirectory());
   const programs: ChildProcess[] = [];
   const start = async (): Promise<ChildProcess> => {

@@ -78,7 +78,9 @@ describe('what is frozen whole', () => {
     };
   };
 
-  test('is found hung and ended, unless its parent was frozen too, as when a laptop sleeps', async () => {
+  test('is found hung and ended, unless its parent was frozen too, as when a laptop sleeps', {
+    tags: 'slow',
+  }, async () => {
     const parent = startParent('freeze');
     const [pids, freezeOne, freezeAnother] = await Promise.all([pidsOf(parent), startAnother(), startAnother()]);
     const all = [parent.child.pid ?? 0, ...pids];

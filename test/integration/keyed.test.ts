@@ -23,7 +23,7 @@ test('an event that ends each program is given up, and the others go on', async 
   expect((await system.actor(page, 'bad').snapshot()).context.numbers).toEqual([1, 1]);
 });
 
-test('a delay ends although the programs that slept with it were killed', async () => {
+test('a delay ends although the programs that slept with it were killed', { tags: 'slow' }, async () => {
   for (const key of keys) await system.actor(page, key).send({ type: 'arm' });
   await Promise.all([restart(0), restart(1), restart(2)]);
   const ringsOf = async (key: string) => (await system.actor(page, key).snapshot()).context.rings;
@@ -31,7 +31,9 @@ test('a delay ends although the programs that slept with it were killed', async 
   expect(await Promise.all(keys.map(ringsOf))).toEqual(keys.map(() => 1));
 });
 
-test('delays and times of the calendar are right, though the programs that count them have clocks that are hours off', async () => {
+test('delays and times of the calendar are right, though the programs that count them have clocks that are hours off', {
+  tags: 'slow',
+}, async () => {
   const restartAll = (nodeArgs?: readonly string[]) => Promise.all([0, 1, 2].map((place) => restart(place, nodeArgs)));
   for (const aheadMs of [7_200_000, -7_200_000]) {
     await restartAll(wrongClockArgs(aheadMs));

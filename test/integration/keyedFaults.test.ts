@@ -95,7 +95,7 @@ test('events that are too many for one message are sent in several', async () =>
   await office.stop();
 });
 
-test('a program starts with more servers than the one that made the streams', async () => {
+test('a program starts with more servers than the one that made the streams', { tags: 'slow' }, async () => {
   const servers = await startRouted(temporaryDirectory());
   const urls = servers.map(({ url }) => url);
   const one = await until('the servers have found each other', () => open('small', urls[0]));

@@ -153,7 +153,9 @@ describe('a lease', () => {
 });
 
 describe('with three servers', () => {
-  it('one of two writers that name the same entry succeeds, and one of two that wait takes a lease', async () => {
+  it('one of two writers that name the same entry succeeds, and one of two that wait takes a lease', {
+    tags: 'slow',
+  }, async () => {
     const arena = await openArena();
     try {
       const write = await writersOf(arena);

@@ -9,7 +9,9 @@ import { killOften } from '../support/ledgerKills.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { until } from '../support/until.ts';
 
-it('a node that is killed while it catches up has no gap and no wrong block, and goes on to the end', async () => {
+it('a node that is killed while it catches up has no gap and no wrong block, and goes on to the end', {
+  tags: 'slow',
+}, async () => {
   const random = createSeededRandom(1);
   const { finished } = await killOften(temporaryDirectory(), 4, () => random.fraction());
   expect(finished).toBeGreaterThan(0);

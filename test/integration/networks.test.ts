@@ -120,7 +120,7 @@ it('a login takes its time over a link on which every byte travels for 0.8 s', a
   expect(bus.status().type).toBe('connected');
 });
 
-it('who lost the network without a word is not waited for, and notices it within 10 s', async () => {
+it('who lost the network without a word is not waited for, and notices it within 10 s', { tags: 'slow' }, async () => {
   const server = await startServer();
   const link = await relayTo(server.url);
   closers.push(() => link.close());

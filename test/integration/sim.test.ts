@@ -20,7 +20,7 @@ const writeScenario = (name: string, scenario: object): void =>
   writeFileSync(join(cli.root, name), JSON.stringify(scenario));
 
 describe('sim', () => {
-  it('does the same whatever the number of threads, an object a run in order', async () => {
+  it('does the same whatever the number of threads, an object a run in order', { tags: 'slow' }, async () => {
     const args = ['sim', '--seed', '40', '--runs', '3', '--scenario', 'lossy', '--minutes', '1', '--json'];
     const [one, two] = [await cli.call(...args, '--jobs', '1'), await cli.call(...args, '--jobs', '2')];
     expect([one.code, two.code, one.stderr]).toEqual([0, 0, '']);

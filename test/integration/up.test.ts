@@ -111,7 +111,9 @@ test('a cluster outlives its terminal under nohup and is found from any folder; 
   expect(await a.up.ended).toMatchObject({ code: 0 });
 });
 
-test('a directory is run by one up at a time; the next one goes on in the background, and no epoch, term or log is lost', async () => {
+test('a directory is run by one up at a time; the next one goes on in the background, and no epoch, term or log is lost', {
+  tags: 'slow',
+}, async () => {
   const [port] = await freePorts(createRandom(), 1);
   const url = `nats://[::1]:${port}`;
   await initCluster(dir, { nats: url, validators: 1, devices: 1 });

@@ -147,7 +147,7 @@ it('adds a node with an admin bundle, and revokes it', async () => {
   await page.close();
 });
 
-it('has nothing that keeps people out, in light and in dark colours', async () => {
+it('has nothing that keeps people out, in light and in dark colours', { tags: 'slow' }, async () => {
   const page = await open(viewer);
   for (const view of ['cluster', 'actors', 'members', 'actors&actor=validator-1/election']) {
     await page.emulateMedia({ colorScheme: 'light' });

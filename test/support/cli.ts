@@ -101,13 +101,19 @@ const cliOf = (root: string, options: Options, started: Running[]): Cli => {
   };
 };
 
+const passedOn = (name: string): Record<string, string> => {
+  const value = process.env[name];
+  return value === undefined ? {} : { [name]: value };
+};
+
 /** Nothing of the person who runs the tests, but the way to programs. */
 const environment = (root: string): Record<string, string> => ({
   PATH: process.env.PATH ?? '',
   HOME: root,
   TMPDIR: join(root, 'tmp'),
   XDG_STATE_HOME: join(root, 'state'),
-  ...(process.env.NATS_SERVER_BIN === undefined ? {} : { NATS_SERVER_BIN: process.env.NATS_SERVER_BIN }),
+  ...passedOn('NATS_SERVER_BIN'),
+  ...passedOn('NODE_COMPILE_CACHE'),
 });
 
 const call = async (args: readonly string[], { cwd, env }: Options): Promise<Ended> => {
