@@ -17,7 +17,7 @@ const replacesModules = (path: string): boolean => /^vi\.mock\(/m.test(readFileS
 export const productFromBuild = (): Plugin => ({
   name: 'product-from-build',
   enforce: 'pre',
-  config: () => ({ test: { server: { deps: { external: [dist] } } } }),
+  config: () => ({ test: { server: { deps: { external: [/\/dist\/.*\.js$/] } } } }),
   resolveId(id, importer) {
     if (importer === undefined || !/^\..*\.ts$/.test(id)) return undefined;
     const source = join(dirname(importer), id);
