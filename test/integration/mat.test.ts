@@ -29,8 +29,9 @@ beforeAll(async () => {
 /** A busy machine may need longer than validators wait for each other. */
 const granted = (): Promise<{ readonly mat: { readonly issuers: string[]; matId: string }; token: string }> =>
   until('a token', async () => {
-    const { code, stdout } = await cli.call('mat', 'grant', pseudonym, '--json');
-    return code === 0 ? JSON.parse(stdout) : undefined;
+    const { code, stdout, stderr } = await cli.call('mat', 'grant', pseudonym, '--json');
+    if (code !== 0) throw new Error(`${stdout}${stderr}${(await cli.call('status')).stdout}`);
+    return JSON.parse(stdout);
   });
 
 describe('isochron mat', () => {
