@@ -70,6 +70,17 @@ test('every epoch has new keys; the old ones live for one more, and then they ar
   expect(seen.size).toBe(5);
 });
 
+test('each validator learns the new keys of a device by one question to the head', async () => {
+  const cluster = await started({ validators: 5 });
+  const asked: string[] = [];
+  cluster.listen(({ from, to, subject }) => {
+    if (subject.endsWith('.keys.get') && from !== 'device-1') asked.push(to);
+  });
+  await cluster.clock.advance(epochMs);
+  const head = cluster.facts('device-1').get(clockFact)?.head;
+  expect(asked).toEqual([head, head, head, head]);
+});
+
 test('when the head changes, a device derives its keys with the new one, in the same epoch', async () => {
   const cluster = await started();
   const mac = macOf(cluster, 'device-1');

@@ -229,8 +229,7 @@ export const keyAnswers = (world: NodeActorWorld): AnswersOf<typeof keyRotationM
 
     'keys.get': async ({ context }, request) => {
       const member = checked(world, context.epoch, request);
-      const fromOthers =
-        (await askOthers(world, 'keys.get', request)) ?? (await keysOfPseudonym(world, request.payload));
+      const fromOthers = (await askOthers(world, 'keys.get', request)) ?? (await keysOfPseudonym(world, request));
       return fromOthers === undefined ? replyStored(request.payload, member) : replyOf(world, fromOthers, member);
     },
 
@@ -341,12 +340,17 @@ const areWanted = (request: GetRequest | DeriveRequest, known: KeyMaterial): boo
 /** Keys that another validator has made, if the request names them. */
 const keysOfPseudonym = async (
   world: NodeActorWorld,
-  { epoch, deviceMac, pseudonym, own }: GetRequest,
+  { any, payload }: BusRequest<GetRequest>,
 ): Promise<KeyMaterial | undefined> => {
+  const { epoch, deviceMac, pseudonym, own } = payload;
   if (pseudonym === undefined) return undefined;
   const known = keyring.of(world).find(epoch, pseudonym);
   if (known !== undefined || own) return undefined;
-  return keysFromOthers(world, { epoch, deviceMac, devicePseudonym: pseudonym });
+  const claim = { epoch, deviceMac, devicePseudonym: pseudonym };
+  // Each device introduces its new keys to each validator, and the head has made them. If each then asked all others, the
+  // questions would grow with the square of the validators. For a request to any validator, the head was asked already.
+  const head = any === undefined ? world.facts.get(clockFact)?.head : undefined;
+  return (await keysFromOthers(world, claim, (name) => name === head, knownWithinMs)) ?? keysFromOthers(world, claim);
 };
 
 /** The channel bits of a request, if it has any. @throws BytesTextError, FeatureVectorError, NotConfiguredError */

@@ -40,12 +40,13 @@ export const checkProof = async (world: NodeActorWorld, claim: Claim): Promise<v
 export const keysFromOthers = async (
   world: NodeActorWorld,
   claim: Omit<Claim, 'proof'>,
+  isAsked: (validator: string) => boolean = () => true,
+  timeoutMs = world.config.parameters.answerTimeoutMs,
 ): Promise<KeyMaterial | undefined> => {
-  const { bus, config, facts, identity } = world;
+  const { bus, facts, identity } = world;
   const { deviceMac, devicePseudonym, epoch } = claim;
   if (deviceMac === undefined) return undefined;
-  const others = facts.get(membersFact)?.validators.filter(({ name }) => name !== identity.name) ?? [];
-  const timeoutMs = config.parameters.answerTimeoutMs;
+  const others = facts.get(membersFact)?.validators.filter(({ name }) => name !== identity.name && isAsked(name)) ?? [];
   const asked = others.map(async ({ name }) => {
     const wanted = { deviceMac, epoch, pseudonym: devicePseudonym, own: true } as const;
     return opened(world, claim, await askVerb(bus, name, 'keys.get', wanted, { timeoutMs }));
