@@ -170,7 +170,7 @@ export const folders = async ({ say, share }: Load): Promise<Part> => {
       syncthing.length === 0
         ? []
         : [
-            bar('small files, times the speed of Syncthing', ratio('small'), '×', '>=', 1.5),
+            bar('small files, times the speed of Syncthing', ratio('small'), '×', '>=', 4),
             bar('large file, times the speed of Syncthing', ratio('large'), '×', '>=', 1),
             bar('a change in it, times the bytes of Syncthing', 1 / ratio('changeMb'), '×', '<=', 2),
           ],
