@@ -21,6 +21,7 @@ const maxPayloadDefault = 1_048_576;
 /** Most remembered routes: there are few subjects, but an asker can invent more. */
 const routesMax = 4_096;
 const noRespondersStatus = 503;
+const inbox = '_INBOX';
 
 /**
  * The network between two nodes: for a message of `bytes` bytes, the delay in ms of each copy that arrives. `[]` loses
@@ -166,15 +167,21 @@ export class MemoryHub {
   }
 
   #route(subject: string): readonly Subscription[] {
+    if (!subject.startsWith(`${inbox}.`))
+      return this.#remembered(subject, () => matching([...this.#subscriptions], subject));
+    // An inbox is used once, so the hub remembers only who listens to any of them.
+    const listeners = this.#remembered(`${inbox}.>`, () =>
+      [...this.#subscriptions].filter(({ tokens: [first] }) => first === inbox || first === '*' || first === '>'),
+    );
+    return matching(listeners, subject);
+  }
+
+  #remembered(subject: string, find: () => readonly Subscription[]): readonly Subscription[] {
     const known = this.#routes.get(subject);
     if (known !== undefined) return known;
-    const tokens = subject.split('.');
-    const route = [...this.#subscriptions].filter((subscription) => matches(subscription.tokens, tokens));
-    // Inboxes are used once, so remembering them would only displace other routes.
-    if (!subject.startsWith('_INBOX.')) {
-      if (this.#routes.size >= routesMax) this.#routes.clear();
-      this.#routes.set(subject, route);
-    }
+    if (this.#routes.size >= routesMax) this.#routes.clear();
+    const route = find();
+    this.#routes.set(subject, route);
     return route;
   }
 
@@ -309,6 +316,11 @@ class MemoryTransport implements Transport {
     for (const listener of [...this.#listeners]) listener(this.status());
   }
 }
+
+const matching = (subscriptions: readonly Subscription[], subject: string): readonly Subscription[] => {
+  const tokens = subject.split('.');
+  return subscriptions.filter((subscription) => matches(subscription.tokens, tokens));
+};
 
 /** NATS subject matching: `*` matches one token, `>` the rest. */
 const matches = (pattern: readonly string[], subject: readonly string[]): boolean => {

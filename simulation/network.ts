@@ -93,8 +93,8 @@ export class VirtualNetwork {
     if (from === operatorName || to === operatorName) return [0];
     const { loss, duplication } = this.#conditions;
     if (!this.connects(from, to) || this.#random.fraction() < loss) return [];
-    const copies = this.#random.fraction() < duplication ? 2 : 1;
-    return Array.from({ length: copies }, () => this.#delay(from, to));
+    const comesTwice = this.#random.fraction() < duplication;
+    return comesTwice ? [this.#delay(from, to), this.#delay(from, to)] : [this.#delay(from, to)];
   };
 
   /** Whether no cut separates `from` from `to`. */

@@ -126,7 +126,9 @@ export class Sightings {
   }
 
   #where(fits: (seen: Sighting) => boolean): readonly string[] {
-    return [...this.#all].filter(([, seen]) => fits(seen)).map(([name]) => name);
+    const names: string[] = [];
+    for (const [name, seen] of this.#all) if (fits(seen)) names.push(name);
+    return names;
   }
 
   connected(): readonly string[] {
