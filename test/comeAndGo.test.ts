@@ -51,7 +51,9 @@ const childCount = 4_000;
 /** What the board of this thread has left for their names. */
 const room = childCount / 2;
 
-test('4 000 children of different names come, count, crash or stop, and go: nothing of them is left', async () => {
+test('4 000 children of different names come, count, crash or stop, and go: nothing of them is left', {
+  tags: 'slow',
+}, async () => {
   const world = testWorld();
   const runtime = {
     ...world.world,

@@ -295,7 +295,9 @@ test('a client that asks in time keeps its connection, also over TLS', async () 
   await Promise.all(closed);
 });
 
-test('hundreds of silent connections keep no holder out, and nobody who is being answered', async () => {
+test('hundreds of silent connections keep no holder out, and nobody who is being answered', {
+  tags: 'slow',
+}, async () => {
   const clock = createVirtualClock();
   const { rest, grpc } = await serve(async () => record, undefined, undefined, clock);
   const client = new Client(new URL(grpc).host, credentials.createInsecure());

@@ -23,7 +23,9 @@ it.each(['lww', 'fork'] as const)(
   },
 );
 
-it('regions that decide conflicts at different times make the same copies, also in an encrypted share', async () => {
+it('regions that decide conflicts at different times make the same copies, also in an encrypted share', {
+  tags: 'slow',
+}, async () => {
   const shareKey = '07'.repeat(32);
   const { trees } = await simulate({ seed: 12, regions: 4, files: 40, hours: 1, strategy: 'fork', shareKey });
   const [first, ...others] = trees;

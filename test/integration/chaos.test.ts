@@ -77,7 +77,7 @@ describe(`10 seconds of chaos with seed ${seed}`, () => {
 });
 
 describe('chaos that ends otherwise', () => {
-  it('leaves nothing when it is interrupted (130)', async () => {
+  it('leaves nothing when it is interrupted (130)', { tags: 'slow' }, async () => {
     const run = chaos('--seconds', '20', '--validators', '1', '--devices', '0');
     const { dir } = await run.of('started');
     expect(processesOf(String(dir)).length).toBeGreaterThan(3);

@@ -306,7 +306,9 @@ describe.each(isolations)('in a %s', (isolation) => {
     await second.exited();
   });
 
-  test('one that is busy is named in the log and lives, one that hangs is ended; both lines say what held it', async () => {
+  test('one that is busy is named in the log and lives, one that hangs is ended; both lines say what held it', {
+    tags: 'slow',
+  }, async () => {
     const run = start(isolation, { hungAfterMs });
     await run.up();
     const { pid } = run.unit.view();

@@ -113,11 +113,15 @@ describe('a process with a watchdog', () => {
     expect(line.heldMs).toBeGreaterThanOrEqual(1_000);
   });
 
-  test.skipIf(!canBeFirst)('also ends as process 1 of a container, which ignores SIGKILL', async () => {
-    const parent = startWith(['unshare', ...asFirst], 'watchdog');
-    expect(await parent.exit()).toEqual({ code: null, signal: 'SIGTRAP' });
-    expect(parent.stderr().match(/loop_hung/g)).toHaveLength(1);
-  });
+  test.skipIf(!canBeFirst)(
+    'also ends as process 1 of a container, which ignores SIGKILL',
+    { tags: 'slow' },
+    async () => {
+      const parent = startWith(['unshare', ...asFirst], 'watchdog');
+      expect(await parent.exit()).toEqual({ code: null, signal: 'SIGTRAP' });
+      expect(parent.stderr().match(/loop_hung/g)).toHaveLength(1);
+    },
+  );
 
   test('that has stopped it ends by itself', async () => {
     const parent = startParent('stopped');

@@ -110,7 +110,7 @@ it.each([-3_600_000, 3_600_000])('a wall clock that is set by %s ms keeps nobody
   await areBack(bus, store);
 });
 
-it('a login takes its time over a link on which every byte travels for 0.8 s', async () => {
+it('a login takes its time over a link on which every byte travels for 0.8 s', { tags: 'slow' }, async () => {
   const tls = writeCertificate(temporaryDirectory());
   const server = await startServer({ tls });
   const link = await relayTo(server.url);

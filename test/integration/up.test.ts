@@ -70,7 +70,9 @@ test.each([[['SIGTERM']], [['SIGHUP', 'SIGHUP']]] as const)(
   },
 );
 
-test('a cluster outlives its terminal under nohup and is found from any folder; two are told apart; one that is killed leaves nothing', async () => {
+test('a cluster outlives its terminal under nohup and is found from any folder; two are told apart; one that is killed leaves nothing', {
+  tags: 'slow',
+}, async () => {
   const a = await startUp(oneNode, { _: '/usr/bin/nohup' });
   a.up.signal('SIGHUP');
   expect(a.line).toEqual({

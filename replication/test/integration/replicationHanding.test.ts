@@ -31,7 +31,9 @@ const equal = (...folders: readonly string[]): Promise<true> =>
     return new Set(paths.map((path) => hashOf(readFileSync(path)))).size === 1 ? true : undefined;
   });
 
-test('a file that the server has no room for keeps nothing else back, and goes to whoever joins', async () => {
+test('a file that the server has no room for keeps nothing else back, and goes to whoever joins', {
+  tags: 'slow',
+}, async () => {
   const [here = '', there = ''] = ['here', 'there'].map(folderOf);
   const about = ['--share', 'little', '--nats', server.url];
   writeFileSync(join(here, name), largeFile());

@@ -47,7 +47,7 @@ const opened = async (name: string) => {
   return { share, connection, js: jetstream(connection), bounds: [first, last] };
 };
 
-test('a full server is named with what to do, and everything is sent once it has room', async () => {
+test('a full server is named with what to do, and everything is sent once it has room', { tags: 'slow' }, async () => {
   const [eu, us] = [folderOf('full/eu'), folderOf('full/us')];
   start('us', 'full');
   let said = '';
