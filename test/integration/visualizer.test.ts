@@ -114,7 +114,7 @@ it('kills the head after a question, and shows the next one', async () => {
   await page.close();
 });
 
-it('goes on after every server was restarted', { tags: 'slow' }, async () => {
+it('goes on after every server was restarted', async () => {
   const page = await open(viewer);
   await headOf(page);
   for (const server of ['nats-server', 'nats-server-2']) {
