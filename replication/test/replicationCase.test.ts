@@ -41,11 +41,7 @@ const foldCase = (root: string): void => {
     const call = before[name] as (...args: unknown[]) => unknown;
     Reflect.set(fs, name, (...args: unknown[]) => call(...args.map(fold)));
   }
-  Reflect.set(
-    fs,
-    'realpathSync',
-    Object.assign(() => '', { native: fold }),
-  );
+  Reflect.set(fs, 'realpathSync', Object.assign(fs.realpathSync.bind(fs), { native: fold }));
   syncBuiltinESMExports();
   onTestFinished(() => {
     Object.assign(fs, before);
