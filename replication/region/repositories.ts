@@ -1,6 +1,6 @@
 /** Branches of git repositories: two people may commit to one without knowing of each other, and no commit is lost. */
 import { utf8 } from '../../protocol/bytes.ts';
-import { type ChangeEvent, pieceBytes } from '../messages/change.ts';
+import { type ChangeEvent, hashOf, pieceBytes } from '../messages/change.ts';
 import { isGitBranch, parentOf, pathFault, repositoryOf } from '../messages/paths.ts';
 import { losersOf } from '../messages/versions.ts';
 import { tryRead } from './disk.ts';
@@ -51,22 +51,36 @@ export const packingPlaces = (paths: Iterable<string>): ReadonlySet<string> =>
 const packedBranch = /^([0-9a-f]{40,64}) (refs\/heads\/.+)$/gm;
 const unpackedName = 'branch';
 
+/** Whether git has written the list here since the last look. Otherwise it may be one of another region, arriving or leaving. */
+const isPackedHere = (known: FileRecord | undefined, list: Uint8Array): boolean => {
+  const hashes = [known?.disk?.hash, ...(known?.versions ?? []).map(({ file }) => file.hash)];
+  return !hashes.includes(hashOf(list));
+};
+
+/** Git removes the file of a branch after it has written the list, so a look may find the list a while before. */
+const isPrunedHere = (branch: FileRecord | undefined): boolean =>
+  branch?.disk !== undefined && branch.versions[0].file.kind !== 'deleted';
+
 /**
  * `git gc` moves branches from files of their own into one list, and of two lists only one can stand: the commits of whoever has
  * the other would be gone. So each branch gets its file again, which says the same to git. Returns those that did.
+ *
+ * Only what was packed here: while a repository arrives or is moved away, its list is there without the files of its branches.
  */
 export const unpackBranches = async (
-  { disk }: Pick<FolderSite, 'disk'>,
+  { disk, replica: { records } }: Pick<FolderSite, 'disk' | 'replica'>,
   repository: string,
 ): Promise<readonly string[]> => {
   const place = `${repository}/packed-refs`;
   const list = disk.look(place);
   if (list?.kind !== 'file' || list.size > pieceBytes || disk.isReadOnly) return [];
-  const text = new TextDecoder().decode(tryRead(() => disk.read(place, 0, list.size)));
+  const bytes = tryRead(() => disk.read(place, 0, list.size)) ?? new Uint8Array();
+  const isNew = isPackedHere(records.file(place), bytes);
   const unpacked: string[] = [];
-  for (const [, commit, name] of text.matchAll(packedBranch)) {
+  for (const [, commit, name] of new TextDecoder().decode(bytes).matchAll(packedBranch)) {
     const path = `${repository}/${name}`;
     if (pathFault(path) !== undefined || disk.isIgnored(path, false) || !disk.isGone(path)) continue;
+    if (!isNew && !isPrunedHere(records.file(path))) continue;
     await disk.arrive(unpackedName, 0, utf8(`${commit}\n`));
     // Somebody may have deleted the branch meanwhile. A new commit that git has written stays.
     const isCurrent = disk.look(place)?.stamp === list.stamp;

@@ -172,22 +172,25 @@ class Scan {
    */
   async #takeRepositories(): Promise<boolean> {
     let isWhole = true;
-    const changed = [...this.#gone, ...this.#references.keys()];
-    for (const place of packingPlaces(changed))
-      for (const path of await unpackBranches(this.#site, place)) this.#gone.delete(path);
-    for (const repository of repositoriesOf(changed)) {
+    for (const repository of repositoriesOf([...this.#gone, ...this.#references.keys()])) {
       await this.missing(repository);
-      await this.folder(repository);
-      await this.#flush();
+      await this.#lookAtRepository(repository);
       this.#busy.delete(repository);
-      await this.folder(repository);
-      await this.#flush();
+      await this.#lookAtRepository(repository);
       if (!this.#busy.has(repository)) await this.#takeReferences(repository);
       if (!this.#busy.has(repository)) continue;
       touch(this.#world, this.#site, repository);
       isWhole = false;
     }
     return isWhole;
+  }
+
+  async #lookAtRepository(repository: string): Promise<void> {
+    const changed = [...this.#gone, ...this.#references.keys()].filter((path) => isWithin(path, repository));
+    for (const place of packingPlaces(changed))
+      for (const path of await unpackBranches(this.#site, place)) this.#gone.delete(path);
+    await this.folder(repository);
+    await this.#flush();
   }
 
   /** All or none: `HEAD` is worth nothing without its branch. */

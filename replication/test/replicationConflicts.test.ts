@@ -5,6 +5,7 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   utimesSync,
@@ -211,7 +212,8 @@ it.each([
     write(here, `${git}/packed-refs`, `# pack-refs with: peeled\n${first} refs/heads/main\n`);
     write(here, 'other', 'other');
     // A dry run writes nothing.
-    expect(await unpackBranches({ disk: new NodeDisk(here, { isReadOnly: true }) }, git)).toEqual([]);
+    const dry = { disk: new NodeDisk(here, { isReadOnly: true }), replica: eu.site.replica };
+    expect(await unpackBranches(dry, git)).toEqual([]);
     await exchangeAll();
     expect(treeOf(there)[`${git}/refs/heads/main`]).toBe(`${first}\n`);
     for (const [folder, commit] of [
@@ -231,6 +233,55 @@ it.each([
     expect(treeOf(there)).toEqual(treeOf(here));
   },
 );
+
+/** `us` has heard what `eu` did, and has not written it yet. */
+const hearOnly = async ({ eu, us, turn }: ReturnType<typeof decidingPair>): Promise<void> => {
+  await turn(eu);
+  await fetch(us.world, us.site);
+  await detect(us.world, us.site);
+};
+
+it('a region that is killed while a repository moves leaves no packed branch under the old name', async () => {
+  const pair = decidingPair();
+  const { us, here, there, exchangeAll } = pair;
+  write(here, 'old/.git/packed-refs', `${'1'.repeat(40)} refs/heads/topic\n`);
+  await exchangeAll();
+  renameSync(join(here, 'old'), join(here, 'new'));
+  await hearOnly(pair);
+  // The deletion of the branch comes before that of the list. It was noted, and that of its folder was not.
+  rmSync(join(there, 'old/.git/refs'), { recursive: true });
+  const [deletion] = us.site.replica.records.file('old/.git/refs/heads/topic')!.versions;
+  await us.site.replica.wrote([[deletion, { file: deletion.file, stamp: '' }]]);
+  await exchangeAll();
+  expect([readdirSync(here), readdirSync(there)].flat()).not.toContain('old');
+  expect(treeOf(there)['new/.git/refs/heads/topic']).toBe(`${'1'.repeat(40)}\n`);
+});
+
+it('a region that is killed while a repository arrives makes no conflict of a commit that was packed long ago', async () => {
+  const pair = decidingPair();
+  const { eu, here, there, exchangeAll } = pair;
+  write(here, 'other', 'other');
+  await exchangeAll();
+  const list = `${'1'.repeat(40)} refs/heads/main\n`;
+  write(here, 'site/.git/packed-refs', list);
+  write(here, 'site/.git/refs/heads/main', `${'2'.repeat(40)}\n`);
+  await hearOnly(pair);
+  write(there, 'site/.git/packed-refs', list);
+  await exchangeAll();
+  expect(conflictsOf(eu.site.replica)).toEqual([]);
+  expect(readdirSync(join(there, 'site/.git/refs/heads'))).toEqual(['main']);
+});
+
+it('a branch whose file git removes a while after it has written the list gets that file again', async () => {
+  const { here, there, exchangeAll } = decidingPair();
+  const commit = '1'.repeat(40);
+  write(here, 'site/.git/refs/heads/main', `${commit}\n`);
+  write(here, 'site/.git/packed-refs', `${commit} refs/heads/main\n`);
+  await exchangeAll();
+  rmSync(join(here, 'site/.git/refs/heads/main'));
+  await exchangeAll();
+  for (const folder of [here, there]) expect(treeOf(folder)['site/.git/refs/heads/main']).toBe(`${commit}\n`);
+});
 
 it.each(['lww', 'fork'] as const)('a repository keeps its branch under its name with %s', async (strategy) => {
   const pair = decidingPair(strategy);
