@@ -6,7 +6,7 @@ import { compareSnapshots } from '../protocol/membership/successor.ts';
 import { delay } from '../runtime/clock/timing.ts';
 import { callerName, type OperatorConnection } from './connect.ts';
 import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership } from './files/clusterFiles.ts';
-import { membershipDrafts, singleServerDrafts } from './files/membershipFiles.ts';
+import { membershipDrafts, routeSecretIn, singleServerDrafts } from './files/membershipFiles.ts';
 import type { SignedMembership } from './files/nextMembership.ts';
 import { undoing, writeTogether } from './files/write.ts';
 import { type Caller, commandFor, findCluster } from './findCluster.ts';
@@ -89,6 +89,7 @@ export const replaceMembership = async (
 ): Promise<Replaced> => {
   await allowChanges(caller, { connection, files, present });
   const servers = singleServerDrafts(files, snapshot);
+  const hasNewSecret = routeSecret !== undefined && routeSecret !== routeSecretIn(files.dir, present.snapshot);
   const all = [...drafts, ...membershipDrafts(files.dir, snapshot, envelope, drafts, routeSecret), ...servers];
   const undo = undoing(files.dir, all);
   writeTogether(files.dir, all);
@@ -105,7 +106,7 @@ export const replaceMembership = async (
   const { servers: routed } = files.config.nats;
   const stay = new Set(snapshot.members.map(({ natsKey }) => natsKey));
   const hasLeft = isCutOff || present.snapshot.members.some(({ natsKey }) => !stay.has(natsKey));
-  if (routed !== undefined && hasLeft) await delay(caller.clock, settledAfterMs(routed.length));
+  if (routed !== undefined && (hasLeft || hasNewSecret)) await delay(caller.clock, settledAfterMs(routed.length));
   return { nodes: isCutOff ? await askAnew(caller, push, nodes) : nodes, hasHost, hasOldServer };
 };
 

@@ -321,11 +321,14 @@ const failure = (reason: string): PortInUseError | NatsServerFailedError => {
  */
 const reloadAfterMs = 250;
 /**
- * When nats-server 2.9 cuts off a login, it no longer tells the servers at its routes what its other clients subscribe
- * to. New routes mend that, if neither end reloads while they are made. So one server after the other leaves its routes
+ * nats-server 2.9 forgets what clients of other servers subscribe to: when it cuts off a login, and when a route is made
+ * while either end reloads, as after a new secret. New routes mend that. So one server after the other leaves its routes
  * out for a while, and the others connect to it again.
+ *
+ * The first one waits this long. A route that was refused because one end still had the old secret is tried again after a
+ * second, and must stand by then.
  */
-const renewRoutesAfterMs = 1_000;
+const renewRoutesAfterMs = 2_000;
 /** The others try a lost route again after a second. */
 const apartMs = 2_000;
 /** Long enough for both reloads of the server before. */
@@ -335,20 +338,21 @@ const turnMs = 2_500;
 const retryAfterMs = 5_000;
 
 /**
- * Time after a change of the logins until so many servers pass on everything again. Before that, requests that are sent
- * at the wrong moment get no answer.
+ * Time after a login has gone or the secret has changed until so many servers pass on everything again. Before that,
+ * requests that are sent at the wrong moment get no answer.
  */
 export const settledAfterMs = (servers: number): number => reloadAfterMs + renewRoutesAfterMs + (servers - 1) * turnMs;
 
 /**
- * When it is the turn of this server; undefined for the last one, whose routes are new when all others had their turn.
+ * When it is the turn of this server. The last one has none, as its routes are new when all others had their turn; nor
+ * has a spare server of JetStream, to which nobody would connect again.
  */
 const turnOf = ({ routes, users }: ServerConfig): number | undefined => {
-  if (routes === undefined) return undefined;
   const validators = users.filter(({ role }) => role === 'validator').map(({ name }) => name);
+  if (routes === undefined || validators.length === 0) return undefined;
   const last = validators.length - 1;
   const turn = validators.indexOf(routes.server);
-  if (turn < 0) return Math.max(0, last);
+  if (turn < 0) return last;
   return turn === last ? undefined : turn;
 };
 
@@ -373,8 +377,9 @@ export class ServerReloads {
   change(next: ServerConfig): void {
     const has = (natsKey: string): boolean => next.users.some((user) => user.natsKey === natsKey);
     const hasLeft = this.#config?.users.some(({ natsKey }) => !has(natsKey)) === true;
+    const hasNewSecret = this.#config?.routes?.secret !== next.routes?.secret;
     const turn = turnOf(next);
-    this.#isRouteStale ||= hasLeft && turn !== undefined;
+    this.#isRouteStale ||= (hasLeft || hasNewSecret) && turn !== undefined;
     this.#isApart = false;
     this.#config = next;
     this.#later(reloadAfterMs, () => {

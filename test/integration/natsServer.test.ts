@@ -313,6 +313,22 @@ it('when a login has gone, one server after another leaves its routes out, so th
   ]);
 });
 
+it('after a new secret the routes are renewed too, once those that were refused at first have been tried again', async () => {
+  const clock = createVirtualClock();
+  const routes = { server: 'validator-1', port: 6222, secret: '0'.repeat(64), others: ['127.0.0.1:6223'] };
+  const config = { cluster: 'lab', users: clusterLogins(), routes };
+  const seen: { hasRoutes: boolean; atMs: number }[] = [];
+  const reloads = new ServerReloads(clock, config, (text) => {
+    seen.push({ hasRoutes: text.includes('6223'), atMs: clock.elapsed() });
+    return true;
+  });
+  reloads.change({ ...config, routes: { ...routes, secret: '1'.repeat(64) } });
+  await clock.advance(settledAfterMs(2));
+  expect(seen.map(({ hasRoutes }) => hasRoutes)).toEqual([true, false, true]);
+  // nats-server tries a route again after a second, and up to a tenth more.
+  expect(seen[1]!.atMs - seen[0]!.atMs).toBeGreaterThan(1_500);
+});
+
 it('a configuration that finds no room on the disk is written once there is some', async () => {
   const clock = createVirtualClock();
   const users = clusterLogins();
