@@ -5,6 +5,9 @@
  * that the question was for `any`. This happens only to verbs that declare `reads`, or `repeats` where a second time
  * does no harm: of two issued tokens, one stays unused. Price: over a link that is slower than that, a few questions
  * are answered twice.
+ *
+ * The same happens once when the server says that nobody is ready. After a member has left, nats-server before 2.9.17 may
+ * say so wrongly to every second question: it goes on choosing a route that it has closed.
  */
 import type { VerbSpec } from '../protocol/declaration.ts';
 import { IsochronError } from '../protocol/errors.ts';
@@ -51,6 +54,8 @@ export class Repeats {
   /** How many of those that were asked could not answer, and the last of their errors. */
   #failures = 0;
   failure: unknown;
+  /** The server said at once that nobody is ready. If it says so again, a validator that hangs is not waited for. */
+  #isNobodyReady = false;
 
   constructor(options: RepeatOptions) {
     this.#options = options;
@@ -63,8 +68,10 @@ export class Repeats {
    * asked now.
    */
   mayBeAnswered(error: unknown): boolean {
-    const isNobodyReady = error instanceof NoRespondersError && this.#count === 0;
-    if (isNobodyReady || !isUnable(error)) return false;
+    const isNobody = error instanceof NoRespondersError;
+    if (this.#count === 0) this.#isNobodyReady = isNobody;
+    const isSaidAgain = isNobody && this.#isNobodyReady && this.#count >= this.#round.length;
+    if (isSaidAgain || !isUnable(error)) return false;
     this.failure = error;
     this.#failures++;
     if (this.#failures <= this.#count) return true;

@@ -7,7 +7,8 @@ import { subjectsOf } from '../bus/subjects.ts';
 import { createVirtualClock } from '../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../runtime/random.ts';
 
-test('after several questions at once, the next one goes first to the validator that has answered them', async () => {
+/** Asks a cluster of two validators, of which one hangs. */
+const asking = () => {
   const clock = createVirtualClock();
   const subjects = subjectsOf('lab', 'client-1');
   const sent: { subject: string; inbox: string }[] = [];
@@ -25,6 +26,11 @@ test('after several questions at once, the next one goes first to the validator 
     verbs: { 'test.read': { reads: true } } as never,
     validators: ['hanging', 'healthy'],
   });
+  return { asks, clock, subjects, sent, hear: (frame: object) => hear(frame as never) };
+};
+
+test('after several questions at once, the next one goes first to the validator that has answered them', async () => {
+  const { asks, clock, subjects, sent, hear } = asking();
   const questions = [asks.ask('any', 'test.read', {}), asks.ask('any', 'test.read', {})];
   await clock.advance(500);
   const asked = sent.filter(({ subject }) => subject === subjects.ask('healthy', 'test.read'));
@@ -38,4 +44,28 @@ test('after several questions at once, the next one goes first to the validator 
     subjects.ask('any', 'test.read'),
     subjects.ask('healthy', 'test.read'),
   ]);
+});
+
+const nobody = (inbox: string) => ({ subject: inbox, data: new Uint8Array(), headers: { code: 503 } });
+
+test('a server that wrongly says that nobody is ready does not keep a question from a validator that is', async () => {
+  const { asks, clock, subjects, sent, hear } = asking();
+  const question = asks.ask('any', 'test.read', {});
+  const { inbox } = sent[0]!;
+  hear(nobody(inbox));
+  await clock.advance(250);
+  expect(sent.at(-1)?.subject).toBe(subjects.ask('healthy', 'test.read'));
+  hear({ subject: inbox, data: Buffer.from('{"epoch":7}') });
+  expect(await question).toEqual({ epoch: 7 });
+});
+
+test('when the server says twice that nobody is ready, a validator that hangs is not waited for', async () => {
+  const { asks, clock, subjects, sent, hear } = asking();
+  const question = asks.ask('any', 'test.read', {});
+  const { inbox } = sent[0]!;
+  hear(nobody(inbox));
+  await clock.advance(500);
+  expect(sent.at(-1)?.subject).toBe(subjects.ask('any', 'test.read'));
+  hear(nobody(inbox));
+  await expect(question).rejects.toMatchObject({ message: 'no validator is ready to answer test.read' });
 });
