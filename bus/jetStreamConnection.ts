@@ -13,6 +13,7 @@ import type { BusClock } from './bus.ts';
 import { BusDeniedError, BusUnavailableError } from './errors.ts';
 import { connectorOf, type ServerLogin } from './natsLogin.ts';
 import { installReader } from './natsPrivate.ts';
+import { despiteReloads } from './reloads.ts';
 import { checkServers } from './servers.ts';
 import { sleep } from './waiting.ts';
 
@@ -39,7 +40,7 @@ export const replicasOn = (options: JetStreamOptions): number =>
  * @throws BusUnavailableError, BusDeniedError, TlsRequiredError, BusOptionError
  */
 export const connectJetStream = async (options: JetStreamOptions): Promise<NatsConnection> => {
-  const connection = await connectorOf({ ...options, echo: true }, () => reconnectMs)();
+  const connection = await despiteReloads(connectorOf({ ...options, echo: true }, () => reconnectMs));
   installReader(connection, new Map());
   return connection;
 };

@@ -8,6 +8,7 @@ import { BusCore, type BusOptions } from './core.ts';
 import { BusUnavailableError } from './errors.ts';
 import { connectorOf, type ServerLogin } from './natsLogin.ts';
 import { installReader, publisherOf } from './natsPrivate.ts';
+import { despiteReloads } from './reloads.ts';
 import { endsWithin } from './waiting.ts';
 
 /** Default of nats-server, until the server reports its own. */
@@ -46,7 +47,7 @@ export const connectNats = async (options: NatsOptions): Promise<NatsBus> => {
   const transport = new NatsTransport(options);
   const bus = new NatsBus(transport, options);
   try {
-    await transport.open();
+    await despiteReloads(() => transport.open());
   } catch (error) {
     if (options.whenAway !== 'wait') {
       await transport.close();

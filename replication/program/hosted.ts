@@ -2,6 +2,7 @@
 import { hostname } from 'node:os';
 import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
 import { connectorOf } from '../../bus/natsLogin.ts';
+import { despiteReloads } from '../../bus/reloads.ts';
 import { clusterNameOf } from '../../cluster/files/makeCluster.ts';
 import { fromHex } from '../../protocol/bytes.ts';
 import { nkeyOf } from '../../protocol/identity/identity.ts';
@@ -11,7 +12,7 @@ import { ReplicationError } from '../messages/errors.ts';
 import { type HostAnswer, invitationLogin, invitationOver } from '../messages/hosting.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { askToJoin } from '../server/hostLink.ts';
-import { despiteReloads, pinnedTls } from './login.ts';
+import { pinnedTls } from './login.ts';
 import type { RegionFile } from './regionFile.ts';
 
 const retryMs = 100;

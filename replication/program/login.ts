@@ -3,7 +3,6 @@
  * `isochron replicate serve` runs the server, the region has a key of its own there, and knows the server by its authority.
  */
 
-import { BusDeniedError } from '../../bus/errors.ts';
 import {
   connectJetStream,
   type JetStreamAccess,
@@ -113,24 +112,6 @@ export const publicServersOf = (caller: Given, about: RegionFile): string =>
     .map(withoutLogin)
     .join(',');
 
-const loginTries = 4;
-
-/**
- * The server of `isochron replicate serve` reloads whenever somebody joins or is invited. nats-server then refuses or cuts
- * off whoever is logging in at that moment, so one failure says nothing about the login.
- */
-export const despiteReloads = async <T>(
-  logIn: () => Promise<T>,
-  mayBeReload: (error: unknown) => boolean,
-): Promise<T> => {
-  for (let tries = 1; ; tries++)
-    try {
-      return await logIn();
-    } catch (error) {
-      if (tries === loginTries || !mayBeReload(error)) throw error;
-    }
-};
-
 export const accessOf = (caller: Given, about: Known, creds: string | undefined): JetStreamAccess => {
   const options = optionsOf(caller, about, creds);
   let isCluster = true;
@@ -139,9 +120,7 @@ export const accessOf = (caller: Given, about: Known, creds: string | undefined)
       return isCluster ? replicasOn(options) : 1;
     },
     open: async () => {
-      // A region tries a server that is away again by itself, but takes a refusal for its removal.
-      const mayBeReload = (error: unknown): boolean => about.authority !== undefined && error instanceof BusDeniedError;
-      const connection = await despiteReloads(() => connectJetStream(options), mayBeReload);
+      const connection = await connectJetStream(options);
       // One server may have several addresses.
       isCluster = connection.info?.cluster !== undefined;
       return connection;

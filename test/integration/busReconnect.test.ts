@@ -1,5 +1,5 @@
 /** The NATS bus when its server is away, comes back, changes, or is not what it seems. */
-import { createServer, type Server } from 'node:net';
+import { connect, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Bus, BusMessage, BusStatus } from '../../bus/bus.ts';
 import { connectNats, type NatsOptions } from '../../bus/nats.ts';
@@ -167,6 +167,24 @@ describe('a NATS bus and its server', () => {
     const known = statusOf(refused, 'connected');
     await server.up({ users: stranger.logins });
     await known;
+  });
+
+  it('whoever logs in while the server reloads gets in, although the server refuses that attempt', async () => {
+    const server = await startServer();
+    let attempts = 0;
+    const relay = createServer((socket) => {
+      const onward = connect(server.server.port, '127.0.0.1');
+      for (const end of [socket, onward]) end.on('error', () => undefined).on('close', () => onward.destroy());
+      onward.pipe(socket);
+      // The first login is still on its way when the server reloads, and the server ends that connection.
+      if (attempts++ > 0) socket.pipe(onward);
+      else socket.once('data', () => process.kill(server.server.pid, 'SIGHUP'));
+    });
+    await new Promise<void>((resolve) => relay.listen(0, '127.0.0.1', resolve));
+    fakes.push(relay);
+    const { port } = relay.address() as { port: number };
+    const bus = await start(server, 'operator', { servers: `nats://127.0.0.1:${port}` });
+    expect(bus.status().type).toBe('connected');
   });
 
   it('a login signs a nonce and nothing else', async () => {

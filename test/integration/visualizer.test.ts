@@ -53,6 +53,19 @@ it('shows every node, again after a reload, and asks no other machine for anythi
   await page.close();
 });
 
+it('logs in although the server refuses the first attempt, as it does while it reloads', async () => {
+  const page = await browser.newPage();
+  let attempts = 0;
+  await page.routeWebSocket(/nats$/, (socket) => {
+    const server = socket.connectToServer();
+    if (attempts++ === 0) socket.onMessage((text) => server.send(String(text).replace('"sig":"', '"sig":"AAAA')));
+  });
+  await page.goto(viewer);
+  await page.locator('tr[data-node]').first().waitFor();
+  expect(attempts).toBeGreaterThan(1);
+  await page.close();
+});
+
 /** Shows the election of whoever leads; a stronger validator that is back takes over after a while. */
 const showLeading = (page: Page): Promise<void> =>
   vi.waitFor(
@@ -196,7 +209,7 @@ it('removes a validator, whose share of the token key ends; the last one stays; 
   await page.locator('[data-member="validator-1"]').waitFor({ state: 'detached' });
   await expect.poll(share).not.toBe(before);
   const grant = () => cli.call('mat', 'grant', '9f3c51d07a2be84466d1c0aa');
-  await expect.poll(async () => (await grant()).code, { timeout: patienceMs }).toBe(0);
+  await expect.poll(grant, { timeout: patienceMs }).toMatchObject({ code: 0 });
 
   expect(await cli.call('membership', 'new-logins', '--yes')).toMatchObject({ code: 0 });
   await page.getByText('The cluster does not know this key').waitFor();

@@ -21,7 +21,7 @@ export interface Login {
   readonly seed: string;
 }
 
-type Link = 'up' | 'interrupted' | 'ended';
+export type PageLink = 'up' | 'interrupted' | 'ended';
 
 const askTimeoutDefaultMs = 5_000;
 const reconnectMs = 1_000;
@@ -47,7 +47,7 @@ export class PageBus {
    * @param onChange is told whenever the connection is interrupted, up again, or refused for good
    * @throws the error of the first connection
    */
-  static async connect(cluster: string, login: Login, onChange: (link: Link) => void): Promise<PageBus> {
+  static async connect(cluster: string, login: Login, onChange: (link: PageLink) => void): Promise<PageBus> {
     const { rights, seed } = login;
     const nc = await wsconnect({
       servers: `${location.origin.replace(/^http/, 'ws')}/nats`,
@@ -117,7 +117,7 @@ export class PageBus {
     return this.#nc.close();
   }
 
-  async #follow(onChange: (link: Link) => void): Promise<void> {
+  async #follow(onChange: (link: PageLink) => void): Promise<void> {
     for await (const { type } of this.#nc.status()) {
       if (type !== 'disconnect' && type !== 'reconnect') continue;
       this.#isUp = type === 'reconnect';

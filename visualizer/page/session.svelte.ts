@@ -1,7 +1,8 @@
 /** The page's login and its connection to the cluster. */
 import { noCluster } from '../../bus/findPrograms.ts';
+import { despiteReloads } from '../../bus/reloads.ts';
 import { errorText } from '../../protocol/errors.ts';
-import { type Login, PageBus } from './bus.ts';
+import { type Login, PageBus, type PageLink } from './bus.ts';
 import { ClusterSource } from './clusterSource.ts';
 import { ClusterWatch } from './overview/clusterWatch.svelte.ts';
 
@@ -36,19 +37,20 @@ export class Session {
     void this.#ask();
   }
 
-  /** Connects, in place of an earlier login. A refused login is not tried again. */
+  /** Connects, in place of an earlier login. A login that the servers go on refusing is given up. */
   async logIn(login: Login): Promise<void> {
     const attempt = ++this.#attempt;
     const { cluster = null, server } = this.about ?? {};
     if (cluster === null && server === undefined) return;
     this.trouble = '';
+    const onChange = (link: PageLink): void => {
+      if (attempt !== this.#attempt) return;
+      if (link !== 'up') this.connected?.watch.contact.broken();
+      // The cluster may be another one by now, which does not know the key.
+      if (link === 'ended') void this.logIn(login);
+    };
     try {
-      const bus = await PageBus.connect(cluster ?? noCluster, login, (link) => {
-        if (attempt !== this.#attempt) return;
-        if (link !== 'up') this.connected?.watch.contact.broken();
-        // The cluster may be another one by now, which does not know the key.
-        if (link === 'ended') void this.logIn(login);
-      });
+      const bus = await despiteReloads(() => PageBus.connect(cluster ?? noCluster, login, onChange), isRefusal);
       if (attempt !== this.#attempt) return void bus.close();
       this.#close();
       const watch = new ClusterWatch(bus, cluster !== null);
