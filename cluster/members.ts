@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { IsochronError } from '../protocol/errors.ts';
 import { envelopeSchema } from '../protocol/membership/envelope.ts';
 import { compareSnapshots } from '../protocol/membership/successor.ts';
+import { validatorsIn } from '../protocol/membership/types.ts';
 import { delay } from '../runtime/clock/timing.ts';
 import { callerName, type OperatorConnection } from './connect.ts';
 import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership } from './files/clusterFiles.ts';
@@ -106,7 +107,11 @@ export const replaceMembership = async (
   const { servers: routed } = files.config.nats;
   const stay = new Set(snapshot.members.map(({ natsKey }) => natsKey));
   const hasLeft = isCutOff || present.snapshot.members.some(({ natsKey }) => !stay.has(natsKey));
-  if (routed !== undefined && (hasLeft || hasNewSecret)) await delay(caller.clock, settledAfterMs(routed.length));
+  if (routed !== undefined && (hasLeft || hasNewSecret)) {
+    // Validators that came later have servers too, which are not in that list.
+    const count = Math.max(routed.length, validatorsIn(present.snapshot).length);
+    await delay(caller.clock, settledAfterMs(count));
+  }
   return { nodes: isCutOff ? await askAnew(caller, push, nodes) : nodes, hasHost, hasOldServer };
 };
 

@@ -331,7 +331,7 @@ const reloadAfterMs = 250;
 const renewRoutesAfterMs = 2_000;
 /** The others try a lost route again after a second. */
 const apartMs = 2_000;
-/** Long enough for both reloads of the server before. */
+/** From the turn of one server to that of the next: long enough to leave the routes out and take them back. */
 const turnMs = 2_500;
 
 /** A full disk gets room again now and then. */
@@ -345,7 +345,8 @@ export const settledAfterMs = (servers: number): number => reloadAfterMs + renew
 
 /**
  * When it is the turn of this server. The last one has none, as its routes are new when all others had their turn; nor
- * has a spare server of JetStream, to which nobody would connect again.
+ * has a spare server of JetStream (it has no logins), to which nobody would connect again. That of a validator that has
+ * left takes the last turn.
  */
 const turnOf = ({ routes, users }: ServerConfig): number | undefined => {
   const validators = users.filter(({ role }) => role === 'validator').map(({ name }) => name);
@@ -383,8 +384,8 @@ export class ServerReloads {
     this.#isApart = false;
     this.#config = next;
     this.#later(reloadAfterMs, () => {
-      this.#reload();
-      if (this.#isRouteStale) this.#later(renewRoutesAfterMs + (turn ?? 0) * turnMs, () => this.#renewRoutes());
+      if (this.#reload() && this.#isRouteStale)
+        this.#later(renewRoutesAfterMs + (turn ?? 0) * turnMs, () => this.#renewRoutes());
     });
   }
 
@@ -399,23 +400,24 @@ export class ServerReloads {
 
   #renewRoutes(): void {
     this.#isApart = true;
-    this.#reload();
+    if (!this.#reload()) return;
     this.#later(apartMs, () => {
-      this.#isRouteStale = false;
       this.#isApart = false;
-      this.#reload();
+      if (this.#reload()) this.#isRouteStale = false;
     });
   }
 
-  #reload(): void {
+  /** False when it has failed, for example on a full disk: then the whole change begins again later. */
+  #reload(): boolean {
     const config = this.#config;
-    if (config === undefined) return;
+    if (config === undefined) return true;
     const { routes } = config;
     const text = confText(
       routes && this.#isApart ? { ...config, routes: { ...routes, others: [], later: [] } } : config,
     );
-    if (text === this.#text) return;
-    if (this.#apply(text)) this.#text = text;
+    const isApplied = text === this.#text || this.#apply(text);
+    if (isApplied) this.#text = text;
     else this.#later(retryAfterMs, () => this.change(config));
+    return isApplied;
   }
 }

@@ -342,6 +342,21 @@ it('a configuration that finds no room on the disk is written once there is some
   expect(written).toEqual([false, false, true]);
 });
 
+it('the routes are renewed also when the disk had no room at first', async () => {
+  const clock = createVirtualClock();
+  const users = clusterLogins();
+  const routes = { server: 'validator-1', port: 6222, secret: '0'.repeat(64), others: ['127.0.0.1:6223'] };
+  const hasRoutes: boolean[] = [];
+  const reloads = new ServerReloads(clock, { cluster: 'lab', users, routes }, (text) => {
+    if (clock.elapsed() < 8_000) return false;
+    hasRoutes.push(text.includes('6223'));
+    return true;
+  });
+  reloads.change({ cluster: 'lab', users: users.slice(0, -1), routes });
+  await clock.advance(60_000);
+  expect(hasRoutes).toEqual([true, false, true]);
+});
+
 it('a server that has ended changes its file no more, because the next one has it', async () => {
   const clock = createVirtualClock();
   const users = clusterLogins();
