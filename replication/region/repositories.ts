@@ -3,7 +3,7 @@ import { utf8 } from '../../protocol/bytes.ts';
 import { type ChangeEvent, hashOf, pieceBytes } from '../messages/change.ts';
 import { isGitBranch, parentOf, pathFault, repositoryOf } from '../messages/paths.ts';
 import { losersOf } from '../messages/versions.ts';
-import { tryRead } from './disk.ts';
+import { type Disk, tryRead, type WantedFile } from './disk.ts';
 import { makeParents } from './keeping.ts';
 import type { FileRecord } from './records.ts';
 import type { Replica } from './replica.ts';
@@ -13,7 +13,7 @@ export interface BranchConflict {
   /** The folder of the repository, empty for the replicated folder itself; of a submodule, where git keeps it. */
   readonly repository: string;
   readonly branch: string;
-  /** The commits that do not stand: each is a branch of its own, unless somebody has deleted that. Git takes both as names. */
+  /** The commits that have lost, by a name that git takes: the branch that each has got, or its hash if somebody has deleted that. */
   readonly others: readonly { readonly region: string; readonly name: string }[];
 }
 
@@ -57,9 +57,24 @@ const isPackedHere = (known: FileRecord | undefined, list: Uint8Array): boolean 
   return !hashes.includes(hashOf(list));
 };
 
-/** Git removes the file of a branch after it has written the list, so a look may find the list a while before. */
-const isPrunedHere = (branch: FileRecord | undefined): boolean =>
-  branch?.disk !== undefined && branch.versions[0].file.kind !== 'deleted';
+/**
+ * Git removes the file of a branch after it has written the list, perhaps after the next look. It removes only a file that
+ * says the same as the list: whoever removes another one is deleting the repository.
+ */
+const isPrunedHere = (branch: FileRecord | undefined, text: Uint8Array): boolean =>
+  branch?.disk?.hash === hashOf(text) && branch.versions[0].file.kind !== 'deleted';
+
+/** False if it stays packed: a full disk, or `Fix` beside `fix` on a Mac, must not stop the rest of the folder. */
+const unpack = async (disk: Disk, wanted: WantedFile, text: Uint8Array, isStill: () => boolean): Promise<boolean> => {
+  try {
+    await disk.arrive(unpackedName, 0, text);
+    return isStill() && makeParents(disk, wanted.path) && disk.place(wanted, unpackedName, undefined) !== undefined;
+  } catch {
+    return false;
+  } finally {
+    disk.dropArrived(unpackedName);
+  }
+};
 
 /**
  * `git gc` moves branches from files of their own into one list, and of two lists only one can stand: the commits of whoever has
@@ -76,19 +91,16 @@ export const unpackBranches = async (
   if (list?.kind !== 'file' || list.size > pieceBytes || disk.isReadOnly) return [];
   const bytes = tryRead(() => disk.read(place, 0, list.size)) ?? new Uint8Array();
   const isNew = isPackedHere(records.file(place), bytes);
+  // Somebody may delete a branch meanwhile. A new commit that git has written stays.
+  const isCurrent = (): boolean => disk.look(place)?.stamp === list.stamp;
   const unpacked: string[] = [];
   for (const [, commit, name] of new TextDecoder().decode(bytes).matchAll(packedBranch)) {
-    const path = `${repository}/${name}`;
+    const [path, text] = [`${repository}/${name}`, utf8(`${commit}\n`)];
     if (pathFault(path) !== undefined || disk.isIgnored(path, false) || !disk.isGone(path)) continue;
-    if (!isNew && !isPrunedHere(records.file(path))) continue;
-    await disk.arrive(unpackedName, 0, utf8(`${commit}\n`));
-    // Somebody may have deleted the branch meanwhile. A new commit that git has written stays.
-    const isCurrent = disk.look(place)?.stamp === list.stamp;
+    if (!isNew && !isPrunedHere(records.file(path), text)) continue;
     const wanted = { path, modifiedMs: list.modifiedMs, isExecutable: false, stamp: undefined };
-    if (isCurrent && makeParents(disk, path) && disk.place(wanted, unpackedName, undefined) !== undefined)
-      unpacked.push(path);
-    disk.dropArrived(unpackedName);
-    if (!isCurrent) break;
+    if (await unpack(disk, wanted, text, isCurrent)) unpacked.push(path);
+    else if (!isCurrent()) break;
   }
   return unpacked;
 };

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import Database from 'libsql';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { temporaryDirectory } from '../../test/support/temporary.ts';
 import { treeOf } from '../../test/support/trees.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
@@ -281,6 +281,25 @@ it('a branch whose file git removes a while after it has written the list gets t
   rmSync(join(here, 'site/.git/refs/heads/main'));
   await exchangeAll();
   for (const folder of [here, there]) expect(treeOf(folder)['site/.git/refs/heads/main']).toBe(`${commit}\n`);
+});
+
+it('a branch of a repository that is being deleted does not go back to a commit that was packed long ago', async () => {
+  const { here, there, exchangeAll } = decidingPair();
+  write(here, 'site/.git/packed-refs', `${'1'.repeat(40)} refs/heads/main\n`);
+  write(here, 'site/.git/refs/heads/main', `${'2'.repeat(40)}\n`);
+  await exchangeAll();
+  rmSync(join(here, 'site/.git/refs'), { recursive: true });
+  await exchangeAll();
+  for (const folder of [here, there]) expect(readdirSync(join(folder, 'site/.git'))).toEqual(['packed-refs']);
+});
+
+it('a packed branch that finds no room for its file keeps nothing else from the others', async () => {
+  const { eu, here, there, exchangeAll } = decidingPair();
+  const list = `${'1'.repeat(40)} refs/heads/main\n`;
+  write(here, 'site/.git/packed-refs', list);
+  vi.spyOn(eu.site.disk!, 'arrive').mockRejectedValue(Object.assign(new Error('no room'), { code: 'ENOSPC' }));
+  await exchangeAll();
+  expect(treeOf(there)['site/.git/packed-refs']).toBe(list);
 });
 
 it.each(['lww', 'fork'] as const)('a repository keeps its branch under its name with %s', async (strategy) => {
