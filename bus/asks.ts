@@ -200,7 +200,7 @@ export class Asks {
     this.#deadlines.add({ timeoutMs, deadline: 0, expire: () => this.#answered.delete(n) });
   }
 
-  /** Later questions begin with the validator that has answered. */
+  /** Later questions begin with the validator that was asked last before the answer came: most likely it is from that one. */
   #prefer(name: string): void {
     const place = this.#validators.indexOf(name);
     if (place > 0) this.#validators = [...this.#validators.slice(place), ...this.#validators.slice(0, place)];

@@ -1,11 +1,12 @@
 /**
- * A nats-server reloads whenever somebody joins or leaves. It then refuses or cuts off whoever is logging in at that
- * moment, so one failure says nothing about the login.
+ * A nats-server reloads whenever somebody joins or leaves. It then refuses whoever is logging in at that moment, so
+ * one refusal says nothing about the login.
  */
 import { BusDeniedError } from './errors.ts';
 
 const loginTries = 4;
 
+/** @param mayBeReload by default a refusal; a connection that was cut looks like a server that is away */
 export const despiteReloads = async <T>(
   logIn: () => Promise<T>,
   mayBeReload = (error: unknown): boolean => error instanceof BusDeniedError,

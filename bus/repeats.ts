@@ -6,8 +6,9 @@
  * does no harm: of two issued tokens, one stays unused. Price: over a link that is slower than that, a few questions
  * are answered twice.
  *
- * The same happens once when the server says that nobody is ready. After a member has left, nats-server before 2.9.17 may
- * say so wrongly to every second question: it goes on choosing a route that it has closed.
+ * When the server says that nobody is ready, the validators are asked by name too, for one round. After a member has
+ * left, nats-server before 2.9.17 may say so wrongly to every second question: it goes on choosing a route that it
+ * has closed.
  */
 import type { VerbSpec } from '../protocol/declaration.ts';
 import { IsochronError } from '../protocol/errors.ts';
@@ -89,7 +90,7 @@ export class Repeats {
     const { deadlines, isRead, timeoutMs } = this.#options;
     const { length } = this.#round;
     const isRoundOver = this.#count >= length;
-    // A question that changes something makes work, so each validator gets it only once.
+    // A question that changes something makes work, so it goes round only once.
     if (isRoundOver && !isRead) return;
     const waitMs = isRoundOver ? repeatMs : Math.ceil(Math.min(nextMs, timeoutMs / (length + 1)));
     this.#next = { timeoutMs: waitMs, deadline: 0, expire: () => this.#ask() };

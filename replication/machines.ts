@@ -92,7 +92,8 @@ export const folderMachine = folder.createMachine({
       },
     },
     away: {
-      description: 'The folder is missing, or most of it: its disk may be unmounted. Nothing counts as deleted.',
+      description:
+        'The folder is missing or cannot be looked at: its disk may be unmounted. Nothing counts as deleted.',
       after: { awayDelay: 'present' },
       on: { 'operator.rescan': 'present' },
     },

@@ -4,9 +4,9 @@
  * A git repository travels as it was at one moment. Somebody may commit or pack while it is looked at, and references
  * of one moment with the objects of another are a broken repository. So what names objects is taken over all together,
  * once two looks in a row have seen the same; deletions wait for that, and objects do not. Everywhere objects come
- * first, then what names them, then `HEAD`, and deletions last, however long each takes. Deletions elsewhere wait for
- * what names objects too, as each commit writes that anew: a repository that was moved is there before its old place
- * is empty. Price: where somebody commits several times a second, the others get it in the next pause.
+ * first, then what names them, then `HEAD`, and deletions last, however long each takes. One busy repository holds
+ * back all deletions of a look, also those outside it: if it was moved, it must be whole in its new place before the old
+ * one is empty. Price: where somebody commits several times a second, the others get it in the next pause.
  */
 import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/define.ts';
@@ -72,7 +72,7 @@ export const scanAll = async (world: ActorWorld, site: FolderSite, signal: Abort
   await scan.folder('');
   await scan.missing('');
   await scan.end(true);
-  // It would have been found again.
+  // A file that this look has not refused anew can be read by now, or is gone.
   if (records.hasRefused) await tables.write(() => records.acceptBefore(unreadable, startMs));
 };
 
@@ -130,7 +130,7 @@ class Scan {
     if (seen?.kind === 'link' && this.#isCover(path)) return;
     const placed = placedStamps.get(path);
     const known = this.#references.get(path)?.stamp ?? replica.records.stampOf(path);
-    // Somebody has changed what does not count as written yet: the next look takes that over.
+    // This region has just written the file and not noted that yet, and somebody has changed it: the next look takes that over.
     if (placed !== undefined && placed !== (seen?.stamp ?? '')) this.#lookAgain(path);
     else if (placed === undefined && seen !== undefined && known !== seen.stamp) {
       // What was in a folder goes before the file that stands in its place.
@@ -171,7 +171,7 @@ class Scan {
    * were taken over.
    */
   async #takeRepositories(): Promise<boolean> {
-    let isWhole = true;
+    let areAllTaken = true;
     for (const repository of repositoriesOf([...this.#gone, ...this.#references.keys()])) {
       await this.missing(repository);
       await this.#lookAtRepository(repository);
@@ -180,9 +180,9 @@ class Scan {
       if (!this.#busy.has(repository)) await this.#takeReferences(repository);
       if (!this.#busy.has(repository)) continue;
       touch(this.#world, this.#site, repository);
-      isWhole = false;
+      areAllTaken = false;
     }
-    return isWhole;
+    return areAllTaken;
   }
 
   async #lookAtRepository(repository: string): Promise<void> {

@@ -8,6 +8,7 @@
  * - Any other write throws: whoever has asked for it gets the error, and an actor whose effect fails is restarted.
  * - Tables (tables.ts) undo a transaction that cannot be committed. After a failed sync its changes are rejected but may
  *   survive, and the file is opened anew before the next one.
+ * - Actors by key and jobs wait for room; test/holds.ts names the tests that show it.
  * - A file of a replicated folder that cannot be written is tried again (`#try` in replication/region/writing.ts).
  */
 import { IsochronError } from '../../protocol/errors.ts';
