@@ -105,6 +105,8 @@ export class KeyedActor implements DrainableActor {
     // On Node.js 20, a field that is added after a spread costs a hidden class for each object.
     const batch = Object.assign({}, encoded, { traces, events });
     const reply = (answers: readonly EventOutcome[], machine: KeyedMachine | undefined): BatchResult => {
+      // A duplicate batch activates the actor without starting its machine, and has taken the place of its wake-up.
+      if (this.#startTimer === undefined && machine?.needsStart) this.#scheduleStart(0);
       if (wantsResults !== true || machine === undefined) return { answers };
       if (fingerprint !== undefined && machine.record.isReused(sender, fingerprint)) return { answers, isReused: true };
       return { answers, results: resultsOf(machine, sender) };

@@ -102,8 +102,8 @@ export class KeyedMachine implements Runner, UnitHooks {
   /** Whether the machine has timers or tasks, but is not running and may start now. */
   get needsStart(): boolean {
     const { exists, done } = this.record;
-    const isDue = (exists || this.#consecutiveFailures > 0) && done === undefined && this.dueMs !== undefined;
-    return isDue && this.#instance === undefined && this.#recovery?.isWaiting !== true;
+    if (this.#instance !== undefined || this.#recovery?.isWaiting === true) return false;
+    return (exists || this.#consecutiveFailures > 0) && done === undefined && this.dueMs !== undefined;
   }
 
   /** Must be called once after loading, if the previous owner has crashed. */

@@ -1,6 +1,6 @@
 /** Interrupted tasks of keyed actors after crashes that they did not cause, in virtual time. */
 import { describe, expect, test } from 'vitest';
-import { setup } from 'xstate';
+import { createMachine, setup } from 'xstate';
 import { delay } from '../../../../runtime/clock/timing.ts';
 import { defineActor } from '../../../../runtime/core/define.ts';
 import { task } from '../../../../runtime/core/placeholder.ts';
@@ -56,6 +56,23 @@ const crash = async (kind: StorageKind, crashes: number) => {
 };
 
 describe.each(storageKinds)('on %s', (kind) => {
+  test('a timer fires on time although a repeated request has activated its actor', async () => {
+    const { clock, settle, start } = createDeployment(kind);
+    const states = { idle: { on: { go: 'waiting' } }, waiting: { after: { 60000: 'rung' } }, rung: {} };
+    const bell = defineActor({
+      name: 'bell',
+      durable: { version: 1 },
+      machine: createMachine({ initial: 'idle', states }),
+    });
+    const { system } = await start([keyed(bell, { idleMs: 30_000 })]);
+    const request = () => settle(system.actor(bell, 'a').request({ type: 'go' }, { id: 'once' }));
+    await request();
+    await clock.advance(50_000);
+    await request();
+    await clock.advance(11_000);
+    expect((await settle(system.peek(bell, 'a')))?.value).toBe('rung');
+  });
+
   test('after one crash, all interrupted tasks restart at once', async () => {
     expect((await crash(kind, 1)).running.size).toBe(keys.length);
   });
