@@ -75,6 +75,7 @@ export class LogShard {
     this.#records = new RecordStream(
       this.#recordStream,
       names.recordPrefix,
+      clock,
       coalesced(() => this.verify()),
     );
     this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeEntries);

@@ -8,7 +8,9 @@
  * A compare-and-set on an empty subject would not be safe, because the subject is empty again after a deletion, and a
  * stale write would bring the record back. A new record therefore starts as an empty placeholder, which readers ignore.
  */
+import type { BusClock } from '../../bus/bus.ts';
 import { BrokerError, isBrokerFailure, type MessageHeaders, type StoredMessage, type Stream } from '../broker.ts';
+import { rereadIfOutdated } from '../shared/deposedLeader.ts';
 import { inParallel } from '../shared/readAll.ts';
 
 export interface RecordVersion {
@@ -29,19 +31,23 @@ const empty = new Uint8Array();
 export class RecordStream {
   readonly #stream: Stream;
   readonly #prefix: string;
+  readonly #clock: BusClock;
   readonly #checkCurrent: () => Promise<unknown>;
   /** These are only hints: a wrong one makes the compare-and-set fail. */
   readonly #sequences = new Map<string, number>();
 
   /** @param checkCurrent rejects if the server lacks a checkpoint that it has acknowledged */
-  constructor(stream: Stream, prefix: string, checkCurrent: () => Promise<unknown>) {
+  constructor(stream: Stream, prefix: string, clock: BusClock, checkCurrent: () => Promise<unknown>) {
     this.#checkCurrent = checkCurrent;
+    this.#clock = clock;
     this.#stream = stream;
     this.#prefix = prefix;
   }
 
   async get(token: string): Promise<StoredMessage | undefined> {
-    const message = await this.#stream.last(this.#prefix + token);
+    const knownSeq = this.#sequences.get(token) ?? 0;
+    const read = () => this.#stream.last(this.#prefix + token);
+    const message = await rereadIfOutdated(this.#clock, read, (found) => (found?.seq ?? 0) < knownSeq);
     // The log would accept a change to an outdated record from a deposed leader or a stream that was rolled back.
     await this.#checkCurrent();
     this.#remember(token, message?.seq ?? 0);

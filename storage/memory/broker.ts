@@ -172,36 +172,37 @@ export class MemoryBroker implements Broker {
     );
   }
 
+  #manage<T>(operation: () => T, timeoutMs = requestTimeoutMs): Promise<T> {
+    return this.call(timeoutMs, (settle) => settle(captureVerdict(operation)));
+  }
+
   stream(name: string, timeoutMs = requestTimeoutMs): Stream {
     return new MemoryStream(this, name, timeoutMs);
   }
 
   createStream(config: StreamConfig, update = false): Promise<void> {
-    return this.call(openTimeoutMs, (settle) => settle(captureVerdict(() => this.server.create(config, update))));
+    return this.#manage(() => this.server.create(config, update), openTimeoutMs);
   }
 
   createBucket(name: string, { maxAgeMs, timeoutMs = openTimeoutMs }: BucketOptions = {}): Promise<void> {
     const config = { name: `KV_${name}`, subject: `$KV.${name}.>`, maxPerSubject: 1, ...(maxAgeMs && { maxAgeMs }) };
-    return this.call(timeoutMs, (settle) => settle({ value: this.server.create(config, false) }));
+    return this.#manage(() => this.server.create(config, false), timeoutMs);
   }
 
   async editSubjects(name: string, edit: (subjects: readonly string[]) => readonly string[]): Promise<boolean> {
-    const { server } = this;
-    const run = <T>(operation: () => T) =>
-      this.call<T>(requestTimeoutMs, (settle) => settle(captureVerdict(operation)));
-    const current = await run(() => server.log(name).subjects);
+    const current = await this.#manage(() => this.server.log(name).subjects);
     const subjects = edit(current);
     if (subjects.join(' ') === current.join(' ')) return false;
-    await run(() => server.setSubjects(name, subjects));
+    await this.#manage(() => this.server.setSubjects(name, subjects));
     return true;
   }
 
   deleteStream(name: string): Promise<void> {
-    return this.call(requestTimeoutMs, (settle) => settle({ value: void this.server.streams.delete(name) }));
+    return this.#manage(() => void this.server.streams.delete(name));
   }
 
   streamNames(): Promise<readonly string[]> {
-    return this.call(requestTimeoutMs, (settle) => settle({ value: [...this.server.streams.keys()] }));
+    return this.#manage(() => [...this.server.streams.keys()]);
   }
 
   publish(subject: string, data: Uint8Array): void {
@@ -277,7 +278,8 @@ class MemoryStream implements Stream {
       // An append is an ordinary request on its subject, so a missing stream looks like a missing subscriber.
       if (log === undefined || !log.subjects.some((filter) => matchesFilter(filter, message.subject)))
         return settle({ error: new BrokerError('unavailable', 'no stream accepted the message') });
-      if (server.faults.isFull) return settle({ error: new BrokerError('full', 'insufficient resources') });
+      if (!server.hasSpace(log, message.data.length))
+        return settle({ error: new BrokerError('full', 'insufficient resources') });
       const checked = captureVerdict(() => server.log(this.#name).check(message.subject, condition));
       if ('error' in checked) return settle(checked);
       const append = (): void => settle({ value: checked.value ?? log.append(message, condition.id) });
@@ -306,20 +308,25 @@ class MemoryStream implements Stream {
     });
   }
 
+  #read<T>(run: (log: StreamLog) => T): Promise<T> {
+    return this.#query(() => run(this.#broker.server.responder(this.#name)));
+  }
+
   get(seq: number): Promise<StoredMessage | undefined> {
-    return this.#query((log) => log.get(seq));
+    return this.#read((log) => log.get(seq));
   }
 
   last(subject: string): Promise<StoredMessage | undefined> {
-    return this.#query((log) => log.last(subject));
+    return this.#read((log) => log.last(subject));
   }
 
   next(after: number, filter: string): Promise<StoredMessage | undefined> {
-    return this.#query((log) => log.next(after, filter));
+    return this.#read((log) => log.next(after, filter));
   }
 
   state(filter?: string): Promise<StreamState> {
-    return this.#query((log) => log.state(filter));
+    const { faults } = this.#broker.server;
+    return this.#read((log) => ({ ...log.state(filter), maxBytes: log.config.maxBytes ?? faults.streamBytesMax }));
   }
 
   remove(seq: number): Promise<boolean> {

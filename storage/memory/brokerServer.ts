@@ -18,6 +18,10 @@ export interface BrokerFaults {
   followerLagMs: number;
   /** Every append fails with `full`. */
   isFull: boolean;
+  /** The account's storage limit. An append that would exceed it fails with `full`, so smaller ones may still succeed. */
+  accountBytesMax: number;
+  /** The size limit of every stream, as in an account that requires one. An append beyond it fails with `full`. */
+  streamBytesMax: number | undefined;
   /**
    * The time between checking `lastSubjectSeq` and overwriting the subject. On a replicated nats-server before 2.9.21,
    * all overwrites that arrive within that time succeed.
@@ -33,6 +37,8 @@ export const noFaults: Readonly<BrokerFaults> = {
   lateMs: 4_000,
   followerLagMs: 0,
   isFull: false,
+  accountBytesMax: Number.POSITIVE_INFINITY,
+  streamBytesMax: undefined,
   overwriteRaceMs: 0,
 };
 
@@ -52,6 +58,9 @@ export interface Subscriber {
 /** Carries a response from the side of the network on which it was sent back to the requester. */
 export type Reply = (data: Uint8Array, side: LinkState) => void;
 
+/** Both leaders of a stream reply to a read, and the client takes the first reply. */
+const deposedReplyRate = 0.5;
+
 export class MemoryBrokerServer implements ServerTime {
   readonly faults: BrokerFaults = { ...noFaults };
   readonly clock: Pick<BusClock, 'now' | 'elapsed' | 'after'>;
@@ -59,6 +68,9 @@ export class MemoryBrokerServer implements ServerTime {
   readonly streams = new Map<string, StreamLog>();
   /** The streams that are electing a leader. Their operations time out. */
   readonly leaderless = new Set<string>();
+  /** The outdated copies of leaders that have been replaced without knowing it yet. They still answer reads. */
+  readonly deposed = new Map<string, StreamLog>();
+  deposedReplies = 0;
   /** It must be set before any process starts. */
   shardCount: number | undefined;
   readonly #exactSubscribers = new Map<string, Set<Subscriber>>();
@@ -93,6 +105,27 @@ export class MemoryBrokerServer implements ServerTime {
     if (log === undefined) throw new BrokerError('missing', `the stream ${name} does not exist`);
     log.expire();
     return log;
+  }
+
+  /** Returns the copy whose reply to a read arrives first. @throws BrokerError `missing` */
+  responder(name: string): StreamLog {
+    const deposed = this.deposed.get(name);
+    if (deposed === undefined || !this.happens(deposedReplyRate)) return this.log(name);
+    this.deposedReplies++;
+    return deposed;
+  }
+
+  get usedBytes(): number {
+    let bytes = 0;
+    for (const log of this.streams.values()) bytes += log.bytes;
+    return bytes;
+  }
+
+  /** Like nats-server, this gives no credit for the message that an append would replace. */
+  hasSpace(log: StreamLog, bytes: number): boolean {
+    const { isFull, accountBytesMax, streamBytesMax = Number.POSITIVE_INFINITY } = this.faults;
+    if (isFull || log.bytes + bytes > streamBytesMax) return false;
+    return !Number.isFinite(accountBytesMax) || this.usedBytes + bytes <= accountBytesMax;
   }
 
   create(config: StreamConfig, update: boolean): void {

@@ -90,6 +90,10 @@ export class StreamLog {
     this.#time = time;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /** Returns the sequence number of an earlier message with the same id. @throws BrokerError if the append must fail */
   check(subject: string, { id, lastSeq, lastSubjectSeq }: AppendCondition): number | undefined {
     const { maxAgeMs = duplicateWindowMs, maxMessages = Number.POSITIVE_INFINITY, rejectsOverflow } = this.config;
@@ -177,6 +181,16 @@ export class StreamLog {
       .sort((a, b) => a.seq - b.seq);
   }
 
+  /** Returns a copy for reading, which later changes do not reach. */
+  snapshot(): StreamLog {
+    const copy = new StreamLog(this.config, this.#time);
+    for (const [seq, message] of this.#messages) copy.#messages.set(seq, message);
+    for (const [subject, messages] of this.#bySubject) copy.#bySubject.set(subject, messages);
+    copy.#lastSeq = this.#lastSeq;
+    copy.#bytes = this.#bytes;
+    return copy;
+  }
+
   /** Returns the stream as an old copy of the server's files would hold it. */
   copyUpTo(lastSeq: number): StreamLog {
     const copy = new StreamLog(this.config, this.#time);
@@ -197,7 +211,6 @@ export class StreamLog {
       lastSeq: this.#lastSeq,
       messages: this.#messages.size,
       bytes: this.#bytes,
-      maxBytes: this.config.maxBytes,
       subjectCount: this.#bySubject.size,
       subjects: Object.fromEntries(listed.map(([subject, { length }]) => [subject, length])),
     };

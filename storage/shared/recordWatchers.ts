@@ -8,6 +8,7 @@ import { sleep } from '../../bus/waiting.ts';
 import { compareBytes } from '../../protocol/bytes.ts';
 import type { Broker } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
+import { rereadIfOutdated } from './deposedLeader.ts';
 
 /** A write that has not appeared after this many reads was refused by the server. */
 const pollsMax = 10;
@@ -84,8 +85,14 @@ export class RecordWatchers {
     for (const watcher of this.#watchers) void this.#poll(watcher, 1);
   }
 
+  #read({ token, reportedVersion = 0 }: Watcher): Promise<RecordVersion | undefined> {
+    const { clock, read } = this.#options;
+    const isOutdated = (stored: RecordVersion | undefined) => stored !== undefined && stored.version < reportedVersion;
+    return rereadIfOutdated(clock, () => read(token, reportedVersion), isOutdated);
+  }
+
   async #poll(watcher: Watcher, polls: number): Promise<void> {
-    const { clock, read, reporter } = this.#options;
+    const { clock, reporter } = this.#options;
     const isWanted = (): boolean => this.#watchers.has(watcher);
     watcher.pollsLeft = Math.max(watcher.pollsLeft, polls);
     if (watcher.isPolling) return;
@@ -94,11 +101,7 @@ export class RecordWatchers {
       while (watcher.pollsLeft > 0 && isWanted()) {
         const { expected } = watcher;
         watcher.pollsLeft--;
-        const stored = await retry(() => read(watcher.token, watcher.reportedVersion ?? 0), {
-          clock,
-          isWanted,
-          report: [reporter, 'watch'],
-        });
+        const stored = await retry(() => this.#read(watcher), { clock, isWanted, report: [reporter, 'watch'] });
         if (stored !== undefined && stored.version !== watcher.reportedVersion && isWanted()) {
           watcher.reportedVersion = stored.version;
           watcher.onChange(stored.data);

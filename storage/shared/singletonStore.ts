@@ -22,6 +22,7 @@ import {
 } from '../broker.ts';
 import { retry } from '../retry.ts';
 import { Bucket, type BucketEntry, entryOf, escapeKeyPart } from './bucket.ts';
+import { rereadIfOutdated } from './deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { Lease } from './lease.ts';
 import { removeAll } from './readAll.ts';
@@ -360,7 +361,8 @@ export class SingletonStore {
    * record then tells which events it reflects.
    */
   async #resolveLastHandled(handled: number, entry: BucketEntry | undefined): Promise<number> {
-    const { firstSeq, lastSeq } = await this.#inbox.state();
+    const read = () => this.#inbox.state();
+    const { firstSeq, lastSeq } = await rereadIfOutdated(this.#options.clock, read, (state) => state.lastSeq < handled);
     if (entry === undefined || lastSeq >= handled) return Math.max(handled, firstSeq - 1);
     for (let seq = lastSeq; seq >= Math.max(1, firstSeq); seq--) {
       const event = await this.#inbox.get(seq);

@@ -17,6 +17,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { type Broker, BrokerError, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import { Bucket, escapeKeyPart } from './bucket.ts';
+import { stepDownMs } from './deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 
 export class StorageLostError extends IsochronError {
@@ -56,8 +57,6 @@ const saveIntervalMs = 5_000;
 const saveTimeoutMs = 5_000;
 /** A process that stops does not wait for an unreachable server. */
 const closeTimeoutMs = 500;
-/** A deposed leader may answer with an old position, but steps down within a heartbeat once it is reachable again. */
-const rereadDelayMs = 1_000;
 
 /** The marks of one definition. A source is the name of a stream, optionally followed by a space and one subject. */
 export class Watermarks {
@@ -145,7 +144,7 @@ export class Watermarks {
     if ((found ?? 0) < expected && !this.#losses.has(source)) {
       // This write shows the loss to other processes, and fails on the minority side of a network partition.
       await this.#save();
-      await sleep(clock, rereadDelayMs);
+      await sleep(clock, stepDownMs);
       found = await this.#fetchLastSeq(source);
       if (found === undefined) await this.#confirmMissing(source);
     }

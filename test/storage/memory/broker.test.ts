@@ -24,6 +24,8 @@ test.each([
   [{ lostAckRate: 1 }, 'timeout', 1],
   [{ lateRate: 1, lateMs: 1_000_000 }, 'timeout', 1],
   [{ isFull: true }, 'full', 0],
+  [{ accountBytesMax: 0 }, 'full', 0],
+  [{ streamBytesMax: 0 }, 'full', 0],
 ])('with %o, an append fails with %s and stores %i messages', async (faults, failure, count) => {
   const { clock, server, append, stored } = await setUp();
   Object.assign(server.faults, faults);
@@ -41,6 +43,15 @@ test('a lagging follower serves a message that the leader has already replaced',
   const found: number[] = [];
   await settled(stream.scan({ from: 1 }, ({ seq }) => found.push(seq)));
   expect([found, (await settled(stream.last('log')))?.seq]).toEqual([[1], 2]);
+});
+
+test('a deposed leader answers some reads with outdated data', async () => {
+  const { server, stream, append, settled } = await setUp();
+  await append();
+  server.deposed.set('log', server.log('log').snapshot());
+  await append();
+  const replies = await settled(Promise.all(Array.from({ length: 20 }, () => stream.last('log'))));
+  expect(new Set(replies.map((reply) => reply?.seq))).toEqual(new Set([1, 2]));
 });
 
 test('the minority side receives only its own messages, and cannot reach streams', async () => {

@@ -66,6 +66,8 @@ interface Payment {
   readonly number: number;
 }
 
+const position = ({ context }: { readonly context: Account }): number => context.entries;
+
 export const account = defineActor({
   name: 'account',
   durable: { version: 1, index: ['entries'] },
@@ -106,6 +108,7 @@ export const account = defineActor({
       held: { after: { [holdMs]: { target: 'open', actions: 'fireTimer' } } },
     },
   }),
+  replies: { deposit: position, transfer: position, hold: position, report: position },
   effects: (world, key = '') => ({
     pay: ({ to, amount, number }: Payment): void => {
       const id = creditId(key, number);

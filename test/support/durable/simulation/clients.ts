@@ -9,6 +9,8 @@ export interface Sent {
   readonly to: string;
   readonly event: AccountEvent | { readonly type: 'audit'; readonly id: string };
   acknowledgedMs?: number;
+  /** The reply to each attempt of a request, which is the event's position in the journal. */
+  readonly replies?: number[];
 }
 
 /** `snapshot` is served from the owner's memory for this long after its last confirmed write, plus the reply's latency. */
@@ -44,8 +46,8 @@ export class Clients {
   /** Starts one random operation. */
   act(): void {
     const operations = [
-      () => this.#request(),
-      () => this.#request(),
+      () => this.#requestBurst(),
+      () => this.#requestBurst(),
       () => this.#sendBurst(),
       () => this.#sendBurst(),
       () => this.#read(),
@@ -99,14 +101,25 @@ export class Clients {
     sent.acknowledgedMs ??= this.#environment.clock.elapsed();
   }
 
-  async #request(): Promise<void> {
+  /** Makes a few requests to one actor at once, so that they share batches and commits. */
+  #requestBurst(): void {
+    const to = this.pick(accountKeys);
+    for (let count = this.pick([1, 1, 1, 4]); count > 0; count--) void this.#request(to);
+  }
+
+  async #request(to: string): Promise<void> {
     const event = this.#newEvent(`request:${++this.#count}:1`);
-    const sent = this.#record({ to: this.pick(accountKeys), event });
-    await this.#untilDone(async (system) => {
-      const { outcome, reason } = await system.actor(account, sent.to).request(event, { id: event.id });
-      if (outcome === 'handled') this.#acknowledged(sent);
-      return outcome === 'handled' || reason === 'deadly';
-    });
+    const sent = this.#record({ to, event, replies: [] });
+    const attempt = async (system: ActorSystem): Promise<boolean> => {
+      const result = await system.actor(account, to).request(event, { id: event.id });
+      if (result.outcome !== 'handled') return result.reason === 'deadly';
+      this.#acknowledged(sent);
+      sent.replies?.push(Number(result.reply));
+      return true;
+    };
+    // Some clients repeat a request that has not failed, as a proxy or an impatient user does.
+    const isRepeated = this.#environment.random.fraction() < 0.2;
+    await Promise.all(Array.from({ length: isRepeated ? 2 : 1 }, () => this.#untilDone(attempt)));
   }
 
   /** Sends a few events to one actor without waiting in between, and never retries them. */
@@ -136,7 +149,7 @@ export class Clients {
 
   /** `peek` and `keys` must reflect every event that was acknowledged before they began. */
   async #read(): Promise<void> {
-    const { clock, violated, damagedStreams } = this.#environment;
+    const { clock, violated, damagedStreams, server } = this.#environment;
     const key = this.pick(accountKeys);
     const how = this.pick(['snapshot', 'snapshot', 'snapshot', 'peek', 'peek', 'keys'] as const);
     const beforeMs = clock.elapsed() - (how === 'snapshot' ? snapshotStalenessMs : 0);
@@ -145,12 +158,15 @@ export class Clients {
       .map(({ event }) => event.id);
     // `peek` is a single read, which cannot tell that a stream was rolled back.
     let isExcused = how === 'peek' && damagedStreams.size > 0;
+    const { deposedReplies } = server;
     const isCurrent = await this.#inProcess(async (system) => {
       if (how === 'keys') return ((await entriesByKey(system))[key] ?? 0) >= required.length;
       const view = await (how === 'peek' ? system.peek(account, key) : system.actor(account, key).snapshot());
       return required.every((id) => view?.context.journal.includes(id));
     });
     isExcused ||= how === 'peek' && damagedStreams.size > 0;
+    // Only the owner can recognise the reply of a deposed leader.
+    isExcused ||= how !== 'snapshot' && server.deposedReplies > deposedReplies;
     if (isCurrent === false && !isExcused) violated(`${how} of ${key} missed an acknowledged event`);
   }
 }

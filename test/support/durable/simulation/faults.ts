@@ -2,6 +2,7 @@
 import { pairOf } from '../../../../storage/commitLog/names.ts';
 import type { BrokerFaults } from '../../../../storage/memory/brokerServer.ts';
 import type { StreamLog } from '../../../../storage/memory/streamLog.ts';
+import { stepDownMs } from '../../../../storage/shared/deposedLeader.ts';
 import { shardNumbersOf } from '../../../../storage/shared/layout.ts';
 import type { BankProcess, Environment } from './process.ts';
 
@@ -55,6 +56,39 @@ const failover: Fault = (target, forMs, environment) => {
   target.link = 'minority';
   environment.clock.after(leaveMs, () => onLink('down')(target, Math.min(forMs, reconnectMs), environment));
   election(target, forMs, environment);
+};
+
+const holdsRecords = (stream: string): boolean => /-keyed-|-records-/.test(stream);
+
+/**
+ * One server is cut off and replaced as the leader of its streams. When it returns, it briefly answers reads again. A new
+ * owner cannot recognise an outdated record (docs/guarantees.md), so a takeover ends the fault for the record streams.
+ */
+const deposedLeader: Fault = (_target, forMs, { server, clock, random, cutOffLeaders, onTakeover }) => {
+  const returnMs = Math.max(0, forMs - stepDownMs);
+  for (const [name, log] of server.streams) {
+    if (random.fraction() > 1 / 2 || cutOffLeaders.has(name)) continue;
+    const outdated = log.snapshot();
+    const stepDown = (): void => {
+      if (cutOffLeaders.get(name) !== outdated) return;
+      cutOffLeaders.delete(name);
+      server.deposed.delete(name);
+    };
+    cutOffLeaders.set(name, outdated);
+    if (holdsRecords(name)) onTakeover.push(stepDown);
+    server.leaderless.add(name);
+    clock.after(Math.min(returnMs, failoverMs) * random.fraction(), () => server.leaderless.delete(name));
+    clock.after(returnMs, () => cutOffLeaders.get(name) === outdated && server.deposed.set(name, outdated));
+    clock.after(forMs, stepDown);
+  }
+};
+
+const freeBytesMax = 8_000;
+
+/** The account is almost full, so the server refuses large writes, and accepts small ones such as claims. */
+const accountLimit: Fault = (target, forMs, environment) => {
+  const limitOf = (fraction: number): number => environment.server.usedBytes + freeBytesMax * fraction ** 2;
+  onServer('accountBytesMax', limitOf)(target, forMs, environment);
 };
 
 /** Returns the saved watermarks as pairs of a source and a sequence number. */
@@ -125,7 +159,9 @@ export const faults: Readonly<Record<string, Fault>> = {
   election,
   serverReplaced,
   failover,
+  deposedLeader,
   deletedStream: onStream(savedMarks, () => undefined),
   rolledBackStream: onStream(fullyMarked, (log, mark) => log.copyUpTo(Math.floor(mark / 2))),
   fullStore: onServer('isFull', () => true),
+  accountLimit,
 };

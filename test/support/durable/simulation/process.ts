@@ -6,6 +6,7 @@ import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import type { Log } from '../../../../runtime/world/world.ts';
 import type { MemoryBroker } from '../../../../storage/memory/broker.ts';
 import type { BrokerFaults, LinkState } from '../../../../storage/memory/brokerServer.ts';
+import type { StreamLog } from '../../../../storage/memory/streamLog.ts';
 import type { memoryNetwork } from '../memoryBroker.ts';
 import { type Account, account, bankTree, watchedKey } from './bank.ts';
 
@@ -15,6 +16,10 @@ export interface Environment extends ReturnType<typeof memoryNetwork> {
   readonly idleMs: number;
   /** The streams that are deleted or rolled back right now. */
   readonly damagedStreams: Set<string>;
+  /** The copies of the stream leaders that have been cut off and have not stepped down yet. */
+  readonly cutOffLeaders: Map<string, StreamLog>;
+  /** These functions are called once, when a process next acquires a shard or a lease. */
+  readonly onTakeover: (() => void)[];
   readonly onJobRun: (id: string) => string;
   readonly trace: (...words: readonly unknown[]) => void;
   readonly violated: (message: string) => void;
@@ -82,10 +87,11 @@ export class BankProcess {
   }
 
   #logOf(name: string, hasEnded: () => boolean): Log {
-    const { trace, violated } = this.#environment;
+    const { trace, violated, onTakeover } = this.#environment;
     const write = (event: string, fields: object = {}): void => {
       if (hasEnded()) return;
       trace(name, event, fields);
+      if ('change' in fields && fields.change === 'acquired') for (const call of onTakeover.splice(0)) call();
       if (event === 'actor_crashed') violated(`an actor crashed in ${name}: ${JSON.stringify(fields)}`);
     };
     return { ...silentLog, info: write, warn: write, error: write };

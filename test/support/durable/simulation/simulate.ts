@@ -36,6 +36,9 @@ const pollMs = 500;
  * empty shards are claimed, and makes actors share commits and checkpoints.
  */
 const allShardsShare = 1 / 20;
+/** The share of runs whose streams have a size limit. It shortens the commit logs, so checkpoints follow most commits. */
+const sizeLimitShare = 1 / 3;
+const streamBytesMax = 256_000;
 
 export interface SimulationResult {
   readonly violations: readonly string[];
@@ -55,6 +58,7 @@ class Simulation {
   constructor(seed: number, onTrace: ((line: string) => void) | undefined) {
     const network = memoryNetwork(seed);
     const { clock, random } = network;
+    if (random.fraction() < sizeLimitShare) network.server.faults.streamBytesMax = streamBytesMax;
     const text = (word: unknown): string => (typeof word === 'string' ? word : JSON.stringify(word));
     this.#environment = {
       ...network,
@@ -62,6 +66,8 @@ class Simulation {
       // With a short idle time, timers and outboxes must survive passivation.
       idleMs: random.fraction() < 0.5 ? 1_000 : 30_000,
       damagedStreams: new Set(),
+      cutOffLeaders: new Map(),
+      onTakeover: [],
       onJobRun: (id) => `${id} run ${this.#jobRuns.set(id, (this.#jobRuns.get(id) ?? 0) + 1).get(id)}`,
       trace: (...words) => onTrace?.(`${clock.elapsed().toFixed(0)} ${words.map(text).join(' ')}`),
       violated: (message) => this.#violations.push(`at ${clock.elapsed().toFixed(0)} ms: ${message}`),
@@ -214,6 +220,9 @@ class Simulation {
       for (const id of journal)
         if (sent.get(id)?.event.type === 'report' && !this.#jobRuns.has(id)) violated(`the job ${id} never ran`);
     }
+    for (const [id, { to, replies = [] }] of sent)
+      for (const reply of replies)
+        if (accounts.get(to)?.journal[reply - 1] !== id) violated(`${id} received the reply to another event`);
     for (const [id, results] of jobResults) {
       results.add(await system.pool(statement).run(id, { id }));
       if (results.size > 1) violated(`the job ${id} has several results: ${[...results]}`);
