@@ -121,21 +121,27 @@ const resolveSchedules = (time: CalendarTime | TimesIn<AnyState>, state: AnyStat
 const isSameSchedule = (a: EventSchedule, b: EventSchedule): boolean =>
   a.type === b.type && a.at === b.at && a.timeZone === b.timeZone;
 
-const nextDueMs = (wait: PendingSchedule, nowMs: number): number | undefined =>
-  nextOccurrenceAfter(wait, wait.sinceMs > nowMs + clockAheadMaxMs ? nowMs : wait.sinceMs);
+/** Returns `Infinity` if the schedule has no further occurrence. */
+const nextDueMs = (wait: PendingSchedule, nowMs: number): number =>
+  nextOccurrenceAfter(wait, wait.sinceMs > nowMs + clockAheadMaxMs ? nowMs : wait.sinceMs) ?? Number.POSITIVE_INFINITY;
 
-/** Returns the earliest due time, or `Infinity` if there is none. */
+const isDue = (wait: PendingSchedule, nowMs: number): boolean => nextDueMs(wait, nowMs) <= nowMs;
+
 const earliestDueMs = (waits: readonly PendingSchedule[], nowMs: number): number =>
-  Math.min(...waits.map((wait) => nextDueMs(wait, nowMs) ?? Number.POSITIVE_INFINITY));
+  Math.min(...waits.map((wait) => nextDueMs(wait, nowMs)));
 
 const lastSentKey = (id: string): string => `actor.${id}.every`;
 const pendingSchedulesKey = (id: string): string => `actor.${id}.times`;
 
+const readStored = (store: Pick<Store, 'get'>, id: string) => ({
+  lastSent: (store.get(lastSentKey(id)) ?? {}) as Readonly<Record<string, number>>,
+  computed: (store.get(pendingSchedulesKey(id)) ?? []) as readonly PendingSchedule[],
+});
+
 const readPendingSchedules = (times: Times, store: Pick<Store, 'get'>, id: string): readonly PendingSchedule[] => {
-  const lastSent = (store.get(lastSentKey(id)) ?? {}) as Readonly<Record<string, number>>;
-  const own = (store.get(pendingSchedulesKey(id)) ?? []) as readonly PendingSchedule[];
+  const { lastSent, computed } = readStored(store, id);
   return Object.entries(times).flatMap(([type, time = '']) => {
-    if (typeof time === 'function') return own.filter((wait) => wait.type === type);
+    if (typeof time === 'function') return computed.filter((wait) => wait.type === type);
     const sinceMs = lastSent[type];
     // This schedule may be new in the definition.
     return sinceMs === undefined ? [] : { type, ...toZonedSchedule(time), sinceMs };
@@ -160,7 +166,7 @@ export const dueScheduledEvent = (
   id: string,
   nowMs: number,
 ): AnyEventObject | undefined => {
-  const wait = readPendingSchedules(times, store, id).find((one) => earliestDueMs([one], nowMs) <= nowMs);
+  const wait = readPendingSchedules(times, store, id).find((one) => isDue(one, nowMs));
   return wait && { type: wait.type };
 };
 
@@ -171,15 +177,11 @@ export const skipScheduledEvent = (
   type: string,
   nowMs: number,
 ): void => {
-  const lastSent = (store.get(lastSentKey(id)) ?? {}) as Readonly<Record<string, number>>;
-  const own = (store.get(pendingSchedulesKey(id)) ?? []) as readonly PendingSchedule[];
+  const { lastSent, computed } = readStored(store, id);
   if (lastSent[type] !== undefined) store.put(lastSentKey(id), { ...lastSent, [type]: nowMs });
-  const isPast = (wait: PendingSchedule): boolean => wait.type === type && earliestDueMs([wait], nowMs) <= nowMs;
-  if (own.some(isPast))
-    store.put(
-      pendingSchedulesKey(id),
-      own.map((wait) => (isPast(wait) ? { ...wait, sinceMs: nowMs } : wait)),
-    );
+  const isPast = (wait: PendingSchedule): boolean => wait.type === type && isDue(wait, nowMs);
+  const skipped = computed.map((wait) => (isPast(wait) ? { ...wait, sinceMs: nowMs } : wait));
+  if (computed.some(isPast)) store.put(pendingSchedulesKey(id), skipped);
 };
 
 /**
@@ -242,7 +244,7 @@ export class ScheduleRunner {
   look(): void {
     const nowMs = this.#clock.now();
     const waits = this.#computePending(nowMs);
-    const due = waits.filter((wait) => (nextDueMs(wait, nowMs) ?? Number.POSITIVE_INFINITY) <= nowMs);
+    const due = waits.filter((wait) => isDue(wait, nowMs));
     if (due.length > 0) {
       this.#pending = waits.map((wait) => (due.includes(wait) ? { ...wait, sinceMs: nowMs } : wait));
       this.#isSending = true;
@@ -301,9 +303,7 @@ export class ScheduleRunner {
     this.#put(lastSentKey(id), lastSent, {});
     if (!this.#dependsOnState) return;
     // Times of events that only another version of the definition knows are preserved, in case that version returns.
-    const others = ((this.#store.get(pendingSchedulesKey(id)) ?? []) as readonly PendingSchedule[]).filter(
-      (wait) => !isOwn(wait),
-    );
+    const others = readStored(this.#store, id).computed.filter((wait) => !isOwn(wait));
     this.#put(pendingSchedulesKey(id), [...others, ...waits.filter(isOwn)], []);
   }
 
@@ -319,6 +319,6 @@ export class ScheduleRunner {
 }
 
 const toScheduledEvent = (wait: PendingSchedule, nowMs: number): Parameters<SendScheduled>[0] => {
-  const atMs = nextDueMs(wait, nowMs) ?? nowMs;
+  const atMs = nextDueMs(wait, nowMs);
   return { type: wait.type, atMs, lateMs: Math.floor(nowMs - lastPassedOccurrence(wait, atMs, nowMs)) };
 };

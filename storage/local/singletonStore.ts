@@ -10,6 +10,9 @@ type Entries = Readonly<Record<string, Uint8Array>>;
 /** A backup from NATS does not know the name of the process, so it is restored under this one. */
 const unknownProcessName = '';
 
+/** @param id `<process>/<name>` */
+export const singletonNameOf = (id: string): string => id.slice(id.indexOf('/') + 1);
+
 export const isOwnKey = (id: string, key: string): boolean => key === `actor.${id}` || key.startsWith(`actor.${id}.`);
 
 export class LocalSingletonStore {
@@ -21,11 +24,10 @@ export class LocalSingletonStore {
   /** The entries as they are stored. An unchanged entry is the same object in the next record. */
   #written: Entries = {};
 
-  /** @param id `<process>/<name>` */
   constructor(store: Store, id: string) {
     this.#store = store;
     this.#id = id;
-    this.#name = id.slice(id.indexOf('/') + 1);
+    this.#name = singletonNameOf(id);
   }
 
   /** Reads the record, after adopting one that was restored from a backup without a process name. */

@@ -18,6 +18,8 @@ export interface ActorAddress {
 export const qualifiedName = (namespace: string, name: string): string =>
   namespace === '' ? name : `${namespace}=${name}`;
 
+export const withoutNamespace = (qualified: string): string => qualified.slice(qualified.indexOf('=') + 1);
+
 export const shardCount = 32;
 export const shardNumbers: readonly number[] = Array.from({ length: shardCount }, (_, number) => number);
 type Sharding = Pick<ActorAddress, 'shardCount'>;

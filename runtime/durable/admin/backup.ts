@@ -36,6 +36,9 @@ export class BackupInvalidError extends IsochronError {
   }
 }
 
+/** Whether the item is an actor's state, as opposed to its history or a dead letter. */
+export const isActor = ({ kind }: StoredItem): boolean => kind === 'record' || kind === 'singleton';
+
 /** Writes a backup and replaces the file atomically. Returns the number of actors in it. */
 export const writeActorBackup = async (
   file: string,
@@ -48,7 +51,7 @@ export const writeActorBackup = async (
   try {
     for await (const item of items) {
       lines++;
-      if (item.kind === 'record' || item.kind === 'singleton') actors++;
+      if (isActor(item)) actors++;
       text += `${JSON.stringify({ ...item, data: toBase64(item.data) })}\n`;
       if (text.length < writeBufferChars) continue;
       await handle.writeFile(text);
@@ -82,7 +85,7 @@ export const isBackup = async (file: string): Promise<boolean> => {
 /** @throws BackupInvalidError at the first damaged line, or at the end if the file is truncated */
 export async function* readBackup(file: string): AsyncGenerator<StoredItem> {
   let [number, end] = [0, -1];
-  for await (const line of readLines(file)) {
+  for await (const line of createInterface({ input: createReadStream(file), crlfDelay: Number.POSITIVE_INFINITY })) {
     const value = tryParseJson(line);
     number++;
     if (number === 1) {
@@ -103,9 +106,6 @@ export async function* readBackup(file: string): AsyncGenerator<StoredItem> {
   }
   if (end !== number - 2) throw new BackupInvalidError(file, number, 'the rest of the file is missing');
 }
-
-const readLines = (file: string) =>
-  createInterface({ input: createReadStream(file), crlfDelay: Number.POSITIVE_INFINITY });
 
 const tryParseJson = (line: string): unknown => {
   try {

@@ -1,5 +1,6 @@
 /** Checks before a deployment which stored keyed actors could not resume with the new definitions. */
 import type { StoredItem } from '../../../storage/actorStorage.ts';
+import { withoutNamespace } from '../../../storage/shared/layout.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { findIncompatibility } from '../keyed/storedActor.ts';
 import { keyOf } from '../record.ts';
@@ -37,7 +38,7 @@ export const checkStoredActors = async (
   const unknown = new Set<string>();
   for await (const { kind, actor, name, data } of items) {
     if (kind !== 'record') continue;
-    const own = actor.slice(actor.indexOf('=') + 1);
+    const own = withoutNamespace(actor);
     const [definition, services] = [byName.get(own), found.get(own)];
     if (definition === undefined || services === undefined) {
       unknown.add(own);

@@ -2,12 +2,10 @@
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
 import { findUnmigrated, type MigratedCounts, migrate } from '../../../storage/commitLog/migration.ts';
 import { namespaceOf } from '../../../storage/commitLog/names.ts';
-import { openBroker } from '../../../storage/jetstream/broker.ts';
-import { SharedJetStream } from '../../../storage/jetstream/connection.ts';
 import { findRunningActors } from '../../../storage/shared/storedItems.ts';
 import type { Clock } from '../../world/world.ts';
 import { ActorsRunningError } from './restoreRecords.ts';
-import type { ServerOptions } from './stores.ts';
+import { openServer, type ServerOptions } from './stores.ts';
 
 export interface MigrateOptions {
   readonly server: string;
@@ -21,9 +19,8 @@ export interface MigrateOptions {
 /** @throws ActorsRunningError before anything is changed, or the errors of `migrate` */
 export const migrateLayout = async (options: MigrateOptions): Promise<void> => {
   const { server, login, namespace, clock, onMigrated } = options;
-  const jetStream = new SharedJetStream({ ...login, servers: server, node: 'migrate', waitsForServer: false }, clock);
+  const { broker, close } = await openServer(server, login, 'migrate', clock);
   try {
-    const broker = await openBroker(jetStream, clock);
     const addresses = (await findUnmigrated(broker, standaloneClusterName))
       .filter((name) => namespace === undefined || namespaceOf(name) === namespace)
       .map((name) => ({ cluster: standaloneClusterName, name }));
@@ -31,6 +28,6 @@ export const migrateLayout = async (options: MigrateOptions): Promise<void> => {
     if (running !== undefined) throw new ActorsRunningError(server, running);
     for (const address of addresses) onMigrated(address.name, await migrate({ broker, address, clock }));
   } finally {
-    jetStream.close();
+    close();
   }
 };

@@ -11,6 +11,7 @@ import { toHex } from '../../../protocol/bytes.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type {
   ActorStorage,
+  Placement,
   PlacementListener,
   SingletonItem,
   StorageObserver,
@@ -18,13 +19,11 @@ import type {
 } from '../../../storage/actorStorage.ts';
 import type { Broker } from '../../../storage/broker.ts';
 import { checksumBytes, decodeEntry, encodeEntry } from '../../../storage/entries.ts';
-import { openBroker } from '../../../storage/jetstream/broker.ts';
-import { SharedJetStream } from '../../../storage/jetstream/connection.ts';
 import { createLocalActorStorage } from '../../../storage/local/actorStorage.ts';
 import { LocalSingletonStore } from '../../../storage/local/singletonStore.ts';
 import { createSharedActorStorage } from '../../../storage/shared/actorStorage.ts';
 import { Bucket } from '../../../storage/shared/bucket.ts';
-import { actorsBucket } from '../../../storage/shared/layout.ts';
+import { actorsBucket, withoutNamespace } from '../../../storage/shared/layout.ts';
 import { findDataLosses } from '../../../storage/shared/losses.ts';
 import { SingletonStore, stateKey } from '../../../storage/shared/singletonStore.ts';
 import { findRunningActors } from '../../../storage/shared/storedItems.ts';
@@ -35,7 +34,8 @@ import type { Clock, Random } from '../../world/world.ts';
 import { outboxSuffix } from '../activation/actorRecord.ts';
 import { type KeyedRecord, keyOf } from '../record.ts';
 import { parseOrigins, toActorRecord, toSingletonRecord } from '../singleton/sharedSingleton.ts';
-import type { ServerOptions } from './stores.ts';
+import { isActor } from './backup.ts';
+import { isServerUrl, openServer, type ServerOptions } from './stores.ts';
 
 export interface RestoreSettings {
   /** The server URL, or the path of a database. */
@@ -83,15 +83,16 @@ interface RestoreTarget {
   close(): void;
 }
 
+const ignore = (): void => {};
 /** Failures that outlast their retries reach the caller as errors. */
-const noopStorageObserver: StorageObserver = { failed: () => {}, succeeded: () => {}, ownershipChanged: () => {} };
+const noopStorageObserver: StorageObserver = { failed: ignore, succeeded: ignore, ownershipChanged: ignore };
 /** The restore owns partitions like any other process, but activates no actor. */
 const noopPlacementListener: PlacementListener = {
-  acquired: () => {},
+  acquired: ignore,
   releasing: async () => {},
-  lost: () => {},
-  paused: () => {},
-  resumed: () => {},
+  lost: ignore,
+  paused: ignore,
+  resumed: ignore,
   requested: (_partition, _request, respond) => respond(),
 };
 
@@ -100,7 +101,7 @@ export const restoreItems = async (items: () => AsyncIterable<StoredItem>, to: R
   const kinds = new Map<string, Set<StoredItem['kind']>>();
   // The whole file is validated before anything is written.
   for await (const { actor, kind } of items()) kinds.set(actor, (kinds.get(actor) ?? new Set()).add(kind));
-  const target = /^(?:nats|tls|wss?):\/\//i.test(to.place) ? await openServerTarget(to) : openDatabaseTarget(to);
+  const target = isServerUrl(to.place) ? await openServerTarget(to) : openDatabaseTarget(to);
   const restore = new Restore(target, to);
   try {
     await target.checkStopped([...kinds.keys()]);
@@ -119,7 +120,7 @@ class Restore {
   readonly #target: RestoreTarget;
   readonly #settings: RestoreSettings;
   readonly #storages = new Map<string, ActorStorage>();
-  readonly #placements = new Map<string, Awaited<ReturnType<ActorStorage['join']>>>();
+  readonly #placements = new Map<string, Placement>();
 
   constructor(target: RestoreTarget, to: RestoreSettings) {
     this.#target = target;
@@ -151,17 +152,14 @@ class Restore {
   /** Omits histories and dead letters too, because they are in streams of their own and would be duplicated. */
   async *absent(items: AsyncIterable<StoredItem>): AsyncGenerator<StoredItem> {
     const exists = await this.#readExisting();
-    for await (const item of items)
-      if ((item.kind === 'record' || item.kind === 'singleton') && !(await exists(item))) yield item;
+    for await (const item of items) if (isActor(item) && !(await exists(item))) yield item;
   }
 
   async checkAbsent(items: AsyncIterable<StoredItem>): Promise<void> {
     const exists = await this.#readExisting();
     const existing: string[] = [];
-    for await (const item of items) {
-      if (item.kind === 'record' && (await exists(item))) existing.push(keyOf(item.name));
-      if (item.kind === 'singleton' && (await exists(item))) existing.push(item.actor);
-    }
+    for await (const item of items)
+      if (isActor(item) && (await exists(item))) existing.push(item.kind === 'record' ? keyOf(item.name) : item.actor);
     if (existing.length > 0) throw new ActorsExistError(this.#settings.place, existing);
   }
 
@@ -176,7 +174,7 @@ class Restore {
       else if (item.kind === 'singleton')
         await this.#target.writeSingleton(item, singletonEntries(item, id, await this.#target.hasSingleton(item)));
       else records.push(item);
-      if (item.kind === 'record' || item.kind === 'singleton') count++;
+      if (isActor(item)) count++;
       if (records.length < batchSize) continue;
       await Promise.all(records.map((record) => this.#commit(record)));
       records = [];
@@ -203,9 +201,6 @@ const waitFor = async <T>({ clock, place }: RestoreSettings, actor: string, find
   throw new ActorsRunningError(place, actor);
 };
 
-/** A database holds one service, so its names have no namespace. */
-const withoutNamespace = (actor: string): string => actor.slice(actor.indexOf('=') + 1);
-
 /**
  * Returns a singleton's entries, with the events of its inbox added to its own outbox. They are then delivered exactly once,
  * in either kind of storage.
@@ -229,6 +224,7 @@ const singletonEntries = (
   return { ...entries, [key]: encodeEntry(name, key, [...queued, ...outbox]) };
 };
 
+/** A database holds one service, so its names have no namespace. */
 const openDatabaseTarget = ({ place, clock, random }: RestoreSettings): RestoreTarget => {
   const store = openStore(place);
   return {
@@ -249,8 +245,8 @@ const openDatabaseTarget = ({ place, clock, random }: RestoreSettings): RestoreT
 
 const openServerTarget = async (to: RestoreSettings): Promise<RestoreTarget> => {
   const { place, clock, random } = to;
-  const jetStream = new SharedJetStream({ ...to.login, servers: place, node: 'restore', waitsForServer: false }, clock);
-  const broker = await openBroker(jetStream, clock);
+  const { broker, close } = await openServer(place, to.login, 'restore', clock);
+  const bucket = actorsBucket(standaloneClusterName);
   const addressOf = (name: string) => ({ cluster: standaloneClusterName, name });
   const history = { maxAgeMs: historyMs, updates: false };
   return {
@@ -270,14 +266,11 @@ const openServerTarget = async (to: RestoreSettings): Promise<RestoreTarget> => 
         observer: noopStorageObserver,
       }),
     hasSingleton: async ({ actor }) => {
-      await broker.createBucket(actorsBucket(standaloneClusterName));
-      return (
-        (await new Bucket(broker, actorsBucket(standaloneClusterName)).get(stateKey(addressOf(actor))))?.value !==
-        undefined
-      );
+      await broker.createBucket(bucket);
+      return (await new Bucket(broker, bucket).get(stateKey(addressOf(actor))))?.value !== undefined;
     },
     writeSingleton: ({ actor }, entries) => writeSharedSingleton(broker, to, actor, entries),
-    close: () => jetStream.close(),
+    close,
   };
 };
 
@@ -288,7 +281,6 @@ const writeSharedSingleton = async (
   entries: KeyedRecord['entries'],
 ) => {
   const { clock, random } = to;
-  const ignore = (): void => {};
   const store = await SingletonStore.open({
     broker,
     address: { cluster: standaloneClusterName, name: actor },

@@ -5,12 +5,19 @@
 import { existsSync } from 'node:fs';
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
-import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
-import { connectJetStream, type JetStreamOptions, type StreamOptions } from '../../../storage/jetstream/connection.ts';
+import type { Broker } from '../../../storage/broker.ts';
+import { JetStreamBroker, openBroker } from '../../../storage/jetstream/broker.ts';
+import {
+  connectJetStream,
+  type JetStreamOptions,
+  SharedJetStream,
+  type StreamOptions,
+} from '../../../storage/jetstream/connection.ts';
 import { readLocalItems } from '../../../storage/local/storedItems.ts';
 import { readSharedItems } from '../../../storage/shared/storedItems.ts';
 import { openStoreCopy } from '../../../storage/sqlite/copyStore.ts';
 import { createClock } from '../../clock/clock.ts';
+import type { Clock } from '../../world/world.ts';
 import { isBackup, readBackup } from './backup.ts';
 
 export interface ItemSource {
@@ -22,6 +29,17 @@ export const isServerUrl = (location: string): boolean => /^(?:nats|tls|wss?):\/
 
 /** The credentials, TLS settings and JetStream options for a server URL. */
 export type ServerOptions = Omit<JetStreamOptions, 'servers' | 'node'> & StreamOptions;
+
+/** Connects in order to write. New streams get the same replica count as those of an application. */
+export const openServer = async (
+  servers: string,
+  login: ServerOptions | undefined,
+  node: string,
+  clock: Clock,
+): Promise<{ readonly broker: Broker; readonly close: () => void }> => {
+  const jetStream = new SharedJetStream({ ...login, servers, node, waitsForServer: false }, clock);
+  return { broker: await openBroker(jetStream, clock), close: () => jetStream.close() };
+};
 
 /** @param location the server URL, or the path of a database or a backup */
 export const openItemSource = async (location: string, login: ServerOptions = {}): Promise<ItemSource> => {

@@ -7,7 +7,7 @@ import { toHex } from '../../../protocol/bytes.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { checksumBytes, valueBytesMax } from '../../../storage/entries.ts';
 import { LocalDeadLetterLog } from '../../../storage/local/deadLetterLog.ts';
-import { isOwnKey, LocalSingletonStore } from '../../../storage/local/singletonStore.ts';
+import { isOwnKey, LocalSingletonStore, singletonNameOf } from '../../../storage/local/singletonStore.ts';
 import { retry } from '../../../storage/retry.ts';
 import type { Store } from '../../../storage/store.ts';
 import { UnitStateError } from '../../core/errors.ts';
@@ -21,7 +21,7 @@ import { type DeadLetterSource, DeadLetterStore } from '../activation/deadLetter
 import type { EventOutcome } from '../activation/outcomes.ts';
 import { StorageMonitor } from '../openStorage.ts';
 import { RecordTooLargeError } from '../record.ts';
-import { SingletonActor, type SingletonSettings, singletonNameOf } from './singletonActor.ts';
+import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
 const idBytes = 12;
 /** A restart by the supervisor is no crash of the process, so all incarnations on one store share a process id. */
@@ -47,6 +47,7 @@ export class LocalSingleton implements Unit {
     const { site, definition, hooks } = settings;
     const { id, world } = site;
     const { store, clock, random } = world;
+    const name = singletonNameOf(id);
     this.id = id;
     this.#settings = settings;
     this.#store = new LocalSingletonStore(store, id);
@@ -61,13 +62,13 @@ export class LocalSingleton implements Unit {
       isHeld: true,
       followsCrash: false,
     };
-    const letters = new DeadLetterStore(new LocalDeadLetterLog(store, singletonNameOf(id)), world, definition.name);
+    const letters = new DeadLetterStore(new LocalDeadLetterLog(store, name), world, definition.name);
     this.deadLetters = { letters, definition, request: (_token, _key, event, sender) => this.#resend(event, sender) };
     this.#actor = new SingletonActor({
       ...settings,
       ownership,
       deadLetters: letters,
-      stored: { key: singletonNameOf(id), entries: this.#store.read(), senders: {} },
+      stored: { key: name, entries: this.#store.read(), senders: {} },
       write: (pending) => this.#write(pending),
       worldFor: (recordStore) => ({ store: routedStore(id, recordStore, store) }),
       onStarted: () => hooks.started(),
@@ -111,7 +112,8 @@ export class LocalSingleton implements Unit {
   /** Waits for the events that have been taken from the mailbox. An exit ends the wait too. */
   #waitForUncommitted(): Awaitable<unknown> {
     if (this.#uncommittedEvents.length === 0) return undefined;
-    return this.#actor.handle({ sender: this.#sender, number: ++this.#batchCount, events: [] }).catch(() => undefined);
+    // The empty batch is rejected only if the activation has ended, which `start` reports as this child's exit.
+    return this.#actor.handle(this.#batchOf()).catch(() => undefined);
   }
 
   watch(observer: Observer | undefined): void {
@@ -169,11 +171,12 @@ export class LocalSingleton implements Unit {
   }
 
   #resend(event: AnyEventObject, sender = this.#sender): Promise<EventOutcome> {
+    // If the activation ends first, the outcome is unknown and the dead letter stays.
     return this.#actor.handle({ sender, number: 1, events: [event] }).catch(() => 'away');
   }
 
-  #batchOf(event: AnyEventObject): Batch {
-    return { sender: this.#sender, number: ++this.#batchCount, events: [event] };
+  #batchOf(...events: AnyEventObject[]): Batch {
+    return { sender: this.#sender, number: ++this.#batchCount, events };
   }
 
   /** While the store fails, the machine keeps its state in memory, and nothing is acknowledged or sent. */

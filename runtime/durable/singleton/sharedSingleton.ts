@@ -7,6 +7,7 @@ import { encodeCbor } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Broker } from '../../../storage/broker.ts';
 import { decodeEntry, encodeEntry, entryFromCbor } from '../../../storage/entries.ts';
+import { singletonNameOf } from '../../../storage/local/singletonStore.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import type {
   InboxEvent,
@@ -30,7 +31,7 @@ import { type KeyedRecord, RecordTooLargeError, recordLimitOf } from '../record.
 import { readFinalView } from '../state/finished.ts';
 import type { PersistedState } from '../state/restore.ts';
 import { decodeState, decodeValue, encodeValue } from '../state/values.ts';
-import { SingletonActor, type SingletonSettings, singletonNameOf } from './singletonActor.ts';
+import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
 /** An inbox event is encoded like a store entry with this key. */
 const eventKey = 'event';
@@ -59,12 +60,15 @@ export class SharedSingleton implements Unit {
   finalView: MachineView | undefined;
   deadLetters: DeadLetterSource | undefined;
   readonly #settings: SingletonSettings;
+  readonly #name: string;
   readonly #capacity: number;
   readonly #monitor: StorageMonitor;
   /** It resolves with undefined if the storage could not be opened. */
   readonly #storageOpened = deferred<OpenedStorage | undefined>();
   readonly #firstView = deferred<MachineView>();
   readonly #emittedCursor: EmittedCursor;
+  /** The appends in progress, which `stop` waits for. */
+  readonly #pendingAppends = new Set<Promise<unknown>>();
   #site: ProgramContext;
   #storage: OpenedStorage | undefined;
   #actor: SingletonActor | undefined;
@@ -77,6 +81,7 @@ export class SharedSingleton implements Unit {
     const { site, definition } = settings;
     this.id = site.id;
     this.#settings = settings;
+    this.#name = singletonNameOf(site.id);
     this.#capacity = capacity;
     this.#emittedCursor = new EmittedCursor(site.world.clock.now());
     this.#site = site;
@@ -115,7 +120,7 @@ export class SharedSingleton implements Unit {
       broker,
       clock,
       cluster,
-      name: singletonNameOf(this.id),
+      name: this.#name,
       namespace: service?.namespace,
     });
     const log = await singletonDeadLetters(broker, { cluster, name }, clock);
@@ -161,7 +166,7 @@ export class SharedSingleton implements Unit {
 
   async #activate({ store, letters }: OpenedStorage, claim: SingletonClaim): Promise<ExitReason | undefined> {
     const site = this.#site;
-    const name = singletonNameOf(this.id);
+    const name = this.#name;
     const ending = new AbortController();
     let committed = claim.record;
     const commit = (record: SingletonRecord): Promise<void> =>
@@ -238,7 +243,7 @@ export class SharedSingleton implements Unit {
   async #releaseAndExit(reason: ExitReason): Promise<void> {
     this.#exitReason = reason;
     this.#storage?.letters.close();
-    await Promise.all([...this.#pendingAppends]);
+    await Promise.all(this.#pendingAppends);
     await this.#storage?.store.close();
     this.#settings.hooks.exited(reason);
   }
@@ -250,23 +255,24 @@ export class SharedSingleton implements Unit {
 
   entrust(event: AnyEventObject): Promise<boolean>;
   entrust(event: AnyEventObject, stored: StoredEvent): Promise<boolean | undefined>;
+  /** The runtime calls `receive` for outbox events, but the second form is part of the public `Unit` interface. */
   async entrust(event: AnyEventObject, stored?: StoredEvent): Promise<boolean | undefined> {
     if (stored !== undefined) return this.receive(stored);
-    const outcome = await this.#enqueue(event);
-    if (typeof outcome === 'string') this.#settings.hooks.undelivered?.(event, outcome);
-    return outcome === true;
+    return this.#report(event, await this.#enqueue(event));
   }
 
   async receive({ event, origin, traceparent }: StoredEvent): Promise<boolean | undefined> {
     const outcome = await this.#enqueue(event, `${origin.from}.${origin.number}`, traceparent ?? '');
     // The sender's outbox retries for as long as the inbox is full, unreachable or lost.
     if (outcome === 'away' || outcome === 'overflow' || outcome === 'unreadable') return undefined;
+    return this.#report(event, outcome);
+  }
+
+  /** Returns whether the event is in the inbox, and otherwise reports it to the supervisor. */
+  #report(event: AnyEventObject, outcome: EventOutcome): boolean {
     if (typeof outcome === 'string') this.#settings.hooks.undelivered?.(event, outcome);
     return outcome === true;
   }
-
-  /** The appends in progress, which `stop` waits for. */
-  readonly #pendingAppends = new Set<Promise<unknown>>();
 
   async #enqueue(
     event: AnyEventObject,
@@ -315,7 +321,7 @@ export class SharedSingleton implements Unit {
 
   #onCommitted({ entries }: SingletonRecord): void {
     const { definition } = this.#settings;
-    const name = singletonNameOf(this.id);
+    const name = this.#name;
     const store = createMemoryStore({ image: new Map(Object.entries(entries)) });
     const { state } = (store.get(`actor.${name}`) ?? {}) as { readonly state?: PersistedState };
     const view =

@@ -7,6 +7,7 @@ import type { Bus } from '../../../bus/bus.ts';
 import { sleep } from '../../../bus/waiting.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
+import { singletonNameOf } from '../../../storage/local/singletonStore.ts';
 import type { Store } from '../../../storage/store.ts';
 import { type Deferred, deferred } from '../../clock/timing.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';
@@ -55,9 +56,6 @@ export interface SingletonActorOptions extends SingletonSettings, Pick<RecordOpt
   /** Called as soon as the machine accepts no more events. */
   readonly onEnding: () => void;
 }
-
-/** A singleton's dead letters are stored like those of a keyed actor, with its name as the key. */
-export const singletonNameOf = (id: string): string => id.slice(id.indexOf('/') + 1);
 
 interface CurrentDispatch {
   readonly event: AnyEventObject;
@@ -111,21 +109,18 @@ export class SingletonActor implements Runner, UnitHooks {
       this.#ended.resolve(error instanceof RecordTooLargeError ? toExitReason(error) : undefined);
     this.#options = options;
     this.ended = this.#ended.promise;
+    // A singleton's dead letters are stored like those of a keyed actor, with its name as the key.
+    const token = singletonNameOf(id);
     this.#activation = new Activation<SingletonActor>({
       host,
       id,
-      token: singletonNameOf(id),
+      token,
       ownership,
       write,
       onFailure,
       load: () => this,
     });
-    const recordOptions = {
-      ...this.#activation.recordOptions(singletonNameOf(id)),
-      entryBytesMax,
-      originsMax,
-      isPermanent: true,
-    };
+    const recordOptions = { ...this.#activation.recordOptions(token), entryBytesMax, originsMax, isPermanent: true };
     this.record = new ActorRecord(recordOptions, stored);
   }
 
