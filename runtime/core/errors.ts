@@ -103,6 +103,16 @@ export class UnitStateError extends IsochronError {
   }
 }
 
+/** The machine of a keyed actor throws when it starts, so retrying a read would only repeat the crash. */
+export class MachineStartError extends UnitStateError {
+  readonly why: string;
+
+  constructor(id: string, why: string) {
+    super(id, `failed to start: ${why}`);
+    this.why = why;
+  }
+}
+
 /** There is no stored state for this key. */
 export class NoStateError extends IsochronError {
   constructor(id: string, key: string) {

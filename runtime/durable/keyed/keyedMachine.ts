@@ -8,7 +8,7 @@ import { compareBytes, toHex } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Partition } from '../../../storage/actorStorage.ts';
 import type { AnyDefinition } from '../../core/define.ts';
-import { crashFields, errorCode, toExitReason, UnitStateError } from '../../core/errors.ts';
+import { crashFields, errorCode, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { Instance } from '../../core/instance.ts';
 import { type MachineView, type VisibleState, viewOfStored } from '../../core/view.ts';
 import { countRestart } from '../../observability/metrics/metricsActor.ts';
@@ -195,7 +195,8 @@ export class KeyedMachine implements Runner, UnitHooks {
     const { host, id } = this.#options;
     if (done !== undefined) return viewOfStored(host.definition.machine, decodeValue(done) as VisibleState, 'done');
     const instance = this.#start();
-    if (instance === undefined) throw new UnitStateError(id, 'fails to start');
+    if (instance === undefined) 
+      throw new MachineStartError(id, describeExit(this.#lastExit ?? { type: 'shutdown' }));
     return instance.look();
   }
 

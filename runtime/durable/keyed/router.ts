@@ -9,6 +9,7 @@ import { AskTimeoutError, PayloadTooLargeError } from '../../../bus/errors.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
 import { backoffMs, retry } from '../../../storage/retry.ts';
 import { type Deferred, deferred } from '../../clock/timing.ts';
+import { MachineStartError } from '../../core/errors.ts';
 import { Fifo } from '../../core/fifo.ts';
 import type { EventOrigin, StoredEvent } from '../../core/recipient.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
@@ -103,7 +104,8 @@ class RetryBudget {
 /** Retries a request while its partition has no owner, or while another process may be able to read its state. */
 export const retryRequest = <T>(clock: Clock, request: () => Promise<T>, isWanted: () => boolean): Promise<T> => {
   const budget = new RetryBudget(clock);
-  return retry(request, { clock, isWanted, isTransient: (error) => budget.allowsRetry(error) });
+  const isTransient = (error: unknown): boolean => !(error instanceof MachineStartError) && budget.allowsRetry(error);
+  return retry(request, { clock, isWanted, isTransient });
 };
 
 export class KeyedRouter {

@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { decodeCbor } from '../../../bus/codec.ts';
 import type { CommitWaiter, Placement } from '../../../storage/actorStorage.ts';
 import { encodePlain } from '../../../storage/cborWriter.ts';
+import { MachineStartError } from '../../core/errors.ts';
 import type { Batch } from '../activation/activation.ts';
 import type { EventResult } from '../activation/actorRecord.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
@@ -68,6 +69,8 @@ type Reply =
     }
   /** The owner cannot read the stored state, for this reason. */
   | { readonly waits: string }
+  /** The machine that a read had to start crashed, for this reason. */
+  | { readonly startFailure: string }
   /** The batch made the record this large. Smaller batches may succeed. */
   | { readonly bytes: number }
   /** The batch has a stale fencing token. */
@@ -90,6 +93,7 @@ export const forwardRequest = async (
   const received = encodePlain({ takesReasons: true, hearer: placement.processId, ...request });
   const reply = decodeCbor(await forwarder.forward(request.token, received, queueing)) as Reply;
   if ('waits' in reply) throw new UnreadableRecordError(id, reply.waits, true);
+  if ('startFailure' in reply) throw new MachineStartError(id, reply.startFailure);
   if ('bytes' in reply) throw new RecordTooLargeError(request.key, reply.bytes);
   if ('overtaken' in reply) throw new StaleFenceError(reply.overtaken);
   if (reply.storedAs !== undefined) await placement.committed(reply.storedAs);
@@ -157,6 +161,8 @@ const errorReplyOf = (received: Request & CallerCapabilities, error: unknown): R
   // A caller without `takesReasons` would mistake this reply for a result.
   if (error instanceof UnreadableRecordError && received.takesReasons === true)
     return { waits: String(error.details.why) };
+  if (error instanceof MachineStartError && received.do === 'look' && received.takesReasons === true)
+    return { startFailure: error.why };
   if (error instanceof RecordTooLargeError && received.do === 'handle' && received.isDivisible === true)
     return { bytes: Number(error.details.bytes) };
   return error instanceof StaleFenceError ? { overtaken: error.fences } : undefined;

@@ -120,6 +120,26 @@ test.each(storageKinds)('a request that fails again after a crash is one dead le
   }
 });
 
+test.each([true, false])('reading an actor that cannot start fails without retries (local: %s)', async (isLocal) => {
+  const needsInput = defineActor({
+    name: 'needsInput',
+    durable: { version: 1 },
+    machine: setup({}).createMachine({
+      context: (): never => {
+        throw new Error('no input');
+      },
+    }),
+  });
+  const { start, settle } = createDeployment();
+  const owner = await start([keyed(needsInput)]);
+  const reader = isLocal ? owner : await start([keyed(needsInput, { runsHere: false })], { name: 'two' });
+  await expect(settle(reader.system.actor(needsInput, 'a').snapshot())).rejects.toMatchObject({
+    code: 'UNIT_STATE',
+    message: expect.stringMatching(/failed to start: .*no input/),
+  });
+  expect(owner.logged('unit_exited').length).toBeLessThanOrEqual(2);
+});
+
 test('a subscriber to a busy actor sees its last state, without piling up reads', async () => {
   const { start, clock, server, settle } = deploy();
   const owner = await start();
