@@ -193,7 +193,9 @@ const namesWithPaths = ({ children }: SupervisorDefinition, path: string): (read
 const validateChild = (supervisor: SupervisorDefinition, child: ChildDefinition, path: string): DefinitionFault[] => {
   const { definition, options } = child ?? {};
   if (typeof definition !== 'object' || typeof options !== 'object')
-    return [{ path, message: 'must be created with actor(), supervisor() or program()' }];
+    return [{ path, message: 'must be created with actor(), keyed(), supervisor() or a similar function' }];
+  if (machineProblem(definition) === undefined)
+    return [{ path, message: 'contains a bare machine: wrap it in defineActor({ name, machine })' }];
   const name = options.name ?? definition.name;
   return [
     ...faultUnless(isActorName(name), `${path}.name`, invalidNameMessage),

@@ -4,7 +4,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
 import { DeadlineError, rejectOnAbort } from '../clock/timing.ts';
 import { whenStalled } from '../clock/virtualClock.ts';
-import { ActorEndedError, UnitStateError } from '../core/errors.ts';
+import { ActorEndedError, MachineStartError, UnitStateError } from '../core/errors.ts';
 import { stateNodesOf } from '../core/machineNames.ts';
 import { checkEvent, type Sent } from '../core/mailbox.ts';
 import type { Recipient } from '../core/recipient.ts';
@@ -303,6 +303,8 @@ class PendingWait<T> {
  * message pending.
  */
 const idleTimeoutMs = 250;
+/** How long a wait pauses before it starts a keyed actor again whose machine has crashed at its start. */
+const startRetryMs = 10_000;
 
 /** Waits until `found` returns a value for the current or a later state, across restarts. */
 const waitFor = <T>(
@@ -344,8 +346,10 @@ const waitFor = <T>(
       } catch (error) {
         if (wait.isOver) return;
         if (tree.byKey(id) !== undefined) {
-          // The state of the keyed actor cannot be read at the moment, so retry shortly.
-          clock.after(idleTimeoutMs, recheck);
+          // The state of the keyed actor cannot be read at the moment. If its machine cannot start, a request with
+          // `input` may still create it, which the subscription reports without another crash.
+          const timer = clock.after(error instanceof MachineStartError ? startRetryMs : idleTimeoutMs, recheck);
+          wait.hold(() => clock.cancel(timer));
           return;
         }
         // Compare the code, because errors from a thread or process lose their class.

@@ -1,5 +1,6 @@
 /** Creates Worlds for applications that use the runtime without a cluster, in real or virtual time. */
 import type { Bus } from '../../bus/bus.ts';
+import { BusOptionError } from '../../bus/errors.ts';
 import { MemoryHub } from '../../bus/memory.ts';
 import type { ServerLogin } from '../../bus/nats/credentials.ts';
 import type { NatsOptions } from '../../bus/nats/transport.ts';
@@ -75,6 +76,8 @@ export interface OpenWorld {
  */
 export const openWorld = async (options: LibraryWorldOptions): Promise<OpenWorld> => {
   const { name = 'local', store, nats, log, metrics = createMetrics() } = options;
+  if (nats !== undefined && nats?.servers === undefined)
+    throw new BusOptionError('nats.servers', "the server URLs, as in nats: { servers: 'nats://127.0.0.1:4222' }");
   const tracing = await openTracing(version);
   const clock = withUntracedTimers(createClock(), tracing);
   const random = createRandom();

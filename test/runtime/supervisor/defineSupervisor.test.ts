@@ -133,8 +133,11 @@ test('isolation is allowed only for actors that have a `module`', () => {
 
 test('an invalid child or a missing machine is reported instead of causing a TypeError', () => {
   expect(faultsOf(() => define([undefined, {}, inline]))).toEqual(
-    [0, 1, 2].map((at) => `children[${at}] must be created with actor(), supervisor() or program()`),
+    [0, 1, 2].map((at) => `children[${at}] must be created with actor(), keyed(), supervisor() or a similar function`),
   );
+  expect(faultsOf(() => define([actor(machine as never)]))).toEqual([
+    'children[0] contains a bare machine: wrap it in defineActor({ name, machine })',
+  ]);
   expect(faultsOf(() => define([{ kind: 'actor', definition: { name: 'a' }, options: {} }]))).toEqual([
     'children[0].machine is missing: setup(…).createMachine(…)',
   ]);
@@ -142,6 +145,13 @@ test('an invalid child or a missing machine is reported instead of causing a Typ
     'machine is missing: setup(…).createMachine(…)',
   ]);
   expect(faultsOf(() => defineActor({ machine } as never))).toEqual(['name must be 1 to 128 letters, digits or - _ :']);
+});
+
+test.each(['nats://127.0.0.1:1', {}, null])('createSystem explains that `nats: %j` has no servers', async (nats) => {
+  await expect(createSystem({ tree: define([]), nats: nats as never })).rejects.toMatchObject({
+    code: 'BUS_OPTION_INVALID',
+    details: { field: 'nats.servers' },
+  });
 });
 
 test('createSystem validates a tree that was not created by `defineSupervisor`', async () => {

@@ -35,7 +35,7 @@ const open = async () => {
   return { system, clock, ref: system.actor(order, 'a') };
 };
 
-test('events, tasks, queries and stop complete while the time stands still', async () => {
+test('events, tasks, queries and stop complete without advancing the clock', async () => {
   const { system, clock, ref } = await open();
   expect((await ref.request({ type: 'pay' }, { until: 'paid' })).outcome).toBe('handled');
   expect(await system.actor(order, 'b').send({ type: 'hang' })).toBe(true);

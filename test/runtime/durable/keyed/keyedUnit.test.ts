@@ -120,24 +120,30 @@ test.each(storageKinds)('a request that fails again after a crash is one dead le
   }
 });
 
-test.each([true, false])('reading an actor that cannot start fails without retries (local: %s)', async (isLocal) => {
+test.each([true, false])('reading an actor that needs input causes no crash loop (local: %s)', async (isLocal) => {
   const needsInput = defineActor({
     name: 'needsInput',
     durable: { version: 1 },
-    machine: setup({}).createMachine({
-      context: (): never => {
-        throw new Error('no input');
+    machine: setup({ types: { input: {} as number | undefined } }).createMachine({
+      context: ({ input }) => {
+        if (input === undefined) throw new Error('no input');
+        return { input };
       },
+      on: { create: { actions: () => {} } },
     }),
   });
-  const { start, settle } = createDeployment();
+  const { start, settle, clock } = createDeployment();
   const owner = await start([keyed(needsInput)]);
   const reader = isLocal ? owner : await start([keyed(needsInput, { runsHere: false })], { name: 'two' });
   await expect(settle(reader.system.actor(needsInput, 'a').snapshot())).rejects.toMatchObject({
     code: 'UNIT_STATE',
     message: expect.stringMatching(/failed to start: .*no input/),
   });
-  expect(owner.logged('unit_exited').length).toBeLessThanOrEqual(2);
+  const waiting = reader.system.actor(needsInput, 'a').waitFor(() => true);
+  await clock.advance(3_000);
+  expect(owner.logged('unit_exited').length).toBeLessThanOrEqual(4);
+  await settle(owner.system.actor(needsInput, 'a').request({ type: 'create' }, { input: 7 }));
+  expect((await settle(waiting)).context).toEqual({ input: 7 });
 });
 
 test('a subscriber to a busy actor sees its last state, without piling up reads', async () => {
