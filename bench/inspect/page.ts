@@ -93,7 +93,7 @@ const clickThroughViews = async (page: Page, session: CDPSession, { clickMs, sha
     button('Context'),
     button('Sequence'),
     button('Chart'),
-    page.getByRole('link', { name: 'Programs' }),
+    page.getByRole('link', { name: 'Applications' }),
     button('Rate'),
     button('Show tree'),
   ];

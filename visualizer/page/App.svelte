@@ -34,16 +34,16 @@ const tabs: readonly { readonly view: PageView; readonly title: string }[] = [
   { view: 'cluster', title: 'Cluster' },
   { view: 'actors', title: 'Actors' },
   { view: 'members', title: 'Members' },
-  { view: 'programs', title: 'Programs' },
+  { view: 'programs', title: 'Applications' },
 ];
 
-/** For synced folders, the Programs tab is added only while a program is reporting. */
+/** For synced folders, the Applications tab is added only while an application is reporting. */
 const folderTabs: typeof tabs = [
   { view: 'folders', title: 'Folders' },
   { view: 'conflicts', title: 'Conflicts' },
   { view: 'versions', title: 'Versions' },
 ];
-const programTabs: typeof tabs = [{ view: 'programs', title: 'Programs' }];
+const programTabs: typeof tabs = [{ view: 'programs', title: 'Applications' }];
 const serverTabs: typeof tabs = [{ view: 'actors', title: 'Actors' }];
 const shownTabs = $derived.by(() => {
   if (session.about?.cluster !== null) return tabs;

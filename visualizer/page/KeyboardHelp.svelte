@@ -30,6 +30,7 @@ const keys = [
       <dd>{does}</dd>
     {/each}
   </dl>
+  <form method="dialog"><button>Close</button></form>
 </dialog>
 
 <style>
@@ -37,7 +38,7 @@ dl {
   display: grid;
   grid-template-columns: auto 1fr;
   gap: 8px 16px;
-  margin: 12px 0 0;
+  margin: 12px 0 16px;
 }
 
 dd {

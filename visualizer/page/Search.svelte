@@ -42,7 +42,7 @@ const onkeydown = (event: KeyboardEvent): void => {
     aria-controls="found"
     aria-activedescendant={found[selected] && `found-${selected}`}
     aria-label="Actor"
-    placeholder="Actor, node, program or state"
+    placeholder="Actor, node, application or state"
     bind:value={text}
     oninput={() => (selected = 0)}
     {onkeydown}

@@ -31,7 +31,7 @@ const isActive = $derived(state.path !== '' && active.has(state.path));
     <span class="tag">{state.type}</span>
   {/if}
   {#if state.description !== undefined}
-    <span class="dim">{state.description}</span>
+    <p class="dim">{state.description}</p>
   {/if}
   {#if state.transitions.length > 0}
     <ul class="transitions">
@@ -60,6 +60,11 @@ ul {
   border-left: 1px solid var(--line);
 }
 
+p {
+  margin: 0;
+  padding: 0 6px;
+}
+
 .name {
   padding: 1px 6px;
   font-weight: 600;
@@ -69,7 +74,12 @@ ul {
   background: var(--accent-ground);
 }
 
-.active > .name {
+.active > p {
+  margin: 0;
+  padding: 0 6px;
+}
+
+.name {
   color: var(--active);
 }
 

@@ -173,7 +173,7 @@ summary::after {
   top: calc(100% + 4px);
   right: 0;
   display: grid;
-  min-width: 200px;
+  width: max-content;
   padding: 6px;
   box-shadow: var(--shadow);
 }

@@ -29,6 +29,12 @@ interface Props {
 }
 const { name, chart, steps, selected, onselect, source, rows }: Props = $props();
 
+/** The columns are narrow, so actors on the same node are labelled without the node name. */
+const labelOf = (participant: string): string => {
+  const node = name.slice(0, name.indexOf('/') + 1);
+  return participant.startsWith(node) ? participant.slice(node.length) : participant;
+};
+
 /** The space for timestamps and for state labels that overhang the first column, in pixels. */
 const timeWidth = 140;
 const columnWidthMin = 120;
@@ -112,7 +118,7 @@ const selectedMessage = $derived(selected && messages.find(({ step }) => step ==
             class:self={participant === name || added.includes(participant)}
             class:unknown={participant === unknownSender}
             title={participant}
-            >{participant}</span
+            >{labelOf(participant)}</span
           >
           {#if added.includes(participant)}
             <button class="quiet" aria-label="Remove {participant}" onclick={() => remove(participant)}>×</button>

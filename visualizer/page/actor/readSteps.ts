@@ -51,7 +51,7 @@ export const stepOutcomeOf = (chart: Statechart | undefined, before: Step | unde
   const guards = availableTransitions(chart, before?.snapshot.value)
     .filter((one) => matchesEvent(one.event, event.type))
     .flatMap(({ guard }) => guard ?? []);
-  const reason = guards.length === 0 ? '' : `: not ${guards.join(', nor ')}`;
+  const reason = guards.length === 0 ? '' : `: ${guards.length === 1 ? 'guard' : 'guards'} ${guards.join(', ')} failed`;
   return { kind: 'ignored', text: `not handled${reason}` };
 };
 

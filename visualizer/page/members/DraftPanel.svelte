@@ -13,6 +13,7 @@ import { errorText } from '../../../protocol/errors.ts';
 import { diffMemberships } from '../../../protocol/membership/successor.ts';
 import { dealTokenKey } from '../../../protocol/tokens/groupKey.ts';
 import type { PageBus } from '../bus.ts';
+import { countText } from '../text.ts';
 import {
   type AdminSession,
   addEdit,
@@ -124,7 +125,7 @@ const publish = async (): Promise<void> => {
         <li class="warn">~ {name}: {fields.join(', ')}</li>
       {/each}
       {#if difference.revoked.length > 0}
-        <li class="bad">! {difference.revoked.length} keys will be permanently revoked</li>
+        <li class="bad">! {countText(difference.revoked.length, 'key')} will be permanently revoked</li>
       {/if}
     </ul>
   {/if}

@@ -169,8 +169,9 @@ const onsubmit = (event: SubmitEvent): void => {
             <th scope="col" class="number" title="Members that this node can reach">Reachable</th>
             <th scope="col" class="number wide" title="Membership version on this node">Version</th>
             <th scope="col" class="wide">MAC address</th>
-            <th scope="col" class="wide rest">Peer ID</th>
-            {#if administrator !== undefined}
+            {#if administrator === undefined}
+              <th scope="col" class="wide rest">Peer ID</th>
+            {:else}
               <th scope="col"><span class="unseen">Actions</span></th>
             {/if}
           </tr>
@@ -196,8 +197,9 @@ const onsubmit = (event: SubmitEvent): void => {
               <td class="number">{status === undefined ? '–' : `${status.online} of ${status.members}`}</td>
               <td class="number wide">{status?.snapshot?.seq ?? '–'}</td>
               <td class="wide"><code>{macWithColons(toHex(member.mac))}</code></td>
-              <td class="wide rest clip"><code title={member.addresses.join('\n')}>{member.peerId}</code></td>
-              {#if administrator !== undefined}
+              {#if administrator === undefined}
+                <td class="wide rest clip"><code title={member.addresses.join('\n')}>{member.peerId}</code></td>
+              {:else}
                 <td class="number">
                   {#if planned === undefined}
                     <button class="quiet" aria-label="Edit {who}" onclick={() => open(member)}>Edit</button>
@@ -317,8 +319,12 @@ const onsubmit = (event: SubmitEvent): void => {
 th,
 td {
   height: 36px;
-  padding: 0 16px;
+  padding: 0 12px;
   white-space: nowrap;
+}
+
+th:first-child {
+  padding-left: 16px;
 }
 
 .rest {

@@ -297,21 +297,11 @@ h2 .dim {
   overflow-wrap: anywhere;
 }
 
-@media (max-width: 900px) {
+/* The node table needs the full width, so the events move below it. */
+@media (max-width: 1200px) {
   .cluster {
     display: flex;
     flex-direction: column;
-    gap: 8px;
-    padding: 8px;
-  }
-
-  .main {
-    gap: 8px;
-  }
-
-  .summary {
-    gap: 12px;
-    padding: 12px;
   }
 
   .clocks {
@@ -327,6 +317,22 @@ h2 .dim {
     position: static;
     max-height: 320px;
     margin: 8px -16px 0;
+  }
+}
+
+@media (max-width: 900px) {
+  .cluster {
+    gap: 8px;
+    padding: 8px;
+  }
+
+  .main {
+    gap: 8px;
+  }
+
+  .summary {
+    gap: 12px;
+    padding: 12px;
   }
 }
 </style>

@@ -18,19 +18,19 @@ const isStandard = location.port === '4290';
 <div class="view">
   {#if programs.refusal !== ''}
     <section class="panel empty">
-      <h2>Programs are not available</h2>
+      <h2>Applications are not available</h2>
       <p>{programs.refusal}</p>
     </section>
   {:else if programs.rows.length === 0}
     <section class="panel empty">
-      <h2>No programs connected yet</h2>
-      <p>To inspect any XState 5 program here, pass it the inspector:</p>
+      <h2>No applications connected yet</h2>
+      <p>To inspect any XState 5 application here, pass it the inspector:</p>
       <pre>import {'{'} inspect {'}'} from 'isochron/inspect';
 
 createActor(machine, {'{'} inspect {'}'}).start();</pre>
       {#if !isStandard}
         <p>
-          The web UI is not on its default port. Start the program with <code>ISOCHRON_VIZ={location.origin}</code>.
+          The web UI is not on its default port. Start the application with <code>ISOCHRON_VIZ={location.origin}</code>.
         </p>
       {/if}
     </section>

@@ -20,7 +20,7 @@ const { address, runs, shown, oncompare }: Props = $props();
     <tr>
       <th scope="col">Started</th>
       {#if shown === undefined}
-        <th scope="col">Program</th>
+        <th scope="col">Application</th>
       {/if}
       <th scope="col">Duration</th>
       <th scope="col">Last state</th>

@@ -8,7 +8,7 @@ import Rows from '../actor/Rows.svelte';
 import { enteredStatesText } from '../actor/readSteps.ts';
 import type { PageAddress } from '../address.svelte.ts';
 import type { ActorDataSource, ProgramRun } from '../source.ts';
-import { dateTimeText, eventFieldsText, eventText, preciseTimeText } from '../text.ts';
+import { countText, dateTimeText, eventFieldsText, eventText, preciseTimeText } from '../text.ts';
 import { type AlignedPair, alignSteps } from './compare.ts';
 import RunTable from './RunTable.svelte';
 
@@ -76,7 +76,7 @@ const fieldsOf = ({ step }: LabelledStep): string => (step.event === undefined ?
   {/if}
   {#if compared !== undefined}
     <p>
-      <strong>{differences === 0 ? 'Both runs took the same steps.' : `${differences} steps differ.`}</strong>
+      <strong>{differences === 0 ? 'Both runs took the same steps.' : `The runs differ in ${countText(differences, 'step')}.`}</strong>
       <label><input type="checkbox" bind:checked={isDifferencesOnly}> Differences only</label>
     </p>
     <div class="heads dim"><span>This run</span><span>Run started at {dateTimeText(compared.startedAtMs)}</span></div>

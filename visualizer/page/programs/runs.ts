@@ -97,7 +97,8 @@ const programRow = (run: ProgramView, actors: readonly ProgramEnvelope[]): Actor
     if (!endedAbnormally(run)) return { ...baseRow, state: describeRunEnd(run), status: 'ended', lastActor };
     return { ...baseRow, status: 'failed', problem: { rank: 4, text: describeRunEnd(run) }, lastActor };
   }
-  const state = pid === undefined ? runtime : `${runtime}, process ${pid}`;
+  const platform = runtime === 'node' ? 'Node.js' : runtime;
+  const state = pid === undefined ? platform : `${platform}, process ${pid}`;
   return { ...baseRow, state, status: 'running', uptimeMs: Date.now() - startedAtMs };
 };
 

@@ -94,7 +94,7 @@ const toggle = (id: string): void => {
 <div class="tools">
   <input type="search" aria-label="Filter actors" placeholder="Filter by name, state or status" bind:value={filter}>
   <span class="dim" role="status">
-    {filter.trim() === '' ? `${actors.length} actors` : `${rows.length} of ${actors.length}`}
+    {filter.trim() === '' ? countText(actors.length, 'actor') : `${rows.length} of ${actors.length}`}
   </span>
   {#if warnings + restarted > 0}
     <button class:warn={warnings > 0} aria-pressed={order === severityOf} onclick={() => (order = severityOf)}>

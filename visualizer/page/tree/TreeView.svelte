@@ -118,7 +118,7 @@ $effect(() => {
 
 {#snippet deadLetters()}
   <details class="panel" bind:open={isOpen}>
-    <summary>Dead letters <span class="dim">unhandled messages{isOpen ? `: ${total}` : ''}</span></summary>
+    <summary>Dead letters <span class="dim">undelivered or failed events{isOpen ? `: ${total}` : ''}</span></summary>
     {#if letters.length === 0}
       <p class="dim">No dead letters.</p>
     {:else}
