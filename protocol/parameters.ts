@@ -24,7 +24,7 @@ export const electionFactors = ['id', 'uptime', 'latency'] as const;
 export type ElectionFactor = (typeof electionFactors)[number];
 const factorsExpected = `expected a list of ${electionFactors.join(', ')}`;
 
-export const pilotPlanSchema = z.strictObject({
+const pilotPlanSchema = z.strictObject({
   frameDurationMs: durationSchema('Length of a TDD frame. Higher values give fewer pilots per epoch.'),
   slotsPerFrame: z
     .int()
@@ -39,7 +39,6 @@ export const pilotPlanSchema = z.strictObject({
       'The slots that carry a pilot, in ascending order. More slots give more channel samples but less airtime for data.',
     ),
 });
-export type PilotPlanParameters = z.infer<typeof pilotPlanSchema>;
 
 export const parametersSchema = z.strictObject({
   epochDurationMs: durationSchema(

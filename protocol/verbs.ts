@@ -33,5 +33,3 @@ type DeepReadonly<T> = unknown extends T ? T : { readonly [K in keyof T]: DeepRe
 /** The request and reply types as the sender passes them. */
 export type GivenRequest<V extends Verb> = DeepReadonly<VerbRequest<V>>;
 export type GivenReply<V extends Verb> = DeepReadonly<VerbReply<V>>;
-
-export const isVerb = (text: string): text is Verb => Object.hasOwn(verbs, text);

@@ -3,7 +3,7 @@
  * new holders for a resharing. The chain of trust ends at the cluster's system key (docs/wire.md).
  */
 import { z } from 'zod';
-import { fromBase64, fromUtf8, toBase64, utf8 } from '../bytes.ts';
+import { fromBase64, fromUtf8, utf8 } from '../bytes.ts';
 import { ed25519Verify, sha256 } from '../crypto.ts';
 import type { Signer } from '../cryptoTypes.ts';
 import { base64, hex } from '../declaration.ts';
@@ -149,8 +149,3 @@ export interface KeyTrust {
   readonly systemKey: string;
   readonly known?: readonly AdminProof[];
 }
-
-export const recipientOf = (clientId: string, publicKey: Uint8Array): z.infer<typeof recipientSchema> => ({
-  client_id: clientId,
-  public_key: toBase64(publicKey),
-});

@@ -48,8 +48,7 @@ export const questionSchema = z.discriminatedUnion('want', [
 export type Question = z.infer<typeof questionSchema>;
 
 /** Reasons for which a peer may decline a request. None of them counts as misbehaviour. */
-export const refusalReasons = ['busy', 'pruned', 'unknown'] as const;
-export type LedgerRefusal = (typeof refusalReasons)[number];
+const refusalReasons = ['busy', 'pruned', 'unknown'] as const;
 
 /** The requested bytes, or the reason why the request was declined. */
 export const replySchema = z.object({

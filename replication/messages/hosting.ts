@@ -94,7 +94,6 @@ type RequestKind = keyof typeof replySchemas;
 export type HostReply<Ask extends RequestKind> = z.infer<(typeof replySchemas)[Ask]>;
 
 const failureSchema = z.object({ error: z.object({ code: z.string(), status: z.number(), message: z.string() }) });
-export type HostFailure = z.infer<typeof failureSchema>;
 
 /**
  * Parses a reply from the host.

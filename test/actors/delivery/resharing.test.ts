@@ -30,7 +30,7 @@ import {
   shareToWords,
   splitSecret,
 } from '../../../protocol/delivery/share.ts';
-import { recipientOf, signDocument } from '../../../protocol/delivery/signed.ts';
+import { signDocument } from '../../../protocol/delivery/signed.ts';
 import type { Contribution, ContributionReply } from '../../../protocol/delivery/verbs.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import { DeliveryCluster } from '../../support/delivery/deliveries.ts';
@@ -157,7 +157,7 @@ test('a former administrator cannot sign a holder set after a handover', async (
     reshare_id: 'ab'.repeat(16),
     backup_id: 'cd'.repeat(16),
     threshold: 2,
-    to: ['alice', 'bob'].map((name) => recipientOf(name, openCurve().publicKey(random(32)))),
+    to: ['alice', 'bob'].map((name) => ({ client_id: name, public_key: toBase64(openCurve().publicKey(random(32))) })),
     points: '',
     sealed: '',
     signed_at: 1,

@@ -18,7 +18,7 @@ import { type ClusterView, isAgreed, leaderOf, type NodeView, nodeStatusOf } fro
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { PeerState } from '../../../protocol/membership/verbs.ts';
 import type { Role } from '../../../protocol/roles.ts';
-import { isVerb } from '../../../protocol/verbs.ts';
+import type { Verb } from '../../../protocol/verbs.ts';
 import { createVirtualClock, type VirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { childOf, epochOf, nowMs, treeOf } from '../../support/cluster/clusterViews.ts';
@@ -81,8 +81,7 @@ const lab = (nodes: Readonly<Record<string, Answers>> = everyone, delayMs = 0): 
   for (const [name, answers] of Object.entries(nodes)) {
     const bus = connect(name, roleOf(name));
     for (const [verb, reply] of Object.entries(answers)) {
-      if (!isVerb(verb)) throw new Error(`no verb ${verb}`);
-      bus.answer(verb, () => {
+      bus.answer(verb as Verb, () => {
         asked.push(`${name} ${verb}`);
         if (reply instanceof Error) throw reply;
         return reply;

@@ -3,7 +3,6 @@
  * can wait for them.
  */
 
-import { fileURLToPath } from 'node:url';
 import { MemoryHub } from '../../../bus/memory.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import type { AnyDefinition } from '../../../runtime/core/define.ts';
@@ -34,7 +33,6 @@ export const definitions = (await import(file)) as Readonly<
   Record<'bare' | 'doerActor' | 'declining' | 'failingInput' | 'slowStop' | 'takenVerb' | 'elsewhere', AnyDefinition>
 >;
 export const { doerActor } = definitions;
-export const isolatedFile = fileURLToPath(file);
 
 export const realWorld = () => {
   const clock = createClock();
