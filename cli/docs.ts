@@ -30,7 +30,7 @@ const escapeCell = (text: string): string => text.replaceAll('|', '\\|');
 const escapeProse = (text: string): string => text.replaceAll('<', '\\<');
 
 const optionRow = (option: OptionSpec): string => {
-  const shown = option.default === undefined ? '' : ` (default ${option.default})`;
+  const shown = option.default === undefined ? '' : ` (default: ${option.default})`;
   return `| \`${escapeCell(optionFlags(option))}\` | ${escapeCell(option.summary)}${shown} |`;
 };
 

@@ -93,15 +93,13 @@ const replySchema = (verb: string, { reply }: VerbSpec): string =>
 const parameter = (description: string): JsonObject => ({ description });
 const parameters = {
   cluster: parameter('`cluster_id` of the membership snapshot, `[a-z0-9-]{1,32}`.'),
-  from: parameter('The name of the sender. Only that node or user may publish under this name.'),
+  from: parameter('The sender name. Only that node or user may publish under this name.'),
   to: parameter('The receiving node.'),
   toOrAny: parameter('The receiving node, or `any` for any ready validator (queue group `q`).'),
   node: parameter('The node that is being watched.'),
   actor: parameter('The actor that is being watched, with one subject token per path segment.'),
   subject: parameter('The `subject` option that the application passes to `keyed`, such as `shop.order`.'),
-  key: parameter(
-    'The key of the actor. Bytes outside `A-Z a-z 0-9 _ : @ + ~ ! -` are written as `=` and two hex digits.',
-  ),
+  key: parameter('The actor key. Bytes outside `A-Z a-z 0-9 _ : @ + ~ ! -` are written as `=` and two hex digits.'),
 } as const;
 
 const channelParameters = (...names: readonly (keyof typeof parameters)[]): JsonObject =>

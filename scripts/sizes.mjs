@@ -13,13 +13,13 @@ const folders =
     ' ',
   );
 /** A feature spans several folders. */
-const capabilities = {
-  'actors by key, jobs': /^runtime\/(durable|jobs)\//,
+const features = {
+  'keyed actors, jobs': /^runtime\/(durable|jobs)\//,
   deliveries: /\/delivery\//,
   folders: /^replication\//,
   ledger: /\/ledger\//,
   membership: /\/membership/,
-  page: /^(visualizer|cluster\/console|runtime\/observability\/inspect)\//,
+  'web UI': /^(visualizer|cluster\/console|runtime\/observability\/inspect)\//,
   radio: /^(hardware|(actors|protocol)\/radio|cli\/capture)\//,
   'time, keys, tokens': /\/(time|identity|tokens)\//,
 };
@@ -43,7 +43,7 @@ for (const path of files) {
   const lines = sizeOf(path);
   add(isTest(path) ? 'test' : path.split('/')[0], lines);
   if (!isTest(path))
-    for (const [name, pattern] of Object.entries(capabilities)) if (pattern.test(path)) add(`· ${name}`, lines);
+    for (const [name, pattern] of Object.entries(features)) if (pattern.test(path)) add(`· ${name}`, lines);
 }
 
 if (process.argv.includes('--release')) writeFileSync(releasedFile, `${JSON.stringify(current, null, 2)}\n`);

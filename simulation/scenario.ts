@@ -16,7 +16,7 @@ const devicesMax = 256;
 const faultsMax = 100_000;
 const driftPpmMax = 10_000;
 
-const nodeNameSchema = z.string().refine(isName, 'expected the name of a node, such as validator-1');
+const nodeNameSchema = z.string().refine(isName, 'expected a node name, such as validator-1');
 const nodeListSchema = z.array(nodeNameSchema).min(1);
 const startTimeSchema = z
   .number()

@@ -46,7 +46,7 @@ const syncOptions: readonly OptionSpec[] = [
   {
     name: 'keep',
     summary:
-      'how long to retain old versions, such as 90d; the setting is saved (default: 30d, using at most 10 % of the disk)',
+      'how long to retain old versions, such as 90d; the setting is saved (default: 30d, using at most 10% of the disk)',
     value: duration,
   },
   {
@@ -225,7 +225,7 @@ export const folderCommands: readonly UngroupedSpec[] = [
     name: 'replicate',
     summary: 'keep a folder in sync across computers',
     description:
-      'Syncs a folder until it is interrupted. Each copy of the folder is a replica (named with --region), and the replicas that sync with each other form a share. They connect through a NATS server with JetStream (--nats; default nats://127.0.0.1:4222) and keep working while it is unreachable. Concurrent changes to a file cause a conflict, and all replicas must use the same --strategy to resolve it. Files listed in .isochronignore are not synced.',
+      'Syncs a folder until it is interrupted. Each copy of the folder is a replica (named with --region), and the replicas that sync with each other form a sync group. They connect through a NATS server with JetStream (--nats; default nats://127.0.0.1:4222) and keep working while it is unreachable. Concurrent changes to a file cause a conflict, and all replicas must use the same --strategy to resolve it. Files listed in .isochronignore are not synced.',
     json: syncJson,
     subcommands: replicateSubcommands,
     args: [

@@ -162,7 +162,7 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
     options: [{ name: 'check', summary: 'exit 3 if there is any problem' }, monitorOption],
     examples: {
       'isochron status': 'show the leader, epoch and health',
-      'isochron status --check || page-somebody': 'alert from a cron job',
+      'isochron status --check || send-alert': 'alert from a cron job',
       'isochron status device-1 && echo up': 'test one node in a script',
     },
     run: async (context, args) => (await import('../commands/cluster/status.ts')).run(context, args),
@@ -193,7 +193,7 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
   },
   {
     name: 'dead-letters',
-    summary: 'list, resend or discard unhandled messages',
+    summary: 'list, resend or discard undelivered and failed events',
     description:
       'Lists the most recent dead letters in time order, with their receiver, reason and event. Nodes retain a limited number of them in memory.\n\nFailed events of keyed actors, and failed jobs that have an id, are stored in full. List them with --kept, then use --resend or --discard. A resent event is removed once it is handled. If it is not handled, it stays stored and the command exits 1.',
     json: '{cluster, total, dropped, letters: [{node, atMs, to, incarnation, event, reason}]}; with --kept, {total, letters: [{number, atMs, key, event, cut?, reason, error?}]}; with --resend, {handled, left}',

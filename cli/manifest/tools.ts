@@ -102,7 +102,7 @@ export const toolCommands: readonly UngroupedSpec[] = [
     name: 'capture',
     summary: 'analyse channel measurements from a radio or recording',
     description:
-      "Reads Nexmon, Intel 5300, ESP32, Atheros, FeitCSI and PicoScenes captures, NumPy and MATLAB files, and raw I/Q samples. It detects the format automatically and needs no cluster. It prints a summary of senders, rates, entropy and damaged frames. For I/Q samples, frames with strong echoes are skipped unless you write 'walk.dat?correlation=0'. Exits 1 if there were no frames, and 2 if the source cannot be read. See docs/hardware.md for details.",
+      "Reads Nexmon, Intel 5300, ESP32, Atheros, FeitCSI and PicoScenes captures, NumPy and MATLAB files, and raw I/Q samples. It detects the format automatically and needs no cluster. It prints a summary of senders, rates, entropy and damaged frames. For I/Q samples, frames with strong echoes are skipped unless you write 'walk.dat?correlation=0'. Exits 1 if there were no frames, and 2 if the source cannot be read. See docs/captures.md for details.",
     json: '{frame: {number, timeUs, sender, …}} for each frame, then {summary: {frames, damaged, …}}',
     args: [
       {

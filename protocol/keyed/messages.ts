@@ -3,7 +3,7 @@ import { z } from 'zod';
 
 const requestIdLengthMax = 1_000;
 
-const actorKeySchema = z.string().min(1).max(128).describe('The key of the actor, such as an order number.');
+const actorKeySchema = z.string().min(1).max(128).describe('The actor key, such as an order number.');
 
 export const eventSchema = z
   .looseObject({ type: z.string() })

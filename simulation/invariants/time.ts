@@ -198,7 +198,8 @@ export const followersAgree: Invariant<OutsideView> = {
  * still pending. The check is skipped if a message is lost or late, or if a new fault occurs.
  */
 export const soonResynchronized: Invariant = {
-  promise: 'a node that has counted alone for too long resynchronises within one beacon interval of receiving a beacon',
+  promise:
+    'a node that has been in holdover for too long resynchronises within one beacon interval of receiving a beacon',
   watch: ({ cluster, nowMs, traitors }, broken) => {
     const { beaconIntervalMs, answerTimeoutMs } = cluster.parameters;
     const withinMs = beaconIntervalMs + answerTimeoutMs;

@@ -26,8 +26,8 @@ const onsubmit = (event: SubmitEvent): void => {
 <form {onsubmit}>
   <h2>Log in with a cluster key</h2>
   <p class="dim">
-    Open the URL printed by <code>isochron viz</code>, or choose a key file from the cluster directory. Your key is never
-    sent to a server, and is discarded when you reload.
+    Open the URL printed by <code>isochron viz</code>, or choose a key file from the cluster directory. Your key is
+    never sent to a server, and is discarded when you reload.
   </p>
   <div class="rights">
     <label>

@@ -1,4 +1,4 @@
-/** `isochron dead-letters [id]` lists unhandled messages from all nodes in time order. */
+/** `isochron dead-letters [id]` lists undelivered and failed events from all nodes in time order. */
 import { askVerb } from '../../../bus/requester.ts';
 import {
   type Connection,

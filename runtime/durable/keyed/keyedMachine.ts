@@ -195,8 +195,7 @@ export class KeyedMachine implements Runner, UnitHooks {
     const { host, id } = this.#options;
     if (done !== undefined) return viewOfStored(host.definition.machine, decodeValue(done) as VisibleState, 'done');
     const instance = this.#start();
-    if (instance === undefined) 
-      throw new MachineStartError(id, describeExit(this.#lastExit ?? { type: 'shutdown' }));
+    if (instance === undefined) throw new MachineStartError(id, describeExit(this.#lastExit ?? { type: 'shutdown' }));
     return instance.look();
   }
 

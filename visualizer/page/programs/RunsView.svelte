@@ -76,7 +76,11 @@ const fieldsOf = ({ step }: LabelledStep): string => (step.event === undefined ?
   {/if}
   {#if compared !== undefined}
     <p>
-      <strong>{differences === 0 ? 'Both runs took the same steps.' : `The runs differ in ${countText(differences, 'step')}.`}</strong>
+      <strong
+        >{differences === 0
+          ? 'Both runs took the same steps.'
+          : `The runs differ in ${countText(differences, 'step')}.`}</strong
+      >
       <label><input type="checkbox" bind:checked={isDifferencesOnly}> Differences only</label>
     </p>
     <div class="heads dim"><span>This run</span><span>Run started at {dateTimeText(compared.startedAtMs)}</span></div>

@@ -100,7 +100,10 @@ test('a step shows the guard that was taken, or that its event was unhandled', (
   };
   expect([0, 1].map((branch) => outcome(go(branch))?.text)).toEqual(['[isBig]', '[else]']);
   expect(outcome(step('late', 'a', {}, { taken: [] }))).toEqual({ kind: 'ignored', text: 'not handled' });
-  expect(outcome(step('ask', 'a', {}, { taken: [] }))).toEqual({ kind: 'ignored', text: 'not handled: guard isBig failed' });
+  expect(outcome(step('ask', 'a', {}, { taken: [] }))).toEqual({
+    kind: 'ignored',
+    text: 'not handled: guard isBig failed',
+  });
   // Older nodes do not report the transitions taken.
   expect(outcome(step('late', 'a'))).toEqual({ kind: 'handled', text: '' });
   const error = { name: 'TypeError', message: 'rows is null' };
