@@ -89,12 +89,12 @@ const msPerSecond = 1_000;
  * would treat old beacons as fresh, and a leader would broadcast an old time. When the wall clock and the monotonic
  * clock diverge, the uptime shows whether the machine was suspended or the clock was set.
  */
-export const createSuspendMeter = ({ wall, monotonic, uptime: up }: TimeSources): (() => number) => {
+export const createSuspendMeter = ({ wall, monotonic, uptime: up }: TimeSources): ((monotonicMs?: number) => number) => {
   const uptimeOffsetMs = up() - monotonic();
   let wallOffsetMs = wall() - monotonic();
   let sleptMs = 0;
-  return () => {
-    const now = wall() - monotonic();
+  return (monotonicMs = monotonic()) => {
+    const now = wall() - monotonicMs;
     if (Math.abs(now - wallOffsetMs) < suspendMsMin) return sleptMs;
     wallOffsetMs = now;
     const suspendedMs = up() - monotonic() - uptimeOffsetMs;
@@ -106,6 +106,15 @@ export const createSuspendMeter = ({ wall, monotonic, uptime: up }: TimeSources)
 /** Reads the system's monotonic clock, which is the same in all processes and threads on a machine. */
 const systemMonotonicMs = (): number => Number(process.hrtime.bigint()) / nsPerMs;
 
+/** Runs every callback, even if an earlier one throws. */
+const runEach = (callbacks: (() => void)[]): void => {
+  try {
+    for (let run = callbacks.shift(); run !== undefined; run = callbacks.shift()) run();
+  } finally {
+    if (callbacks.length > 0) setImmediate(runEach, callbacks);
+  }
+};
+
 class RealClock implements Clock {
   readonly now = createWallTime(Date.now, () => performance.now());
   readonly #suspendedMs = createSuspendMeter({
@@ -114,13 +123,15 @@ class RealClock implements Clock {
     uptime: () => uptime() * msPerSecond,
   });
   readonly #shiftMs: number;
+  readonly #immediates: (() => void)[] = [];
 
   constructor(originMs: number | undefined) {
     this.#shiftMs = originMs === undefined ? 0 : systemMonotonicMs() - originMs - performance.now();
   }
 
   elapsed(): number {
-    return performance.now() + this.#shiftMs + this.#suspendedMs();
+    const monotonicMs = performance.now();
+    return monotonicMs + this.#shiftMs + this.#suspendedMs(monotonicMs);
   }
 
   after(delayMs: number, run: () => void): Timer {
@@ -138,8 +149,12 @@ class RealClock implements Clock {
     process.nextTick(run);
   }
 
+  /**
+   * The callbacks of one turn share a `setImmediate`. Node runs microtasks between two of those, and nats.js flushes its
+   * socket in a microtask, so each message would otherwise cost a system call.
+   */
   immediate(run: () => void): void {
-    setImmediate(run);
+    if (this.#immediates.push(run) === 1) setImmediate(() => runEach(this.#immediates.splice(0)));
   }
 }
 

@@ -1,6 +1,7 @@
 /** Tests the real clock, and the timing helpers that work with any clock. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
+import { atEndOfTurn } from '../../../bus/waiting.ts';
 import { createClock, createSuspendMeter } from '../../../runtime/clock/clock.ts';
 import { DeadlineError, deadline, delay, every } from '../../../runtime/clock/timing.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
@@ -85,6 +86,18 @@ describe('the real clock', () => {
     }
     expect(outside).toBe(0);
     expect(fractions.size).toBeGreaterThan(10);
+  });
+
+  it('runs the callbacks for the end of a turn before any of their microtasks', async () => {
+    const clock = createClock();
+    const order: string[] = [];
+    const note = (name: string) => () => {
+      order.push(name);
+      queueMicrotask(() => order.push(`after ${name}`));
+    };
+    for (const name of ['a', 'b']) atEndOfTurn(clock, note(name));
+    await new Promise((resolve) => setImmediate(resolve));
+    expect(order).toEqual(['a', 'b', 'after a', 'after b']);
   });
 
   it('follows wall clock steps immediately', () => {
