@@ -15,8 +15,24 @@ const shortMax = 64;
 const asciiMax = 0x7f;
 const surrogatePattern = /[\ud800-\udfff]/;
 
+/**
+ * Small results share slabs, because allocating an `ArrayBuffer` costs as much as encoding a record. A result retains its
+ * whole slab, which is therefore much smaller than Node's own pool.
+ */
+const slabBytes = 4_096;
+const sharedBytesMax = slabBytes / 4;
+
 let buffer = Buffer.allocUnsafeSlow(firstBytes);
 let at = 0;
+let slab = new ArrayBuffer(slabBytes);
+let slabAt = 0;
+
+const allocate = (bytes: number): Uint8Array => {
+  if (bytes > sharedBytesMax) return new Uint8Array(bytes);
+  if (slabAt + bytes > slabBytes) [slab, slabAt] = [new ArrayBuffer(slabBytes), 0];
+  slabAt += bytes;
+  return new Uint8Array(slab, slabAt - bytes, bytes);
+};
 
 const reserve = (bytes: number): void => {
   if (at + bytes <= buffer.length) return;
@@ -102,13 +118,13 @@ const write = (value: unknown): void => {
 };
 
 /**
- * Encodes a value that has been validated as plain data.
+ * Encodes a value that has been validated as plain data. The result may be a view of a larger buffer.
  * @param headerBytes the result begins with this many bytes for the caller to fill in
  */
 export const encodePlain = (value: unknown, headerBytes = 0): Uint8Array => {
   at = headerBytes;
   write(value);
-  const encoded = new Uint8Array(at);
+  const encoded = allocate(at);
   buffer.copy(encoded, headerBytes, headerBytes, at);
   if (buffer.length > retainedBytesMax) buffer = Buffer.allocUnsafeSlow(firstBytes);
   return encoded;

@@ -80,6 +80,7 @@ export class JobAttempts {
 
   /** The number of processes that are known to have died while running the job. */
   get deaths(): number {
+    if (this.#isFirst) return 0;
     return (
       1 +
       this.#laterAttempts -
@@ -156,11 +157,9 @@ export class JobAttempts {
 
   async #recordAttempt(signal: AbortSignal): Promise<void> {
     const { clock, key, actors } = this.#options;
-    const liveness = this.#liveness;
-    const dead = this.#attemptedBy.filter((processId) => liveness?.hasDied(processId) !== false);
-    const begun = { tries: this.deaths, triedBy: liveness === undefined ? dead : [...dead, liveness.processId] };
+    const begun = this.#isFirst ? undefined : this.#nextCounts();
     const store = async (): Promise<boolean> => {
-      if (!this.#isFirst) return this.#send({ type: 'begin', ...begun, atMs: clock.now() });
+      if (begun !== undefined) return this.#send({ type: 'begin', ...begun, atMs: clock.now() });
       // The first attempt is not counted. This read returns only once the job itself is committed.
       return (
         (await actors()
@@ -169,6 +168,12 @@ export class JobAttempts {
       );
     };
     while (!signal.aborted && !(await store())) await sleepUnlessAborted(clock, retryMs, signal);
+  }
+
+  #nextCounts(): AttemptCounts {
+    const liveness = this.#liveness;
+    const dead = this.#attemptedBy.filter((processId) => liveness?.hasDied(processId) !== false);
+    return { tries: this.deaths, triedBy: liveness === undefined ? dead : [...dead, liveness.processId] };
   }
 
   async #send(event: AttemptEvent): Promise<boolean> {

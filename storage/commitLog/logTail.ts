@@ -3,8 +3,9 @@
  * version of a record is the one in the tail, or else the one in the record stream.
  */
 import { z } from 'zod';
-import { decodeCbor, encodeCbor } from '../../bus/codec.ts';
+import { decodeCbor } from '../../bus/codec.ts';
 import { BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
+import { encodePlain } from '../cborWriter.ts';
 import type { Timestamp } from '../shared/recordTime.ts';
 
 const entrySchema = z.object({
@@ -25,7 +26,7 @@ const entrySchema = z.object({
 });
 export type LogEntry = z.infer<typeof entrySchema>;
 
-export const encodeEntry = (entry: LogEntry): Uint8Array => encodeCbor(entry);
+export const encodeEntry = (entry: LogEntry): Uint8Array => encodePlain(entry);
 export const decodeEntry = (data: Uint8Array): LogEntry => entrySchema.parse(decodeCbor(data));
 
 export interface StoredEntry extends LogEntry {

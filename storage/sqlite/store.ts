@@ -40,6 +40,7 @@ export interface StoreOptions {
 interface Statements {
   readonly get: Database.Statement;
   readonly put: Database.Statement;
+  readonly putMany: Database.Statement;
   readonly remove: Database.Statement;
   readonly keys: Database.Statement;
   readonly next: Database.Statement;
@@ -52,9 +53,18 @@ const nextPageSql = `
   SELECT group_concat(key, ' '), group_concat(length(value), ' '), CAST(group_concat(value, '') AS BLOB)
   FROM (SELECT key, CAST(value AS BLOB) AS value FROM entry WHERE key >= ? AND key < ? ORDER BY key LIMIT ?)`;
 
+/** Writing this many rows with one statement takes a third less CPU time than writing each with its own. */
+const rowsPerPut = 8;
+
+const putSql = (rows: number): string =>
+  `INSERT INTO entry VALUES ${Array(rows).fill('(?, ?)')} ON CONFLICT (key) DO UPDATE SET value = excluded.value`;
+
+type Execution = readonly [statement: Database.Statement, parameters: readonly unknown[]];
+
 const prepareStatements = (db: Database.Database): Statements => ({
   get: db.prepare('SELECT value FROM entry WHERE key = ?').raw(),
-  put: db.prepare('INSERT INTO entry VALUES (?, ?) ON CONFLICT (key) DO UPDATE SET value = excluded.value'),
+  put: db.prepare(putSql(1)),
+  putMany: db.prepare(putSql(rowsPerPut)),
   remove: db.prepare('DELETE FROM entry WHERE key = ?'),
   keys: db.prepare('SELECT key FROM entry WHERE key >= ? AND key < ? ORDER BY key').raw(),
   next: db.prepare(nextPageSql).raw(),
@@ -98,12 +108,20 @@ class SqliteStore implements Store {
 
   put(key: string, value: StoreValue): void {
     const entry = encodeEntry(this.#file, key, value);
-    this.#write(this.#statements.put, [[key, entry]]);
+    this.#write([[this.#statements.put, [key, entry]]]);
   }
 
   putAll(entries: Readonly<Record<string, StoreValue>>): void {
-    const pairs = Object.keys(entries).map((key) => [key, encodeEntry(this.#file, key, entries[key] as StoreValue)]);
-    this.#write(this.#statements.put, pairs);
+    const { put, putMany } = this.#statements;
+    const executions: Execution[] = [];
+    let rows: unknown[] = [];
+    for (const key of Object.keys(entries)) {
+      if (rows.push(key, encodeEntry(this.#file, key, entries[key] as StoreValue)) < 2 * rowsPerPut) continue;
+      executions.push([putMany, rows]);
+      rows = [];
+    }
+    while (rows.length > 0) executions.push([put, rows.splice(0, 2)]);
+    this.#write(executions);
   }
 
   delete(key: string): void {
@@ -112,10 +130,7 @@ class SqliteStore implements Store {
 
   deleteAll(keys: readonly string[]): void {
     for (const key of keys) checkKey(this.#file, key);
-    this.#write(
-      this.#statements.remove,
-      keys.map((key) => [key]),
-    );
+    this.#write(keys.map((key) => [this.#statements.remove, [key]]));
   }
 
   keys(prefix: string): readonly string[] {
@@ -164,12 +179,12 @@ class SqliteStore implements Store {
     }
   }
 
-  /** Runs a statement with each list of parameters in one transaction, and records whether that failed. */
-  #write(statement: Database.Statement, parameters: readonly (readonly unknown[])[]): void {
-    const run = (): number => parameters.reduce((changes, row) => changes + statement.run(row).changes, 0);
+  /** Runs the statements in one transaction, and records whether that failed. */
+  #write(executions: readonly Execution[]): void {
+    const run = (): number => executions.reduce((sum, [statement, row]) => sum + statement.run(row).changes, 0);
     try {
       // A single statement is atomic by itself.
-      const changes = this.#withDatabase(parameters.length > 1 ? () => this.#inTransaction(run) : run);
+      const changes = this.#withDatabase(executions.length > 1 ? () => this.#inTransaction(run) : run);
       // Only a real write proves that the disk has recovered.
       if (changes > 0) this.failure = undefined;
     } catch (error) {

@@ -184,8 +184,10 @@ export class ActorRecord {
 
   noteBatch(sender: string, handled: HandledBatch, own?: readonly EventResult[], fingerprint?: number): void {
     const batch = own === undefined || isRequest(sender) ? handled : withReplies(handled, own);
-    this.#forgetSender(sender);
-    if (own !== undefined) {
+    // Deleting moves the sender to the end. Most actors have only one, and deleting that would reallocate the map.
+    if (this.senders.size > 1) this.senders.delete(sender);
+    if (own === undefined) this.#results?.delete(sender);
+    else {
       this.#results ??= new Map();
       this.#results.set(sender, own);
     }

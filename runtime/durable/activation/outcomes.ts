@@ -129,10 +129,8 @@ export class RequestTable {
   /** Returns how many requests are newer than this one, or undefined if it is not in the table. */
   #countNewerThan(hash: string): number | undefined {
     const entries = this.#entries;
-    const [first, second] = [Number.parseInt(hash.slice(0, 2), 16), Number.parseInt(hash.slice(2, 4), 16)];
-    for (let at = entries.length - entryBytes; at >= 0; at -= entryBytes)
-      if (entries[at] === first && entries[at + 1] === second && entries.toString('hex', at, at + hashBytes) === hash)
-        return (entries.length - at) / entryBytes - 1;
+    for (let at = entries.indexOf(hash, 0, 'hex'); at >= 0; at = entries.indexOf(hash, at + 1, 'hex'))
+      if (at % entryBytes === 0) return (entries.length - at) / entryBytes - 1;
     return undefined;
   }
 

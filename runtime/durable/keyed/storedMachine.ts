@@ -71,12 +71,14 @@ export class StoredMachine {
   }
 
   #put(key: string, value: StoreValue, bytesMax: number | undefined): void {
-    this.#adjustForClockJump();
+    const isState = key === this.#record.stateKey;
+    const dueMs = isState ? earliestDueMs((value as unknown as StateEntry).state) : undefined;
+    if (dueMs !== undefined) this.#adjustForClockJump();
     if (bytesMax === undefined) this.#record.store.put(key, value);
     else this.#record.store.stage(key, value, bytesMax);
-    if (key !== this.#record.stateKey) return;
+    if (!isState) return;
     this.#record.version++;
-    this.#stateDueMs = earliestDueMs((value as unknown as StateEntry).state);
+    this.#stateDueMs = dueMs;
   }
 
   /** Shifts the stored times by any jump of the wall clock, so that each timer keeps its remaining duration. */
