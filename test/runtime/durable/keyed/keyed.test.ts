@@ -128,6 +128,17 @@ test('a passivated actor is activated shortly before its timer is due, and the t
   expect([notes, starts]).toEqual([['a'], 2]);
 });
 
+test('an actor whose timer is due within ten seconds is not passivated and reloaded', async () => {
+  const dueMs = run.clock.now() + 60_000;
+  await soon(system.actor(order, 'a').send({ type: 'wait' }));
+  await run.clock.advance(dueMs - 19_000 - run.clock.now());
+  await soon(system.actor(order, 'a').snapshot());
+  await run.clock.advance(dueMs - run.clock.now());
+  expect([notes, starts]).toEqual([['a'], 2]);
+  await run.clock.advance(60_000);
+  expect(system.tree().children[0]?.state).toBe('0 awake');
+});
+
 test('a running task prevents passivation, and is reported as interrupted after a restart', async () => {
   pay = () => new Promise(() => {});
   await soon(system.actor(order, 'a').send({ type: 'pay' }));
