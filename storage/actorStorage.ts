@@ -125,9 +125,14 @@ export interface PlacementListener {
   paused(partition: Partition): void;
   resumed(partition: Partition): void;
   /** Another process has forwarded a request. An empty response makes it retry. */
-  requested(partition: Partition, request: Uint8Array, respond: (response?: Uint8Array) => void): void;
+  requested(owner: PartitionOwner, request: Uint8Array, respond: (response?: Uint8Array) => void): void;
   /** Returns the response to any request for records that are lost. Without it, the sender retries until it times out. */
   refusal?(reason: string): Uint8Array;
+}
+
+export interface PartitionOwner extends Pick<Liveness, 'processId'> {
+  /** Returns the partition of a record, if this process owns it now. */
+  owned(token: string): Partition | undefined;
 }
 
 /** What a watchdog thread needs in order to act for a process whose event loop is blocked. */
@@ -145,13 +150,11 @@ export type StandIn =
     };
 
 /** Decides which process owns which partition, and carries requests to the owner. */
-export interface Placement extends Liveness {
+export interface Placement extends Liveness, PartitionOwner {
   readonly records: RecordSource;
   readonly standIn: StandIn | undefined;
-  /** Returns the partition of a record, if this process owns it now. */
-  owned(token: string): Partition | undefined;
-  /** Names the partition of a record. Requests for records with the same destination can share one message. */
-  destinationOf(token: string): string;
+  /** Names the partition of a record, whoever owns it. */
+  partitionOf(token: string): string;
   /** Sends a request to the owner of a record. @throws if there is no owner, or it does not respond */
   forward(token: string, request: Uint8Array): Promise<Uint8Array>;
   /** Resolves when the write that an owner named through `CommitWaiter` is durable. */

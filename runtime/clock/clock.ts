@@ -89,7 +89,11 @@ const msPerSecond = 1_000;
  * would treat old beacons as fresh, and a leader would broadcast an old time. When the wall clock and the monotonic
  * clock diverge, the uptime shows whether the machine was suspended or the clock was set.
  */
-export const createSuspendMeter = ({ wall, monotonic, uptime: up }: TimeSources): ((monotonicMs?: number) => number) => {
+export const createSuspendMeter = ({
+  wall,
+  monotonic,
+  uptime: up,
+}: TimeSources): ((monotonicMs?: number) => number) => {
   const uptimeOffsetMs = up() - monotonic();
   let wallOffsetMs = wall() - monotonic();
   let sleptMs = 0;

@@ -168,7 +168,7 @@ export class LocalPartition implements Partition, Placement {
     return this.isHeld ? this : undefined;
   }
 
-  destinationOf(): string {
+  partitionOf(): string {
     return '';
   }
 

@@ -13,7 +13,14 @@ import type { BusClock, BusRandom } from '../../bus/bus.ts';
 import { AskTimeoutError, LeaseLostError, PayloadTooLargeError } from '../../bus/errors.ts';
 import { settlesWithin } from '../../bus/waiting.ts';
 import { toHex } from '../../protocol/bytes.ts';
-import type { JoinOptions, Placement, RecordSource, StandIn, StorageObserver } from '../actorStorage.ts';
+import type {
+  JoinOptions,
+  PartitionOwner,
+  Placement,
+  RecordSource,
+  StandIn,
+  StorageObserver,
+} from '../actorStorage.ts';
 import { type Broker, type IncomingMessage, isBrokerFailure, type Subscription } from '../broker.ts';
 import { AckReceiver } from './acks.ts';
 import { Heartbeats, silenceMaxMs } from './heartbeats.ts';
@@ -130,7 +137,7 @@ export class Shards implements Placement {
     return owned?.phase === 'active' && this.#heartbeats.isValid ? owned.shard : undefined;
   }
 
-  destinationOf(token: string): string {
+  partitionOf(token: string): string {
     return String(shardOf(token, this.#options.address));
   }
 
@@ -300,10 +307,15 @@ export class Shards implements Placement {
         shard.abandon();
         return;
       }
+      const owner: PartitionOwner = {
+        processId: this.processId,
+        // A shard that is being released still answers the requests that were sent to it.
+        owned: (token) => (shardOf(token, address) === number ? shard : this.owned(token)),
+      };
       // There is no queue group: during a handover two processes may be subscribed, and a paused one must not be the
       // only receiver of a request.
       const requests = broker.subscribe(requestSubject(address, number), (request) => {
-        if (shard.isHeld) listener.requested(shard, request.data, (response) => request.respond(response));
+        if (shard.isHeld) listener.requested(owner, request.data, (response) => request.respond(response));
       });
       owned = { shard, requests, phase: 'active', pausedMs: 0 };
       this.#owned.set(number, owned);

@@ -5,31 +5,20 @@
  * also has a congestion window, as in TCP: the number of requests in flight shrinks when replies are slow. Further requests
  * wait here, where their timeout has not started. An overloaded owner therefore receives no storm of resends.
  *
- * Format: a bundle is the CBOR map `{bundle}` with a list of encoded requests, and its reply lists their replies. Releases up
- * to 0.4 reject a bundle with an empty reply, and then get single requests.
+ * A destination is at first a single partition. Partitions that turn out to have the same owner then share a destination. A
+ * partition leaves it when a request fails, so that a partition that has moved or cannot commit does not hold up the others.
  */
-import { decodeCbor } from '../../../bus/codec.ts';
 import { AskTimeoutError, LeaseLostError, PayloadTooLargeError } from '../../../bus/errors.ts';
 import { atEndOfTurn } from '../../../bus/waiting.ts';
 import type { Placement } from '../../../storage/actorStorage.ts';
-import { encodePlain } from '../../../storage/cborWriter.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { Fifo } from '../../core/fifo.ts';
 import type { Clock } from '../../world/world.ts';
+import { type BundledReply, bundleWaitMs, decodeBundleReply, encodeBundle } from './bundles.ts';
 
-/**
- * The reply to one request of a bundle. An empty reply asks for a retry. `unfinished` means that the request is still
- * running, and `large` that its reply did not fit.
- */
-type BundledReply = Uint8Array | 'unfinished' | 'large';
-
-/** The first byte of a bundle in CBOR. */
-const mapOfOneField = 0xa1;
-const bundleMax = 256;
+/** With smaller bundles, the sender prepares one while the owner serves another. */
+const bundleMax = 128;
 const bundleBytesMax = 256_000;
-const bundleReplyBytesMax = 512_000;
-/** The owner replies after this time at the latest, so that one blocked actor does not fail its whole bundle. */
-const bundleWaitMs = 1_000;
 /** An owner that has rejected a bundle gets single requests for this long. It may have been upgraded by then. */
 const unbundledMs = 10_000;
 
@@ -37,15 +26,24 @@ const unbundledMs = 10_000;
 const windowLimits = { min: 4, first: 32, max: 2_048 };
 /** The window doubles with each round trip below the first time, and halves above the second. */
 const [fastMs, slowMs] = [200, 500];
-/** This many blocked actors of a destination bypass its window and its bundles. */
-const blockedMax = 16;
+/** This many blocked actors bypass the windows and the bundles. */
+const blockedMax = 64;
+const noReply = new Uint8Array();
 
 /** Accumulates the time that a request has waited for a destination that was replying to others. That is no failure. */
 export interface Queueing {
   queuedMs: number;
 }
 
+/** Where the requests for one partition go. */
+interface Route {
+  readonly own: Destination;
+  /** The destination of all partitions that this process is known to serve. */
+  shared?: { readonly owner: string; readonly destination: Destination } | undefined;
+}
+
 interface Forwarded {
+  readonly route: Route;
   readonly sinceMs: number;
   readonly queueing: Queueing | undefined;
   readonly token: string;
@@ -57,13 +55,15 @@ interface Forwarded {
 export interface ForwarderOptions {
   /** The id of the supervised child, for error messages. */
   readonly id: string;
-  readonly placement: Pick<Placement, 'destinationOf' | 'forward'>;
+  readonly placement: Pick<Placement, 'partitionOf' | 'forward'>;
   readonly clock: Clock;
 }
 
 export class Forwarder {
   readonly #options: ForwarderOptions;
-  readonly #destinations = new Map<string, Destination>();
+  readonly #routes = new Map<string, Route>();
+  /** The tokens of actors that did not reply in time. Their retries must not hold up other actors. */
+  readonly #blocked = new Set<string>();
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
@@ -71,19 +71,31 @@ export class Forwarder {
 
   /** Like `Placement.forward`. */
   forward(token: string, data: Uint8Array, queueing?: Queueing): Promise<Uint8Array> {
-    const name = this.#options.placement.destinationOf(token);
-    const destination = this.#destinations.get(name) ?? new Destination(this.#options);
-    this.#destinations.set(name, destination);
+    const partition = this.#options.placement.partitionOf(token);
+    const route = this.#routes.get(partition) ?? { own: this.#createDestination() };
+    this.#routes.set(partition, route);
     const sinceMs = this.#options.clock.elapsed();
-    return new Promise((resolve, reject) => destination.add({ token, data, sinceMs, queueing, resolve, reject }));
+    return new Promise((resolve, reject) =>
+      (route.shared?.destination ?? route.own).add({ token, route, data, sinceMs, queueing, resolve, reject }),
+    );
+  }
+
+  #createDestination(): Destination {
+    return new Destination(this.#options, this.#blocked, (route, owner) => this.#noteOwner(route, owner));
+  }
+
+  #noteOwner(route: Route, owner: string): void {
+    if (route.shared?.owner === owner) return;
+    const known = [...this.#routes.values()].find(({ shared }) => shared?.owner === owner);
+    route.shared = known?.shared ?? { owner, destination: this.#createDestination() };
   }
 }
 
 class Destination {
   readonly #options: ForwarderOptions;
   readonly #queue = new Fifo<Forwarded>();
-  /** The tokens of actors that did not reply in time. Their retries must not hold up other actors. */
-  readonly #blocked = new Set<string>();
+  readonly #blocked: Set<string>;
+  readonly #onServed: (route: Route, owner: string) => void;
   #window = windowLimits.first;
   #inFlight = 0;
   #shrunkMs = Number.NEGATIVE_INFINITY;
@@ -92,8 +104,10 @@ class Destination {
   #unbundledUntilMs = Number.NEGATIVE_INFINITY;
   #isScheduled = false;
 
-  constructor(options: ForwarderOptions) {
+  constructor(options: ForwarderOptions, blocked: Set<string>, onServed: (route: Route, owner: string) => void) {
     this.#options = options;
+    this.#blocked = blocked;
+    this.#onServed = onServed;
   }
 
   add(request: Forwarded): void {
@@ -168,22 +182,25 @@ class Destination {
     const { placement, clock, id } = this.#options;
     const repliedMs = this.#repliedMs;
     try {
-      const bundle = encodePlain({ bundle: requests.map(({ data }) => data) });
-      const response = await placement.forward(requests[0].token, bundle);
-      const decoded = decodeCbor(response);
-      // A partition that refuses every request sends one reply for the whole bundle.
-      const replies: readonly BundledReply[] = Array.isArray(decoded) ? decoded : requests.map(() => response);
+      const response = await placement.forward(requests[0].token, encodeBundle(requests.map(({ data }) => data)));
+      const { owner, replies } = decodeBundleReply(response) ?? {
+        replies: requests.map(({ route }): BundledReply => (route === requests[0].route ? response : noReply)),
+      };
       // If nothing has finished, the owner is slow, and no actor in particular.
       const hasProgress = replies.some((reply) => reply !== 'unfinished');
       if (replies.some((reply) => reply !== 'unfinished' && reply.length > 0)) this.#repliedMs = clock.elapsed();
       for (const [index, request] of requests.entries()) {
-        const reply = replies[index];
+        const reply = replies[index] ?? noReply;
         if (reply === 'large') void this.#sendAlone(request);
         else if (reply === 'unfinished') {
           if (hasProgress) this.#noteBlocked(request.token);
           this.#fail(request, new AskTimeoutError(id, 'keyed', bundleWaitMs), repliedMs);
-        } else if (reply instanceof Uint8Array && reply.length > 0) request.resolve(reply);
-        else this.#fail(request, new LeaseLostError(id), repliedMs);
+        } else if (reply.length === 0) this.#fail(request, new LeaseLostError(id), repliedMs);
+        else {
+          if (owner === undefined) request.route.shared = undefined;
+          else this.#onServed(request.route, owner);
+          request.resolve(reply);
+        }
       }
       return undefined;
     } catch (error) {
@@ -196,7 +213,8 @@ class Destination {
   }
 
   /** @param repliedMs when the destination last replied before the request left the queue */
-  #fail({ sinceMs, queueing, reject }: Forwarded, error: unknown, repliedMs = this.#repliedMs): void {
+  #fail({ route, sinceMs, queueing, reject }: Forwarded, error: unknown, repliedMs = this.#repliedMs): void {
+    route.shared = undefined;
     if (queueing !== undefined) queueing.queuedMs += Math.max(0, repliedMs - sinceMs);
     reject(error);
   }
@@ -206,38 +224,3 @@ class Destination {
     if (this.#blocked.size > blockedMax) this.#blocked.delete(this.#blocked.values().next().value ?? '');
   }
 }
-
-/** Returns the requests of a bundle, or undefined if the message is a single request or is malformed. */
-export const bundledIn = (message: Uint8Array): readonly Uint8Array[] | undefined => {
-  // A single request has several fields, so it need not be decoded here.
-  if (message[0] !== mapOfOneField) return undefined;
-  try {
-    const { bundle } = decodeCbor(message) as { readonly bundle?: unknown };
-    return Array.isArray(bundle) && bundle.every((one) => one instanceof Uint8Array) ? bundle : undefined;
-  } catch {
-    // The caller rejects it like any other malformed request.
-    return undefined;
-  }
-};
-
-/** Serves the requests of a bundle in order, and resolves with the reply to the bundle. */
-export const serveBundle = (
-  requests: readonly Uint8Array[],
-  clock: Pick<Clock, 'after' | 'cancel'>,
-  serve: (request: Uint8Array, respond: (reply?: Uint8Array) => void) => void,
-): Promise<Uint8Array> =>
-  new Promise((resolve) => {
-    const replies = requests.map((): BundledReply => 'unfinished');
-    let [open, bytes] = [requests.length, 0];
-    const finish = (): void => resolve(encodePlain(replies));
-    const timer = clock.after(bundleWaitMs, finish);
-    for (const [index, request] of requests.entries())
-      serve(request, (reply = new Uint8Array()) => {
-        const fits = bytes + reply.length <= bundleReplyBytesMax;
-        replies[index] = fits ? reply : 'large';
-        if (fits) bytes += reply.length;
-        if (--open > 0) return;
-        clock.cancel(timer);
-        finish();
-      });
-  });

@@ -226,7 +226,8 @@ export class KeyedActor implements DrainableActor {
     const timerMs = machine?.record.done === undefined ? machine?.dueMs : undefined;
     const untilTimerMs = (timerMs ?? 0) - clock.now();
     // An actor that would soon be preloaded again stays, so that it is not reloaded just when others are due.
-    if (untilTimerMs > 0 && untilTimerMs <= 2 * preloadMs) this.#checkIdleAfter(Math.max(remainingMs, untilTimerMs + idleMs));
+    if (untilTimerMs > 0 && untilTimerMs <= 2 * preloadMs)
+      this.#checkIdleAfter(Math.max(remainingMs, untilTimerMs + idleMs));
     else if (remainingMs > 0 || !isSettled || machine?.isIdle === false)
       this.#checkIdleAfter(Math.max(remainingMs, idleMs / 4, 1));
     else if (machine?.record.outbox.isEmpty === false && machine.record.unreadable === undefined) {

@@ -1,12 +1,12 @@
 /** The keyed actors of the partitions that this process owns: it activates them on demand and when they are due. */
-import type { Partition, PlacementListener } from '../../../storage/actorStorage.ts';
+import type { Partition, PartitionOwner, PlacementListener } from '../../../storage/actorStorage.ts';
 import { type FailureReporter, retry } from '../../../storage/retry.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { Fifo } from '../../core/fifo.ts';
 import { keyOf } from '../record.ts';
+import { bundledIn, type ServeBundled, serveBundle } from './bundles.ts';
 import { createTaskStartPredicate, TaskDrainer } from './draining.ts';
 import { DueTimes, preloadMs } from './dueTimes.ts';
-import { bundledIn, serveBundle } from './forwarder.ts';
 import { KeyedActor, type KeyedHost } from './keyedActor.ts';
 import { RecordLoader } from './recordLoader.ts';
 import { encodeRefusal, type Request, serveForwarded, type WaiterFactory } from './rpc.ts';
@@ -66,15 +66,21 @@ export class LocalActors implements PlacementListener {
     return actor.look();
   }
 
-  requested(partition: Partition, data: Uint8Array, respond: (response?: Uint8Array) => void): void {
+  requested(owner: PartitionOwner, data: Uint8Array, respond: (response?: Uint8Array) => void): void {
+    const run = (request: Request, waiter?: WaiterFactory): Promise<unknown> => {
+      const partition = owner.owned(request.token);
+      if (partition === undefined) throw new UnitStateError(this.#host.id, 'is not running this actor');
+      return this.serve(partition, request, waiter);
+    };
     const bundled = bundledIn(data);
     if (bundled === undefined) {
-      void serveForwarded(data, respond, (request, waiter) => this.serve(partition, request, waiter));
+      void serveForwarded(data, respond, run);
       return;
     }
     // The reply to a bundle waits for the commits, because replying early would cost an acknowledgement for each actor.
-    const run = (request: Request) => this.serve(partition, request);
-    void serveBundle(bundled, partition.clock, (one, reply) => void serveForwarded(one, reply, run)).then(respond);
+    const runToCommit = (request: Request) => run(request);
+    const serve: ServeBundled = (one, reply) => void serveForwarded(one, reply, runToCommit);
+    void serveBundle(bundled, owner.processId, this.#host.world.clock, serve).then(respond);
   }
 
   refusal(reason: string): Uint8Array {

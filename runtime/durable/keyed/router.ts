@@ -59,7 +59,8 @@ interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
  * a fifth of the memory of one in flight. Retries do not count, so that an unreachable partition blocks no others.
  */
 const startingMax = 2_048;
-const batchMax = 64;
+/** A batch is dispatched without a break, so a larger one would make other actors wait longer. */
+const batchMax = 128;
 /** The replies to this many requests fit into one message. */
 const callsPerBatchMax = 16;
 /** Requests with an id are batches of their own, so more of them can share a commit without enlarging the record. */

@@ -1,4 +1,5 @@
 /** The wire format of the requests that one process forwards to the owner of a keyed actor, and of their replies. */
+import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
 import { decodeCbor } from '../../../bus/codec.ts';
 import type { CommitWaiter, Placement } from '../../../storage/actorStorage.ts';
@@ -35,7 +36,8 @@ const requestSchema = z.discriminatedUnion('do', [
     ...address,
     sender: z.string(),
     number: z.number(),
-    events: z.array(z.looseObject({ type: z.string() })),
+    // `looseObject` would copy each event.
+    events: z.array(z.custom<AnyEventObject>((event) => typeof (event as AnyEventObject | null)?.type === 'string')),
     isRepeated: z.boolean().optional(),
     isDivisible: z.boolean().optional(),
     first: z.number().optional(),

@@ -54,7 +54,8 @@ const hold = async (write: Write, definition: AnyDefinition = counter, more: Par
   listener.acquired(partition);
   return {
     run,
-    ask: (...request: [Uint8Array, (answer?: Uint8Array) => void]) => listener.requested(partition, ...request),
+    ask: (...request: [Uint8Array, (answer?: Uint8Array) => void]) =>
+      listener.requested({ processId: 'me', owned: () => partition }, ...request),
     pause: () => listener.paused(partition),
     resume: () => listener.resumed(partition),
     lose: () => listener.lost(partition),

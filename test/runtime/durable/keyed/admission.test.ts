@@ -3,7 +3,8 @@ import { expect, test } from 'vitest';
 import { decodeCbor, encodeCbor } from '../../../../bus/codec.ts';
 import { AskTimeoutError } from '../../../../bus/errors.ts';
 import { Admission } from '../../../../runtime/durable/keyed/admission.ts';
-import { bundledIn, Forwarder, serveBundle } from '../../../../runtime/durable/keyed/forwarder.ts';
+import { bundledIn, serveBundle } from '../../../../runtime/durable/keyed/bundles.ts';
+import { Forwarder } from '../../../../runtime/durable/keyed/forwarder.ts';
 import { type DeliverBatch, KeyedRouter } from '../../../../runtime/durable/keyed/router.ts';
 import type { BatchRequest, BatchResult } from '../../../../runtime/durable/keyed/rpc.ts';
 import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
@@ -27,9 +28,9 @@ const open = (capacity?: number) => {
       if (owner.isDown) return;
       const bundled = bundledIn(data);
       if (bundled === undefined) serve(data, resolve);
-      else void serveBundle(bundled, clock, serve).then(resolve);
+      else void serveBundle(bundled, 'owner', clock, serve).then(resolve);
     });
-  const placement = { forward, destinationOf: (token: string) => String(Number(token) % 4) };
+  const placement = { forward, partitionOf: (token: string) => String(Number(token) % 4) };
   const forwarder = new Forwarder({ id: 'one/order', placement, clock });
   const deliver: DeliverBatch = async (batch, queueing) =>
     decodeCbor(await forwarder.forward(batch.token, encodeCbor(batch), queueing)) as BatchResult;

@@ -2,28 +2,36 @@
 import { expect, test } from 'vitest';
 import { encodeCbor } from '../../../../bus/codec.ts';
 import { AskTimeoutError, LeaseLostError } from '../../../../bus/errors.ts';
-import { bundledIn, Forwarder, serveBundle } from '../../../../runtime/durable/keyed/forwarder.ts';
+import { bundledIn, type ServeBundled as Serve, serveBundle } from '../../../../runtime/durable/keyed/bundles.ts';
+import { Forwarder } from '../../../../runtime/durable/keyed/forwarder.ts';
 import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 
-type Serve = Parameters<typeof serveBundle>[2];
 const echo: Serve = (request, respond) => respond(request);
 
-/** Connects a forwarder to an owner. The first letter of a token is its destination. */
-const open = (serve: Serve, { knowsBundles = true, refusal = undefined as Uint8Array | undefined } = {}) => {
+/** Connects a forwarder to an owner. The first letter of a token is its partition. */
+const open = (
+  serve: Serve,
+  {
+    knowsBundles = true,
+    refusalOf = (): Uint8Array | undefined => undefined,
+    ownerOf = (_token: string): string => 'one',
+  } = {},
+) => {
   const { clock } = createVirtualWorld();
   /** The number of requests in each message. */
   const messages: number[] = [];
-  const forward = (_: string, data: Uint8Array) =>
+  const forward = (token: string, data: Uint8Array) =>
     new Promise<Uint8Array>((resolve, reject) => {
       const respond = (reply?: Uint8Array) => (reply?.length ? resolve(reply) : reject(new LeaseLostError('order')));
       const bundled = bundledIn(data);
       messages.push(bundled?.length ?? 1);
       clock.after(2_000, () => reject(new AskTimeoutError('order', 'keyed', 2_000)));
       if (bundled === undefined) serve(data, respond);
-      else if (knowsBundles) void serveBundle(bundled, clock, serve).then(respond);
-      else respond(refusal);
+      else if (knowsBundles && refusalOf() === undefined)
+        void serveBundle(bundled, ownerOf(token), clock, serve).then(respond);
+      else respond(refusalOf());
     });
-  const placement = { forward, destinationOf: (token: string) => token.charAt(0) };
+  const placement = { forward, partitionOf: (token: string) => token.charAt(0) };
   const forwarder = new Forwarder({ id: 'one/order', placement, clock });
   /** Sends each token as its own request, and returns the replies or error codes that have arrived after that time. */
   const sendAll = async (tokens: readonly string[], withinMs = 1) => {
@@ -42,10 +50,41 @@ const open = (serve: Serve, { knowsBundles = true, refusal = undefined as Uint8A
   return { messages, sendAll };
 };
 
-test('the requests of one turn share a message for each destination', async () => {
+test('the requests of one turn share a message for each partition', async () => {
   const { messages, sendAll } = open(echo);
   const tokens = ['a1', 'b1', 'a2', 'a3', 'b2', 'c1'];
   expect([await sendAll(tokens), messages]).toEqual([tokens, [3, 2, 1]]);
+});
+
+test('partitions with the same owner share a message, until a request for one of them fails', async () => {
+  const refused = new Set<string>();
+  const { messages, sendAll } = open(
+    (request, respond) => respond(refused.has(Buffer.from(request).toString()) ? undefined : request),
+    { ownerOf: (token) => (token.startsWith('c') ? 'two' : 'one') },
+  );
+  const tokens = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'];
+  const messagesOfRound = async (expected = tokens) => {
+    expect(await sendAll(tokens)).toEqual(expected);
+    return messages.splice(0);
+  };
+  expect([await messagesOfRound(), await messagesOfRound()]).toEqual([
+    [2, 2, 2],
+    [4, 2],
+  ]);
+  refused.add('b1').add('b2');
+  await messagesOfRound(['a1', 'a2', 'LEASE_LOST', 'LEASE_LOST', 'c1', 'c2']);
+  refused.clear();
+  expect(await messagesOfRound()).toEqual([2, 2, 2]);
+});
+
+test("a partition's refusal of a shared bundle makes the other partitions' requests retry", async () => {
+  const owner = { refusal: undefined as Uint8Array | undefined };
+  const { sendAll } = open(echo, { refusalOf: () => owner.refusal });
+  const tokens = ['a1', 'a2', 'b1', 'b2'];
+  await sendAll(tokens);
+  owner.refusal = encodeCbor('lost');
+  const refusal = Buffer.from(owner.refusal).toString();
+  expect(await sendAll(tokens)).toEqual([refusal, refusal, 'LEASE_LOST', 'LEASE_LOST']);
 });
 
 test('an owner of release 0.4 rejects one bundle, and then gets single requests', async () => {
@@ -59,7 +98,7 @@ test('an owner of release 0.4 rejects one bundle, and then gets single requests'
 
 test('a refusal of a whole bundle reaches each of its requests', async () => {
   const refusal = encodeCbor('the stream has lost data');
-  const { sendAll } = open(echo, { knowsBundles: false, refusal });
+  const { sendAll } = open(echo, { refusalOf: () => refusal });
   expect(await sendAll(['a1', 'a2'])).toEqual(Array(2).fill(Buffer.from(refusal).toString()));
 });
 

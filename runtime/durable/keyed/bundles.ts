@@ -1,0 +1,71 @@
+/**
+ * The wire format of a bundle, which is one message with several forwarded requests. It is the CBOR map `{bundle}` with a
+ * list of encoded requests. Its reply is `{owner, replies}`, with the id of the process that served it. Releases up to 0.4
+ * reject a bundle with an empty reply.
+ */
+import { decodeCbor } from '../../../bus/codec.ts';
+import { encodePlain } from '../../../storage/cborWriter.ts';
+import type { Clock } from '../../world/world.ts';
+
+/**
+ * The reply to one request of a bundle. An empty reply asks for a retry. `unfinished` means that the request is still
+ * running, and `large` that its reply did not fit.
+ */
+export type BundledReply = Uint8Array | 'unfinished' | 'large';
+
+export interface BundleReply {
+  readonly owner: string;
+  readonly replies: readonly BundledReply[];
+}
+
+export type ServeBundled = (request: Uint8Array, respond: (reply?: Uint8Array) => void) => void;
+
+/** The first byte of a bundle in CBOR. */
+const mapOfOneField = 0xa1;
+const bundleReplyBytesMax = 512_000;
+/** The owner replies after this time at the latest, so that one blocked actor does not fail its whole bundle. */
+export const bundleWaitMs = 1_000;
+
+export const encodeBundle = (requests: readonly Uint8Array[]): Uint8Array => encodePlain({ bundle: requests });
+
+/** Returns undefined if the partition that received the bundle refuses every request. */
+export const decodeBundleReply = (response: Uint8Array): BundleReply | undefined => {
+  const decoded = decodeCbor(response) as BundleReply;
+  return Array.isArray(decoded.replies) ? decoded : undefined;
+};
+
+/** Returns the requests of a bundle, or undefined if the message is a single request or is malformed. */
+export const bundledIn = (message: Uint8Array): readonly Uint8Array[] | undefined => {
+  // A single request has several fields, so it need not be decoded here.
+  if (message[0] !== mapOfOneField) return undefined;
+  try {
+    const { bundle } = decodeCbor(message) as { readonly bundle?: unknown };
+    return Array.isArray(bundle) && bundle.every((one) => one instanceof Uint8Array) ? bundle : undefined;
+  } catch {
+    // The caller rejects it like any other malformed request.
+    return undefined;
+  }
+};
+
+/** Serves the requests of a bundle in order, and resolves with the reply to the bundle. */
+export const serveBundle = (
+  requests: readonly Uint8Array[],
+  owner: string,
+  clock: Pick<Clock, 'after' | 'cancel'>,
+  serve: ServeBundled,
+): Promise<Uint8Array> =>
+  new Promise((resolve) => {
+    const replies = requests.map((): BundledReply => 'unfinished');
+    let [open, bytes] = [requests.length, 0];
+    const finish = (): void => resolve(encodePlain({ owner, replies } satisfies BundleReply));
+    const timer = clock.after(bundleWaitMs, finish);
+    for (const [index, request] of requests.entries())
+      serve(request, (reply = new Uint8Array()) => {
+        const fits = bytes + reply.length <= bundleReplyBytesMax;
+        replies[index] = fits ? reply : 'large';
+        if (fits) bytes += reply.length;
+        if (--open > 0) return;
+        clock.cancel(timer);
+        finish();
+      });
+  });
