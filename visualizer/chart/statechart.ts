@@ -295,7 +295,7 @@ const asArray = (value: unknown): readonly unknown[] => {
 };
 
 /** Converts a string or a number to a string, and anything else to undefined. */
-export const asString = (value: unknown): string | undefined =>
+const asString = (value: unknown): string | undefined =>
   typeof value === 'string' ? value : typeof value === 'number' ? String(value) : undefined;
 
 // ── The state hierarchy ─────────────────────────────────────────────────────

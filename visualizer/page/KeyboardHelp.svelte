@@ -30,7 +30,9 @@ const keys = [
       <dd>{does}</dd>
     {/each}
   </dl>
-  <form method="dialog"><button>Close</button></form>
+  <form method="dialog">
+    <div class="end"><button>Close</button></div>
+  </form>
 </dialog>
 
 <style>

@@ -74,12 +74,7 @@ p {
   background: var(--accent-ground);
 }
 
-.active > p {
-  margin: 0;
-  padding: 0 6px;
-}
-
-.name {
+.active > .name {
   color: var(--active);
 }
 

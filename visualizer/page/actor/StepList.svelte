@@ -221,7 +221,8 @@ time,
 
 .outcome {
   overflow: hidden;
-  flex: 0 100 auto;
+  flex: 1000 1 0;
+  max-width: max-content;
   min-width: 0;
   color: var(--dim);
   text-overflow: ellipsis;

@@ -122,7 +122,7 @@ interface SharedValue {
  * Returns a value equal to `after` that reuses every unchanged part of `before`. This saves memory, and makes reference
  * equality a deep comparison. Both arguments must be plain data without cycles.
  */
-export const shareUnchanged = (before: unknown, after: unknown): SharedValue => {
+const shareUnchanged = (before: unknown, after: unknown): SharedValue => {
   if (typeof after === 'string')
     return { value: after, bytes: after === before ? 0 : 2 * after.length + smallValueBytes };
   if (typeof after !== 'object' || after === null) return { value: after, bytes: 0 };

@@ -4,7 +4,7 @@ import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { ReportedTransition } from '../../chart/activity.ts';
 import { activePaths, availableTransitions, findTransition, isInside, matchesEvent } from '../../chart/activity.ts';
 import { flattenStates, type State, type Statechart } from '../../chart/statechart.ts';
-import { eventFieldsText, eventText, guardText, valueText } from '../text.ts';
+import { eventFieldsText, eventText, guardText, valueText, escapeControlChars } from '../text.ts';
 
 import type { Step } from './history.ts';
 
@@ -64,6 +64,7 @@ const guardsIn = (chart: Statechart, taken: readonly ReportedTransition[]): read
 
 /** Formats a serialised error as one line, such as `TypeError: rows is null`. */
 export const errorSummary = (error: unknown): string => {
+  if (typeof error === 'string') return escapeControlChars(error.replaceAll('\n', ' '));
   if (typeof error !== 'object' || error === null) return valueText(error);
   const { name = 'Error', message } = error as { readonly name?: unknown; readonly message?: unknown };
   return message === undefined ? valueText(error) : `${name}: ${message}`;

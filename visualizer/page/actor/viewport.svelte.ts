@@ -122,14 +122,14 @@ export const fitCamera = (chart: Size, window: Size): Camera => {
 };
 
 /** Zooms around the viewport point `at`. */
-export const zoomCamera = ({ x, y, scale }: Camera, factor: number, at: { x: number; y: number }): Camera => {
+const zoomCamera = ({ x, y, scale }: Camera, factor: number, at: { x: number; y: number }): Camera => {
   const next = Math.min(scaleMax, Math.max(scaleMin, scale * factor));
   const ratio = next / scale;
   return { scale: next, x: at.x - (at.x - x) * ratio, y: at.y - (at.y - y) * ratio };
 };
 
 /** Pans as little as possible to show `rect`. If it does not fit, its top left corner is shown. */
-export const panToShow = (camera: Camera, rect: Rect, window: Size): Camera => {
+const panToShow = (camera: Camera, rect: Rect, window: Size): Camera => {
   const { scale } = camera;
   const panAxis = (offset: number, start: number, length: number, available: number): number => {
     const [from, to] = [start * scale + offset, (start + length) * scale + offset];

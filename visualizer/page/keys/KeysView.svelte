@@ -200,7 +200,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
                   <td>
                     {value == null ? 'unreadable' : stateText(value)}
                     {#if work !== ''}
-                      <span class="tag">running {work}</span>
+                      <span class="tag">invokes {work}</span>
                     {/if}
                   </td>
                   {#each fields as field (field)}

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { readStatechart } from '../../../../visualizer/chart/statechart.ts';
 
-import {
+import { errorSummary,
   createStepFilter,
   enteredStatesText,
   reenters,
@@ -120,4 +120,8 @@ test('the filter includes and excludes steps by their displayed text', () => {
     ['busy'],
     ['bad'],
   ]);
+});
+
+test('an error that is stored as text is shown on one line, without quotes', () => {
+  expect(errorSummary('guard failed:\ntorn cover')).toBe('guard failed: torn cover');
 });
