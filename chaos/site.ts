@@ -31,7 +31,7 @@ const addresses = {
 export type HostName = keyof typeof addresses;
 export type NodeName = Exclude<HostName, 'safe'>;
 
-export const hostNames = Object.keys(addresses) as readonly HostName[];
+const hostNames = Object.keys(addresses) as readonly HostName[];
 export const nodeNames = hostNames.filter((name): name is NodeName => name !== 'safe');
 export const serverOf = (name: HostName): string => `tls://${addresses[name]}:4222`;
 

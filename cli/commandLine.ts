@@ -2,9 +2,11 @@
  * Parses a command line with commander, runs the command, and turns any error into one line and an exit code. The
  * caller injects all process state, so that tests can run command lines in-process.
  */
+
 import { Readable } from 'node:stream';
 import { Argument, Command, CommanderError, Option } from 'commander';
 import { UsageError } from '../cluster/errors.ts';
+import { toSingleLine } from '../protocol/text.ts';
 import { version } from '../runtime/version.ts';
 import {
   Arguments,
@@ -167,7 +169,7 @@ const moveStdinArgumentLast = (argv: readonly string[]): readonly string[] => {
 };
 
 /** Puts a message such as `error: unknown command 'pss'\n(Did you mean ps?)` on one line. */
-const oneLine = (message: string): string => message.replace(/^error: /, '').replace(/\s*\n\s*/g, ' ');
+const oneLine = (message: string): string => toSingleLine(message.replace(/^error: /, ''));
 
 /** Expands `<command> list` for commands that print a list, and `list` itself to `ls`. */
 const expandListAlias = (argv: readonly string[]): readonly string[] => {

@@ -2,7 +2,9 @@
  * Errors about a cluster on disk or on this machine, and helpers that format Node.js and OS errors. There is one class
  * for each way in which a caller can react, and messages suggest the next command.
  */
+
 import { errorText, IsochronError } from '../protocol/errors.ts';
+import { toSingleLine } from '../protocol/text.ts';
 import { commandText, type ServiceAction, serviceCommand } from './commandText.ts';
 
 /** The command line is invalid. Exit code 2. */
@@ -157,5 +159,3 @@ export const messageOf = (error: unknown): string => {
   if (systemCodeOf(error) === 'ENOSPC') return `the disk is full (${toSingleLine(String((error as Error).message))})`;
   return toSingleLine(errorText(error));
 };
-
-const toSingleLine = (text: string): string => text.replace(/\s*\n\s*/g, ' ');

@@ -61,7 +61,7 @@ type SyncFailure = { readonly code: string };
 type StrategyOutcome = { readonly strategy: StrategyName; readonly code: string | null };
 
 /** Error code for two final blocks at the same height. Neither another peer nor a retry can repair that. */
-export const conflictCode = 'LEDGER_CONFLICT';
+const conflictCode = 'LEDGER_CONFLICT';
 const noRequest: SyncRequest = { to: null, strategy: null };
 
 const sync = setup({

@@ -28,14 +28,14 @@ export const nestedTypes = { featureConfig: 0x02, pilotPlan: 0x03, beaconExtensi
 /** The largest UDP payload that Ethernet carries without fragmentation: 1500 − 20 (IP) − 8 (UDP). */
 export const beaconBytesMax = 1472;
 /** These limits on variable-length fields keep a beacon within one datagram. */
-export const pilotSlotsMax = 256;
-export const trainingPatternBytesMax = 512;
+const pilotSlotsMax = 256;
+const trainingPatternBytesMax = 512;
 export const signatureBytes = 64;
 /** Maximum number of revocations in one GOSSIP message. Longer lists are split across messages. */
 export const gossipEntriesMax = 256;
 /** Maximum number of issuers of a token. It follows from the size of a rank, which is a u8. */
-export const issuersMax = 255;
-export const regionNameBytesMax = 32;
+const issuersMax = 255;
+const regionNameBytesMax = 32;
 /** Maximum number of members that one PRESENCE message reports as missing. */
 export const missingMembersMax = 32;
 
@@ -142,7 +142,7 @@ const slots = listField(countField(u16, pilotSlotsMax), u16, (slot, previous = -
 type Layout = Readonly<Record<string, readonly [name: string, field: Field<unknown>]>>;
 type FieldsOf<L extends Layout> = { readonly [K in keyof L]: L[K][1] extends Field<infer T> ? T : never };
 
-export const readFields = <L extends Layout>(reader: WireReader, layout: L, into: object = {}): FieldsOf<L> => {
+const readFields = <L extends Layout>(reader: WireReader, layout: L, into: object = {}): FieldsOf<L> => {
   const values = into as Record<string, unknown>;
   for (const key in layout) {
     const [name, field] = layout[key] as Layout[string];

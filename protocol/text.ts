@@ -175,3 +175,6 @@ export const controlCharacters = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu;
  */
 export const plain = (text: string): string =>
   text.replace(controlCharacters, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+
+/** Joins the lines of a message with spaces. */
+export const toSingleLine = (text: string): string => text.replace(/\s*\n\s*/g, ' ');

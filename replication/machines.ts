@@ -195,7 +195,7 @@ export const replicationMachine = replicationSetup.createMachine({
   },
   states: {
     connecting: {
-      description: 'Connects to the server and joins the share.',
+      description: 'Connects to the server and joins the sync group.',
       invoke: { id: 'connect', src: 'connect', onDone: 'online', onError: toOffline },
     },
     offline: {

@@ -35,7 +35,7 @@ const folderOption: OptionSpec = {
 };
 
 const syncOptions: readonly OptionSpec[] = [
-  regionOption('name of this replica; required the first time'),
+  regionOption('name of this replica; required the first time, unless an invitation or the host name provides it'),
   {
     name: 'strategy',
     summary:

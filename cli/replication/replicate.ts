@@ -114,7 +114,7 @@ const createCoordinator = async (
   const warnings = createWarningHandlers((event, { needs, reason, replicas, risk, version }) =>
     context.output.warn(
       event === 'under_replicated'
-        ? `the share is stored on only ${replicas} of the NATS servers: ${reason}`
+        ? `the sync group is stored on only ${replicas} of the NATS servers: ${reason}`
         : `on nats-server ${version}, ${risk}; upgrade the server to version ${needs} or later`,
     ),
   );
@@ -171,7 +171,7 @@ const replicate = async (context: Context, args: Arguments, folder: string): Pro
     const only = selectedSubfolders(folder);
     const part = only === undefined ? '' : `, limited to ${only}`;
     const about = `'${share}'${isEncrypted ? ' (encrypted)' : ''}${part}`;
-    output.message(`syncing ${plain(folder)} as replica '${region}' of the share ${plain(about)}`);
+    output.message(`syncing ${plain(folder)} as replica '${region}' in the sync group ${plain(about)}`);
     if (healthUrl !== undefined)
       output.result({ region, share, health: healthUrl }, () => `health and metrics: ${healthUrl}`);
     return await reporter.follow(running, signal);

@@ -41,7 +41,7 @@ const mbPerGb = 1_024;
 /** The length of `07:30` in `07:30:00.000`. */
 const hourMinuteLength = 5;
 
-export const serverDirectory = (): string => join(homedir(), serverFolder);
+const serverDirectory = (): string => join(homedir(), serverFolder);
 
 /**
  * Rejects a directory that contains user files, because syncing it would also share the server's keys.

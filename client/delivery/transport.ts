@@ -235,7 +235,7 @@ const tooManyRequestsStatus = 429;
 const timeoutStatus = 408;
 
 /** Exponential backoff up to 30 s, with up to 25% jitter to spread out clients. */
-export const defaultBackoffMs = (attempt: number, random: Pick<Random, 'fraction'>): number => {
+const defaultBackoffMs = (attempt: number, random: Pick<Random, 'fraction'>): number => {
   const base = Math.min(backoffMinMs * 2 ** attempt, backoffMaxMs);
   return base + (base / 4) * random.fraction();
 };

@@ -79,7 +79,7 @@ export interface ReplaceResult {
  * previous version's permissions.
  * @throws ServerOutdatedError if that server runs elsewhere
  */
-export const ensureChangePermissions = async (
+const ensureChangePermissions = async (
   caller: Caller,
   { connection, files, present }: Omit<Membership, 'time'>,
 ): Promise<void> => {

@@ -234,7 +234,7 @@ const connectLink = (
 
 // ── The protocol (osmocom rtl-sdr, `src/rtl_tcp.c`) ──────────────────────────
 
-export const rtlTcpHeaderBytes = 12;
+const rtlTcpHeaderBytes = 12;
 
 interface Tuner {
   readonly name: string;

@@ -107,7 +107,7 @@ export const termOfView = (view: number): number => Math.floor(view / viewsPerTe
 
 // ── Status ──────────────────────────────────────────────────────────────────
 
-export const syncProgressSchema = z.object({
+const syncProgressSchema = z.object({
   currentHeight: height,
   targetHeight: height,
   syncedBlocks: height,

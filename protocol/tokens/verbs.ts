@@ -12,7 +12,7 @@ import {
 } from '../declaration.ts';
 import { matReasons } from './mats.ts';
 
-export const matSchema = z.object({
+const matSchema = z.object({
   matId: hex(16),
   issuers: z.array(nodeName).describe('The validators that signed the token.'),
   devicePseudonym: hex(12),
@@ -64,7 +64,7 @@ const issueRequestSchema = pseudonymSchema.extend({
 const commitmentSchema = z.object({ index: z.int().min(1).max(255), hiding: hex(32), binding: hex(32) });
 export type CommitmentJson = z.infer<typeof commitmentSchema>;
 /** Maximum number of commitments per reply, enough for a burst of tokens. */
-export const commitmentsMax = 64;
+const commitmentsMax = 64;
 
 const signRequestSchema = z.object({
   token: base64.describe('The token with 64 zero bytes instead of its signature.'),

@@ -264,7 +264,7 @@ const bytesPerGb = 1_073_741_824;
 const diskFullText = (dir: string): string =>
   `the disk containing ${dir} is full, so nothing can be stored: free some space, and the server resumes automatically`;
 
-export const capacityText = ({ freeBytes, isDiskFull, isNearlyFull }: FolderHost['left'], dir: string): string => {
+const capacityText = ({ freeBytes, isDiskFull, isNearlyFull }: FolderHost['left'], dir: string): string => {
   if (isDiskFull) return diskFullText(dir);
   const left =
     freeBytes < bytesPerGb ? `${Math.floor(freeBytes / bytesPerMb)} MB` : `${(freeBytes / bytesPerGb).toFixed(1)} GB`;

@@ -268,7 +268,7 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
     // The folder may have been removed from the share and invited again.
     if (isSameHostedShare(known, invitation)) return prepareHostedJoin(options, { ...known, nats }, true, true);
     if (authority === undefined && known.nats === nats) return { about: known, join: async () => undefined };
-    throw new UsageError(`${folder} is already replicated: to leave its share, move .isochron/ out of it`);
+    throw new UsageError(`${folder} is already replicated: to leave its sync group, move .isochron/ out of it`);
   }
   if (authority !== undefined)
     return prepareHostedJoin(options, { ...about, authority: toHex(authority) }, chosenRegion !== undefined);

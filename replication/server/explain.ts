@@ -60,7 +60,7 @@ export const rethrowWithAdvice = async (
   if (isDenied(error)) throw new BusDeniedError(messageWithRemedy(error), { cause: error });
   if (!isOutOfSpace(error)) throw error;
   if (isStreamFull(error))
-    throw new ReplicationError('STORE_FULL', `the share is full. ${streamRemedy}`, { server: error.message });
+    throw new ReplicationError('STORE_FULL', `the sync group is full. ${streamRemedy}`, { server: error.message });
   const message = /no space left|quota exceeded/.test(error.message)
     ? `the server's disk is full. ${diskRemedy}`
     : `the server is full${isHosted ? `. ${hostRemedy}` : ` (${messageWithRemedy(error)}). ${storageLimitRemedy}`}`;

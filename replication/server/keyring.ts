@@ -59,7 +59,7 @@ export class ShareKeyring {
 
   get present(): Sealer {
     const [currentKey] = this.#sealers.values();
-    if (currentKey === undefined) throw new ReplicationError('KEY_DIFFERS', 'this share has no key');
+    if (currentKey === undefined) throw new ReplicationError('KEY_DIFFERS', 'this sync group has no key');
     return currentKey;
   }
 

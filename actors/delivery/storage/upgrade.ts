@@ -30,7 +30,7 @@ export const listExposedSecrets = ({ tables }: Pick<ServerContext, 'tables'>): s
     .map(([id]) => String(id));
 
 /** Seals every share that this node can decrypt for its holder's current key, and returns how many it sealed. */
-export const sealStoredShares = async (server: ServerContext): Promise<number> => {
+const sealStoredShares = async (server: ServerContext): Promise<number> => {
   const { keys, now, records, tables, world } = server;
   const random = (length: number): Uint8Array => world.random.bytes(length);
   let sealed = 0;

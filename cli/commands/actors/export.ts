@@ -44,11 +44,7 @@ interface ExportSubject {
   readonly value?: unknown;
 }
 
-export const loadExportSubject = async (
-  context: Context,
-  what: string,
-  name: string | undefined,
-): Promise<ExportSubject> => {
+const loadExportSubject = async (context: Context, what: string, name: string | undefined): Promise<ExportSubject> => {
   const file = resolve(context.cwd, what);
   const isFile = existsSync(file) && statSync(file).isFile();
   if (isFile || /\.[cm]?[jt]sx?$/.test(what)) return loadMachineFromFile(file, name, context.clock);

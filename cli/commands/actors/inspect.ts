@@ -17,6 +17,7 @@ import { UnknownIdError } from '../../../cluster/errors.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { PastStep, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
+import { toSingleLine } from '../../../protocol/text.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import { matchesEvent } from '../../../visualizer/chart/activity.ts';
 import { type Arguments, type Context, interactiveTimeout } from '../../command.ts';
@@ -185,7 +186,7 @@ const stepLine = ({ atMs, event, snapshot }: PastStep, withPayload: boolean): st
   const { type, ...data } = event ?? { type: 'started' };
   const eventText = !withPayload || Object.keys(data).length === 0 ? type : `${type} ${JSON.stringify(data)}`;
   const outcome = snapshot.error === undefined ? stateText(snapshot.value) : `failed: ${snapshot.error}`;
-  return `${dateTimeText(atMs)}  ${plain(eventText)} → ${plain(outcome)}`;
+  return `${dateTimeText(atMs)}  ${plain(eventText)} → ${plain(toSingleLine(outcome))}`;
 };
 
 /**

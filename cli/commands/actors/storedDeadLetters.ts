@@ -1,6 +1,7 @@
 /**
  * `isochron dead-letters <id> --kept` lists, edits, resends and discards the failed events of keyed actors and jobs.
  */
+
 import {
   type ActorAddress,
   type Connection,
@@ -10,6 +11,7 @@ import {
 } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
+import { toSingleLine } from '../../../protocol/text.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments, Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
@@ -106,7 +108,7 @@ const columns: readonly TableColumn<StoredDeadLetter>[] = [
   { title: 'KEY', text: ({ key }) => plain(key), minWidth: 8 },
   { title: 'REASON', text: ({ reason }) => plain(reason), colour: () => 'yellow' },
   { title: 'EVENT', text: ({ event }) => plain(JSON.stringify(event) ?? ''), minWidth: 20 },
-  { title: 'ERROR', text: ({ error = '' }) => plain(error), optional: 1 },
+  { title: 'ERROR', text: ({ error = '' }) => plain(toSingleLine(error)), optional: 1 },
 ];
 
 type DeadLetterNumbers = readonly number[] | AsyncIterable<number>;

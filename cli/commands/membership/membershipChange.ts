@@ -184,17 +184,15 @@ const hasMajority = ({ config }: ClusterFiles, members: readonly Pick<Member, 'n
 const routeSecretHint = (name: string, dir: string): string =>
   `${commandText(['mat', 'redeal', dir])}    # once a validator has logged jetstream_server_removed, because ${name} still knows the route secret`;
 
-export const removeMember = (context: Context, args: Arguments): Promise<ExitCode> =>
-  removeOrRevoke(context, args, false);
+const removeMember = (context: Context, args: Arguments): Promise<ExitCode> => removeOrRevoke(context, args, false);
 
-export const revokeMember = (context: Context, args: Arguments): Promise<ExitCode> =>
-  removeOrRevoke(context, args, true);
+const revokeMember = (context: Context, args: Arguments): Promise<ExitCode> => removeOrRevoke(context, args, true);
 
 /**
  * Distributes a membership that was signed elsewhere.
  * @throws MembershipError if it is not a valid successor of the current one
  */
-export const pushSigned = async (context: Context, args: Arguments): Promise<ExitCode> => {
+const pushSigned = async (context: Context, args: Arguments): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
   const file = resolve(context.cwd, args.required('what'));
@@ -245,7 +243,7 @@ const generateLoginKeys = async (
 };
 
 /** Rotates the operator and viewer keys. The servers then reject the old ones. */
-export const rotateLogins = async (context: Context, args: Arguments): Promise<ExitCode> => {
+const rotateLogins = async (context: Context, args: Arguments): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const admin = loadAdministrator(context, args, membership);
   const userKeys = await generateLoginKeys(context, membership, 'logins');
@@ -257,7 +255,7 @@ export const rotateLogins = async (context: Context, args: Arguments): Promise<E
  * from the system key invalidates all earlier administrators. Given an earlier membership file, it also undoes changes
  * that were made with a stolen key.
  */
-export const handOverCluster = async (context: Context, args: Arguments): Promise<ExitCode> => {
+const handOverCluster = async (context: Context, args: Arguments): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
   const from = args.text('what');

@@ -200,7 +200,7 @@ export const listServers = (dir: string): readonly KnownServer[] => {
 };
 
 /** Returns the JetStream settings for a server whose files are in `dir`. */
-export const jetStreamSettings = (
+const jetStreamSettings = (
   dir: string,
   { storeMemoryMb, storeFileMb }: Pick<Parameters, 'storeMemoryMb' | 'storeFileMb'>,
 ): Pick<ServerConfig, 'storeDirectory' | 'storeMemoryMb' | 'storeFileMb'> => ({

@@ -7,7 +7,7 @@
 import { closeSync, mkdirSync, openSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import pino from 'pino';
-import { plain } from '../../../protocol/text.ts';
+import { plain, toSingleLine } from '../../../protocol/text.ts';
 import type { Clock, Log, LogFields } from '../../world/world.ts';
 import { toLogField, withoutSecrets } from './redact.ts';
 
@@ -316,7 +316,7 @@ const stderr = 2;
  */
 const writeLine = (line: string): void => {
   try {
-    writeSync(stderr, `isochron: ${plain(withoutSecrets(line).replaceAll(/\s*\n\s*/g, ' '))}\n`);
+    writeSync(stderr, `isochron: ${plain(toSingleLine(withoutSecrets(line)))}\n`);
   } catch {}
 };
 

@@ -152,8 +152,8 @@ test('a folder can join while the server reloads for another member', { tags: 's
   await until('the other one has asked', () => 'quick' in people() || undefined);
   // The server reloads a quarter of a second later.
   await forMs(1_500, lift);
-  expect((await slow).stderr).toContain("as replica 'slow' of the share 'files'");
-  expect((await quick).stderr).toContain("as replica 'quick' of the share 'files'");
+  expect((await slow).stderr).toContain("as replica 'slow' in the sync group 'files'");
+  expect((await quick).stderr).toContain("as replica 'quick' in the sync group 'files'");
   expect(people()).toMatchObject({ quick: {}, slow: {} });
 });
 

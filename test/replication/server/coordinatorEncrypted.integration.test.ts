@@ -28,12 +28,12 @@ test('a folder joins an encrypted share by invitation, and the server stores no 
   expect((await cli.call('replicate', './join', '--region', 'eu', '--share', 'open', '--once', ...nats)).code).toBe(0);
   // An existing folder named `join` is not mistaken for the subcommand.
   expect((await cli.call('replicate', 'join', '--once', ...nats)).stderr).toContain(
-    "as replica 'eu' of the share 'open'",
+    "as replica 'eu' in the sync group 'open'",
   );
   const first = await cli.call('replicate', hidden, '--region', 'eu', '--encrypt', '--once', ...nats);
   expect([first.code, first.stderr]).toEqual([
     0,
-    expect.stringContaining("as replica 'eu' of the share 'files' (encrypted)"),
+    expect.stringContaining("as replica 'eu' in the sync group 'files' (encrypted)"),
   ]);
 
   const { stdout: line, stderr } = await cli.call('replicate', 'invite', hidden, '--region', 'us');

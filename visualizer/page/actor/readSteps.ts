@@ -4,7 +4,7 @@ import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { ReportedTransition } from '../../chart/activity.ts';
 import { activePaths, availableTransitions, findTransition, isInside, matchesEvent } from '../../chart/activity.ts';
 import { flattenStates, type State, type Statechart } from '../../chart/statechart.ts';
-import { eventFieldsText, eventText, guardText, valueText, escapeControlChars } from '../text.ts';
+import { escapeControlChars, eventFieldsText, eventText, guardText, valueText } from '../text.ts';
 
 import type { Step } from './history.ts';
 

@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
 import { readStatechart } from '../../../../visualizer/chart/statechart.ts';
 
-import { errorSummary,
+import {
   createStepFilter,
   enteredStatesText,
+  errorSummary,
   reenters,
   runningTimers,
   sequenceMessagesIn,
