@@ -57,6 +57,8 @@ export class MemoryBroker implements Broker {
   readonly maxPayload = maxPayload;
   readonly server: MemoryBrokerServer;
   readonly clock: ProcessClock;
+  /** Until this time on the server's monotonic clock, appends wait in a queue on their way to the stream's leader. */
+  appendsHeldUntilMs = 0;
   readonly #unsubscribers = new Set<() => void>();
   readonly #reconnectListeners = new Set<() => void>();
   /** The newest packet in each direction that has not arrived yet. */
@@ -160,9 +162,11 @@ export class MemoryBroker implements Broker {
       // Core subscribers see an append whether or not the stream accepts it.
       if (published) server.route(this.#link, published.subject, published.data, published.headers);
       if (this.#link !== 'majority' || server.happens(server.faults.lostRequestRate)) return;
-      perhapsLate(() =>
-        operation((verdict) => server.happens(server.faults.lostAckRate) || perhapsLate(() => settle(verdict))),
-      );
+      const run = (): void =>
+        operation((verdict) => server.happens(server.faults.lostAckRate) || perhapsLate(() => settle(verdict)));
+      const heldMs = published ? this.appendsHeldUntilMs - server.elapsed() : 0;
+      if (heldMs > 0) server.clock.after(heldMs, run);
+      else perhapsLate(run);
     });
   }
 

@@ -181,6 +181,11 @@ export class StreamLog {
       .sort((a, b) => a.seq - b.seq);
   }
 
+  /** Returns the stored messages and the recently removed ones, in order. */
+  history(): readonly LoggedMessage[] {
+    return [...this.#messages.values(), ...this.#removed].sort((a, b) => a.seq - b.seq);
+  }
+
   /** Returns a copy for reading, which later changes do not reach. */
   snapshot(): StreamLog {
     const copy = new StreamLog(this.config, this.#time);
@@ -195,8 +200,7 @@ export class StreamLog {
   copyUpTo(lastSeq: number): StreamLog {
     const copy = new StreamLog(this.config, this.#time);
     copy.subjects = this.subjects;
-    const all = [...this.#messages.values(), ...this.#removed].sort((a, b) => a.seq - b.seq);
-    for (const message of all.filter(({ seq }) => seq <= lastSeq)) {
+    for (const message of this.history().filter(({ seq }) => seq <= lastSeq)) {
       copy.#lastSeq = message.seq - 1;
       copy.append({ subject: message.subject, data: message.data, headers: message.headers() });
     }

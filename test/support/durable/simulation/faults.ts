@@ -83,6 +83,22 @@ const deposedLeader: Fault = (_target, forMs, { server, clock, random, cutOffLea
   }
 };
 
+/** Half of the target's checkpoint writes are held up until the end, when they arrive after newer ones. */
+const delayedCheckpoint: Fault = (target, forMs, { server, clock }) => {
+  const { broker } = target.current;
+  const endMs = clock.elapsed() + forMs;
+  const hold = (): void => {
+    broker.appendsHeldUntilMs = endMs;
+    clock.after(1, () => Object.assign(broker, { appendsHeldUntilMs: 0 }));
+  };
+  const unsubscribe = server.subscribe({
+    filter: 'iso.v1.local.store.*.*.*.of.*',
+    connection: { link: 'majority' },
+    deliver: ({ data }) => data.length > 0 && server.happens(1 / 2) && hold(),
+  });
+  clock.after(forMs, unsubscribe);
+};
+
 const freeBytesMax = 8_000;
 
 /** The account is almost full, so the server refuses large writes, and accepts small ones such as claims. */
@@ -164,4 +180,5 @@ export const faults: Readonly<Record<string, Fault>> = {
   rolledBackStream: onStream(fullyMarked, (log, mark) => log.copyUpTo(Math.floor(mark / 2))),
   fullStore: onServer('isFull', () => true),
   accountLimit,
+  delayedCheckpoint,
 };

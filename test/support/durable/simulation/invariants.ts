@@ -1,4 +1,6 @@
 /** The safety properties of the bank's final state. */
+import { indexHeader } from '../../../../storage/commitLog/names.ts';
+import type { StreamLog } from '../../../../storage/memory/streamLog.ts';
 import { type Account, auditor, creditId } from './bank.ts';
 import type { Sent } from './clients.ts';
 
@@ -17,6 +19,16 @@ function* journalViolations(name: string, journal: readonly string[]): Generator
     if (journal.indexOf(id) < index) yield `${name} applied ${id} twice`;
     else if (number < (lastOf.get(sender) ?? 0)) yield `${name} applied ${id} out of order`;
     lastOf.set(sender, number);
+  }
+}
+
+/** The next commit usually repairs a record that a late checkpoint has replaced, before any client notices. */
+export function* checkpointViolations(log: StreamLog): Generator<string> {
+  const lastIndexes = new Map<string, number>();
+  for (const message of log.history()) {
+    const index = Number(message.header(indexHeader));
+    if (index < (lastIndexes.get(message.subject) ?? 0)) yield `${message.subject} was replaced by an older version`;
+    if (index > 0) lastIndexes.set(message.subject, index);
   }
 }
 

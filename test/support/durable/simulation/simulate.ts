@@ -21,7 +21,7 @@ import { memoryNetwork } from '../memoryBroker.ts';
 import { account, accountKeys, auditor, emptyAccount, keepMs, statement, watchedKey } from './bank.ts';
 import { Clients, entriesByKey } from './clients.ts';
 import { faults } from './faults.ts';
-import { violationsOf } from './invariants.ts';
+import { checkpointViolations, violationsOf } from './invariants.ts';
 import { BankProcess, type Environment } from './process.ts';
 
 /** The longest wait is that of a starting process whose request to create a stream was lost, which takes 30 s. */
@@ -205,7 +205,8 @@ class Simulation {
 
   /** Returns the number of quarantined events. */
   async #checkFinalState(): Promise<number> {
-    const { violated } = this.#environment;
+    const { server, violated } = this.#environment;
+    for (const log of server.streams.values()) for (const message of checkpointViolations(log)) violated(message);
     const { sent, jobResults } = this.#clients;
     const { system, accounts } = await this.#readAccounts();
     const pages = await Promise.all([account, auditor].map((actor) => system.deadLettersOf(actor).list()));
