@@ -74,9 +74,9 @@ const successorRetentionMs = 86_400_000;
 export class Lease {
   /** Whether the previous holder did not release the lease. */
   followsCrash = false;
+  readonly id: string;
   readonly #options: LeaseOptions;
   readonly #renewalMs: number;
-  readonly #id: string;
   readonly #leases: Bucket;
   readonly #successors: Bucket;
   #hasBuckets = false;
@@ -91,7 +91,7 @@ export class Lease {
     const { broker, bucket, random, renewalMs = defaultRenewalMs } = options;
     this.#options = options;
     this.#renewalMs = renewalMs;
-    this.#id = toHex(random.bytes(idBytes));
+    this.id = toHex(random.bytes(idBytes));
     this.#leases = new Bucket(broker, bucket, renewalMs);
     this.#successors = new Bucket(broker, `${bucket}-followers`, renewalMs);
     this.#schedule(0);
@@ -113,6 +113,17 @@ export class Lease {
   /** The name of the holder, as far as this process knows. */
   get holder(): string | undefined {
     return this.#lastObservation?.claim.holder || undefined;
+  }
+
+  /** Whether a term has not been ended yet. After a blocked event loop, it may already have expired. */
+  isInTerm(fence: number | undefined): boolean {
+    return fence !== undefined && this.#term?.fence === fence;
+  }
+
+  /** Reports that a lease object is alive but cannot renew. If it is the holder, this one waits as after a renewal. */
+  noteAlive(id: string): void {
+    const { claim, revision = 0 } = this.#lastObservation ?? {};
+    if (claim?.id === id && claim.holder !== '') this.#observe(claim, revision);
   }
 
   /** Stops competing, and releases the lease so that another process can take it without waiting. */
@@ -163,7 +174,7 @@ export class Lease {
     } catch (error) {
       const { claim: stored } = await this.#read();
       // A renewal of this term was stored, and only its acknowledgement was lost.
-      if (stored.id === this.#id && stored.fence === fence) this.#extend(stored);
+      if (stored.id === this.id && stored.fence === fence) this.#extend(stored);
       else if (stored.fence >= fence) this.#endTerm();
       // An older claim reappears after a power cut, and the next renewal replaces it.
       else throw error;
@@ -185,7 +196,7 @@ export class Lease {
     // The clock keeps the fence above the numbers that the servers may have lost in a power cut.
     const own = this.#newClaim(Math.max(claim.fence + 1, Math.floor(clock.now())));
     if (await this.#registerAsSuccessor(claim, own)) {
-      this.followsCrash = claim.holder !== '' && claim.id !== this.#id;
+      this.followsCrash = claim.holder !== '' && claim.id !== this.id;
       await this.#write(own);
       this.#holdTerm(own);
     }
@@ -230,14 +241,14 @@ export class Lease {
   }
 
   #observe(claim: Claim, revision: number, isFree = false): Observation {
-    const waits = !isFree && claim.id !== this.#id;
+    const waits = !isFree && claim.id !== this.id;
     const freeAtMs = waits ? this.#options.clock.elapsed() + takeoverIntervals * this.#renewalMs : 0;
     this.#lastObservation = { claim, revision, freeAtMs };
     return this.#lastObservation;
   }
 
   #newClaim(fence: number): Claim {
-    return { holder: this.#options.holder, id: this.#id, fence, sentMs: this.#options.clock.elapsed() };
+    return { holder: this.#options.holder, id: this.id, fence, sentMs: this.#options.clock.elapsed() };
   }
 
   #holdTerm({ fence, sentMs }: Claim): void {

@@ -26,6 +26,7 @@ import { rereadIfOutdated } from './deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { Lease } from './lease.ts';
 import { removeAll } from './readAll.ts';
+import { SingletonStandIn } from './singletonStandIn.ts';
 import { StorageLostError, Watermarks } from './watermarks.ts';
 import { FencedWriter } from './writer.ts';
 
@@ -97,6 +98,7 @@ export const decodeSingleton = (entry: BucketEntry | undefined): SingletonRecord
   entry?.value && recordSchema.parse(decodeCbor(entry.value));
 
 export class SingletonStore {
+  readonly standIn: SingletonStandIn;
   readonly #options: SingletonStoreOptions;
   readonly #bucket: Bucket;
   readonly #inbox: Stream;
@@ -148,6 +150,7 @@ export class SingletonStore {
       onHeld: options.onAcquired,
       onLost: options.onLost,
     });
+    this.standIn = new SingletonStandIn(broker, address, this.#lease);
     this.#watchRecord();
     this.#scheduleVerify();
   }
@@ -304,7 +307,10 @@ export class SingletonStore {
     const { address, clock, random, observer } = this.#options;
     const { fence, followsCrash } = this.#lease;
     const isHeld = (): boolean => fence !== undefined && this.#lease.fence === fence && !this.#isDataLost;
+    // A handler that has outlasted the lease may still send its commit, which is fenced, and so does not run again.
+    const mayWrite = (): boolean => this.#lease.isInTerm(fence) && !this.#isDataLost;
     await this.#verify();
+    const hungDispatch = followsCrash ? await this.standIn.readHung() : undefined;
     if (!isHeld()) throw new LeaseLostError(address.name);
     const entry = await this.#bucket.get(stateKey(address));
     const { entries = {}, handled = 0 } = decodeSingleton(entry) ?? {};
@@ -313,11 +319,11 @@ export class SingletonStore {
     const subject = this.#bucket.subjectOf(stateKey(address));
     const id = toHex(random.bytes(idBytes));
     const writer = new FencedWriter(
-      { stream: this.#bucket.stream, subject, id, name: address.name, clock, reporter: observer, mayWrite: isHeld },
+      { stream: this.#bucket.stream, subject, id, name: address.name, clock, reporter: observer, mayWrite },
       entry?.revision ?? 0,
     );
     const commit = async (next: SingletonRecord): Promise<void> => {
-      if (!isHeld()) throw new LeaseLostError(address.name);
+      if (!mayWrite()) throw new LeaseLostError(address.name);
       const data = encodeCbor({ fence, handled: next.handled, entries: next.entries });
       this.#watermarks.note(this.#watermarkSources.record, await writer.write({ subject, data }));
       this.#watermarks.note(this.#watermarkSources.inbox, next.handled);
@@ -329,6 +335,7 @@ export class SingletonStore {
     return {
       record,
       commit,
+      hungDispatch,
       clock,
       processId: this.#processId,
       // A process that stops gracefully removes its marks, so every other id in a record belongs to a dead process.
@@ -461,6 +468,7 @@ export class SingletonStore {
     this.#isClosed = true;
     this.#watching.abort();
     this.#unsubscribeReconnect();
+    this.standIn.close();
     if (this.#verifyTimer !== undefined) this.#options.clock.cancel(this.#verifyTimer);
     await Promise.all([this.#lease.close(), this.#watermarks.close()]);
   }

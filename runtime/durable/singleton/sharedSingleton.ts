@@ -21,11 +21,13 @@ import type { EventOrigin, StoredEvent } from '../../core/recipient.ts';
 import { type MachineView, viewOfStored } from '../../core/view.ts';
 import type { ExitReason } from '../../supervisor/model.ts';
 import type { ProgramContext, Unit, UnitView } from '../../supervisor/tree.ts';
+import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { originsSuffix } from '../activation/actorRecord.ts';
 import { type DeadLetterSource, DeadLetterStore } from '../activation/deadLetters.ts';
 import { EmittedCursor, emittedSuffix, missedReason } from '../activation/emittedEvents.ts';
 import type { EventOutcome } from '../activation/outcomes.ts';
+import { HangWatchdog } from '../keyed/hangWatch.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
 import { type KeyedRecord, RecordTooLargeError, recordLimitOf } from '../record.ts';
 import { readFinalView } from '../state/finished.ts';
@@ -72,6 +74,7 @@ export class SharedSingleton implements Unit {
   #site: ProgramContext;
   #storage: OpenedStorage | undefined;
   #actor: SingletonActor | undefined;
+  #hangWatch: HangWatchdog | undefined;
   #isRunning = false;
   #committedView: MachineView | undefined;
   #observer: Observer | undefined;
@@ -136,8 +139,17 @@ export class SharedSingleton implements Unit {
       onLost: () => this.#onLeaseLost(),
       onCommitted: (record) => this.#onCommitted(record),
     });
+    this.#startHangWatch(store);
     const letters = new DeadLetterStore(log, world, this.#settings.definition.name);
     return { store, letters, eventBytesMax: broker.maxPayload - headerBytes };
+  }
+
+  /** A thread or a process has a watchdog of its own, and does not block the renewal of the lease. */
+  #startHangWatch({ standIn }: SingletonStore): void {
+    const { isolation, hungAfterMs = hungAfterMsDefault } = this.#settings.limits;
+    if (isolation !== 'inline' || standIn.settings === undefined) return;
+    this.#hangWatch = new HangWatchdog(this.id);
+    this.#hangWatch.start(hungAfterMs, standIn.settings, this.#site.world.log);
   }
 
   view(): UnitView {
@@ -185,6 +197,7 @@ export class SharedSingleton implements Unit {
       stored: toActorRecord(name, claim.record),
       entryBytesMax: limit,
       originsMax,
+      hangWatch: this.#hangWatch,
       write: ({ record }) => commit(toSingletonRecord(name, record as KeyedRecord, limit)),
       worldFor: (recordStore) => ({ store: recordStore, observerOf: () => observer }),
       onEnding: () => ending.abort(),
@@ -242,6 +255,7 @@ export class SharedSingleton implements Unit {
   /** Releases the lease, so that the next process does not have to wait for it to expire. */
   async #releaseAndExit(reason: ExitReason): Promise<void> {
     this.#exitReason = reason;
+    this.#hangWatch?.stop();
     this.#storage?.letters.close();
     await Promise.all(this.#pendingAppends);
     await this.#storage?.store.close();

@@ -32,6 +32,7 @@ import type { DeadLetterStore } from '../activation/deadLetters.ts';
 import type { EventOutcome } from '../activation/outcomes.ts';
 import { Probation } from '../activation/quarantine.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
+import type { HangWatchdog } from '../keyed/hangWatch.ts';
 import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
 
 export interface SingletonSettings {
@@ -52,12 +53,15 @@ export interface SingletonActorOptions extends SingletonSettings, Pick<RecordOpt
   readonly write: ActivationOptions<Runner>['write'];
   /** Returns the parts of the World that differ for the machine, given the store of its record. */
   readonly worldFor: (store: Store) => Partial<RuntimeWorld>;
+  /** It watches the dispatches of an inline machine. */
+  readonly hangWatch?: HangWatchdog | undefined;
   readonly onStarted?: () => void;
   /** Called as soon as the machine accepts no more events. */
   readonly onEnding: () => void;
 }
 
 interface CurrentDispatch {
+  readonly id: string;
   readonly event: AnyEventObject;
   refusal?: DeadReason;
   /** It is set once the event has been handed to another thread or process. */
@@ -125,9 +129,11 @@ export class SingletonActor implements Runner, UnitHooks {
   }
 
   start(): void {
-    const { definition, limits, incarnation, site, worldFor } = this.#options;
+    const { definition, limits, incarnation, site, worldFor, hangWatch } = this.#options;
     const bus = withRepliesAfterCommit(site.world.bus, () => this.#waitForCommit());
-    const world = { ...site.world, bus, ...worldFor(this.record.store) };
+    const { holders: inner } = site.world;
+    const holders = hangWatch?.around(inner, singletonNameOf(site.id), () => this.#currentDispatch) ?? inner;
+    const world = { ...site.world, bus, holders, ...worldFor(this.record.store) };
     const reach = this.record.outbox.reach(() => this.#runningEffect);
     const create = (): void => {
       try {
@@ -210,12 +216,12 @@ export class SingletonActor implements Runner, UnitHooks {
     return this.#starting?.promise;
   }
 
-  dispatch(event: AnyEventObject): Awaitable<DispatchResult> {
+  dispatch(event: AnyEventObject, id: string): Awaitable<DispatchResult> {
     const { unit } = this;
     // After a pause of the process, the lease may have expired before its timer has fired.
     if (this.#isEnding || !this.#options.ownership.isHeld || unit?.deliver === undefined)
       throw this.#eventNotStartedError;
-    const current: CurrentDispatch = { event };
+    const current: CurrentDispatch = { id, event };
     this.#currentDispatch = current;
     const outcomeOf = (isTaken: boolean): DispatchResult => {
       const exit = this.#exitReason;

@@ -1,10 +1,10 @@
-// A process with one keyed actor whose action blocks the event loop. It reads commands as lines of JSON.
+// A process with one keyed actor or singleton whose action blocks the event loop. It reads commands as lines of JSON.
 import { appendFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { assign, setup } from 'xstate';
-import { createSystem, defineActor, defineSupervisor, keyed } from '../../../dist/index.js';
+import { createSystem, defineActor, defineSupervisor, keyed, singleton } from '../../../dist/index.js';
 
-const { trail, hungAfterMs, startMs = 0, ...options } = JSON.parse(process.argv[2]);
+const { trail, hungAfterMs, startMs = 0, isSingleton, ...options } = JSON.parse(process.argv[2]);
 
 const block = ({ event: { id, blockMs } }) => {
   appendFileSync(trail, `began ${id}\n`);
@@ -25,19 +25,26 @@ const worker = defineActor({
   }),
 });
 
-const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [keyed(worker, { hungAfterMs })] });
+const children = [(isSingleton ? singleton : keyed)(worker, { hungAfterMs })];
+const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
 const system = await createSystem({ ...options, tree });
-const ref = system.actor(worker, 'a');
+const ref = isSingleton ? system.actor(worker) : system.actor(worker, 'a');
 
 const inspect = async () => ({
   count: (await ref.snapshot()).context.count,
   deadLetters: (await system.deadLettersOf(worker).list()).letters.map(({ reason }) => reason),
 });
 
+const run = async (command) => {
+  if (command.count !== undefined) await ref.waitFor(({ context }) => context.count >= command.count, { withinMs: 60_000 });
+  if (command.inspect) return inspect();
+  const event = { type: 'work', ...command };
+  return isSingleton ? ref.send(event) : ref.request(event, { id: command.id });
+};
+
 process.stdout.write('ready\n');
 for await (const line of createInterface({ input: process.stdin })) {
-  const command = JSON.parse(line);
-  const result = await (command.inspect ? inspect() : ref.request({ type: 'work', ...command }, { id: command.id }));
+  const result = await run(JSON.parse(line));
   process.stdout.write(`${JSON.stringify(result)}\n`);
 }
 await system.stop();

@@ -1,4 +1,4 @@
-/** Slow and hanging handlers of keyed actors, in real processes, because a hang kills its process. */
+/** Slow and hanging handlers of keyed actors and singletons, in real processes, because a hang kills its process. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -68,4 +68,29 @@ test('a handler that outlasts the takeover time completes once beside a second p
   for (const process of [one, two]) await process.call({ id: 'warm-up', blockMs: 0 });
   expect(await one.call({ id: 'slow', blockMs: 5_000 })).toEqual({ outcome: 'handled' });
   expect(linesOf(options.trail).filter((line) => line.includes('slow'))).toEqual(['began slow', 'finished slow']);
+});
+
+const singletonOptions = async (hungAfterMs: number) => {
+  const folder = temporaryDirectory();
+  const server = await startJetStream(folder);
+  onTestFinished(() => server.down());
+  return { nats: { servers: server.url }, trail: join(folder, 'trail'), hungAfterMs, isSingleton: true };
+};
+
+test("a singleton's handler that outlasts its lease completes beside a second process", { tags: 'slow' }, async () => {
+  const options = await singletonOptions(60_000);
+  const [one] = await Promise.all([start({ ...options, name: 'one' }), start({ ...options, name: 'two' })]);
+  await one.call({ id: 'slow', blockMs: 4_000 });
+  // Without the heartbeats, the two processes take the event from each other forever.
+  expect(await one.call({ inspect: true, count: 1 })).toEqual({ count: 1, deadLetters: [] });
+});
+
+test('an event that hangs a singleton costs one process and is then quarantined', { tags: 'slow' }, async () => {
+  const options = await singletonOptions(2_000);
+  const first = await start(options);
+  await first.call({ id: 'poison', blockMs: 600_000 });
+  expect(await first.ended).toMatchObject({ signal: 'SIGKILL' });
+  const second = await start(options);
+  await second.call({ id: 'after', blockMs: 0 });
+  expect(await second.call({ inspect: true, count: 1 })).toEqual({ count: 1, deadLetters: ['hung'] });
 });
