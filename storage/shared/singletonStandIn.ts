@@ -25,7 +25,14 @@ export class SingletonStandIn {
     this.#bucket = new Bucket(broker, actorsBucket(cluster));
     this.#hungKey = `${escapeKeyPart(name)}.hung`;
     const hungSubjects = shardNumbers.map(() => this.#bucket.subjectOf(this.#hungKey));
-    this.settings = credentials && { kind: 'shared', credentials, ...address, processId: lease.id, version: 1, hungSubjects };
+    this.settings = credentials && {
+      kind: 'shared',
+      credentials,
+      ...address,
+      processId: lease.id,
+      version: 1,
+      hungSubjects,
+    };
     this.#heartbeats = broker.subscribe(heartbeatSubject(address), ({ data }) => {
       const [verb, id = ''] = fromUtf8(data).split(' ');
       if (verb === 'lives') lease.noteAlive(id);

@@ -36,7 +36,8 @@ const inspect = async () => ({
 });
 
 const run = async (command) => {
-  if (command.count !== undefined) await ref.waitFor(({ context }) => context.count >= command.count, { withinMs: 60_000 });
+  if (command.count !== undefined)
+    await ref.waitFor(({ context }) => context.count >= command.count, { withinMs: 60_000 });
   if (command.inspect) return inspect();
   const event = { type: 'work', ...command };
   return isSingleton ? ref.send(event) : ref.request(event, { id: command.id });
