@@ -249,3 +249,22 @@ test.each(seeds)('all readers see every acknowledged change, despite faults and 
   };
   return settled(run(), 3_600_000);
 });
+
+it('a log that is rolled back in the middle of a takeover is not claimed', async (network) => {
+  const { server, clock } = network;
+  const first = await joinStorage(network);
+  await first.commit('a', 'old');
+  const log = server.log(names.logs.name);
+  const rolledBack = log.copyUpTo(log.state().lastSeq);
+  await first.commit('a', 'new');
+  await first.placement.close();
+  // The check for lost data still reads the complete log.
+  const last = log.last.bind(log);
+  vi.spyOn(log, 'last').mockImplementation((subject) => {
+    if (subject === names.log) server.streams.set(names.logs.name, rolledBack);
+    return last(subject);
+  });
+  const second = await joinStorage(network);
+  await sleep(clock, 10_000);
+  expect([server.log(names.logs.name) === rolledBack, second.placement.owned('a')]).toEqual([true, undefined]);
+});
