@@ -42,7 +42,7 @@ import { tlsOption } from './files/clusterFiles.ts';
 import { decryptKeyShare, type NodeFiles, nodePaths } from './files/nodeFiles.ts';
 import { readBytes } from './files/read.ts';
 import { installCertificates } from './files/servers/certificateFiles.ts';
-import { initialValidatorNames, readServerFile } from './files/servers/serverFile.ts';
+import { jetStreamServers, readServerFile } from './files/servers/serverFile.ts';
 import { jsonText, readableFile, secretFile, writeFilesAtomic } from './files/write.ts';
 import { logLevelOf } from './host/nodeHealth.ts';
 
@@ -161,15 +161,6 @@ const createJetStream = ({ config, dir, memberSeed }: NodeFiles, nats: string, c
   // configuration.
   const replicas = servers.length < 3 ? 1 : 3;
   return new SharedJetStream({ ...login, replicas, onQuorumChange: quorumChangesTo(log) }, clock);
-};
-
-/** Returns the servers that run JetStream. Their number determines the replica count, so unreachable ones count too. */
-const jetStreamServers = ({ name, nats }: NodeFiles['config'], dir: string, reachableUrls: readonly string[]) => {
-  const own = readServerFile(dir);
-  const joinedLater = own !== undefined && !initialValidatorNames(own.routes.others.length + 1).includes(name);
-  const all = nats.servers?.filter((url) => !joinedLater || url !== own.url) ?? [];
-  const first = all.filter((url) => reachableUrls.includes(url));
-  return first.length === 0 ? reachableUrls : [...first, ...all.filter((url) => !first.includes(url))];
 };
 
 interface UdpContext {

@@ -14,6 +14,7 @@ import { askNodeForReport, commandOnNode, pollUntilSettled } from '../healthRepo
 import { nodeDirectoryChecks } from './directory.ts';
 import { type CheckResult, fail, machineChecks, ok, warn } from './machine.ts';
 import { componentChecks } from './nodes.ts';
+import { nodeStorageChecks } from './storage.ts';
 
 export const localNodeChecks = async (context: Context, dir: string): Promise<readonly CheckResult[]> => {
   let config: NodeConfigJson;
@@ -43,7 +44,8 @@ export const localNodeChecks = async (context: Context, dir: string): Promise<re
 
 const runningChecks = async (context: Context, dir: string, config: NodeConfigJson) => {
   try {
-    return componentChecks(await pollUntilSettled(context, () => askNodeForReport(dir, config)), commandOnNode(dir));
+    const report = await pollUntilSettled(context, () => askNodeForReport(dir, config));
+    return [...componentChecks(report, commandOnNode(dir)), ...(await nodeStorageChecks(dir, config))];
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
     return [fail('cluster', error.message)];

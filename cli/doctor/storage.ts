@@ -3,14 +3,17 @@ import { withoutCredentials } from '../../bus/nats/servers.ts';
 import { fsyncVersionMin } from '../../bus/nats/versions.ts';
 import type { OperatorConnection } from '../../cluster/connect.ts';
 import { messageOf, UsageError } from '../../cluster/errors.ts';
+import type { NodeConfigJson } from '../../cluster/files/clusterFiles.ts';
 import { loginFailureText, resolveServerLogin } from '../../cluster/serverLogin.ts';
 import {
   fsyncText,
   inspectClusterStorage,
+  inspectNodeStorage,
   inspectServerStorage,
   replicasText,
   type StorageReport,
   storageProblemsOf,
+  validatorsOnlyText,
 } from '../../cluster/status/storage.ts';
 import type { Context } from '../command.ts';
 import { type CheckResult, fail, ok, serverVersionCheck, warn } from './machine.ts';
@@ -21,11 +24,17 @@ const replicaChecks = (report: StorageReport): readonly CheckResult[] => {
 };
 
 /** A missing fsync is no warning here, because validators and synced folders keep their own copies of the data. */
-export const clusterStorageChecks = ({ dir, login }: OperatorConnection): Promise<readonly CheckResult[]> =>
-  inspectClusterStorage(dir, login.server).then(
-    (report) => (report === undefined ? [] : [...replicaChecks(report), ok('fsync', fsyncText(report))]),
+const ownServerChecks = (inspection: Promise<StorageReport | undefined>, withoutAccess: readonly CheckResult[]) =>
+  inspection.then(
+    (report) => (report === undefined ? withoutAccess : [...replicaChecks(report), ok('fsync', fsyncText(report))]),
     (error: unknown) => [warn('storage', `cannot be checked: ${messageOf(error)}`)],
   );
+
+export const clusterStorageChecks = ({ dir, login }: OperatorConnection): Promise<readonly CheckResult[]> =>
+  ownServerChecks(inspectClusterStorage(dir, login.server), [ok('storage', `not checked: ${validatorsOnlyText}`)]);
+
+export const nodeStorageChecks = (dir: string, config: NodeConfigJson): Promise<readonly CheckResult[]> =>
+  ownServerChecks(inspectNodeStorage(dir, config), []);
 
 export const serverChecks = async (
   context: Context,

@@ -10,8 +10,9 @@ import { connectJetStream, defaultReplicasFor } from '../../storage/jetstream/co
 import { messageWithRemedy } from '../../storage/jetstream/refusals.ts';
 import { inspectStreams, type StreamsHealth } from '../../storage/jetstream/streamHealth.ts';
 import { UsageError } from '../errors.ts';
-import { clusterPaths, readClusterFiles, readNkey, tlsOption } from '../files/clusterFiles.ts';
-import { deriveSystemAccountKey, hostStoreKey } from '../files/servers/serverFile.ts';
+import { clusterPaths, type NodeConfigJson, readClusterFiles, readNkey, tlsOption } from '../files/clusterFiles.ts';
+import { nodePaths } from '../files/nodeFiles.ts';
+import { deriveSystemAccountKey, hostStoreKey, jetStreamServers, readServerFile } from '../files/servers/serverFile.ts';
 import type { CommandLogin } from '../serverLogin.ts';
 import { formatNameList } from './view.ts';
 
@@ -39,7 +40,7 @@ const fetchStorageReport = async (
   try {
     const { version = '', cluster } = connection.info ?? {};
     const isClustered = Boolean(cluster);
-    const settings = { replicas: wantedReplicas(connection), domain: login.domain };
+    const settings = { replicas: wantedReplicas(connection, login.domain), domain: login.domain };
     const health = await inspectStreams(connection, settings).then(
       (found) => ({ ...found, error: null }),
       (error: unknown) => ({ ...noStreams, error: messageWithRemedy(error) }),
@@ -82,9 +83,13 @@ const readSyncSetting = async (monitor: string, clock: Clock): Promise<boolean> 
   }
 };
 
+/** Why the storage of a cluster cannot be inspected from its cluster directory. */
+export const validatorsOnlyText =
+  "only validators have access to it; on a validator's machine, run: isochron status --dir NODE_DIRECTORY";
+
 /**
  * Inspects the servers that `isochron up` runs. Returns undefined if the directory lacks the host key, or if the server
- * does not accept it because a validator on another machine runs that server.
+ * does not accept it because a validator runs that server.
  * @throws the errors of the connection
  */
 export const inspectClusterStorage = async (dir: string, server: string): Promise<StorageReport | undefined> => {
@@ -92,32 +97,63 @@ export const inspectClusterStorage = async (dir: string, server: string): Promis
   if (!existsSync(keyFile)) return undefined;
   const { nats } = readClusterFiles(dir).config;
   const { seed } = readNkey(keyFile);
-  const count = nats.servers?.length ?? 1;
   const common = { servers: server, ...tlsOption(dir, nats.tls) };
-  const askServers = async (): Promise<readonly boolean[]> => {
-    const system = await connectJetStream({ ...common, seed: deriveSystemAccountKey(seed).seed, node: 'operator' });
-    try {
-      const found: boolean[] = [];
-      const options = { strategy: 'stall', stall: 100, maxWait: timeoutMs } as const;
-      for await (const reply of await system.requestMany('$SYS.REQ.SERVER.PING.JSZ', '', options)) {
-        const { data } = z.object({ data: jszSchema }).safeParse(reply.json());
-        if (data !== undefined) found.push(data.data.config.sync_always);
-      }
-      return found;
-    } finally {
-      await system.close();
-    }
-  };
-  // Only the process that runs a server has its system credentials. Without them, the setting is reported as unknown.
-  const syncSettings = () => askServers().catch(() => []);
+  const login = { ...common, seed: hostStoreKey(seed).seed };
   try {
-    const login = { ...common, seed: hostStoreKey(seed).seed };
-    return await fetchStorageReport(login, () => (count < 3 ? 1 : 3), syncSettings);
+    return await fetchStorageReport(
+      login,
+      () => replicasOf(nats.servers ?? []),
+      () => askSyncSettings({ ...common, seed }),
+    );
   } catch (error) {
     if (error instanceof BusDeniedError) return undefined;
     throw error;
   }
 };
+
+/**
+ * Inspects a cluster's servers with the keys of a validator. Returns undefined for a device, which has no access.
+ * @throws FileError, or the errors of the connection
+ */
+export const inspectNodeStorage = async (dir: string, config: NodeConfigJson): Promise<StorageReport | undefined> => {
+  if (config.role !== 'validator') return undefined;
+  const { memberKey, natsKey } = nodePaths(dir);
+  const { url, servers: all = [url], tls } = config.nats;
+  const servers = jetStreamServers(config, dir, all);
+  const login = { servers: servers.join(), seed: readNkey(memberKey).seed, ...tlsOption(dir, tls) };
+  const owner = { ...login, servers: readServerFile(dir)?.url ?? url, seed: readNkey(natsKey).seed };
+  return fetchStorageReport(
+    login,
+    () => replicasOf(servers),
+    () => askSyncSettings(owner),
+  );
+};
+
+const replicasOf = (servers: readonly string[]): number => (servers.length < 3 ? 1 : 3);
+
+/** Only the process that runs a server has its system credentials. Without them, the setting is reported as unknown. */
+const askSyncSettings = async (owner: CommandLogin & { readonly seed: string }): Promise<readonly boolean[]> => {
+  const { seed } = deriveSystemAccountKey(owner.seed);
+  const system = await connectJetStream({ ...owner, seed, node: 'operator' }).catch(() => undefined);
+  if (system === undefined) return [];
+  try {
+    const found: boolean[] = [];
+    const options = { strategy: 'stall', stall: 100, maxWait: timeoutMs } as const;
+    for await (const reply of await system.requestMany('$SYS.REQ.SERVER.PING.JSZ', '', options)) {
+      const { data } = z.object({ data: jszSchema }).safeParse(reply.json());
+      if (data !== undefined) found.push(data.data.config.sync_always);
+    }
+    return found;
+  } finally {
+    await system.close();
+  }
+};
+
+/** Returns the report of an inspection that has failed. */
+export const unknownStorage = (reason: string): StorageReport => ({
+  ...noStreams,
+  ...{ version: '', isClustered: false, fsync: null, error: reason },
+});
 
 /** Describes the problems, with one line for all streams that have the same one. */
 export const storageProblemsOf = ({ error, nearlyFull, underReplicated }: StorageReport): readonly string[] => [

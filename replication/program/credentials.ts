@@ -136,7 +136,7 @@ export const createJetStreamAccess = (
     },
     open: async () => {
       const connection = await connectJetStream(options);
-      replicas = defaultReplicasFor(connection);
+      replicas = defaultReplicasFor(connection, options.domain);
       return connection;
     },
   };

@@ -9,7 +9,7 @@ import { shardNumbersOf, shardOf } from '../shared/layout.ts';
 import { readAll } from '../shared/readAll.ts';
 import { type RecordVersion, RecordWatchers } from '../shared/recordWatchers.ts';
 import type { LayoutContext } from '../shared/shardStore.ts';
-import { decodeEntry, type LoggedChange, LogTail } from './logTail.ts';
+import { decodeEntry, LogTail } from './logTail.ts';
 import {
   indexHeader,
   pairNumbers,
@@ -78,7 +78,11 @@ export class LogReader implements RecordSource {
     const { broker, address, watermarks } = this.#context;
     const names = shardNames(address, number);
     const tail = new LogTail(broker.stream(names.logs.name), names.log);
+    let generation = watermarks.generationOf(names.logSource);
     const refresh = coalesced(async () => {
+      // After an accepted loss, new entries reuse the numbers of lost ones and would seem to continue them.
+      if (generation !== watermarks.generationOf(names.logSource)) tail.clear();
+      generation = watermarks.generationOf(names.logSource);
       const expected = Math.max(watermarks.markOf(names.logSource), tail.head.seq);
       await tail.refresh();
       const isSuspect = tail.head.seq < Math.max(expected, 1);
@@ -173,10 +177,16 @@ export class LogReader implements RecordSource {
       for (const [token, { data, entry }] of changes)
         if (!continues || entry.index > shard.scannedIndex) report(shard, token, data);
     const from = continues ? position.lastSeq + 1 : 1;
+    let scannedSeq = lastSeq;
     await readAll(stream, { clock, from, lastSeq, filter: recordFilter(address, pair) }, (message) => {
       const token = tokenIn(message.subject);
       const shard = this.#shard(shardOf(token, this.#context.address));
-      if (isNewer(message, tails.get(shard)?.changes.get(token))) report(shard, token, message.data);
+      const change = tails.get(shard)?.changes.get(token);
+      if (change === undefined) report(shard, token, message.data);
+      // A higher index means either a checkpoint during this scan or a record from a log that was lost. The tail is valid
+      // in both cases, and the next scan reads the record again.
+      else if (Number(message.header(indexHeader) ?? 0) > change.entry.index)
+        scannedSeq = Math.min(scannedSeq, message.seq - 1);
     });
     for (const [shard, { head, changes }] of tails) {
       // A deleted record leaves no message behind, so a deletion that has already left the log needs a listing.
@@ -189,9 +199,6 @@ export class LogReader implements RecordSource {
       }
     }
     for (const [shard, { head }] of tails) shard.scannedIndex = head.index;
-    this.#positions.set(pair, { lastSeq, generations });
+    this.#positions.set(pair, { lastSeq: scannedSeq, generations });
   }
 }
-
-const isNewer = (message: { header(name: string): string | undefined }, change: LoggedChange | undefined): boolean =>
-  change === undefined || Number(message.header(indexHeader) ?? 0) > change.entry.index;

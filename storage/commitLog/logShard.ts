@@ -13,8 +13,9 @@ import { StorageLostError } from '../shared/watermarks.ts';
 import { FencedWriter } from '../shared/writer.ts';
 import { type LoggedChange, LogTail, readHead, type StoredEntry } from './logTail.ts';
 import { LogWriter } from './logWriter.ts';
-import { checkpointSubject, indexHeader, type ShardNames, shardNames } from './names.ts';
+import { checkpointSubject, indexHeader, pairOf, type ShardNames, shardNames } from './names.ts';
 import { RecordStream } from './recordStream.ts';
+import { LayoutRegistry } from './registry.ts';
 import { createStreams } from './streams.ts';
 
 /** A checkpoint starts this long after a change, or when the tail has reached a quarter of its limit. */
@@ -91,6 +92,9 @@ export class LogShard {
     const loss =
       (logs === undefined || records === undefined) && (await createStreams(context, [names.logs, names.records]));
     if (loss) throw loss;
+    // The guards against earlier releases were deleted with their stream.
+    if (logs === undefined && pairOf(options.number) === 0)
+      await new LayoutRegistry(broker, address, context.clock).restoreGuards();
     const expected = watermarks.markOf(names.logSource);
     const head = await readHead(broker.stream(names.logs.name), names.log);
     // The claim is fenced against this head, so a rollback since the verification would otherwise go unnoticed.

@@ -92,6 +92,12 @@ export class LogTail {
     this.#dropUpTo(entry.savedIndex);
   }
 
+  /** Discards the entries, so that the next refresh reads the whole tail. */
+  clear(): void {
+    this.head = origin;
+    this.#dropUpTo(Number.POSITIVE_INFINITY);
+  }
+
   #dropUpTo(index: number): void {
     const kept = this.#entries.findIndex((entry) => entry.index > index);
     for (const entry of this.#entries.splice(0, kept < 0 ? this.#entries.length : kept)) {

@@ -14,7 +14,7 @@ import {
 import { errors, type Msg, type MsgHdrs, type NatsConnection, headers as natsHeaders, TimeoutError } from 'nats';
 import type { BusClock } from '../../bus/bus.ts';
 import { mayHaveHeader } from '../../bus/nats/natsPrivate.ts';
-import { sleep } from '../../bus/waiting.ts';
+import { coalesced, sleep } from '../../bus/waiting.ts';
 import {
   type AppendCondition,
   type Broker,
@@ -45,6 +45,7 @@ import {
   requestTimeoutMs,
 } from './jetStream.ts';
 import { fetchLeaderInfo } from './leaderInfo.ts';
+import { confirmingMissing } from './missingStreams.ts';
 import { bucketConfig, Provisioner, type StreamPlan } from './provisioning.ts';
 import { QuorumWatch } from './quorumWatch.ts';
 import { isConsumerLimit, messageWithRemedy, openError } from './refusals.ts';
@@ -295,7 +296,15 @@ export class JetStreamBroker implements Broker {
     await streams.delete(name).catch(throwBrokerError).catch(undefinedIfMissing);
   }
 
-  async streamNames(): Promise<readonly string[]> {
+  /** Dozens of streams may be missing at once, so concurrent calls share a listing. */
+  readonly streamNames = coalesced(() => this.#listStreams());
+
+  /** Whether JetStream may run on several servers, which a leaf node does not reveal about another domain. */
+  get mayBeClustered(): boolean {
+    return Boolean(this.connection.info?.cluster) || this.#settings.domain !== undefined;
+  }
+
+  async #listStreams(): Promise<readonly string[]> {
     const { streams } = await this.clients(requestTimeoutMs).manager;
     const names: string[] = [];
     try {
@@ -422,7 +431,9 @@ class JetStreamStream implements Stream {
   async #query<T>(request: () => Promise<T>): Promise<T> {
     const { clock, quorum } = this.#broker;
     const isHedged = this.#timeoutMs > requestTimeoutMs && this.#isClustered;
-    const reply = await (isHedged ? hedgedRead(clock, requestTimeoutMs, request) : request()).catch(throwBrokerError);
+    const read = () => (isHedged ? hedgedRead(clock, requestTimeoutMs, request) : request()).catch(throwBrokerError);
+    const isListed = async () => (await this.#broker.streamNames()).includes(this.#name);
+    const reply = await (this.#broker.mayBeClustered ? confirmingMissing(clock, read, isListed) : read());
     if (quorum.isInDoubt)
       throw new BrokerError('unavailable', 'the NATS server cannot reach a quorum, so its data may be outdated');
     return reply;

@@ -105,9 +105,12 @@ const replicasMax = 5;
 /** A smaller stream could not hold one record of the maximum size. */
 const maxBytesMin = 1_000_000;
 
-/** The default replica count. A server names its cluster in `INFO`, however many of its addresses the client knows. */
-export const defaultReplicasFor = ({ info }: Pick<NatsConnection, 'info'>): number =>
-  info?.cluster ? clusterReplicas : 1;
+/**
+ * The default replica count. A server names its cluster in `INFO`, however many of its addresses the client knows. The
+ * servers of a domain may be a cluster even if the leaf node is not.
+ */
+export const defaultReplicasFor = ({ info }: Pick<NatsConnection, 'info'>, domain: string | undefined): number =>
+  info?.cluster || domain !== undefined ? clusterReplicas : 1;
 
 /** @throws BusOptionError */
 export const checkStreamOptions = ({ replicas, maxBytes, domain }: StreamOptions): void => {
@@ -192,7 +195,7 @@ export class SharedJetStream implements JetStreamAccess {
     while (!this.#isClosed) {
       try {
         const connection = await connectJetStream(this.#options);
-        if (!this.isReplicasConfigured) this.replicas = defaultReplicasFor(connection);
+        if (!this.isReplicasConfigured) this.replicas = defaultReplicasFor(connection, this.domain);
         this.#connection = connection;
         return connection;
       } catch (error) {

@@ -10,7 +10,7 @@ import { BrokerError } from '../broker.ts';
 const nanosPerMs = 1e6;
 
 /** Whether the stream is on a server without a cluster. A leaf node without one gives its own name as the cluster's. */
-export const isStandalone = ({ cluster }: StreamInfo): boolean =>
+export const isStandalone = ({ cluster }: Pick<StreamInfo, 'cluster'>): boolean =>
   cluster?.replicas === undefined && (!cluster?.name || cluster.name === cluster.leader);
 
 /** The responder lists the other replicas, so only the leader's reply omits the leader from them. */

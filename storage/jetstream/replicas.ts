@@ -39,7 +39,8 @@ export const createReplicated = async <T>(
     } catch (error) {
       const fewer = access.isReplicasConfigured ? undefined : fallbackReplicaCount(error, replicas);
       if (fewer === undefined) throw error;
-      refusal = error;
+      // A single server behind a leaf node looks like a cluster, but one replica is the right count for it.
+      if (!hasCode(error, notClusteredCode)) refusal = error;
       replicas = fewer;
     }
 };
@@ -52,7 +53,7 @@ export const createReplicated = async <T>(
 export const raiseReplicas = async (
   { streams }: Pick<JetStreamManager, 'streams'>,
   name: string,
-  { replicas, onUnderReplicated }: JetStreamSettings,
+  { replicas, isReplicasConfigured, onUnderReplicated }: JetStreamSettings,
 ): Promise<boolean> => {
   let current: number | undefined;
   try {
@@ -61,7 +62,7 @@ export const raiseReplicas = async (
     if (current >= replicas) return true;
     // A single nats-server 2.9 would accept the update, and then claim replicas that do not exist.
     if (isStandalone(info)) {
-      onUnderReplicated?.(current, 'the JetStream server is not part of a cluster');
+      if (isReplicasConfigured) onUnderReplicated?.(current, 'the JetStream server is not part of a cluster');
       return false;
     }
     await streams.update(name, { num_replicas: replicas });

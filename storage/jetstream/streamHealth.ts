@@ -4,6 +4,7 @@ import type { NatsConnection } from 'nats';
 import { errorText } from '../../protocol/errors.ts';
 import { type JetStreamSettings, jetStreamOptions } from './connection.ts';
 import { isStreamMissing, requestTimeoutMs } from './jetStream.ts';
+import { isStandalone } from './leaderInfo.ts';
 
 export interface StreamProblem {
   readonly stream: string;
@@ -30,7 +31,7 @@ export const replicationProblemOf = (
 ): string | undefined => {
   const { num_replicas: configured } = config;
   if (cluster?.replicas !== undefined && !cluster.leader) return 'no leader; start the missing NATS servers';
-  if (configured < wanted)
+  if (configured < wanted && !isStandalone({ ...(cluster && { cluster }) }))
     return `only ${configured} of ${wanted} replicas configured; a running process adds the rest once the servers and the account allow it, unless nats.replicas is set`;
   const followers = cluster?.replicas ?? [];
   const late = followers.filter(({ offline, lag = 0 }) => offline || lag > lagMax).map(({ name }) => name);

@@ -14,7 +14,7 @@ import type { BusClock } from '../../bus/bus.ts';
 import { settlesWithin, sleep } from '../../bus/waiting.ts';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { type Broker, BrokerError, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
+import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import { Bucket, escapeKeyPart } from './bucket.ts';
 import { stepDownMs } from './deposedLeader.ts';
@@ -146,7 +146,6 @@ export class Watermarks {
       await this.#save();
       await sleep(clock, stepDownMs);
       found = await this.#fetchLastSeq(source);
-      if (found === undefined) await this.#confirmMissing(source);
     }
     if (generation !== this.generationOf(source)) return this.verifyKnown(source);
     if ((found ?? 0) >= expected) {
@@ -209,12 +208,6 @@ export class Watermarks {
     const stream = this.#options.broker.stream(name);
     if (subject === undefined) return (await stream.state().catch(undefinedIfMissing))?.lastSeq;
     return (await stream.last(subject).catch(undefinedIfMissing))?.seq;
-  }
-
-  /** A server that has just returned with an empty disk denies that its streams exist. */
-  async #confirmMissing(source: string): Promise<void> {
-    if ((await this.#options.broker.streamNames()).includes(source))
-      throw new BrokerError('unavailable', `a server does not have the stream ${source} yet`);
   }
 
   /** Takes on the stored marks that are higher, and returns whether this process has any that are higher still. */

@@ -5,7 +5,8 @@
  *
  * `BANK_MINUTES=30 npm run test:long -- --mode built long/bank`
  *
- * `BANK_RATE` sets the operations per second, and `BANK_TRACE=1` also prints the warnings of the processes and every failed attempt.
+ * `BANK_RATE` sets the operations per second, and `BANK_FAULTS` is a pattern that selects faults by name. `BANK_TRACE=1`
+ * also prints the warnings of the processes and every failed attempt.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../runtime/clock/clock.ts';
@@ -20,6 +21,7 @@ type Fault = (cluster: Cluster, leader: ClusterServer) => Promise<void>;
 const clock = createClock();
 const durationMs = Number(process.env.BANK_MINUTES ?? 0) * 60_000;
 const operationIntervalMs = 1_000 / Number(process.env.BANK_RATE ?? 25);
+const faultPattern = new RegExp(process.env.BANK_FAULTS ?? '');
 const faultMs = 20_000;
 const calmMs = 15_000;
 const targetMs = 10_000;
@@ -46,7 +48,7 @@ const faults: Readonly<Record<string, Fault>> = {
   },
   'disk emptied': async (_cluster, leader) => {
     await leader.stop();
-    leader.emptyDisk();
+    await leader.emptyDisk();
     await delay(clock, 3_000);
     await leader.start();
   },
@@ -99,7 +101,7 @@ test('three servers lose, repeat and leak nothing through kills, partitions, an 
   await delay(clock, calmMs);
   let firstHeaps: readonly number[] | undefined;
   do {
-    for (const [name, inject] of Object.entries(faults)) {
+    for (const [name, inject] of Object.entries(faults).filter(([one]) => faultPattern.test(one))) {
       load.phase = name;
       const leader = await leaderOf(cluster);
       trace(`server-${cluster.servers.indexOf(leader)}`, `FAULT ${name}`);

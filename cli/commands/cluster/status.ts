@@ -9,7 +9,7 @@ import {
   parseActorAddress,
   unknownIdError,
 } from '../../../cluster/connect.ts';
-import { ClusterStoppedError, UnknownIdError, UsageError } from '../../../cluster/errors.ts';
+import { ClusterStoppedError, messageOf, UnknownIdError, UsageError } from '../../../cluster/errors.ts';
 import { nodeConfigSchema } from '../../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../../cluster/files/read.ts';
@@ -20,10 +20,13 @@ import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import {
   fsyncText,
   inspectClusterStorage,
+  inspectNodeStorage,
   inspectServerStorage,
   replicasText,
   type StorageReport,
   storageProblemsOf,
+  unknownStorage,
+  validatorsOnlyText,
 } from '../../../cluster/status/storage.ts';
 import { type ClusterView, isTruncated } from '../../../cluster/status/view.ts';
 import type { ComponentStatus, HealthReport } from '../../../protocol/health.ts';
@@ -58,8 +61,10 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
   if (id === undefined && connection.dir === '') return showProcesses(context, args, observed);
   if (id === undefined) {
     const { dir, record } = connection;
-    // The health report already covers servers that are unreachable or reject this directory's keys.
-    const storage = inspectClusterStorage(dir, connection.login.server).catch(() => undefined);
+    const storage = inspectClusterStorage(dir, connection.login.server).then(
+      (found) => found ?? unknownStorage(validatorsOnlyText),
+      failedInspection,
+    );
     const report = await fetchHealthReport(context, args, async () => {
       const view = await gatherer.gather({ trees: true, elections: true, elsewhere: true });
       return { ...healthReportOf({ ...view, hostProcess: record?.pid }), healthUrl: record?.health ?? null };
@@ -107,6 +112,8 @@ const showProcesses = async (
   return args.flag('check') && problems.length > 0 ? exitCodes.inactive : exitCodes.ok;
 };
 
+const failedInspection = (error: unknown): StorageReport => unknownStorage(messageOf(error));
+
 const storageLines = (storage: StorageReport | undefined, paint: Paint): readonly string[] => {
   if (storage === undefined || (storage.streams === 0 && storage.error === null)) return [];
   if (storage.error !== null) return [labelledLine('storage', `${paint('dim', 'unknown')}: ${plain(storage.error)}`)];
@@ -139,7 +146,8 @@ const showLocalNode = async (context: Context, args: Arguments, dir: string): Pr
     throw new UsageError(`${dir} is the directory of node ${config.name}; omit the id, or use the cluster directory`);
   try {
     const report = await fetchHealthReport(context, args, () => askNodeForReport(dir, config));
-    return showReport(context, args, { ...report, healthUrl: null, node: config.name }, commandOnNode(dir));
+    const storage = await inspectNodeStorage(dir, config).catch(failedInspection);
+    return showReport(context, args, { ...report, storage, healthUrl: null, node: config.name }, commandOnNode(dir));
   } catch (error) {
     if (error instanceof ClusterStoppedError) return showStopped(context, error, config.name);
     throw error;

@@ -26,6 +26,7 @@ import {
   clusterPaths,
   hostAndPort,
   listenAddressOf,
+  type NodeConfigJson,
   natsUrl,
   port,
   publicKey,
@@ -169,6 +170,15 @@ const currentRoutes = (
 /** Returns the names of the validators that the cluster was created with. Only their servers run JetStream. */
 export const initialValidatorNames = (count: number): readonly string[] =>
   Array.from({ length: count }, (_, at) => `validator-${at + 1}`);
+
+/** Returns the servers that run JetStream. Their number determines the replica count, so unreachable ones count too. */
+export const jetStreamServers = ({ name, nats }: NodeConfigJson, dir: string, reachableUrls: readonly string[]) => {
+  const own = readServerFile(dir);
+  const joinedLater = own !== undefined && !initialValidatorNames(own.routes.others.length + 1).includes(name);
+  const all = nats.servers?.filter((url) => !joinedLater || url !== own.url) ?? [];
+  const first = all.filter((url) => reachableUrls.includes(url));
+  return first.length === 0 ? reachableUrls : [...first, ...all.filter((url) => !first.includes(url))];
+};
 
 type Routes = NonNullable<ServerConfig['routes']>;
 

@@ -5,7 +5,7 @@ import { defineActor } from '../../../runtime/core/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { tokenOf } from '../../../runtime/durable/record.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
-import { shardNames } from '../../../storage/commitLog/names.ts';
+import { guardSubject, logsOf, shardNames } from '../../../storage/commitLog/names.ts';
 import { shardOf, shardStream } from '../../../storage/shared/layout.ts';
 import { findDataLosses } from '../../../storage/shared/losses.ts';
 import { readSharedItems } from '../../../storage/shared/storedItems.ts';
@@ -89,6 +89,34 @@ describe.each(layouts)('a keyed actor in the %s layout', (layout) => {
     expect(await accept()).toBeGreaterThan(0);
     expect(await settle(actor.send(add))).toBe(true);
     expect((await settle(actor.snapshot())).context.sum).toBe(1);
+  });
+});
+
+describe('after an accepted loss of the commit log', () => {
+  const indexed = defineActor({ name: 'counter', durable: { version: 1, index: ['sum'] }, machine: counter.machine });
+  const startCounting = async () => {
+    const deployment = deploy();
+    const { system } = await deployment.start([keyed(indexed)]);
+    const send = async (key: string, count: number): Promise<void> => {
+      for (let sent = 0; sent < count; sent++) await deployment.settle(system.actor(indexed, key).send(add));
+    };
+    const sums = async () => (await deployment.settle(system.keys(indexed))).actors.map(({ fields }) => fields.sum);
+    await send('a', 20);
+    await deployment.clock.advance(noticeMs);
+    return { ...deployment, send, sums };
+  };
+
+  test('listings show new events, and the guard against earlier releases is back', async () => {
+    const { clock, server, accept, send, sums } = await startCounting();
+    expect(await sums()).toEqual([20]);
+    for (const pair of [0, 1]) server.streams.delete(logsOf(address, pair).config.name);
+    await clock.advance(noticeMs);
+    await accept();
+    await send('a', 1);
+    expect(await sums()).toEqual([21]);
+    await clock.advance(noticeMs);
+    expect(await sums()).toEqual([21]);
+    expect(server.log(logsOf(address, 0).config.name).subjects).toContain(guardSubject(address));
   });
 });
 

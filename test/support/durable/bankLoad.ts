@@ -22,6 +22,8 @@ const program = fileURLToPath(new URL('bankProgram.mjs', import.meta.url));
 const keys = Array.from({ length: 100 }, (_, index) => `a${index}`);
 const auditor = 'auditor';
 const retryMs = 250;
+/** The trace lists the operations that take longer than this. */
+const slowMs = 5_000;
 /** Like a connection pool, this limits the operations in progress, so that retries cannot overload a small machine. */
 const pendingMax = 200;
 
@@ -134,6 +136,7 @@ export class BankLoad {
     this.pending++;
     while (!this.#isClosed && !(await attempt(app).catch(() => false))) await delay(clock, retryMs);
     this.pending--;
+    if (clock.elapsed() - startMs > slowMs) trace(app.name, `SLOW ${kind} since ${(startMs / 1_000).toFixed(1)}`);
     const longest = this.longestMs.get(phase) ?? {};
     this.longestMs.set(phase, { ...longest, [kind]: Math.max(longest[kind] ?? 0, clock.elapsed() - startMs) });
   }

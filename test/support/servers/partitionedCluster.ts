@@ -1,7 +1,8 @@
 /** Three JetStream servers whose routes pass through relays, so that one server can be cut off while its clients stay. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
@@ -59,8 +60,9 @@ export class ClusterServer {
     if (child?.kill(signal)) await once(child, 'exit');
   }
 
-  emptyDisk(): void {
-    rmSync(this.#store, { recursive: true, force: true });
+  /** A synchronous removal would block the relays, and with them the routes between the other servers. */
+  emptyDisk(): Promise<void> {
+    return rm(this.#store, { recursive: true, force: true });
   }
 
   status(): Promise<JetStreamStatus> {

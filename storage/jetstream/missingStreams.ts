@@ -1,0 +1,29 @@
+/**
+ * Tells a deleted stream from one that a single server lacks. A server that has returned with an empty disk may answer
+ * "stream not found" until it has recreated its replicas. Callers take a missing stream for empty or lost, so only the
+ * metadata leader's list of streams counts as proof.
+ */
+import type { BusClock } from '../../bus/bus.ts';
+import { sleep } from '../../bus/waiting.ts';
+import { BrokerError, isBrokerFailure } from '../broker.ts';
+
+/** A stream that another process has just created is also listed, so the read is repeated before it fails. */
+const attemptsMax = 4;
+const retryMs = 100;
+
+/** @throws BrokerError `missing` only if `isListed` confirms it, and otherwise `unavailable` */
+export const confirmingMissing = async <T>(
+  clock: Pick<BusClock, 'after'>,
+  read: () => Promise<T>,
+  isListed: () => Promise<boolean>,
+): Promise<T> => {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await read();
+    } catch (error) {
+      if (!isBrokerFailure(error, 'missing') || !(await isListed())) throw error;
+    }
+    if (attempt === attemptsMax) throw new BrokerError('unavailable', 'a server has not restored its replica yet');
+    await sleep(clock, retryMs);
+  }
+};
