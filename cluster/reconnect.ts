@@ -127,9 +127,11 @@ export const monitorReachability = async (context: ProbeContext, signal: AbortSi
   }
 };
 
+const isUrlOf = (server: string, url: string): boolean => url.endsWith(`/${server}`);
+
 /** Moves the current server, which failed to deliver the pings, to the end of the list. */
 const moveCurrentToEnd = (servers: readonly string[], current: string): readonly string[] => {
-  const isCurrent = (url: string): boolean => url.endsWith(`/${current}`);
+  const isCurrent = (url: string): boolean => isUrlOf(current, url);
   return [...servers.filter((url) => !isCurrent(url)), ...servers.filter(isCurrent)];
 };
 
@@ -163,7 +165,31 @@ const watchEventLoopLag = (clock: Clock, signal: AbortSignal): ((sinceMs: number
   return (sinceMs) => lateAtMs >= sinceMs;
 };
 
-// ── Running both for a node ──
+// ── Network partitions ──
+
+const pingTimeoutMs = 1_000;
+
+/**
+ * Moves the bus to the server on which JetStream has found a quorum, unless another validator is reachable. A validator
+ * that stayed on its cut-off server could hold the delivery lease while no other validator can reach it.
+ * @param healthy the `host:port` of the server with the quorum
+ */
+export const followQuorum = async (context: Omit<ProbeContext, 'random'>, healthy: string): Promise<void> => {
+  const { bus, log, others, reconnect, servers } = context;
+  const names = others();
+  const pings = names.map((name) => askVerb(bus, name, 'presence.ping', {}, { timeoutMs: pingTimeoutMs }));
+  const isHeard = await Promise.any(pings).then(
+    () => true,
+    () => false,
+  );
+  const status = bus.status();
+  const first = servers().find((url) => isUrlOf(healthy, url));
+  if (isHeard || status.type !== 'connected' || status.server === healthy || first === undefined) return;
+  log.warn('not_heard', { by: names.join(), server: status.server, advice: 'reconnecting' });
+  reconnect([...new Set([first, ...moveCurrentToEnd(servers(), status.server)])]);
+};
+
+// ── Running all of these for a node ──
 
 interface NodeConnection {
   /** The node's configuration, whose `nats` section lists the initial servers. */
@@ -175,6 +201,7 @@ interface NodeConnection {
   /** False if the user specified the servers explicitly. */
   readonly mayFind: boolean;
   readonly reconnect: ConnectionContext['reconnect'];
+  readonly onQuorumRegained: (listener: (server: string) => void) => void;
   /** Whether the node runs its own server. */
   readonly hasServer: boolean;
 }
@@ -182,7 +209,7 @@ interface NodeConnection {
 const greetingTimeoutMs = 2_000;
 
 export const maintainConnection = (connection: NodeConnection, signal: AbortSignal): void => {
-  const { config, hasServer, mayFind, reconnect, system, world } = connection;
+  const { config, hasServer, mayFind, onQuorumRegained, reconnect, system, world } = connection;
   const { bus, clock, log, random } = world;
   let { servers } = connection;
   const find = async (): Promise<readonly string[]> => {
@@ -199,4 +226,5 @@ export const maintainConnection = (connection: NodeConnection, signal: AbortSign
     (await probeServerInfo(url, clock, greetingTimeoutMs)) !== undefined;
   const answers = hasServer ? isServerUp : undefined;
   void monitorReachability({ ...context, answers, random, others, servers: () => servers }, signal);
+  onQuorumRegained((healthy) => void followQuorum({ ...context, others, servers: () => servers }, healthy));
 };

@@ -32,7 +32,7 @@ import { openTracing, withUntracedTimers } from '../runtime/observability/trace.
 import type { System } from '../runtime/system/system.ts';
 import { version } from '../runtime/version.ts';
 import type { Clock, Log, Random } from '../runtime/world/world.ts';
-import { quorumChangesTo, SharedJetStream } from '../storage/jetstream/connection.ts';
+import { type JetStreamSettings, quorumChangesTo, SharedJetStream } from '../storage/jetstream/connection.ts';
 import { openBackups } from '../storage/sqlite/backups.ts';
 import { openStore } from '../storage/sqlite/store.ts';
 import { NodeTables } from '../storage/sqlite/tables.ts';
@@ -56,6 +56,8 @@ interface OpenedNode {
   /** Sends a request to this node's own actors without going through the server (`BusCore.askOwn`). */
   readonly askOwn: BusCore['askOwn'];
   readonly reconnect: NatsBus['reconnect'];
+  /** Calls the listener with the server's `host:port` whenever JetStream can commit again after losing its quorum. */
+  readonly onQuorumRegained: (listener: (server: string) => void) => void;
   /** Drains the bus, then closes the store and the log. */
   close(): Promise<void>;
 }
@@ -107,7 +109,11 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     ...tlsOption(files.dir, files.config.nats.tls),
   });
   const bus = tracedBus(natsBus, tracing);
-  const jetStream = createJetStream(files, nats, clock, log);
+  const quorumListeners: ((server: string) => void)[] = [];
+  const jetStream = createJetStream(files, nats, clock, (hasQuorum, server) => {
+    quorumChangesTo(log)(hasQuorum, server);
+    if (hasQuorum) for (const listener of quorumListeners) listener(server);
+  });
   logBusStatus(bus, log);
   bus.answer('log.read', ({ payload }) => recentLines.from((payload as VerbRequest<'log.read'>).from));
   const world: NodeWorld = {
@@ -139,6 +145,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     world,
     askOwn: (verb, request) => natsBus.askOwn(verb, request),
     reconnect: (servers) => natsBus.reconnect(servers),
+    onQuorumRegained: (listener) => quorumListeners.push(listener),
     close,
   };
 };
@@ -153,14 +160,14 @@ const openNodeStore = ({ dir }: NodeFiles, log: Log): Store => {
   return store;
 };
 
-const createJetStream = ({ config, dir, memberSeed }: NodeFiles, nats: string, clock: Clock, log: Log) => {
+const createJetStream = ({ config, dir, memberSeed }: NodeFiles, nats: string, clock: Clock, onQuorumChange: JetStreamSettings['onQuorumChange']) => {
   if (config.role !== 'validator') return undefined;
   const servers = jetStreamServers(config, dir, splitServerUrls(nats));
   const login = { servers, node: config.name, seed: memberSeed, ...tlsOption(dir, config.nats.tls) };
   // The delivery service chooses its storage before any server is reachable, so the server count comes from the node's
   // configuration.
   const replicas = servers.length < 3 ? 1 : 3;
-  return new SharedJetStream({ ...login, replicas, onQuorumChange: quorumChangesTo(log) }, clock);
+  return new SharedJetStream({ ...login, replicas, onQuorumChange }, clock);
 };
 
 interface UdpContext {

@@ -34,7 +34,7 @@ import {
 } from '../broker.ts';
 import { AccountSpace } from './accountSpace.ts';
 import { type JetStreamAccess, type JetStreamSettings, jetStreamOptions } from './connection.ts';
-import { hedgedRead, hedgedScan } from './hedging.ts';
+import { HedgedReads, hedgedScan } from './hedging.ts';
 import {
   ignoreMissing,
   isMessageLimitReached,
@@ -191,6 +191,7 @@ export class JetStreamBroker implements Broker {
   readonly clock: Timers;
   readonly quorum: QuorumWatch;
   readonly space: AccountSpace;
+  readonly reads: HedgedReads;
   readonly #settings: JetStreamSettings;
   readonly #provisioner: Provisioner;
   readonly #clients = new Map<number, Clients>();
@@ -204,6 +205,7 @@ export class JetStreamBroker implements Broker {
     const { manager } = this.clients(requestTimeoutMs);
     this.quorum = new QuorumWatch({ connection, manager, clock, onChange: access.onQuorumChange });
     this.space = new AccountSpace(connection, manager, clock, access.replicas);
+    this.reads = new HedgedReads(clock);
     this.onReconnect(() => this.quorum.reconnected());
   }
 
@@ -429,9 +431,9 @@ class JetStreamStream implements Stream {
   }
 
   async #query<T>(request: () => Promise<T>): Promise<T> {
-    const { clock, quorum } = this.#broker;
-    const isHedged = this.#timeoutMs > requestTimeoutMs && this.#isClustered;
-    const read = () => (isHedged ? hedgedRead(clock, requestTimeoutMs, request) : request()).catch(throwBrokerError);
+    const { clock, quorum, reads } = this.#broker;
+    const attempt = () => request().catch(throwBrokerError);
+    const read = () => (this.#isClustered ? reads.run(this.#name, this.#timeoutMs, attempt) : attempt());
     const isListed = async () => (await this.#broker.streamNames()).includes(this.#name);
     const reply = await (this.#broker.mayBeClustered ? confirmingMissing(clock, read, isListed) : read());
     if (quorum.isInDoubt)

@@ -4,17 +4,20 @@
  */
 import type { BusClock } from '../../bus/bus.ts';
 import { settlesWithin } from '../../bus/waiting.ts';
-import type { StoredMessage } from '../broker.ts';
+import { isBrokerFailure, type StoredMessage } from '../broker.ts';
+import { requestTimeoutMs } from './jetStream.ts';
 
 type Timers = Pick<BusClock, 'after' | 'cancel'>;
 
+/** The interval between the attempts of a read while its stream is electing a leader. */
+const electionHedgeMs = 400;
 /** A healthy server delivers the first message of a scan much sooner. */
 const scanHedgeMs = 250;
 /** Reading from the leader takes one round trip for each message, so only short scans are hedged. */
 const hedgedScanMax = { messages: 256, bytes: 4_000_000 };
 
 /** Repeats a read at the given interval, without cancelling earlier attempts, and settles with the first to settle. */
-export const hedgedRead = <T>(clock: Timers, intervalMs: number, read: () => Promise<T>): Promise<T> => {
+const hedgedRead = <T>(clock: Timers, intervalMs: number, read: () => Promise<T>): Promise<T> => {
   let timer: object;
   return new Promise<T>((resolve, reject) => {
     const attempt = (): void => {
@@ -24,6 +27,32 @@ export const hedgedRead = <T>(clock: Timers, intervalMs: number, read: () => Pro
     attempt();
   }).finally(() => clock.cancel(timer));
 };
+
+/**
+ * The reads of one connection. After a read has failed, the stream's reads are hedged more often until one succeeds, so
+ * that a new leader is found soon after its election. A stream that is merely slow gets no extra load.
+ */
+export class HedgedReads {
+  readonly #clock: Timers;
+  readonly #failing = new Set<string>();
+
+  constructor(clock: Timers) {
+    this.#clock = clock;
+  }
+
+  /** @param timeoutMs the timeout of each attempt */
+  async run<T>(stream: string, timeoutMs: number, read: () => Promise<T>): Promise<T> {
+    const intervalMs = this.#failing.has(stream) ? electionHedgeMs : requestTimeoutMs;
+    try {
+      const reply = await (timeoutMs > intervalMs ? hedgedRead(this.#clock, intervalMs, read) : read());
+      this.#failing.delete(stream);
+      return reply;
+    } catch (error) {
+      if (isBrokerFailure(error, 'timeout', 'unavailable')) this.#failing.add(stream);
+      throw error;
+    }
+  }
+}
 
 export interface ScanSources {
   /** The fast way. A consumer needs the metadata leader, and may be placed on a server that is unreachable. */

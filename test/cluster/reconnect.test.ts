@@ -1,7 +1,7 @@
 /** Tests that a node detects when others cannot reach it, and finds servers that have moved. */
 import { expect, test } from 'vitest';
 import type { Bus, BusStatus } from '../../bus/bus.ts';
-import { monitorReachability, rediscoverServers } from '../../cluster/reconnect.ts';
+import { followQuorum, monitorReachability, rediscoverServers } from '../../cluster/reconnect.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Verb } from '../../protocol/verbs.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
@@ -83,6 +83,30 @@ test.each([
     expect(tried).toEqual(Array.from({ length: times }, () => [...servers].reverse()));
   },
 );
+
+test.each([
+  ['no validator responds', '127.0.0.1:4223', false, 1],
+  ['a validator responds', '127.0.0.1:4223', true, 0],
+  ['the quorum is on the same server', '127.0.0.1:4222', false, 0],
+])('the bus follows JetStream only away from a cut-off server: %s', async (_, healthy, responds, times) => {
+  const tried: (readonly string[])[] = [];
+  const ask = async (to: string) => {
+    if (!responds || to === 'validator-1') throw new IsochronError('NO_RESPONDERS', 503, 'no responders');
+    return { lateMs: 0 };
+  };
+  await followQuorum(
+    {
+      clock: createVirtualClock(),
+      log: silentLog,
+      others: () => validators,
+      servers: () => servers,
+      bus: { status: () => connected, ask: ask as Bus['ask'] },
+      reconnect: (given) => tried.push(given),
+    },
+    healthy,
+  );
+  expect(tried).toEqual(Array.from({ length: times }, () => [...servers].reverse()));
+});
 
 test('a blocked event loop does not trigger a reconnect', async () => {
   const cluster = await running({ preset: 'field' }, 9_000);

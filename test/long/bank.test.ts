@@ -70,12 +70,19 @@ const leaderOf = async ({ servers }: Cluster): Promise<ClusterServer> => {
 const consumersOf = async ({ servers }: Cluster): Promise<number> =>
   (await Promise.all(servers.map((server) => server.status()))).reduce((sum, { consumers }) => sum + consumers, 0);
 
-const printUnavailability = ({ longestMs, acknowledged }: BankLoad): void => {
+const seconds = (ms: number): string => (ms / 1_000).toFixed(1);
+
+const printUnavailability = ({ phases, acknowledged }: BankLoad): void => {
   print(`${acknowledged} events were acknowledged. The longest unavailability (target: ${targetMs / 1_000} s) was:`);
-  for (const [phase, byKind] of longestMs) {
-    const times = Object.entries(byKind).map(([kind, ms]) => `${kind} ${(ms / 1_000).toFixed(1)} s`);
-    const verdict = Math.max(...Object.values(byKind)) < targetMs ? '' : ' (over the target)';
-    print(`  ${phase}: ${times.sort().join(', ')}${verdict}`);
+  for (const name of new Set(phases.map((phase) => phase.name))) {
+    const rounds = phases.filter((phase) => phase.name === name).map(({ longestMs }) => longestMs);
+    const byRound = rounds.map((round) => Math.max(0, ...Object.values(round)));
+    const kinds = [...new Set(rounds.flatMap((round) => Object.keys(round)))].sort();
+    const byKind = kinds.map((kind) => `${kind} ${seconds(Math.max(...rounds.map((round) => round[kind] ?? 0)))} s`);
+    const over = byRound.filter((ms) => ms >= targetMs).length;
+    print(`  ${name}: ${seconds(Math.max(...byRound))} s, over the target in ${over} of ${rounds.length} rounds`);
+    print(`    by kind: ${byKind.join(', ')}`);
+    print(`    by round: ${byRound.map(seconds).join(', ')} s`);
   }
 };
 
@@ -97,19 +104,22 @@ test('three servers lose, repeat and leak nothing through kills, partitions, an 
     load.close();
   });
   const measureHeaps = () => Promise.all(apps.map((app) => app.call<number>('heapBytes')));
+  const printResources = async (when: string): Promise<void> => {
+    const heaps = (await measureHeaps()).map((bytes) => (bytes / 1e6).toFixed(1)).join(', ');
+    print(`${when}: ${load.pending} pending, ${await consumersOf(cluster)} consumers, heaps of ${heaps} MB`);
+  };
   const endMs = clock.elapsed() + durationMs;
   await delay(clock, calmMs);
   let firstHeaps: readonly number[] | undefined;
   do {
     for (const [name, inject] of Object.entries(faults).filter(([one]) => faultPattern.test(one))) {
-      load.phase = name;
+      load.phases.push({ name, longestMs: {} });
       const leader = await leaderOf(cluster);
       trace(`server-${cluster.servers.indexOf(leader)}`, `FAULT ${name}`);
       await inject(cluster, leader);
       trace('servers', 'HEALED');
       await delay(clock, calmMs);
-      const heaps = (await measureHeaps()).map((bytes) => (bytes / 1e6).toFixed(1)).join(', ');
-      print(`after ${name}: ${load.pending} pending, ${await consumersOf(cluster)} consumers, heaps of ${heaps} MB`);
+      await printResources(`after ${name}`);
     }
     firstHeaps ??= await measureHeaps();
   } while (clock.elapsed() < endMs);
@@ -124,6 +134,7 @@ test('three servers lose, repeat and leak nothing through kills, partitions, an 
   for (const { logged } of apps)
     expect([logged.get('storage_lost'), logged.get('actor_crashed')]).toEqual([undefined, undefined]);
   await expect.poll(() => consumersOf(cluster), drained).toBeLessThanOrEqual(consumersMax);
+  await printResources('at the end');
   for (const [index, bytes] of (await measureHeaps()).entries())
     expect(bytes - (firstHeaps[index] ?? 0)).toBeLessThan(heapGrowthMax);
 });

@@ -14,6 +14,7 @@ import { findFreePorts } from '../../cluster/host/ports.ts';
 import { shareToText } from '../../protocol/delivery/share.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { type Cli, createCli, type Running } from '../support/cli.ts';
+import { startRelayedServers } from '../support/servers/relayedServers.ts';
 import { until } from '../support/until.ts';
 
 const names = ['alice', 'bob', 'carol'];
@@ -25,7 +26,7 @@ beforeEach(() => {
 });
 
 /** Starts validators, each with its own delivery port, and creates backups for the clients. */
-const startSite = async (validators: readonly string[], backups: number) => {
+const startSite = async (validators: readonly string[], backups: number, startServers?: typeof startRelayedServers) => {
   const dir = join(cli.root, 'lab');
   await cli.run('init', dir, '--validators', `${validators.length}`, '--devices', '0');
   const ports = await findFreePorts(createRandom(), validators.length);
@@ -40,7 +41,6 @@ const startSite = async (validators: readonly string[], backups: number) => {
     if (stdout === '') throw new Error(stderr);
     return JSON.parse(stdout);
   };
-  const start = (validator: string): Running => cli.start(['node', nodeDirOf(validator)]);
   const up = cli.start(['up', dir, '--json']);
   await up.line('ready');
   for (const name of names)
@@ -51,15 +51,20 @@ const startSite = async (validators: readonly string[], backups: number) => {
     ids.push((await delivery('create', 'secret', '--threshold', '2', '--to', names.join())).backup_id);
   up.signal('SIGTERM');
   await up.ended;
+  const servers = await startServers?.(validators.map(nodeDirOf));
+  const start = (validator: string): Running => {
+    const urls = servers?.urlsFrom(validators.indexOf(validator));
+    return cli.start(['node', nodeDirOf(validator), ...(urls === undefined ? [] : ['--nats', urls])]);
+  };
   const running = new Map(validators.map((validator) => [validator, start(validator)]));
 
   const stored = new Set<string>();
   /** Makes each client fetch its share of each backup as soon as `isTime` allows it. */
-  const fetchAll = (isTime: (at: number) => boolean) =>
+  const fetchAll = (isTime: (at: number) => boolean, reachable = ports) =>
     Promise.all(
       names.map(async (name) => {
         const key = keyFromText(readFileSync(join(cli.root, `${name}.key`), 'utf8'));
-        const transport = overRest(ports.map((port) => `http://127.0.0.1:${port}`));
+        const transport = overRest(reachable.map((port) => `http://127.0.0.1:${port}`));
         const client = new DeliveryClient({ key, transport });
         for (const [at, backup] of ids.entries()) {
           await until('the next step', () => isTime(at) || undefined);
@@ -73,6 +78,7 @@ const startSite = async (validators: readonly string[], backups: number) => {
     expect(stored.size).toBe(ids.length * names.length);
     for (const node of running.values()) node.signal('SIGTERM');
     await Promise.all([...running.values()].map((node) => node.ended));
+    await servers?.stop();
     await cli.start(['up', dir, '--json']).line('ready');
     const { counts, deliveries } = await until('a serving validator', () => delivery('status'));
     expect(counts).toEqual({ PENDING: 0, DELIVERED: 0, CONFIRMED: stored.size, FAILED: 0 });
@@ -82,7 +88,7 @@ const startSite = async (validators: readonly string[], backups: number) => {
     }
     expect((await delivery('repair', '--check')).found).toEqual([]);
   };
-  return { dir, ports, running, start, fetchAll, check };
+  return { dir, ports, running, servers, start, fetchAll, check };
 };
 
 test.each([
@@ -118,6 +124,23 @@ test.each([
   },
   900_000,
 );
+
+test.for(['cut', 'hold'] as const)('shares are delivered while the routes of the primary are %s', async (how) => {
+  const { ports, running, servers, fetchAll, check } = await startSite(three, 2, startRelayedServers);
+  const hasLogged = (name: string, wanted: string): boolean =>
+    running.get(name)?.lines().some(({ action }) => action === wanted) === true;
+  const primary = await until('a primary', () => three.find((name) => hasLogged(name, 'delivery_lease_held')));
+  const at = three.indexOf(primary);
+  const heal = servers?.isolate(at, how);
+  // The holders can reach only the validators on the majority side, and the partition lasts until they have their shares.
+  await fetchAll(
+    () => true,
+    ports.toSpliced(at, 1),
+  );
+  await until('the bus to leave the cut-off server', () => hasLogged(primary, 'not_heard') || undefined);
+  heal?.();
+  await check();
+});
 
 test('clients receive their shares during a rolling restart of all validators', async () => {
   const { dir, ports, running, start, fetchAll, check } = await startSite(three, 2 * three.length);

@@ -120,7 +120,7 @@ const openNodeRuntime = async (files: NodeFiles, context: Context, args: Argumen
 /** Creates the node's actors and the tasks that react to membership changes. */
 const createActors = async (
   files: NodeFiles,
-  { askOwn, config, health, mayFind, reconnect, server, urls, world }: NodeRuntime,
+  { askOwn, config, health, mayFind, onQuorumRegained, reconnect, server, urls, world }: NodeRuntime,
   { clock, onExit, signal }: Context,
   end: (code: ExitCode) => void,
 ): Promise<System> => {
@@ -162,7 +162,7 @@ const createActors = async (
   server?.follow(system);
   followTokenKey(files, world, system);
   maintainConnection(
-    { config, hasServer: server !== undefined, mayFind, reconnect, servers: urls, system, world },
+    { config, hasServer: server !== undefined, mayFind, onQuorumRegained, reconnect, servers: urls, system, world },
     signal,
   );
   return system;

@@ -1,5 +1,6 @@
 /** Reads the stored states and histories of keyed actors, without activating them or contacting their owners. */
 
+import { coalesced } from '../../../bus/waiting.ts';
 import type { PastStep } from '../../../protocol/supervisor/verbs.ts';
 import type { HistoryLog, RecordSource } from '../../../storage/actorStorage.ts';
 import type { AnyDefinition } from '../../core/define.ts';
@@ -24,7 +25,8 @@ export class StoredActorReader {
   readonly #records: RecordSource;
   readonly #history: HistoryLog;
   readonly #index: KeyIndex;
-  #lastScan: Promise<void> = Promise.resolve();
+  /** Queries that arrive during a slow scan share the next one. */
+  readonly #scan = coalesced(() => this.#records.scan(this.#index));
 
   constructor(definition: AnyDefinition, records: RecordSource, history: HistoryLog) {
     this.#definition = definition;
@@ -57,9 +59,7 @@ export class StoredActorReader {
   }
 
   async keys(wanted: KeysWanted): Promise<KeysFound> {
-    const scan = this.#lastScan.catch(() => undefined).then(() => this.#records.scan(this.#index));
-    this.#lastScan = scan;
-    await scan;
+    await this.#scan();
     return this.#index.find(wanted);
   }
 }

@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { sleep } from '../../../bus/waiting.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import type { StoredMessage } from '../../../storage/broker.ts';
-import { hedgedRead, hedgedScan } from '../../../storage/jetstream/hedging.ts';
+import { BrokerError, type StoredMessage } from '../../../storage/broker.ts';
+import { HedgedReads, hedgedScan } from '../../../storage/jetstream/hedging.ts';
 
 /** When a source starts to deliver, and how many messages it delivers. Without a count, it fails. */
 type Source = readonly [afterMs: number, count?: number];
@@ -40,7 +40,24 @@ test.each<[string, Source, Source, object]>([
 test('a read is repeated until one attempt is answered', async () => {
   const clock = createVirtualClock();
   let attempts = 0;
-  const reply = hedgedRead(clock, 1_000, () => (++attempts < 3 ? new Promise(() => {}) : Promise.resolve('reply')));
+  const reply = new HedgedReads(clock).run('log', 10_000, () => (++attempts < 3 ? new Promise(() => {}) : Promise.resolve('reply')));
   await clock.advance(10_000);
   expect([await reply, attempts]).toEqual(['reply', 3]);
+});
+
+test('reads are hedged sooner after a failure, until one succeeds', async () => {
+  const clock = createVirtualClock();
+  const reads = new HedgedReads(clock);
+  const attemptsOfSlowRead = async (): Promise<number> => {
+    let attempts = 0;
+    const reply = reads.run('log', 2_000, () => {
+      attempts++;
+      return sleep(clock, 1_000);
+    });
+    await clock.advance(2_000);
+    await reply;
+    return attempts;
+  };
+  await expect(reads.run('log', 2_000, () => Promise.reject(new BrokerError('timeout', 'timeout')))).rejects.toThrow();
+  expect([await attemptsOfSlowRead(), await attemptsOfSlowRead()]).toEqual([3, 1]);
 });

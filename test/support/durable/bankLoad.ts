@@ -72,11 +72,16 @@ export class BankApp {
   }
 }
 
+/** One fault and the calm period after it. */
+export interface Phase {
+  readonly name: string;
+  /** The longest wait of an operation that succeeded in this phase, by its kind. */
+  readonly longestMs: Record<string, number>;
+}
+
 export class BankLoad {
   readonly violations: string[] = [];
-  /** The longest time until an operation succeeded, by the phase in which it began and by its kind. */
-  readonly longestMs = new Map<string, Record<string, number>>();
-  phase = 'no fault';
+  readonly phases: Phase[] = [{ name: 'no fault', longestMs: {} }];
   pending = 0;
   acknowledged = 0;
   readonly #apps: readonly BankApp[];
@@ -87,6 +92,10 @@ export class BankLoad {
 
   constructor(apps: readonly BankApp[]) {
     this.#apps = apps;
+  }
+
+  get phase(): Phase {
+    return this.phases.at(-1) as Phase;
   }
 
   /** Starts one random operation. */
@@ -132,13 +141,13 @@ export class BankLoad {
 
   /** Repeats an operation until it returns true. It stays with one process, so that a process that is stuck shows. */
   async #timed(kind: string, attempt: (app: BankApp) => Promise<boolean>): Promise<void> {
-    const [app, phase, startMs] = [this.#pick(this.#apps), this.phase, clock.elapsed()];
+    const [app, startMs] = [this.#pick(this.#apps), clock.elapsed()];
     this.pending++;
     while (!this.#isClosed && !(await attempt(app).catch(() => false))) await delay(clock, retryMs);
     this.pending--;
     if (clock.elapsed() - startMs > slowMs) trace(app.name, `SLOW ${kind} since ${(startMs / 1_000).toFixed(1)}`);
-    const longest = this.longestMs.get(phase) ?? {};
-    this.longestMs.set(phase, { ...longest, [kind]: Math.max(longest[kind] ?? 0, clock.elapsed() - startMs) });
+    const { longestMs } = this.phase;
+    longestMs[kind] = Math.max(longestMs[kind] ?? 0, clock.elapsed() - startMs);
   }
 
   #request(key: string, event: { type: string; id: number; to?: string; inMs?: number }): Promise<void> {
@@ -175,7 +184,7 @@ export class BankLoad {
     const required = this.#countOf(key, 'deposit');
     return this.#timed('read', async (app) => {
       const found = (await app.call<Totals>(how, key)).deposit?.[0] ?? 0;
-      if (found < required) this.violations.push(`${this.phase}: ${how} showed ${found} of ${required} deposits`);
+      if (found < required) this.violations.push(`${this.phase.name}: ${how} showed ${found} of ${required} deposits`);
       return true;
     });
   }
@@ -185,7 +194,7 @@ export class BankLoad {
     return this.#timed('listing', async (app) => {
       const listed = await app.call<readonly string[]>('keys');
       const missing = required.filter((key) => !listed.includes(key));
-      if (missing.length > 0) this.violations.push(`${this.phase}: keys omitted ${missing}`);
+      if (missing.length > 0) this.violations.push(`${this.phase.name}: keys omitted ${missing}`);
       return true;
     });
   }

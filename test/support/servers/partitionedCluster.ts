@@ -79,35 +79,47 @@ export class ClusterServer {
   }
 }
 
+/** Creates a relay for each direction between the servers that listen for routes on these ports. */
+export const relayedRoutes = async (ports: readonly number[]) => {
+  const indexes = [...ports.keys()];
+  const portOf = (index: number): number => ports[index] as number;
+  const pairs = indexes.flatMap((from) => indexes.filter((to) => to !== from).map((to) => ({ from, to })));
+  const links = await Promise.all(pairs.map(async (pair) => ({ ...pair, relay: await relayTo(portOf(pair.to)) })));
+  // Servers also dial the addresses that their peers advertise. This one refuses them, so that only the relays connect.
+  const deadEnd = await relayTo(portOf(0));
+  deadEnd.cut();
+  return {
+    advertise: `127.0.0.1:${deadEnd.port}`,
+    routesFrom: (index: number) =>
+      links.filter(({ from }) => from === index).map(({ relay }) => `127.0.0.1:${relay.port}`),
+    /** `cut` resets the server's routes, and `hold` drops their packets silently. */
+    isolate: (index: number, how: 'cut' | 'hold'): Lift => {
+      const lifts = links.filter(({ from, to }) => from === index || to === index).map(({ relay }) => relay[how]());
+      return () => {
+        for (const lift of lifts) lift();
+      };
+    },
+    close: () => Promise.all([deadEnd, ...links.map(({ relay }) => relay)].map((relay) => relay.close())),
+  };
+};
+
 /** Creates the servers without starting them. */
 export const partitionedCluster = async (directory: string) => {
-  const indexes = [0, 1, 2];
   const ports = await findFreePorts(createRandom(), 9);
   const portOf = (kind: number, index: number): number => ports[3 * kind + index] as number;
-  const pairs = indexes.flatMap((from) => indexes.filter((to) => to !== from).map((to) => ({ from, to })));
-  const links = await Promise.all(pairs.map(async (pair) => ({ ...pair, relay: await relayTo(portOf(1, pair.to)) })));
-  // Servers also dial the addresses that their peers advertise. This one refuses them, so that only the relays connect.
-  const deadEnd = await relayTo(portOf(1, 0));
-  deadEnd.cut();
-  const servers = indexes.map((index) => {
-    const routes = links.filter(({ from }) => from === index).map(({ relay }) => JSON.stringify(relay.url));
-    const addresses = `listen: 127.0.0.1:${portOf(1, index)}, advertise: "127.0.0.1:${deadEnd.port}"`;
+  const relays = await relayedRoutes(ports.slice(3, 6));
+  const servers = [0, 1, 2].map((index) => {
+    const routes = relays.routesFrom(index).map((address) => `"nats://${address}"`);
+    const addresses = `listen: 127.0.0.1:${portOf(1, index)}, advertise: "${relays.advertise}"`;
     const cluster = `cluster { name: c${ports[0]}, ${addresses}, routes: [${routes}] }`;
     return new ClusterServer(directory, `s${index}`, portOf(0, index), portOf(2, index), cluster);
   });
   return {
     servers,
-    /** `cut` resets the server's routes, and `hold` drops their packets silently. */
-    isolate: (server: ClusterServer, how: 'cut' | 'hold'): Lift => {
-      const own = links.filter(({ from, to }) => servers[from] === server || servers[to] === server);
-      const lifts = own.map(({ relay }) => relay[how]());
-      return () => {
-        for (const lift of lifts) lift();
-      };
-    },
+    isolate: (server: ClusterServer, how: 'cut' | 'hold'): Lift => relays.isolate(servers.indexOf(server), how),
     close: async (): Promise<void> => {
       await Promise.all(servers.map((server) => server.stop()));
-      await Promise.all([deadEnd, ...links.map(({ relay }) => relay)].map((relay) => relay.close()));
+      await relays.close();
     },
   };
 };
