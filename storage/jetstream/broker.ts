@@ -493,7 +493,10 @@ class JetStreamStream implements Stream {
       }
   }
 
-  /** Ends when the consumer's server falls silent. nats.js would keep asking that server for half a minute or more. */
+  /**
+   * Ends when the consumer's server falls silent, and after a reconnect. In both cases, nats.js would wait for half a
+   * minute if its first attempt to find the consumer failed.
+   */
   async *#consume({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
     const options = { opt_start_seq: from, ...(filter !== undefined && { filter_subjects: filter }) };
     const consumer = await this.#clients.js.consumers
@@ -507,12 +510,14 @@ class JetStreamStream implements Stream {
     signal.addEventListener('abort', stop, { once: true });
     if (signal.aborted) stop();
     void stopWhenSilent(messages);
+    const stopListening = this.#broker.onReconnect(stop);
     try {
       for await (const message of messages) yield toStoredMessage(message, message.headers, message.time.getTime());
     } catch (error) {
       throwBrokerError(error);
     } finally {
       signal.removeEventListener('abort', stop);
+      stopListening();
       stop();
       // If the deletion fails, the server removes the consumer once it has been idle.
       consumer.delete().catch(() => undefined);

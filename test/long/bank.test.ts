@@ -67,8 +67,8 @@ const leaderOf = async ({ servers }: Cluster): Promise<ClusterServer> => {
   return servers[counts.indexOf(Math.max(...counts))] as ClusterServer;
 };
 
-const consumersOf = async ({ servers }: Cluster): Promise<number> =>
-  (await Promise.all(servers.map((server) => server.status()))).reduce((sum, { consumers }) => sum + consumers, 0);
+const consumersOf = async ({ servers }: Cluster): Promise<readonly string[]> =>
+  (await Promise.all(servers.map((server) => server.consumers()))).flat();
 
 const seconds = (ms: number): string => (ms / 1_000).toFixed(1);
 
@@ -106,7 +106,9 @@ test('three servers lose, repeat and leak nothing through kills, partitions, an 
   const measureHeaps = () => Promise.all(apps.map((app) => app.call<number>('heapBytes')));
   const printResources = async (when: string): Promise<void> => {
     const heaps = (await measureHeaps()).map((bytes) => (bytes / 1e6).toFixed(1)).join(', ');
-    print(`${when}: ${load.pending} pending, ${await consumersOf(cluster)} consumers, heaps of ${heaps} MB`);
+    const consumers = await consumersOf(cluster);
+    for (const consumer of consumers) trace('CONSUMER', consumer);
+    print(`${when}: ${load.pending} pending, ${consumers.length} consumers, heaps of ${heaps} MB`);
   };
   const endMs = clock.elapsed() + durationMs;
   await delay(clock, calmMs);
@@ -133,8 +135,10 @@ test('three servers lose, repeat and leak nothing through kills, partitions, an 
   expect(load.violations).toEqual([]);
   for (const { logged } of apps)
     expect([logged.get('storage_lost'), logged.get('actor_crashed')]).toEqual([undefined, undefined]);
-  await expect.poll(() => consumersOf(cluster), drained).toBeLessThanOrEqual(consumersMax);
-  await printResources('at the end');
+  await expect
+    .poll(async () => (await consumersOf(cluster)).length, drained)
+    .toBeLessThanOrEqual(consumersMax)
+    .finally(() => printResources('at the end'));
   for (const [index, bytes] of (await measureHeaps()).entries())
     expect(bytes - (firstHeaps[index] ?? 0)).toBeLessThan(heapGrowthMax);
 });

@@ -12,11 +12,20 @@ import { until } from '../until.ts';
 import { killWithThisProcess } from './jetStreamServer.ts';
 import { requireNatsServer } from './natsServer.ts';
 
+interface StreamStatus {
+  readonly name: string;
+  readonly cluster?: { readonly leader?: string };
+  readonly consumer_detail?: readonly {
+    readonly name: string;
+    readonly created: string;
+    readonly num_waiting: number;
+  }[];
+}
+
 interface JetStreamStatus {
-  readonly consumers: number;
   readonly meta_cluster?: { readonly leader?: string };
   readonly account_details?: readonly {
-    readonly stream_detail?: readonly { readonly cluster?: { readonly leader?: string } }[];
+    readonly stream_detail?: readonly StreamStatus[];
   }[];
 }
 
@@ -66,12 +75,24 @@ export class ClusterServer {
   }
 
   status(): Promise<JetStreamStatus> {
-    return this.#get('jsz?accounts=true&streams=true');
+    return this.#get('jsz?accounts=true&streams=true&consumers=true');
   }
 
   async ledStreams(): Promise<number> {
-    const streams = (await this.status()).account_details?.flatMap((account) => account.stream_detail ?? []) ?? [];
-    return streams.filter(({ cluster }) => cluster?.leader === this.#name).length;
+    return (await this.#streams()).filter(({ cluster }) => cluster?.leader === this.#name).length;
+  }
+
+  /** Describes the consumers on this server. */
+  async consumers(): Promise<readonly string[]> {
+    return (await this.#streams()).flatMap(({ name: stream, consumer_detail = [] }) =>
+      consumer_detail.map(
+        ({ name, created, num_waiting }) => `${this.#name} ${stream} ${name} of ${created}, ${num_waiting} pulls`,
+      ),
+    );
+  }
+
+  async #streams(): Promise<readonly StreamStatus[]> {
+    return (await this.status()).account_details?.flatMap((account) => account.stream_detail ?? []) ?? [];
   }
 
   async #get<T>(path: string): Promise<T> {
