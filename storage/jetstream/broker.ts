@@ -1,5 +1,6 @@
 /** The broker port on a NATS connection with JetStream. It translates messages and errors, and holds no protocol. */
 import {
+  type Consumer,
   type ConsumerMessages,
   DiscardPolicy,
   JetStreamApiError,
@@ -22,6 +23,7 @@ import {
   type BrokerFailure,
   type BucketOptions,
   type IncomingMessage,
+  isBrokerFailure,
   type MessageHeaders,
   type NewMessage,
   type ScanOptions,
@@ -32,6 +34,7 @@ import {
   type Subscription,
   undefinedIfMissing,
 } from '../broker.ts';
+import { retry } from '../retry.ts';
 import { AccountSpace } from './accountSpace.ts';
 import { type JetStreamAccess, type JetStreamSettings, jetStreamOptions } from './connection.ts';
 import { HedgedReads, hedgedScan } from './hedging.ts';
@@ -519,9 +522,16 @@ class JetStreamStream implements Stream {
       signal.removeEventListener('abort', stop);
       stopListening();
       stop();
-      // If the deletion fails, the server removes the consumer once it has been idle.
-      consumer.delete().catch(() => undefined);
+      this.#deleteConsumer(consumer);
     }
+  }
+
+  /** The server removes an idle consumer too, but after an election that can take minutes. */
+  #deleteConsumer(consumer: Consumer): void {
+    const { clock, connection } = this.#broker;
+    const options = { clock, withinMs: followIdleMs, isWanted: () => !connection.isClosed() };
+    const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable');
+    retry(() => consumer.delete().catch(throwBrokerError), { ...options, isTransient }).catch(() => undefined);
   }
 
   async remove(seq: number, overwrite = false): Promise<boolean> {

@@ -6,7 +6,7 @@
  * `BANK_MINUTES=30 npm run test:long -- --mode built long/bank`
  *
  * `BANK_RATE` sets the operations per second, and `BANK_FAULTS` is a pattern that selects faults by name. `BANK_TRACE=1`
- * also prints the warnings of the processes and every failed attempt.
+ * also prints the logs of the processes and every failed attempt.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../runtime/clock/clock.ts';
@@ -24,9 +24,12 @@ const operationIntervalMs = 1_000 / Number(process.env.BANK_RATE ?? 25);
 const faultPattern = new RegExp(process.env.BANK_FAULTS ?? '');
 const faultMs = 20_000;
 const calmMs = 15_000;
+const settleMs = 60_000;
 const targetMs = 10_000;
 /** The singleton needs one consumer for its inbox, and each process one for its state. Scans come and go. */
 const consumersMax = 4;
+/** nats-server retries the removal of an abandoned consumer at intervals of up to ten minutes. */
+const consumerRemovalMs = 660_000;
 /** Request tables and compiled code grow for a while, but a leak of 500 bytes per operation would exceed this. */
 const heapGrowthMax = 8_000_000;
 
@@ -65,6 +68,15 @@ const faults: Readonly<Record<string, Fault>> = {
 const leaderOf = async ({ servers }: Cluster): Promise<ClusterServer> => {
   const counts = await Promise.all(servers.map((server) => server.ledStreams()));
   return servers[counts.indexOf(Math.max(...counts))] as ClusterServer;
+};
+
+/** While a server is still catching up, the next fault would leave some streams without a quorum. */
+const settled = async ({ servers }: Cluster): Promise<void> => {
+  const endMs = clock.elapsed() + settleMs;
+  while ((await Promise.all(servers.map((server) => server.isSettled()))).includes(false)) {
+    if (clock.elapsed() > endMs) return print('The servers have not settled, so the next fault may be a double fault.');
+    await delay(clock, 250);
+  }
 };
 
 const consumersOf = async ({ servers }: Cluster): Promise<readonly string[]> =>
@@ -121,6 +133,7 @@ test('three servers lose, repeat and leak nothing through kills, partitions, an 
       await inject(cluster, leader);
       trace('servers', 'HEALED');
       await delay(clock, calmMs);
+      await settled(cluster);
       await printResources(`after ${name}`);
     }
     firstHeaps ??= await measureHeaps();
@@ -136,7 +149,7 @@ test('three servers lose, repeat and leak nothing through kills, partitions, an 
   for (const { logged } of apps)
     expect([logged.get('storage_lost'), logged.get('actor_crashed')]).toEqual([undefined, undefined]);
   await expect
-    .poll(async () => (await consumersOf(cluster)).length, drained)
+    .poll(async () => (await consumersOf(cluster)).length, { ...drained, timeout: consumerRemovalMs })
     .toBeLessThanOrEqual(consumersMax)
     .finally(() => printResources('at the end'));
   for (const [index, bytes] of (await measureHeaps()).entries())

@@ -14,7 +14,7 @@ import { requireNatsServer } from './natsServer.ts';
 
 interface StreamStatus {
   readonly name: string;
-  readonly cluster?: { readonly leader?: string };
+  readonly cluster?: { readonly leader?: string; readonly replicas?: readonly { readonly current: boolean }[] };
   readonly consumer_detail?: readonly {
     readonly name: string;
     readonly created: string;
@@ -56,10 +56,18 @@ export class ClusterServer {
   async start(): Promise<void> {
     this.#child = spawn(requireNatsServer(), ['-c', this.#file], { stdio: 'ignore' });
     killWithThisProcess(this.#child);
-    await until(`${this.#name} to be healthy`, async () => {
-      const { status } = await this.#get<{ readonly status: string }>('healthz');
-      return (status === 'ok' && (await this.status()).meta_cluster?.leader) || undefined;
-    });
+    await until(`${this.#name} to be healthy`, async () => (await this.#isHealthy()) || undefined);
+  }
+
+  /** Whether the server is healthy, and the streams that it leads have no lagging replica. */
+  async isSettled(): Promise<boolean> {
+    const led = (await this.#streams()).filter(({ cluster }) => cluster?.leader === this.#name);
+    return led.every(({ cluster }) => cluster?.replicas?.every(({ current }) => current) ?? true) && this.#isHealthy();
+  }
+
+  async #isHealthy(): Promise<boolean> {
+    const { status } = await this.#get<{ readonly status: string }>('healthz');
+    return status === 'ok' && Boolean((await this.status()).meta_cluster?.leader);
   }
 
   /** `SIGUSR2` starts lame duck mode. */
