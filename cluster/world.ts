@@ -160,7 +160,12 @@ const openNodeStore = ({ dir }: NodeFiles, log: Log): Store => {
   return store;
 };
 
-const createJetStream = ({ config, dir, memberSeed }: NodeFiles, nats: string, clock: Clock, onQuorumChange: JetStreamSettings['onQuorumChange']) => {
+const createJetStream = (
+  { config, dir, memberSeed }: NodeFiles,
+  nats: string,
+  clock: Clock,
+  onQuorumChange: JetStreamSettings['onQuorumChange'],
+) => {
   if (config.role !== 'validator') return undefined;
   const servers = jetStreamServers(config, dir, splitServerUrls(nats));
   const login = { servers, node: config.name, seed: memberSeed, ...tlsOption(dir, config.nats.tls) };

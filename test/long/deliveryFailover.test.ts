@@ -128,15 +128,15 @@ test.each([
 test.for(['cut', 'hold'] as const)('shares are delivered while the routes of the primary are %s', async (how) => {
   const { ports, running, servers, fetchAll, check } = await startSite(three, 2, startRelayedServers);
   const hasLogged = (name: string, wanted: string): boolean =>
-    running.get(name)?.lines().some(({ action }) => action === wanted) === true;
+    running
+      .get(name)
+      ?.lines()
+      .some(({ action }) => action === wanted) === true;
   const primary = await until('a primary', () => three.find((name) => hasLogged(name, 'delivery_lease_held')));
   const at = three.indexOf(primary);
   const heal = servers?.isolate(at, how);
   // The holders can reach only the validators on the majority side, and the partition lasts until they have their shares.
-  await fetchAll(
-    () => true,
-    ports.toSpliced(at, 1),
-  );
+  await fetchAll(() => true, ports.toSpliced(at, 1));
   await until('the bus to leave the cut-off server', () => hasLogged(primary, 'not_heard') || undefined);
   heal?.();
   await check();

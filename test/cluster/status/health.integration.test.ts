@@ -145,7 +145,8 @@ describe('a cluster on several machines', { tags: 'slow' }, () => {
     }
     const { stdout } = await cli.with({ cwd: join(cli.root, 'validator-2') }).call('status');
     expect(stdout).toMatch(/^site {2}\w+ {2}as seen by validator-2\n/);
-    const storageOf = async (dir: string) => (await doctor(dir)).checks.filter(({ name }) => /storage|fsync/.test(name));
+    const storageOf = async (dir: string) =>
+      (await doctor(dir)).checks.filter(({ name }) => /storage|fsync/.test(name));
     expect(await storageOf('site')).toMatchObject([{ detail: expect.stringMatching(/^not checked: only validators/) }]);
     await expect
       .poll(() => storageOf('validator-1'))

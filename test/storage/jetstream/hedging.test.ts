@@ -40,7 +40,9 @@ test.each<[string, Source, Source, object]>([
 test('a read is repeated until one attempt is answered', async () => {
   const clock = createVirtualClock();
   let attempts = 0;
-  const reply = new HedgedReads(clock).run('log', 10_000, () => (++attempts < 3 ? new Promise(() => {}) : Promise.resolve('reply')));
+  const reply = new HedgedReads(clock).run('log', 10_000, () =>
+    ++attempts < 3 ? new Promise(() => {}) : Promise.resolve('reply'),
+  );
   await clock.advance(10_000);
   expect([await reply, attempts]).toEqual(['reply', 3]);
 });

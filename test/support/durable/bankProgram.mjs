@@ -57,7 +57,13 @@ const children = [
   keyed(account, { idleMs: 1_000 }),
 ];
 const report = (event, fields) => process.send({ logged: event, fields });
-const log = { debug() {}, info: process.env.BANK_TRACE ? report : () => {}, warn: report, error: report, child: () => log };
+const log = {
+  debug() {},
+  info: process.env.BANK_TRACE ? report : () => {},
+  warn: report,
+  error: report,
+  child: () => log,
+};
 const tree = defineSupervisor({ name: 'bank', strategy: 'one_for_one', children });
 const system = await createSystem({ tree, name, log, nats: { servers }, staysUp: true });
 
