@@ -57,6 +57,11 @@ const saveIntervalMs = 5_000;
 const saveTimeoutMs = 5_000;
 /** A process that stops does not wait for an unreachable server. */
 const closeTimeoutMs = 500;
+/**
+ * In a cluster of nats-server 2.9, a replica that is still being refilled after the loss of a disk can answer as the
+ * stream's leader, while the other replicas have the data. A loss is reported there only once it has lasted this long.
+ */
+const staleLeaderMs = 12_000;
 
 /** The marks of one definition. A source is the name of a stream, optionally followed by a space and one subject. */
 export class Watermarks {
@@ -137,15 +142,18 @@ export class Watermarks {
 
   /** Like `verify`, for a caller that has just called `refresh`. */
   async verifyKnown(source: string): Promise<number | undefined> {
-    const { reporter, clock } = this.#options;
+    const { broker, reporter, clock } = this.#options;
     // The mark is read first, because a write that is acknowledged later may be beyond the position.
     const [generation, expected] = this.#marks.get(source) ?? noWatermark;
     let found = await this.#fetchLastSeq(source);
     if ((found ?? 0) < expected && !this.#losses.has(source)) {
       // This write shows the loss to other processes, and fails on the minority side of a network partition.
       await this.#save();
-      await sleep(clock, stepDownMs);
-      found = await this.#fetchLastSeq(source);
+      const endMs = clock.elapsed() + (broker.fencesSubjects ? 0 : staleLeaderMs);
+      do {
+        await sleep(clock, stepDownMs);
+        found = await this.#fetchLastSeq(source);
+      } while ((found ?? 0) < expected && clock.elapsed() < endMs && !this.#isStopped);
     }
     if (generation !== this.generationOf(source)) return this.verifyKnown(source);
     if ((found ?? 0) >= expected) {

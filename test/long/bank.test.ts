@@ -30,7 +30,7 @@ const targetMs = 10_000;
 const consumersMax = 4;
 /** nats-server retries the removal of an abandoned consumer at intervals of up to ten minutes. */
 const consumerRemovalMs = 660_000;
-/** Request tables and compiled code grow for a while, but a leak of 500 bytes per operation would exceed this. */
+/** Request tables and caches grow for a while, but a leak of 500 bytes per operation would exceed this. */
 const heapGrowthMax = 8_000_000;
 
 const partition =
@@ -120,7 +120,7 @@ test('three servers lose, repeat and leak nothing through kills, partitions, an 
     const heaps = (await measureHeaps()).map((bytes) => (bytes / 1e6).toFixed(1)).join(', ');
     const consumers = await consumersOf(cluster);
     for (const consumer of consumers) trace('CONSUMER', consumer);
-    print(`${when}: ${load.pending} pending, ${consumers.length} consumers, heaps of ${heaps} MB`);
+    print(`${when}: ${load.pending} pending, ${consumers.length} consumers, heaps of ${heaps} MB without code`);
   };
   const endMs = clock.elapsed() + durationMs;
   await delay(clock, calmMs);

@@ -92,6 +92,24 @@ describe.each(layouts)('a keyed actor in the %s layout', (layout) => {
   });
 });
 
+test.each([
+  [5_000, 0],
+  [30_000, 1],
+])('in a cluster of nats-server 2.9, a rollback for %i ms logs %i losses', async (durationMs, losses) => {
+  const { clock, server, settle, start } = deploy();
+  server.faults.overwriteRaceMs = 1;
+  const process = await start([keyed(counter)]);
+  const actor = process.system.actor(counter, 'a');
+  await settle(actor.send(add));
+  const name = shardStream(address, shardOf(tokenOf('counter', 'a')));
+  const log = server.log(name);
+  server.streams.set(name, log.copyUpTo(1));
+  const sent = actor.send(add);
+  await clock.advance(durationMs);
+  server.streams.set(name, log);
+  expect([await settle(sent), process.logged('storage_lost').length]).toEqual([losses === 0, losses]);
+});
+
 describe('after an accepted loss of the commit log', () => {
   const indexed = defineActor({ name: 'counter', durable: { version: 1, index: ['sum'] }, machine: counter.machine });
   const startCounting = async () => {

@@ -2,6 +2,7 @@
  * One process of the three-server bank test: `node --expose-gc bankProgram.mjs <name> <nats url>`. Actors keep counts and
  * sums of event ids instead of journals, so that their size, and with it the memory of the process, stays constant.
  */
+import { getHeapCodeStatistics } from 'node:v8';
 import { assign, raise, setup } from 'xstate';
 import {
   action,
@@ -76,7 +77,9 @@ const calls = {
   audit: async () => (await system.actor(auditor).snapshot()).context,
   heapBytes: async () => {
     globalThis.gc();
-    return process.memoryUsage().heapUsed;
+    // Compiled code keeps growing for many minutes, as rare paths become hot.
+    const { code_and_metadata_size: code, bytecode_and_metadata_size: bytecode } = getHeapCodeStatistics();
+    return process.memoryUsage().heapUsed - code - bytecode;
   },
 };
 process.on('message', ({ number, call, args }) => {
