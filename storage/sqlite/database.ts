@@ -130,7 +130,8 @@ const createIfMissing = (file: string): void => {
   // The log is checked first, because another process may create both files at any moment.
   const hasLog = (statSync(log, { throwIfNoEntry: false })?.size ?? 0) > 0;
   if (existsSync(file)) return;
-  if (!existsSync(dirname(file))) throw new StoreError('STORE_FAILED', file, 'its folder does not exist: create it first');
+  if (!existsSync(dirname(file)))
+    throw new StoreError('STORE_FAILED', file, 'its folder does not exist: create it first');
   if (hasLog)
     throwUnusableFile(
       file,

@@ -41,21 +41,12 @@ const stateEntryOf = (...of: readonly [AnyDefinition, string, KeyedRecord]) =>
 /**
  * Returns the stored state, migrated to the definition's version if possible. It returns undefined if the record holds
  * only an outbox.
- * @throws if the record is damaged
  */
-export const decodeStoredActor = (
+export const toStoredActor = (
   definition: AnyDefinition,
   token: string,
-  data: Uint8Array,
-): StoredActor | undefined => toStoredActor(definition, token, decodeRecord(data));
-
-/** Like `storedActor`, but returns the state as callers see it. */
-export const storedView = (definition: AnyDefinition, token: string, record: KeyedRecord): MachineView | undefined => {
-  const actor = toStoredActor(definition, token, record);
-  return actor && { ...viewOfStored(definition.machine, actor, actor.status), version: record.version ?? 0 };
-};
-
-const toStoredActor = (definition: AnyDefinition, token: string, record: KeyedRecord): StoredActor | undefined => {
+  record: KeyedRecord,
+): StoredActor | undefined => {
   const { key, done, senders } = record;
   const times = Object.values(senders).map(({ atMs }) => atMs);
   const atMs = times.length === 0 ? undefined : Math.max(...times);
@@ -64,6 +55,12 @@ const toStoredActor = (definition: AnyDefinition, token: string, record: KeyedRe
   if (entry?.state === undefined) return undefined;
   const { value, context } = migrateIfPossible(definition, entry.state, entry);
   return { key, status: 'active', value, context, atMs };
+};
+
+/** Like `toStoredActor`, but returns the state as callers see it. */
+export const storedView = (definition: AnyDefinition, token: string, record: KeyedRecord): MachineView | undefined => {
+  const actor = toStoredActor(definition, token, record);
+  return actor && { ...viewOfStored(definition.machine, actor, actor.status), version: record.version ?? 0 };
 };
 
 /** The fields of an actor that appear in a list. */

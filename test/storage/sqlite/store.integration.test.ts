@@ -201,7 +201,10 @@ describe('a file that is not a store', () => {
   it('names the missing directory in the error', () => {
     const missing = join(folder, 'none', 'data.sqlite');
     expect(() => openStore(missing)).toThrow(
-      expect.objectContaining({ code: 'STORE_FAILED', message: expect.stringContaining(`${missing}: its folder does not exist`) }),
+      expect.objectContaining({
+        code: 'STORE_FAILED',
+        message: expect.stringContaining(`${missing}: its folder does not exist`),
+      }),
     );
   });
 

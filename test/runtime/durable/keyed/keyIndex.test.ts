@@ -4,8 +4,8 @@ import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { defineActor } from '../../../../runtime/core/define.ts';
 import { KeyIndex } from '../../../../runtime/durable/keyed/keyIndex.ts';
-import { createListReader, decodeStoredActor } from '../../../../runtime/durable/keyed/storedActor.ts';
-import { encodeRecord, type KeyedRecord, tokenOf } from '../../../../runtime/durable/record.ts';
+import { createListReader, toStoredActor } from '../../../../runtime/durable/keyed/storedActor.ts';
+import { decodeRecord, encodeRecord, type KeyedRecord, tokenOf } from '../../../../runtime/durable/record.ts';
 import { encodeEntry } from '../../../../storage/entries.ts';
 
 const index = ['customer', 'größe', 'an index with a name of more than 24 letters'];
@@ -64,7 +64,7 @@ test('a list shows the same fields of each actor as its decoded record', () => {
   const key = fc.string({ unit: 'binary', minLength: 1, maxLength: 60 }).filter((text) => text.length <= 128);
   const same = (name: string, what: Stored): void => {
     const [token, data] = [tokenOf('order', name), recordOf(name, what)];
-    const { context: fields, status: _, ...seen } = decodeStoredActor(order, token, data) ?? { context: {} };
+    const { context: fields, status: _, ...seen } = toStoredActor(order, token, decodeRecord(data)) ?? { context: {} };
     const shown = index.map((field) => [
       field,
       Object.hasOwn(fields as object, field) ? (fields as never)[field] : undefined,
