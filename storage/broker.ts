@@ -42,6 +42,8 @@ export interface StreamState {
   readonly bytes: number;
   /** The stream's size limit, if it has one. */
   readonly maxBytes?: number | undefined;
+  /** Whether the leader has lost contact with a replica, which may be a deposed leader. */
+  readonly hasAbsentReplica?: boolean;
   readonly subjectCount: number;
   /** The number of messages by subject. It is empty unless a filter was given. */
   readonly subjects: Readonly<Record<string, number>>;

@@ -2,10 +2,11 @@
  * One shard in the commit-log layout. A commit is durable once it is in the shard's log. In the background, checkpoints
  * copy the logged records to the record stream and trim the log, so a new owner replays only a short tail.
  */
-import { coalesced } from '../../bus/waiting.ts';
+import { coalesced, sleep } from '../../bus/waiting.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import { BrokerError, isBrokerFailure, type Stream, type Subscription } from '../broker.ts';
+import { deposedMaxMs } from '../shared/deposedLeader.ts';
 import { claimSubject } from '../shared/layout.ts';
 import { RecordTime } from '../shared/recordTime.ts';
 import type { LayoutContext, ShardStoreOptions } from '../shared/shardStore.ts';
@@ -21,6 +22,8 @@ import { createStreams } from './streams.ts';
 /** A checkpoint starts this long after a change, or when the tail has reached a quarter of its limit. */
 const checkpointDelayMs = 5_000;
 const checkpointShare = 1 / 4;
+/** From this share of the limit onwards, the log is trimmed without waiting for an absent replica. */
+const urgentShare = 3 / 4;
 const retryMs = 500;
 /** The log is trimmed after about this many records, so that commits never wait for a long checkpoint. */
 const roundRecords = 64;
@@ -49,6 +52,10 @@ export class LogShard {
   #isBackingOff = false;
   #isSizeLimited = false;
   #purgedIndex: number;
+  /** The number of requested checkpoints, for which another operation is waiting. */
+  #requestedCount = 0;
+  /** When a replica of the record stream was first seen to be absent. */
+  #absentSinceMs: number | undefined;
 
   private constructor(context: LayoutContext, options: ShardStoreOptions, head: StoredEntry) {
     const { broker, address, clock, reporter } = context;
@@ -174,6 +181,11 @@ export class LogShard {
 
   /** Moves everything that is logged now to the record stream, and purges it from the log. */
   checkpoint(): Promise<void> {
+    this.#requestedCount++;
+    return this.#checkpoint().finally(() => this.#requestedCount--);
+  }
+
+  #checkpoint(): Promise<void> {
     const { reporter } = this.#context;
     const run = this.#checkpoints.then(async () => {
       this.#isCheckpointing = true;
@@ -234,10 +246,30 @@ export class LogShard {
       await this.#records.save(versions, () => this.#log.update());
       // The next message would hide a rollback that has happened in the meantime.
       await this.verify();
-      this.#noteSaved(await this.#recordStream.append({ subject: this.#names.saved, data: new Uint8Array() }));
+      const savedSeq = await this.#recordStream.append({ subject: this.#names.saved, data: new Uint8Array() });
+      this.#noteSaved(savedSeq);
+      while (await this.#mustKeepLogged(savedSeq)) await sleep(this.#context.clock, retryMs);
+      // The next owner repeats the checkpoint, and waits for the replica in turn.
+      if (this.#isFinished) return;
     }
     await this.#log.update({ savedIndex: upTo.index, savedSeq: upTo.seq });
     await this.#purge();
+  }
+
+  /**
+   * An absent replica may be a deposed leader, which answers reads with outdated records when it returns. Until it has
+   * stepped down, the changes stay in the log, where they take precedence. Commits never wait for that.
+   */
+  async #mustKeepLogged(savedSeq: number): Promise<boolean> {
+    if (this.#isFinished || this.#requestedCount > 0 || this.#log.fill >= urgentShare) return false;
+    const { hasAbsentReplica, lastSeq } = await this.#recordStream.state();
+    if (hasAbsentReplica !== true && lastSeq >= savedSeq) {
+      this.#absentSinceMs = undefined;
+      return false;
+    }
+    const nowMs = this.#context.clock.elapsed();
+    this.#absentSinceMs ??= nowMs;
+    return nowMs < this.#absentSinceMs + deposedMaxMs;
   }
 
   /** This needs no fence, because the log itself says that nobody needs these entries. */
@@ -279,7 +311,7 @@ export class LogShard {
     this.#isBackingOff = false;
     if (this.#isFinished) return;
     this.#isCheckpointing = true;
-    void this.checkpoint();
+    void this.#checkpoint();
   }
 
   #aheadMsOf({ dueMs, entry }: LoggedChange): number {

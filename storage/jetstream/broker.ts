@@ -47,7 +47,7 @@ import {
   openTimeoutMs,
   requestTimeoutMs,
 } from './jetStream.ts';
-import { fetchLeaderInfo } from './leaderInfo.ts';
+import { fetchLeaderInfo, hasAbsentReplica } from './leaderInfo.ts';
 import { confirmingMissing } from './missingStreams.ts';
 import { bucketConfig, Provisioner, type StreamPlan } from './provisioning.ts';
 import { QuorumWatch } from './quorumWatch.ts';
@@ -448,10 +448,20 @@ class JetStreamStream implements Stream {
     const manager = await this.#clients.manager;
     const options = filter === undefined ? {} : { subjects_filter: filter };
     const read = () => fetchLeaderInfo(this.#broker.connection, manager, this.#name, options);
-    const { state, config } = await this.#query(read);
+    const info = await this.#query(read);
+    const { state, config } = info;
     const { first_seq: firstSeq, last_seq: lastSeq, messages, num_subjects: subjectCount = 0, subjects = {} } = state;
     const maxBytes = config.max_bytes > 0 ? config.max_bytes : undefined;
-    return { firstSeq, lastSeq, messages, bytes: state.bytes, maxBytes, subjectCount, subjects };
+    return {
+      firstSeq,
+      lastSeq,
+      messages,
+      bytes: state.bytes,
+      maxBytes,
+      hasAbsentReplica: hasAbsentReplica(info),
+      subjectCount,
+      subjects,
+    };
   }
 
   async scan(options: ScanOptions, visit: (message: StoredMessage) => void): Promise<void> {

@@ -28,6 +28,12 @@ export const quorumAgeMs = ({ cluster }: StreamInfo): number => {
   return ages.sort((a, b) => a - b)[Math.ceil(followers.length / 2) - 1] ?? 0;
 };
 
+/** A follower answers the leader's heartbeat every second. */
+const absentMs = 1_500;
+
+export const hasAbsentReplica = ({ cluster }: StreamInfo): boolean =>
+  cluster?.replicas?.some(({ active }) => active <= 0 || active / nanosPerMs > absentMs) === true;
+
 /** @throws BrokerError `unavailable` if only followers reply, or the errors of the JetStream client */
 export const fetchLeaderInfo = async (
   connection: NatsConnection,

@@ -329,8 +329,12 @@ class MemoryStream implements Stream {
   }
 
   state(filter?: string): Promise<StreamState> {
-    const { faults } = this.#broker.server;
-    return this.#read((log) => ({ ...log.state(filter), maxBytes: log.config.maxBytes ?? faults.streamBytesMax }));
+    const { faults, cutOffLeaders } = this.#broker.server;
+    return this.#read((log) => ({
+      ...log.state(filter),
+      maxBytes: log.config.maxBytes ?? faults.streamBytesMax,
+      hasAbsentReplica: cutOffLeaders.has(log.config.name),
+    }));
   }
 
   remove(seq: number): Promise<boolean> {

@@ -68,7 +68,9 @@ export class MemoryBrokerServer implements ServerTime {
   readonly streams = new Map<string, StreamLog>();
   /** The streams that are electing a leader. Their operations time out. */
   readonly leaderless = new Set<string>();
-  /** The outdated copies of leaders that have been replaced without knowing it yet. They still answer reads. */
+  /** The outdated copies of leaders that have been replaced without knowing it yet. */
+  readonly cutOffLeaders = new Map<string, StreamLog>();
+  /** Those of them that have returned, and answer reads again. */
   readonly deposed = new Map<string, StreamLog>();
   deposedReplies = 0;
   /** It must be set before any process starts. */

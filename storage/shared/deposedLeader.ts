@@ -7,6 +7,8 @@ import { sleep } from '../../bus/waiting.ts';
 
 /** The heartbeat interval of a stream leader. */
 export const stepDownMs = 1_000;
+/** An isolated leader steps down by itself within 20 seconds. */
+export const deposedMaxMs = 22_000;
 
 /** Accepts a result that is older than what the caller has already seen only after a deposed leader has stepped down. */
 export const rereadIfOutdated = async <T>(

@@ -1,8 +1,10 @@
 /** Reads that a deposed stream leader answers with outdated data. */
 import { expect, test, vi } from 'vitest';
 import { sleep } from '../../../bus/waiting.ts';
+import { readHead } from '../../../storage/commitLog/logTail.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
 import type { MemoryBrokerServer } from '../../../storage/memory/brokerServer.ts';
+import { deposedMaxMs } from '../../../storage/shared/deposedLeader.ts';
 import { shardOf } from '../../../storage/shared/layout.ts';
 import { inboxStream, SingletonStore } from '../../../storage/shared/singletonStore.ts';
 import { memoryNetwork, unobserved } from '../../support/durable/memoryBroker.ts';
@@ -45,6 +47,35 @@ const replaceRecord = async (network: ReturnType<typeof memoryNetwork>) => {
 it('an owner does not load a record that it has replaced', async (network) => {
   const { owner } = await replaceRecord(network);
   expect(await owner.read('a')).toBe('new');
+});
+
+it('a new owner does not load a record that its predecessor has replaced', async (network) => {
+  const { clock, server } = network;
+  const first = await joinStorage(network);
+  await first.commit('a', 'old');
+  await sleep(clock, checkpointMs);
+  const answerOnce = depose(server, records);
+  server.cutOffLeaders.set(records, server.log(records).snapshot());
+  await first.commit('a', 'new');
+  await sleep(clock, checkpointMs);
+  await first.placement.close();
+  const second = await joinStorage(network);
+  answerOnce();
+  expect(await second.read('a')).toBe('new');
+});
+
+it('the log is trimmed even if a replica never returns', async (network) => {
+  const { clock, server } = network;
+  const { logs, log } = shardNames(address, shardOf('a'));
+  const owner = await joinStorage(network);
+  server.cutOffLeaders.set(records, server.log(records).snapshot());
+  await owner.commit('a', 'new');
+  const isLogged = async (afterMs: number) => {
+    await sleep(clock, afterMs);
+    const { savedIndex, changedIndex } = await readHead(network.connect().stream(logs.name), log);
+    return savedIndex < changedIndex;
+  };
+  expect([await isLogged(deposedMaxMs), await isLogged(checkpointMs)]).toEqual([true, false]);
 });
 
 it('a subscription does not go back to an earlier state', async (network) => {

@@ -41,6 +41,7 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
   describe(`the broker port on ${title}`, () => {
     it('reads messages by sequence number, by subject and by filter', async ({ name, stream, message, appendAll }) => {
       expect(await stream.state()).toEqual({
+        hasAbsentReplica: false,
         firstSeq: 0,
         lastSeq: 0,
         messages: 0,

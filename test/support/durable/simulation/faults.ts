@@ -58,13 +58,16 @@ const failover: Fault = (target, forMs, environment) => {
   election(target, forMs, environment);
 };
 
-const holdsRecords = (stream: string): boolean => /-keyed-|-records-/.test(stream);
+/** Whether no log shields the records: in the old layout, or if a size limit makes the log too short for that. */
+const holdsUnloggedRecords = (stream: string, { streamBytesMax }: BrokerFaults): boolean =>
+  stream.includes('-keyed-') || (stream.includes('-records-') && streamBytesMax !== undefined);
 
 /**
  * One server is cut off and replaced as the leader of its streams. When it returns, it briefly answers reads again. A new
- * owner cannot recognise an outdated record (docs/guarantees.md), so a takeover ends the fault for the record streams.
+ * owner cannot recognise an outdated record that is no longer logged (docs/guarantees.md), so a takeover ends that fault.
  */
-const deposedLeader: Fault = (_target, forMs, { server, clock, random, cutOffLeaders, onTakeover }) => {
+const deposedLeader: Fault = (_target, forMs, { server, clock, random, onTakeover }) => {
+  const { cutOffLeaders } = server;
   const returnMs = Math.max(0, forMs - stepDownMs);
   for (const [name, log] of server.streams) {
     if (random.fraction() > 1 / 2 || cutOffLeaders.has(name)) continue;
@@ -75,7 +78,7 @@ const deposedLeader: Fault = (_target, forMs, { server, clock, random, cutOffLea
       server.deposed.delete(name);
     };
     cutOffLeaders.set(name, outdated);
-    if (holdsRecords(name)) onTakeover.push(stepDown);
+    if (holdsUnloggedRecords(name, server.faults)) onTakeover.push(stepDown);
     server.leaderless.add(name);
     clock.after(Math.min(returnMs, failoverMs) * random.fraction(), () => server.leaderless.delete(name));
     clock.after(returnMs, () => cutOffLeaders.get(name) === outdated && server.deposed.set(name, outdated));

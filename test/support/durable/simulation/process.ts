@@ -6,7 +6,6 @@ import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import type { Log } from '../../../../runtime/world/world.ts';
 import type { MemoryBroker } from '../../../../storage/memory/broker.ts';
 import type { BrokerFaults, LinkState } from '../../../../storage/memory/brokerServer.ts';
-import type { StreamLog } from '../../../../storage/memory/streamLog.ts';
 import type { memoryNetwork } from '../memoryBroker.ts';
 import { type Account, account, bankTree, watchedKey } from './bank.ts';
 
@@ -16,8 +15,6 @@ export interface Environment extends ReturnType<typeof memoryNetwork> {
   readonly idleMs: number;
   /** The streams that are deleted or rolled back right now. */
   readonly damagedStreams: Set<string>;
-  /** The copies of the stream leaders that have been cut off and have not stepped down yet. */
-  readonly cutOffLeaders: Map<string, StreamLog>;
   /** These functions are called once, when a process next acquires a shard or a lease. */
   readonly onTakeover: (() => void)[];
   readonly onJobRun: (id: string) => string;

@@ -66,7 +66,6 @@ class Simulation {
       // With a short idle time, timers and outboxes must survive passivation.
       idleMs: random.fraction() < 0.5 ? 1_000 : 30_000,
       damagedStreams: new Set(),
-      cutOffLeaders: new Map(),
       onTakeover: [],
       onJobRun: (id) => `${id} run ${this.#jobRuns.set(id, (this.#jobRuns.get(id) ?? 0) + 1).get(id)}`,
       trace: (...words) => onTrace?.(`${clock.elapsed().toFixed(0)} ${words.map(text).join(' ')}`),
