@@ -76,6 +76,8 @@ export interface Stream {
   remove(seq: number, overwrite?: boolean): Promise<boolean>;
   /** Removes the messages that match the filter, up to and including a sequence number. It needs `fencesSubjects`. */
   purge(filter: string, upTo: number): Promise<void>;
+  /** Asks the stream's leader to hand over to another replica. A broker whose replicas cannot diverge omits it. */
+  stepDown?(): Promise<void>;
 }
 
 export interface StreamConfig {

@@ -549,6 +549,11 @@ class JetStreamStream implements Stream {
     return streams.deleteMessage(this.#name, seq, overwrite).catch(ignoreMissing).catch(throwBrokerError);
   }
 
+  async stepDown(): Promise<void> {
+    const { apiPrefix } = (await this.#clients.manager).getOptions();
+    await this.#broker.request(`${apiPrefix}.STREAM.LEADER.STEPDOWN.${this.#name}`, new Uint8Array(), this.#timeoutMs);
+  }
+
   async purge(filter: string, upTo: number): Promise<void> {
     // The server takes the sequence number 1 to mean that there is no limit.
     if (upTo < 1) return;

@@ -58,10 +58,10 @@ const saveTimeoutMs = 5_000;
 /** A process that stops does not wait for an unreachable server. */
 const closeTimeoutMs = 500;
 /**
- * In a cluster of nats-server 2.9, a replica that is still being refilled after the loss of a disk can answer as the
- * stream's leader, while the other replicas have the data. A loss is reported there only once it has lasted this long.
+ * In a cluster of nats-server 2.9, a replica can stop storing messages after a failover and still be elected, while the
+ * other replicas have the data. A loss is reported there only after this many changes of the leader.
  */
-const staleLeaderMs = 12_000;
+const leaderChangesMax = 8;
 
 /** The marks of one definition. A source is the name of a stream, optionally followed by a space and one subject. */
 export class Watermarks {
@@ -149,11 +149,9 @@ export class Watermarks {
     if ((found ?? 0) < expected && !this.#losses.has(source)) {
       // This write shows the loss to other processes, and fails on the minority side of a network partition.
       await this.#save();
-      const endMs = clock.elapsed() + (broker.fencesSubjects ? 0 : staleLeaderMs);
-      do {
-        await sleep(clock, stepDownMs);
-        found = await this.#fetchLastSeq(source);
-      } while ((found ?? 0) < expected && clock.elapsed() < endMs && !this.#isStopped);
+      await sleep(clock, stepDownMs);
+      found = await this.#fetchLastSeq(source);
+      if ((found ?? 0) < expected && !broker.fencesSubjects) found = await this.#askOtherReplicas(source, expected);
     }
     if (generation !== this.generationOf(source)) return this.verifyKnown(source);
     if ((found ?? 0) >= expected) {
@@ -197,6 +195,18 @@ export class Watermarks {
     this.#isStopped = true;
     if (this.#timer !== undefined) this.#options.clock.cancel(this.#timer);
     this.#timer = undefined;
+  }
+
+  async #askOtherReplicas(source: string, expected: number): Promise<number | undefined> {
+    const { broker, clock } = this.#options;
+    const stream = broker.stream(source.split(' ')[0] ?? '');
+    for (let changes = 1; ; changes++) {
+      // If the account may not do this, the same leader answers again and the loss is reported.
+      await stream.stepDown?.().catch(() => undefined);
+      await sleep(clock, stepDownMs);
+      const found = await this.#fetchLastSeq(source);
+      if ((found ?? 0) >= expected || changes === leaderChangesMax || this.#isStopped) return found;
+    }
   }
 
   /** Calls in the same turn share one read, because the shards of a stream are claimed together. */
