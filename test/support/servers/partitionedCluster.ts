@@ -54,9 +54,23 @@ export class ClusterServer {
 
   /** Resolves when the server has caught up with the others. */
   async start(): Promise<void> {
-    this.#child = spawn(requireNatsServer(), ['-c', this.#file], { stdio: 'ignore' });
-    killWithThisProcess(this.#child);
-    await until(`${this.#name} to be healthy`, async () => (await this.#isHealthy()) || undefined);
+    this.#spawn();
+    await until(`${this.#name} to be healthy`, async () => {
+      // The server may have crashed, or found its port in use. A service manager would restart it too.
+      if (this.#child !== undefined && this.#child.exitCode !== null) this.#spawn();
+      return (await this.#isHealthy()) || undefined;
+    });
+  }
+
+  #spawn(): void {
+    const child = spawn(requireNatsServer(), ['-c', this.#file], { stdio: ['ignore', 'ignore', 'pipe'] });
+    let reason = '';
+    child.stderr.on('data', (text) => {
+      reason ||= /^(?:panic|fatal error|.*\[FTL\]).*/m.exec(String(text))?.[0] ?? '';
+    });
+    child.once('close', () => reason && process.stdout.write(`${this.#name} has exited: ${reason}\n`));
+    killWithThisProcess(child);
+    this.#child = child;
   }
 
   /** Whether the server is healthy, and the streams that it leads have no lagging replica. */
