@@ -61,6 +61,7 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       expect(absent).toEqual([undefined, undefined, undefined]);
       const subjects = { [`${name}.a`]: 2 };
       expect(await stream.state(`${name}.*`)).toEqual({
+        hasAbsentReplica: false,
         firstSeq: 1,
         lastSeq: 3,
         bytes: expect.any(Number),
