@@ -4483,7 +4483,7 @@ components:
     cluster:
       description: "`cluster_id` of the membership snapshot, `[a-z0-9-]{1,32}`."
     from:
-      description: The name of the sender. Only that node or user may publish under this name.
+      description: The sender name. Only that node or user may publish under this name.
     to:
       description: The receiving node.
     toOrAny:
@@ -4495,7 +4495,7 @@ components:
     subject:
       description: The `subject` option that the application passes to `keyed`, such as `shop.order`.
     key:
-      description: "The key of the actor. Bytes outside `A-Z a-z 0-9 _ : @ + ~ ! -` are written as `=` and two hex digits."
+      description: "The actor key. Bytes outside `A-Z a-z 0-9 _ : @ + ~ ! -` are written as `=` and two hex digits."
   messages:
     error:
       summary: An error reply.
@@ -4745,7 +4745,7 @@ components:
           type: string
           minLength: 1
           maxLength: 128
-          description: The key of the actor, such as an order number.
+          description: The actor key, such as an order number.
         event:
           type: object
           properties:
@@ -4771,7 +4771,7 @@ components:
           type: string
           minLength: 1
           maxLength: 128
-          description: The key of the actor, such as an order number.
+          description: The actor key, such as an order number.
       required:
         - key
       additionalProperties: false
@@ -4837,7 +4837,7 @@ components:
           type: string
           minLength: 1
           maxLength: 128
-          description: The key of the actor, such as an order number.
+          description: The actor key, such as an order number.
         view:
           anyOf:
             - type: object
