@@ -57,7 +57,7 @@ export class ClusterServer {
     this.#spawn();
     await until(`${this.#name} to be healthy`, async () => {
       // The server may have crashed, or found its port in use. A service manager would restart it too.
-      if (this.#child !== undefined && this.#child.exitCode !== null) this.#spawn();
+      if (this.#child !== undefined && (this.#child.exitCode ?? this.#child.signalCode) !== null) this.#spawn();
       return (await this.#isHealthy()) || undefined;
     });
   }
@@ -68,7 +68,9 @@ export class ClusterServer {
     child.stderr.on('data', (text) => {
       reason ||= /^(?:panic|fatal error|.*\[FTL\]).*/m.exec(String(text))?.[0] ?? '';
     });
-    child.once('close', () => reason && process.stdout.write(`${this.#name} has exited: ${reason}\n`));
+    child.once('exit', (code, signal) => {
+      if (this.#child === child) process.stdout.write(`${this.#name} has exited with ${code ?? signal}. ${reason}\n`);
+    });
     killWithThisProcess(child);
     this.#child = child;
   }
