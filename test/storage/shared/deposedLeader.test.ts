@@ -60,6 +60,8 @@ it('a new owner does not load a record that its predecessor has replaced', async
   await sleep(clock, checkpointMs);
   await first.placement.close();
   const second = await joinStorage(network);
+  // The claims of all shards read from the same stream.
+  await sleep(clock, 2_000);
   answerOnce();
   expect(await second.read('a')).toBe('new');
 });
