@@ -9,6 +9,10 @@ import type { Tracing } from '../../../runtime/world/world.ts';
 import { MemoryBroker } from '../../../storage/memory/broker.ts';
 import { MemoryBrokerServer } from '../../../storage/memory/brokerServer.ts';
 import { createMemoryStore, type StoreImage } from '../../../storage/memory/store.ts';
+// The runtime loads these lazily, which takes real time while `settle` uses up virtual time.
+import '../../../storage/shared/actorStorage.ts';
+import '../../../storage/shared/namespaces.ts';
+import '../../../storage/shared/singletonStore.ts';
 import { keptLog, type Line } from '../runtime/runtime.ts';
 
 export const storageKinds = ['a local store', 'a broker'] as const;
