@@ -35,6 +35,7 @@ export class RecordStream {
   readonly #checkCurrent: () => Promise<unknown>;
   /** These are only hints: a wrong one makes the compare-and-set fail. */
   readonly #sequences = new Map<string, number>();
+  #failedChecks = 0;
 
   /** @param checkCurrent rejects if the server lacks a checkpoint that it has acknowledged */
   constructor(stream: Stream, prefix: string, clock: BusClock, checkCurrent: () => Promise<unknown>) {
@@ -46,10 +47,16 @@ export class RecordStream {
 
   async get(token: string): Promise<StoredMessage | undefined> {
     const knownSeq = this.#sequences.get(token) ?? 0;
+    const failedChecks = this.#failedChecks;
     const read = () => this.#stream.last(this.#prefix + token);
     const message = await rereadIfOutdated(this.#clock, read, (found) => (found?.seq ?? 0) < knownSeq);
     // The log would accept a change to an outdated record from a deposed leader or a stream that was rolled back.
-    await this.#checkCurrent();
+    await this.#checkCurrent().catch((error: unknown) => {
+      this.#failedChecks++;
+      throw error;
+    });
+    // The stream may have been restored between the read and its own check.
+    if (this.#failedChecks > failedChecks) throw new BrokerError('unavailable', 'the server returned outdated records');
     this.#remember(token, message?.seq ?? 0);
     return message?.data.length === 0 ? undefined : message;
   }
