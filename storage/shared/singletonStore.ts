@@ -122,6 +122,8 @@ export class SingletonStore {
   #trimmedSeq = 0;
   #isTrimming = false;
   #lastSend: Promise<EnqueueOutcome> = Promise.resolve('stored');
+  #senderId: string | undefined;
+  #sendCount = 0;
   #isUnreachable = false;
 
   private constructor(options: SingletonStoreOptions, watermarks: Watermarks) {
@@ -188,8 +190,10 @@ export class SingletonStore {
     this.#lastSend = this.#lastSend.then(async () => {
       // During an outage, the time in the queue counts towards the timeout, so that timeouts do not add up.
       const withinMs = this.#isUnreachable ? queuedMs + enqueueTimeoutMs - clock.elapsed() : enqueueTimeoutMs;
-      const outcome =
-        withinMs > 0 ? await this.#append(message, toHex(random.bytes(idBytes)), false, withinMs) : 'unknown';
+      // An append that has timed out may still arrive after later ones. The actor then drops it because of its number.
+      this.#senderId ??= toHex(random.bytes(idBytes));
+      const numbered = `${this.#senderId}.${++this.#sendCount}`;
+      const outcome = withinMs > 0 ? await this.#append(message, numbered, false, withinMs) : 'unknown';
       this.#isUnreachable = outcome === 'unknown';
       return outcome;
     });

@@ -352,7 +352,7 @@ export class SharedSingleton implements Unit {
   }
 }
 
-/** The id of an outbox event is `<sender>.<number>`. Other events have a random id without a dot. */
+/** An id is `<sender>.<number>`. It has no dot for a resent dead letter, or a plain `send` of releases up to 0.4. */
 export const parseOrigins = (id: string): readonly EventOrigin[] => {
   const [from = '', number] = id.split('.');
   return number === undefined ? [] : [{ from, number: Number(number) }];

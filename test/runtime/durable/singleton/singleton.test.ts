@@ -55,6 +55,20 @@ test('the state of a singleton has the same key in every process', () => {
   expect(two.keys('')).toEqual(['actor.two/clerk', 'actor.two/clerk.rejected', 'own']);
 });
 
+test('a send that has timed out is dropped if it arrives after a later one', async () => {
+  const { start, settle, clock } = createDeployment();
+  const { system, broker } = await start([singleton(clerk)]);
+  const ref = system.actor(clerk);
+  await settle(ref.send({ type: 'add' }));
+  const arrivalMs = 30_000;
+  broker.appendsHeldUntilMs = clock.elapsed() + arrivalMs;
+  expect(await settle(ref.send({ type: 'add' }))).toBe(false);
+  broker.appendsHeldUntilMs = 0;
+  expect(await settle(ref.send({ type: 'add' }))).toBe(true);
+  await clock.advance(2 * arrivalMs);
+  expect((await settle(ref.snapshot())).context.sum).toBe(2);
+});
+
 describe('identity', () => {
   /** Starts a process, adds one, stops the process, and returns the sum. */
   const adder = (deployment = createDeployment(), definition = clerk) => {
