@@ -209,6 +209,10 @@ class Simulation {
     const { sent, jobResults } = this.#clients;
     const { system, accounts } = await this.#readAccounts();
     const pages = await Promise.all([account, auditor].map((actor) => system.deadLettersOf(actor).list()));
+    const failedJobs = (await system.deadLettersOf(statement).list()).letters;
+    for (const { key, error } of failedJobs)
+      if (!error?.includes('died in each of 3 attempts')) violated(`the job ${key} failed: ${error}`);
+    const isSettledJob = (id: string): boolean => this.#jobRuns.has(id) || failedJobs.some(({ key }) => key === id);
     const letters = pages.flatMap((page) => page.letters);
     for (const { key, reason } of letters) if (reason !== 'deadly') violated(`${key} has a dead letter (${reason})`);
     const quarantined = new Set(letters.map(({ key, event }) => `${key} ${event.id ?? 'timer'}`));
@@ -218,7 +222,7 @@ class Simulation {
       if (timersFired !== timersStarted && !quarantined.has(`${key} timer`))
         violated(`${key} started ${timersStarted} timers, and ${timersFired} fired`);
       for (const id of journal)
-        if (sent.get(id)?.event.type === 'report' && !this.#jobRuns.has(id)) violated(`the job ${id} never ran`);
+        if (sent.get(id)?.event.type === 'report' && !isSettledJob(id)) violated(`the job ${id} never ran`);
     }
     for (const [id, { to, replies = [] }] of sent)
       for (const reply of replies)
