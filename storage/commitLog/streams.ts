@@ -1,24 +1,19 @@
 /** Creates the streams that the definitions of a namespace share. */
-import { isBrokerFailure, type StreamConfig } from '../broker.ts';
+import type { StreamConfig } from '../broker.ts';
 import { actorsBucket } from '../shared/layout.ts';
-import { loadAllWatermarks, StorageLostError, type WatermarksOptions } from '../shared/watermarks.ts';
+import { loadAllWatermarks, StorageLostError, streamExists, type WatermarksOptions } from '../shared/watermarks.ts';
 
 /** A stream that held data of any definition stays missing after a deletion, so that it can be restored. */
-const lossOf = async ({ broker, address, clock }: WatermarksOptions, name: string) => {
-  const isMissing = await broker
-    .stream(name)
-    .state()
-    .then(
-      () => false,
-      // Any other failure means that the stream has no leader, and creating it would change nothing.
-      (error: unknown) => isBrokerFailure(error, 'missing'),
-    );
-  if (!isMissing) return undefined;
+const verdictOn = async (options: WatermarksOptions, name: string): Promise<'create' | 'skip' | StorageLostError> => {
+  const { broker, address, clock } = options;
+  const exists = await streamExists(options, name);
+  if (exists === true) return 'create';
   for (const watermarks of (await loadAllWatermarks(broker, address.cluster, clock)).values()) {
     await watermarks.refresh();
-    if (watermarks.markOf(name) > 0) return new StorageLostError(name, watermarks.markOf(name), undefined);
+    const mark = watermarks.markOf(name);
+    if (mark > 0) return exists === false ? new StorageLostError(name, mark, undefined) : 'skip';
   }
-  return undefined;
+  return 'create';
 };
 
 /** Creates the streams together, so that an account's limits admit all or none, and returns a loss that it found. */
@@ -27,10 +22,10 @@ export const createStreams = async (
   configs: readonly StreamConfig[],
 ): Promise<StorageLostError | undefined> => {
   const { broker, address } = options;
-  const losses = await Promise.all(configs.map(({ name }) => lossOf(options, name)));
+  const verdicts = await Promise.all(configs.map(({ name }) => verdictOn(options, name)));
   await Promise.all([
     broker.createBucket(actorsBucket(address.cluster)),
-    ...configs.filter((_, index) => losses[index] === undefined).map((config) => broker.createStream(config)),
+    ...configs.filter((_, index) => verdicts[index] === 'create').map((config) => broker.createStream(config)),
   ]);
-  return losses.find((loss) => loss !== undefined);
+  return verdicts.find((verdict) => verdict instanceof StorageLostError);
 };

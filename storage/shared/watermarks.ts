@@ -63,6 +63,17 @@ const closeTimeoutMs = 500;
  */
 const leaderChangesMax = 8;
 
+/** An election takes less time than this. */
+const existsTimeoutMs = 10_000;
+
+/** Returns undefined if the server does not say. A timeout proves nothing, because the request may have been lost. */
+export const streamExists = ({ broker, clock }: WatermarksOptions, name: string): Promise<boolean | undefined> =>
+  retry(() => broker.stream(name).state().catch(undefinedIfMissing), { clock, withinMs: existsTimeoutMs }).then(
+    (state) => state !== undefined,
+    // The stream is left as it is, and the next operation on it reports the failure.
+    () => undefined,
+  );
+
 /** The marks of one definition. A source is the name of a stream, optionally followed by a space and one subject. */
 export class Watermarks {
   readonly #options: WatermarksOptions;
@@ -120,15 +131,7 @@ export class Watermarks {
   /** Whether a stream may be passed to `createStream`. A deleted one stays missing, so that it can be restored. */
   async mayCreate(stream: string): Promise<boolean> {
     await this.refresh();
-    if (this.markOf(stream) === 0) return true;
-    return this.#options.broker
-      .stream(stream)
-      .state()
-      .then(
-        () => true,
-        // Any other failure means that the stream has no leader, and creating it would change nothing.
-        (error: unknown) => !isBrokerFailure(error, 'missing'),
-      );
+    return this.markOf(stream) === 0 || (await streamExists(this.#options, stream)) === true;
   }
 
   /**

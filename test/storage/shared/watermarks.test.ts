@@ -1,10 +1,11 @@
 /** Keyed actors and singletons whose streams are deleted or rolled back, on the in-memory broker. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { defineActor } from '../../../runtime/core/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { tokenOf } from '../../../runtime/durable/record.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
+import { BrokerError } from '../../../storage/broker.ts';
 import { guardSubject, logsOf, shardNames } from '../../../storage/commitLog/names.ts';
 import { shardOf, shardStream } from '../../../storage/shared/layout.ts';
 import { findDataLosses } from '../../../storage/shared/losses.ts';
@@ -80,6 +81,21 @@ describe.each(layouts)('a keyed actor in the %s layout', (layout) => {
     server.streams.set(name, log);
     expect(await settle(actor.send(add))).toBe(true);
     expect((await settle(actor.snapshot())).context.sum).toBe(3);
+  });
+
+  test('does not recreate a deleted stream if the request for its state times out', async () => {
+    const { connect, server, start, process, name } = await startCounting();
+    await process.stop();
+    server.streams.delete(name);
+    const streams = Object.getPrototypeOf(connect().stream(name));
+    const { state } = streams;
+    // The bucket's keys are listed with a filter, and that request still succeeds.
+    const spy = vi.spyOn(streams, 'state').mockImplementation(function (this: object, filter) {
+      return filter === undefined ? Promise.reject(new BrokerError('timeout', 'timeout')) : state.call(this, filter);
+    });
+    onTestFinished(() => spy.mockRestore());
+    await start([keyed(counter)]);
+    expect(server.streams.has(name)).toBe(false);
   });
 
   test('notices that the server has lost everything, including the saved watermarks', async () => {
