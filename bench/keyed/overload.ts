@@ -18,6 +18,8 @@ const goodputMin = 0.8;
  * the actors.
  */
 const workMs = 0.5;
+/** About a second of work, as docs/retries.md recommends for a service. The default limit takes minutes to drain. */
+const capacity = 2_000;
 /** The generator shares its event loop with the caller's runtime. If that loop stalls, this bar shows it. */
 const offeredMin = 0.9 * overloadFactor;
 /** Only every nth latency is recorded, so that the samples do not inflate the memory figure. */
@@ -36,7 +38,7 @@ const offer = async (send: (i: number) => void, perSecond: number, forMs: number
 };
 
 export const overloadTrial = async (directory: string, storage: Storage, size: Size): Promise<Results> => {
-  const { system, usage } = await openShop(directory, storage);
+  const { system, usage } = await openShop(directory, storage, capacity);
   const range = new KeyRange(cartsOf(system), 'cart', warmKeys);
   // Unlike `send`, a request distinguishes a rejected event from one whose outcome is unknown.
   const request = async (i: number) => {

@@ -32,8 +32,8 @@ const sleepyIdleMs = 500;
 const start = (location: Location, children: readonly ChildDefinition[]): Promise<ActorSystem> =>
   createSystem({ ...location, tree: defineSupervisor({ name: 'shop', strategy: 'one_for_one', children }) });
 
-export const startShop = (location: Location, runsHere: boolean): Promise<ActorSystem> =>
-  start(location, [keyed(cart, { runsHere }), keyed(sleepyCart, { runsHere, idleMs: sleepyIdleMs })]);
+export const startShop = (location: Location, runsHere: boolean, capacity?: number): Promise<ActorSystem> =>
+  start(location, [keyed(cart, { runsHere, ...(capacity && { capacity }) }), keyed(sleepyCart, { runsHere, idleMs: sleepyIdleMs })]);
 
 const locate = async (directory: string, storage: Storage): Promise<Location> =>
   storage === 'SQLite'
@@ -58,7 +58,7 @@ export const usageOf = (system: ActorSystem): Usage => {
 
 const nextUsage = async (host: ChildProcess): Promise<Usage> => ((await once(host, 'message')) as [Usage])[0];
 
-export const openShop = async (directory: string, storage: Storage) => {
+export const openShop = async (directory: string, storage: Storage, capacity?: number) => {
   const location = await locate(directory, storage);
   const servers = 'nats' in location ? location.nats.servers : '';
   const hosts: ChildProcess[] = [];
@@ -69,7 +69,7 @@ export const openShop = async (directory: string, storage: Storage) => {
     return once(host, 'message');
   };
   if (storage === 'NATS') await startHost();
-  const system = await startShop(location, storage === 'SQLite');
+  const system = await startShop(location, storage === 'SQLite', capacity);
   return {
     system,
     /** Starts or gracefully stops hosts until `count` are running. This requires NATS. */
