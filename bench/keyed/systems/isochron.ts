@@ -33,7 +33,10 @@ const start = (location: Location, children: readonly ChildDefinition[]): Promis
   createSystem({ ...location, tree: defineSupervisor({ name: 'shop', strategy: 'one_for_one', children }) });
 
 export const startShop = (location: Location, runsHere: boolean, capacity?: number): Promise<ActorSystem> =>
-  start(location, [keyed(cart, { runsHere, ...(capacity && { capacity }) }), keyed(sleepyCart, { runsHere, idleMs: sleepyIdleMs })]);
+  start(location, [
+    keyed(cart, { runsHere, ...(capacity && { capacity }) }),
+    keyed(sleepyCart, { runsHere, idleMs: sleepyIdleMs }),
+  ]);
 
 const locate = async (directory: string, storage: Storage): Promise<Location> =>
   storage === 'SQLite'
