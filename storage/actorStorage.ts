@@ -153,7 +153,7 @@ export type StandIn =
 export interface Placement extends Liveness, PartitionOwner {
   readonly records: RecordSource;
   readonly standIn: StandIn | undefined;
-  /** Names the partition of a record, whoever owns it. */
+  /** Returns the name of a record's partition, even if another process owns it. */
   partitionOf(token: string): string;
   /** Sends a request to the owner of a record. @throws if there is no owner, or it does not respond */
   forward(token: string, request: Uint8Array): Promise<Uint8Array>;

@@ -112,7 +112,7 @@ export const inspectClusterStorage = async (dir: string, server: string): Promis
 };
 
 /**
- * Inspects a cluster's servers with the keys of a validator. Returns undefined for a device, which has no access.
+ * Inspects a cluster's servers with a validator's keys. Returns undefined for a device, which has no access.
  * @throws FileError, or the errors of the connection
  */
 export const inspectNodeStorage = async (dir: string, config: NodeConfigJson): Promise<StorageReport | undefined> => {
