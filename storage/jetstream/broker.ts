@@ -541,7 +541,6 @@ class JetStreamStream implements Stream {
     const { clock, connection } = this.#broker;
     const options = { clock, withinMs: followIdleMs, isWanted: () => !connection.isClosed() };
     const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable');
-    // If the deletion keeps failing, the server removes the consumer once it has been idle.
     retry(() => consumer.delete().catch(throwBrokerError), { ...options, isTransient }).catch(() => undefined);
   }
 
