@@ -92,7 +92,9 @@ describe('a cluster in which a node and the nats-server were frozen', () => {
     await agreement();
     before = frozen.map(unitOf);
     freeze(...before.map((unit) => unit?.pid));
-    await until('both to be back', () => frozen.every((id) => unitOf(id)?.incarnation === 2) || undefined);
+    // A node agrees on the epoch before all of its actors are up, and the CLI shows it as starting until then.
+    const isBack = (id: string) => unitOf(id)?.incarnation === 2 && unitOf(id)?.state === 'running';
+    await until('both to be back', () => frozen.every(isBack) || undefined);
   });
   afterAll(() => cluster?.stop());
 
