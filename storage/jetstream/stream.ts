@@ -1,0 +1,266 @@
+/** The stream port on JetStream. In a cluster, it hedges reads and rejects replies that may be outdated. */
+import {
+  type Consumer,
+  type ConsumerMessages,
+  type JetStreamClient,
+  type JetStreamManager,
+  PubHeaders,
+} from '@nats-io/jetstream';
+import type { NatsConnection } from 'nats';
+import type { BusClock } from '../../bus/bus.ts';
+import { sleep } from '../../bus/waiting.ts';
+import {
+  type AppendCondition,
+  type Broker,
+  BrokerError,
+  isBrokerFailure,
+  type NewMessage,
+  type ScanOptions,
+  type StoredMessage,
+  type Stream,
+  type StreamState,
+} from '../broker.ts';
+import { retry } from '../retry.ts';
+import type { AccountSpace } from './accountSpace.ts';
+import { encodeRejectionAck, throwBrokerError, translateAppend } from './brokerErrors.ts';
+import { type HedgedReads, hedgedScan } from './hedging.ts';
+import { ignoreMissing } from './jetStream.ts';
+import { fetchLeaderInfo, hasAbsentReplica } from './leaderInfo.ts';
+import { DeliveredMessage, fromLeaderReply, toNatsHeaders, toStoredMessage } from './messages.ts';
+import { confirmingMissing } from './missingStreams.ts';
+import type { QuorumWatch } from './quorumWatch.ts';
+import { isConsumerLimit } from './refusals.ts';
+import { readStream } from './streamReader.ts';
+
+/** The replies to a scan's requests may be queued behind many messages. */
+const scanTimeoutMs = 10_000;
+const followBatchSize = 64;
+/** The server removes the consumer of a dead process after this time, so that it stops counting against limits. */
+const followIdleMs = 30_000;
+const pollMs = 100;
+/** A consumer lives on one server. After two missed heartbeats, it is replaced. */
+const followHeartbeatMs = 1_000;
+
+export interface Clients {
+  readonly js: JetStreamClient;
+  readonly manager: Promise<JetStreamManager>;
+}
+
+export type Timers = Pick<BusClock, 'after' | 'cancel' | 'elapsed'>;
+
+/** What a stream needs from its broker. */
+export interface StreamHost extends Pick<Broker, 'publish' | 'request' | 'streamNames' | 'onReconnect'> {
+  readonly connection: NatsConnection;
+  readonly clock: Timers;
+  readonly quorum: QuorumWatch;
+  readonly space: AccountSpace;
+  readonly reads: HedgedReads;
+  readonly mayBeClustered: boolean;
+  clients(timeoutMs: number): Clients;
+  routeOf(subject: string): string;
+}
+
+export class JetStreamStream implements Stream {
+  readonly #broker: StreamHost;
+  readonly #name: string;
+  readonly #clients: Clients;
+  readonly #timeoutMs: number;
+
+  constructor(broker: StreamHost, name: string, timeoutMs: number) {
+    this.#broker = broker;
+    this.#name = name;
+    this.#clients = broker.clients(timeoutMs);
+    this.#timeoutMs = timeoutMs;
+  }
+
+  get #isClustered(): boolean {
+    return Boolean(this.#broker.connection.info?.cluster);
+  }
+
+  async append({ subject, data, headers }: NewMessage, condition: AppendCondition = {}): Promise<number> {
+    const { lastSeq, lastSubjectSeq, id } = condition;
+    const expect = {
+      ...(lastSeq !== undefined && { lastSequence: lastSeq }),
+      ...(lastSubjectSeq !== undefined && { lastSubjectSequence: lastSubjectSeq }),
+    };
+    const options = { headers: toNatsHeaders(headers), expect, ...(id !== undefined && { msgID: id }) };
+    const admitting = this.#broker.space.admit(data.length);
+    if (admitting !== undefined) await admitting;
+    const { seq } = await this.#clients.js.publish(this.#broker.routeOf(subject), data, options).catch(translateAppend);
+    // While the first message with this id is in flight and may still be lost, nats-server 2.10.14 to 2.10.29
+    // acknowledge the second one with the sequence number 0.
+    if (seq === 0) throw new BrokerError('unavailable', 'a message with the same id is still in flight');
+    this.#broker.quorum.committed();
+    return seq;
+  }
+
+  appendAndNotify(
+    { subject, data, headers }: NewMessage,
+    { lastSeq, lastSubjectSeq }: AppendCondition,
+    reply: string,
+  ): void {
+    const all = toNatsHeaders(headers);
+    if (lastSeq !== undefined) all.set(PubHeaders.ExpectedLastSeqHdr, String(lastSeq));
+    if (lastSubjectSeq !== undefined) all.set(PubHeaders.ExpectedLastSubjectSequenceHdr, String(lastSubjectSeq));
+    const send = (): void =>
+      this.#broker.connection.publish(this.#broker.routeOf(subject), data, { headers: all, reply });
+    const refuse = (error: unknown): void => this.#broker.publish(reply, encodeRejectionAck(error));
+    try {
+      const admitting = this.#broker.space.admit(data.length);
+      if (admitting === undefined) send();
+      else admitting.then(send).catch(refuse);
+    } catch (error) {
+      throwBrokerError(error);
+    }
+  }
+
+  get(seq: number): Promise<StoredMessage | undefined> {
+    return this.#read({ seq });
+  }
+
+  last(subject: string): Promise<StoredMessage | undefined> {
+    return this.#read({ last_by_subj: subject });
+  }
+
+  next(after: number, filter: string): Promise<StoredMessage | undefined> {
+    const query = { seq: after + 1, next_by_subj: filter };
+    return this.#read(query);
+  }
+
+  async #read(query: Parameters<JetStreamManager['streams']['getMessage']>[1]): Promise<StoredMessage | undefined> {
+    const { streams } = await this.#clients.manager;
+    return fromLeaderReply(await this.#query(() => streams.getMessage(this.#name, query)));
+  }
+
+  async #query<T>(request: () => Promise<T>): Promise<T> {
+    const { clock, quorum, reads } = this.#broker;
+    const attempt = () => request().catch(throwBrokerError);
+    const read = () => (this.#isClustered ? reads.run(this.#name, this.#timeoutMs, attempt) : attempt());
+    const isListed = async () => (await this.#broker.streamNames()).includes(this.#name);
+    const reply = await (this.#broker.mayBeClustered ? confirmingMissing(clock, read, isListed) : read());
+    if (quorum.isInDoubt)
+      throw new BrokerError('unavailable', 'the NATS server cannot reach a quorum, so its data may be outdated');
+    return reply;
+  }
+
+  async state(filter?: string): Promise<StreamState> {
+    const manager = await this.#clients.manager;
+    const options = filter === undefined ? {} : { subjects_filter: filter };
+    const read = () => fetchLeaderInfo(this.#broker.connection, manager, this.#name, options);
+    const info = await this.#query(read);
+    const { state, config } = info;
+    const { first_seq: firstSeq, last_seq: lastSeq, messages, num_subjects: subjectCount = 0, subjects = {} } = state;
+    const maxBytes = config.max_bytes > 0 ? config.max_bytes : undefined;
+    return {
+      firstSeq,
+      lastSeq,
+      messages,
+      bytes: state.bytes,
+      maxBytes,
+      hasAbsentReplica: hasAbsentReplica(info),
+      subjectCount,
+      subjects,
+    };
+  }
+
+  async scan(options: ScanOptions, visit: (message: StoredMessage) => void): Promise<void> {
+    const { connection, clock } = this.#broker;
+    const manager = await this.#broker.clients(scanTimeoutMs).manager;
+    const reading = { ...options, connection, manager, clock, stream: this.#name };
+    const consume = (receive: typeof visit, signal?: AbortSignal): Promise<void> =>
+      readStream({ ...reading, signal, visit: (message) => receive(new DeliveredMessage(message)) });
+    const fetch = () => this.#fetchEach(options, Number.POSITIVE_INFINITY);
+    try {
+      await (this.#isClustered ? hedgedScan(clock, { consume, fetch }, visit) : consume(visit));
+    } catch (error) {
+      if (!isConsumerLimit(error)) throwBrokerError(error);
+      for await (const message of this.#fetchEach(options, (await this.state()).lastSeq)) visit(message);
+    }
+  }
+
+  /** Reads one message at a time from the leader. This is slow, but works when the account has no consumer to spare. */
+  async *#fetchEach({ from, filter = '>' }: ScanOptions, lastSeq: number): AsyncGenerator<StoredMessage> {
+    for (let after = from - 1; after < lastSeq; ) {
+      const message = await this.next(after, filter);
+      if (message === undefined) return;
+      yield message;
+      after = message.seq;
+    }
+  }
+
+  async *#poll({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
+    for (let next = from; !signal.aborted; await sleep(this.#broker.clock, pollMs))
+      for await (const message of this.#fetchEach({ from: next, filter }, Number.POSITIVE_INFINITY)) {
+        if (signal.aborted) return;
+        yield message;
+        next = message.seq + 1;
+      }
+  }
+
+  async *follow({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
+    for (let next = from; !signal.aborted; )
+      for await (const message of this.#consume({ from: next, filter }, signal)) {
+        next = message.seq + 1;
+        yield message;
+      }
+  }
+
+  /**
+   * Ends when the consumer's server falls silent, and after a reconnect. In both cases, nats.js would wait for half a
+   * minute if its first attempt to find the consumer failed.
+   */
+  async *#consume({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
+    const options = { opt_start_seq: from, ...(filter !== undefined && { filter_subjects: filter }) };
+    const consumer = await this.#clients.js.consumers
+      .get(this.#name, { ...options, inactive_threshold: followIdleMs })
+      .catch((error: unknown) => (isConsumerLimit(error) ? undefined : throwBrokerError(error)));
+    if (consumer === undefined) return yield* this.#poll({ from, filter }, signal);
+    const messages = await consumer
+      .consume({ max_messages: followBatchSize, idle_heartbeat: followHeartbeatMs })
+      .catch(throwBrokerError);
+    const stop = (): void => messages.stop();
+    signal.addEventListener('abort', stop, { once: true });
+    if (signal.aborted) stop();
+    void stopWhenSilent(messages);
+    const stopListening = this.#broker.onReconnect(stop);
+    try {
+      for await (const message of messages) yield toStoredMessage(message, message.headers, message.time.getTime());
+    } catch (error) {
+      throwBrokerError(error);
+    } finally {
+      signal.removeEventListener('abort', stop);
+      stopListening();
+      stop();
+      this.#deleteConsumer(consumer);
+    }
+  }
+
+  /** The server removes an idle consumer too, but after an election that can take minutes. */
+  #deleteConsumer(consumer: Consumer): void {
+    const { clock, connection } = this.#broker;
+    const options = { clock, withinMs: followIdleMs, isWanted: () => !connection.isClosed() };
+    const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable');
+    retry(() => consumer.delete().catch(throwBrokerError), { ...options, isTransient }).catch(() => undefined);
+  }
+
+  async remove(seq: number, overwrite = false): Promise<boolean> {
+    const { streams } = await this.#clients.manager;
+    return streams.deleteMessage(this.#name, seq, overwrite).catch(ignoreMissing).catch(throwBrokerError);
+  }
+
+  async stepDown(): Promise<void> {
+    const { apiPrefix } = (await this.#clients.manager).getOptions();
+    await this.#broker.request(`${apiPrefix}.STREAM.LEADER.STEPDOWN.${this.#name}`, new Uint8Array(), this.#timeoutMs);
+  }
+
+  async purge(filter: string, upTo: number): Promise<void> {
+    // The server takes the sequence number 1 to mean that there is no limit.
+    if (upTo < 1) return;
+    const { streams } = await this.#clients.manager;
+    await streams.purge(this.#name, { filter, seq: upTo + 1 }).catch(throwBrokerError);
+  }
+}
+
+const stopWhenSilent = async (messages: ConsumerMessages): Promise<void> => {
+  for await (const { type } of messages.status()) if (type === 'heartbeats_missed') messages.stop();
+};
