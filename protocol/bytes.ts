@@ -21,6 +21,9 @@ export const toHex = (bytes: Uint8Array): string => {
   return text;
 };
 
+/** Returns an id of 96 random bits in hex, which is unique without coordination. */
+export const randomId = (random: { bytes(length: number): Uint8Array }): string => toHex(random.bytes(12));
+
 const nibbleOf = (code: number): number => {
   if (code >= 48 && code <= 57) return code - 48;
   return code >= 97 && code <= 102 ? code - 87 : -1;

@@ -20,6 +20,7 @@ import type { DeadLetterStore, FailedEvent } from './deadLetters.ts';
 import type { Fences } from './deduplication.ts';
 import { type EventOutcome, encodeOutcomes, isResentDeadLetter } from './outcomes.ts';
 import { markedCrashesMax, type Probation } from './quarantine.ts';
+import type { TimeSlices } from './timeSlices.ts';
 
 export type Awaitable<T> = T | Promise<T>;
 
@@ -81,6 +82,8 @@ export interface ActivationHost {
   readonly reach: ActorRouter;
   readonly deadLetters: DeadLetterStore;
   readonly probation: Probation;
+  /** It is undefined for a singleton, which is only one actor. */
+  readonly slices?: TimeSlices;
   /** Reports an event that was not handled to the supervisor. */
   readonly undelivered: (event: AnyEventObject, reason: DeadReason) => void;
 }
@@ -217,6 +220,9 @@ export class Activation<R extends Runner> {
           this.#attachRunner(loaded instanceof Promise ? await loaded : loaded);
           continue;
         }
+        const slice = this.#options.host.slices?.enter();
+        if (slice !== undefined) await slice;
+        if (this.hasEnded) break;
         round = this.#tasks.splice(0, this.#tasks[0]?.isAlone ? 1 : this.#tasks.length);
         const finished = this.#runRound(this.runner, round);
         if (finished instanceof Promise) await finished.catch((error: unknown) => this.#retrySeparately(round, error));

@@ -1,7 +1,7 @@
 /** The supervised child behind `keyed`. It opens the storage, and routes each request to the process that owns its key. */
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { settlesWithin } from '../../../bus/waiting.ts';
-import { toHex } from '../../../protocol/bytes.ts';
+import { randomId } from '../../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import type { ActorStorage, Placement } from '../../../storage/actorStorage.ts';
 import { type Broker, isBrokerFailure } from '../../../storage/broker.ts';
@@ -33,6 +33,7 @@ import { missedReason } from '../activation/emittedEvents.ts';
 import { ActorHistory, type SanitizeHistory } from '../activation/history.ts';
 import { type EventOutcome, fingerprintOf } from '../activation/outcomes.ts';
 import { Probation } from '../activation/quarantine.ts';
+import { TimeSlices } from '../activation/timeSlices.ts';
 import { hasBroker, StorageMonitor, withBroker } from '../openStorage.ts';
 import { recordBytesMax, unreadableStatusText } from '../record.ts';
 import { decodeValue, encodeValue, encodeWithin } from '../state/values.ts';
@@ -72,7 +73,6 @@ interface OpenResources {
   readonly reading: StoredActorReader;
 }
 
-const idBytes = 12;
 const failureBurstMs = 60_000;
 
 export class KeyedUnit implements Unit, ActorsByKey {
@@ -118,8 +118,8 @@ export class KeyedUnit implements Unit, ActorsByKey {
     const undelivered = (event: AnyEventObject, reason: DeadReason) =>
       hooks.undelivered?.(decodeValue(event) as AnyEventObject, reason);
     const bring: DeliverBatch = (batch, queueing) => this.#route(batch, queueing) as Promise<BatchResult>;
-    this.#router = new KeyedRouter(toHex(random.bytes(idBytes)), clock, bring, undelivered, settings.capacity);
-    this.#outboxRouter = new KeyedRouter(toHex(random.bytes(idBytes)), clock, bring, undelivered);
+    this.#router = new KeyedRouter(randomId(random), clock, bring, undelivered, settings.capacity);
+    this.#outboxRouter = new KeyedRouter(randomId(random), clock, bring, undelivered);
   }
 
   start(): void {
@@ -191,6 +191,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
         reach,
         deadLetters,
         probation: new Probation(world.clock),
+        slices: new TimeSlices(world.clock),
         hangWatch: this.#hangWatch,
         openHistory:
           historyMs === undefined

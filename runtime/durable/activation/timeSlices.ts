@@ -1,0 +1,45 @@
+/**
+ * Cooperative scheduling for the activations of one definition. One commit can release the next batches of thousands of
+ * actors, and running them all in the same event-loop turn would block timers, heartbeats and health checks for seconds.
+ */
+import { Fifo } from '../../core/fifo.ts';
+import type { Clock } from '../../world/world.ts';
+
+/** No activation begins another batch once they have used this much of a turn. */
+const sliceMs = 50;
+
+export class TimeSlices {
+  readonly #clock: Pick<Clock, 'elapsed' | 'immediate'>;
+  readonly #waiting = new Fifo<() => void>();
+  /** It is undefined until an activation runs in the current turn. */
+  #endMs: number | undefined;
+
+  constructor(clock: Pick<Clock, 'elapsed' | 'immediate'>) {
+    this.#clock = clock;
+  }
+
+  /** Returns undefined if the caller may run now, and otherwise a promise that resolves in a later turn. */
+  enter(): Promise<void> | undefined {
+    // A virtual clock has no turns, and does not advance while an actor runs.
+    if (this.#clock.immediate === undefined || (this.#waiting.size === 0 && this.#hasTimeLeft())) return undefined;
+    return new Promise((resolve) => this.#waiting.put(resolve));
+  }
+
+  #hasTimeLeft(): boolean {
+    const nowMs = this.#clock.elapsed();
+    if (this.#endMs === undefined) {
+      this.#endMs = nowMs + sliceMs;
+      this.#clock.immediate?.(() => void this.#nextSlice());
+    }
+    return nowMs < this.#endMs;
+  }
+
+  async #nextSlice(): Promise<void> {
+    this.#endMs = undefined;
+    while (this.#waiting.size > 0 && this.#hasTimeLeft()) {
+      this.#waiting.take()?.();
+      // The activation that was resumed runs before the time is checked again.
+      await undefined;
+    }
+  }
+}
