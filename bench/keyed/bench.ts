@@ -29,7 +29,15 @@ const quick: Size = {
   listedKeys: 2_000,
 };
 
-export const keyedBench = benchOf<Plan>('keyed', { rivals, scale, overload, listing }, (isQuick, say) => ({
+const parts = {
+  rivals,
+  scale,
+  overload: (plan: Plan) => overload('overload', plan),
+  capacity: (plan: Plan) => overload('capacity', plan),
+  listing,
+};
+
+export const keyedBench = benchOf<Plan>('keyed', parts, (isQuick, say) => ({
   size: isQuick ? quick : full,
   say,
 }));

@@ -1,6 +1,7 @@
 /**
  * The `overload` part measures the peak throughput over warm keys, and then offers ten times that load in an open
  * loop, in which callers do not wait for replies. Goodput counts the events that are acknowledged during the overload.
+ * The `capacity` part does the same with a short queue instead of the default limit.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BenchError, bar, type Part, quantile } from '../report.ts';
@@ -18,8 +19,8 @@ const goodputMin = 0.8;
  * the actors.
  */
 const workMs = 0.5;
-/** About a second of work, as docs/retries.md recommends for a service. The default limit takes minutes to drain. */
-const capacity = 2_000;
+/** About a second of work, as docs/retries.md recommends for a service. */
+export const serviceCapacity = 2_000;
 /** The generator shares its event loop with the caller's runtime. If that loop stalls, this bar shows it. */
 const offeredMin = 0.9 * overloadFactor;
 /** Only every nth latency is recorded, so that the samples do not inflate the memory figure. */
@@ -37,7 +38,12 @@ const offer = async (send: (i: number) => void, perSecond: number, forMs: number
   return sent;
 };
 
-export const overloadTrial = async (directory: string, storage: Storage, size: Size): Promise<Results> => {
+export const overloadTrial = async (
+  directory: string,
+  storage: Storage,
+  size: Size,
+  capacity?: number,
+): Promise<Results> => {
   const { system, usage } = await openShop(directory, storage, capacity);
   const range = new KeyRange(cartsOf(system), 'cart', warmKeys);
   // Unlike `send`, a request distinguishes a rejected event from one whose outcome is unknown.
@@ -66,7 +72,10 @@ export const overloadTrial = async (directory: string, storage: Storage, size: S
   const seconds = (endMs - startMs) / 1_000;
   const goodput = counts.handled / seconds;
   const hostRssMb = storage === 'NATS' ? (await usage())[0]?.rssMb : undefined;
-  await retry('all requests to settle', () => counts.handled + counts.rejected + counts.unknown === offered);
+  const settled = (): number => counts.handled + counts.rejected + counts.unknown;
+  // A full queue takes longer to drain than `retry` waits, so it only has to make progress.
+  for (let last = settled(); last < offered; last = settled())
+    await retry('more requests to settle', () => settled() > last);
   const drainMs = performance.now() - endMs;
   await range.check();
 
@@ -86,9 +95,9 @@ export const overloadTrial = async (directory: string, storage: Storage, size: S
   };
 };
 
-export const overload = async (plan: Plan): Promise<Part> => {
-  const { storages, ...part } = await runOnStorages('overload', plan);
-  const atLeast = (name: string, limit: number) => bar(name, part.figures[name]!.median, '×', '>=', limit);
+export const overload = async (name: 'overload' | 'capacity', plan: Plan): Promise<Part> => {
+  const { storages, ...part } = await runOnStorages(name, plan);
+  const atLeast = (label: string, limit: number) => bar(label, part.figures[label]!.median, '×', '>=', limit);
   const bars = storages.flatMap((storage) => [
     atLeast(`${storage}: offered load / peak`, offeredMin),
     atLeast(`${storage}: goodput / peak`, goodputMin),

@@ -1,5 +1,5 @@
 /** The child process of one trial. It is the caller of the system, and sends its results to the parent. */
-import { overloadTrial } from './overload.ts';
+import { overloadTrial, serviceCapacity } from './overload.ts';
 import type { Results, Size } from './plan.ts';
 import { contestants } from './rivals.ts';
 import { scaleTrial } from './scale.ts';
@@ -16,7 +16,8 @@ for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.once(event, () 
 
 const run = (): Promise<Results> => {
   if (part === 'rivals') return contestants[system]!.run(directory, size);
-  return (part === 'scale' ? scaleTrial : overloadTrial)(directory, system as Storage, size);
+  if (part === 'scale') return scaleTrial(directory, system as Storage, size);
+  return overloadTrial(directory, system as Storage, size, part === 'capacity' ? serviceCapacity : undefined);
 };
 
 process.send?.(await run(), undefined, {}, () => process.exit());

@@ -6,7 +6,7 @@ import type { Plan, Results } from './plan.ts';
 import { missingFsync, modulePath, offlineArgs, withDirectory } from './testbed.ts';
 
 export interface Trial {
-  readonly part: 'rivals' | 'scale' | 'overload';
+  readonly part: 'rivals' | 'scale' | 'overload' | 'capacity';
   readonly system: string;
   /** Whether the trial and its servers run in a network namespace that has only a loopback interface. */
   readonly isOffline?: boolean;
