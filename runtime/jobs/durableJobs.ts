@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { assign, setup } from 'xstate';
-import { toHex } from '../../protocol/bytes.ts';
+import { randomId } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { DeadlineError, deadline } from '../clock/timing.ts';
 import { anyDefinition, defineActor } from '../core/define.ts';
@@ -74,7 +74,6 @@ export type DurableJobMachine = typeof jobMachine;
 /** Progress is throttled, because each report is committed so that other processes can see it. */
 const progressIntervalMs = 500;
 const idleMs = 1_000;
-const idBytes = 12;
 
 /** The progress must fit into one record together with the input or the result. */
 const progressBytesMax = 50_000;
@@ -102,7 +101,7 @@ export const defineDurableJobs = (name: string, keepMs: number, { run, ...pool }
           const attempts = new JobAttempts({ clock, store, key, ...pool });
           /** Stores a dead letter before the failure is committed, so that the job can be resent even after a crash. */
           const storeDeadLetter = async (input: unknown, error: unknown): Promise<void> => {
-            const id = toHex(random.bytes(idBytes));
+            const id = randomId(random);
             const letter = {
               id,
               event: submitEvent(input, clock.now()),

@@ -161,7 +161,8 @@ export const createActorRef = <M extends AnyStateMachine>(tree: RunningTree, id:
 
 const stoppedCodes: ReadonlySet<string> = new Set(['ACTOR_ENDED', 'NOT_FOUND', 'UNIT_STATE']);
 
-const request = async (
+/** @throws TypeError if the event or an option is invalid */
+const request = (
   tree: RunningTree,
   id: string,
   keyed: KeyedActorTarget,
@@ -171,6 +172,17 @@ const request = async (
   checkRequest(event, options);
   const { until, withinMs = until === undefined ? undefined : defaultUntilTimeoutMs } = options;
   if (withinMs === undefined) return requestKeyedActor(keyed, event, options);
+  return requestWithin(tree, id, keyed, event, { ...options, withinMs });
+};
+
+const requestWithin = async (
+  tree: RunningTree,
+  id: string,
+  keyed: KeyedActorTarget,
+  event: AnyEventObject,
+  options: RequestOptions & { readonly withinMs: number },
+): Promise<RequestOutcome> => {
+  const { until, withinMs } = options;
   const isReached = until === undefined ? undefined : toStatePredicate(keyed.actors.definition.machine, until);
   /** The last state that was seen after the event. */
   let last: MachineView | undefined;

@@ -5,7 +5,7 @@
  *
  * Trade-off: a run writes 18 MB and half of the namespace's records.
  */
-import { toHex } from '../../protocol/bytes.ts';
+import { randomId, toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
 import { retry } from '../retry.ts';
 import { inParallel } from '../shared/readAll.ts';
@@ -148,7 +148,7 @@ export class PairErasure {
     const watermarks = new Watermarks(context);
     const endMs = clock.elapsed() + checkpointTimeoutMs;
     const mayWrite = (): boolean => clock.elapsed() < endMs;
-    const options = { number, claimId: toHex(random.bytes(idBytes)), mayWrite, onLost: () => {} };
+    const options = { number, claimId: randomId(random), mayWrite, onLost: () => {} };
     let shard: LogShard | undefined;
     try {
       shard = await LogShard.open({ ...context, watermarks }, options);

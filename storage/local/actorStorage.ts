@@ -1,6 +1,6 @@
 /** Assembles the storage ports of one definition on a local store. */
 import type { BusClock, BusRandom } from '../../bus/bus.ts';
-import { toHex } from '../../protocol/bytes.ts';
+import { randomId } from '../../protocol/bytes.ts';
 import type { ActorStorage } from '../actorStorage.ts';
 import type { FailureReporter } from '../retry.ts';
 import type { Store } from '../store.ts';
@@ -17,13 +17,11 @@ export interface LocalStorageOptions {
   readonly historyMs?: number | undefined;
 }
 
-const idBytes = 12;
-
 export const createLocalActorStorage = ({ random, historyMs, ...options }: LocalStorageOptions): ActorStorage => ({
   deadLetters: new LocalDeadLetterLog(options.store, options.name),
   history: new LocalHistoryLog(options.store, options.clock, options.name, historyMs),
   join: async ({ listener }) => {
-    const partition = new LocalPartition({ ...options, listener, processId: toHex(random.bytes(idBytes)) });
+    const partition = new LocalPartition({ ...options, listener, processId: randomId(random) });
     listener.acquired(partition);
     return partition;
   },

@@ -18,7 +18,7 @@
  */
 import { z } from 'zod';
 import type { BusClock, BusRandom } from '../../bus/bus.ts';
-import { toHex, utf8 } from '../../protocol/bytes.ts';
+import { randomId, utf8 } from '../../protocol/bytes.ts';
 import { type Broker, isBrokerFailure } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
 import { Bucket, type BucketEntry } from './bucket.ts';
@@ -64,7 +64,6 @@ interface Term {
 }
 
 const defaultRenewalMs = 500;
-const idBytes = 12;
 /** For how many renewal intervals the holder may act, and for how many the other processes wait. */
 const validIntervals = 4;
 const takeoverIntervals = 5;
@@ -91,7 +90,7 @@ export class Lease {
     const { broker, bucket, random, renewalMs = defaultRenewalMs } = options;
     this.#options = options;
     this.#renewalMs = renewalMs;
-    this.id = toHex(random.bytes(idBytes));
+    this.id = randomId(random);
     this.#leases = new Bucket(broker, bucket, renewalMs);
     this.#successors = new Bucket(broker, `${bucket}-followers`, renewalMs);
     this.#schedule(0);

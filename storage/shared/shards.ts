@@ -12,7 +12,7 @@
 import type { BusClock, BusRandom } from '../../bus/bus.ts';
 import { AskTimeoutError, LeaseLostError, PayloadTooLargeError } from '../../bus/errors.ts';
 import { settlesWithin } from '../../bus/waiting.ts';
-import { toHex } from '../../protocol/bytes.ts';
+import { randomId } from '../../protocol/bytes.ts';
 import type {
   JoinOptions,
   PartitionOwner,
@@ -39,7 +39,6 @@ export interface ShardsOptions extends JoinOptions {
   readonly layout: (context: LayoutContext) => Layout;
 }
 
-const idBytes = 12;
 const requestTimeoutMs = 2_000;
 /** At this interval, a process checks with a write that it still owns the shard that it has not written for longest. */
 const probeIntervalMs = 2_000;
@@ -80,7 +79,7 @@ export class Shards implements Placement {
 
   private constructor(options: ShardsOptions, watermarks: Watermarks, layout: Layout, serverClock: ServerClock) {
     const { broker, address, clock, random, version } = options;
-    const processId = toHex(random.bytes(idBytes));
+    const processId = randomId(random);
     this.processId = processId;
     this.records = layout.records;
     this.#layout = layout;
@@ -290,7 +289,7 @@ export class Shards implements Placement {
         address,
         number,
         processId: this.processId,
-        claimId: toHex(random.bytes(idBytes)),
+        claimId: randomId(random),
         clock: this.#clock,
         acks: this.#acks,
         layout: this.#layout,

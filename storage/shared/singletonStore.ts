@@ -9,7 +9,7 @@ import { z } from 'zod';
 import type { BusClock, BusRandom } from '../../bus/bus.ts';
 import { decodeCbor, encodeCbor } from '../../bus/codec.ts';
 import { LeaseLostError } from '../../bus/errors.ts';
-import { toHex } from '../../protocol/bytes.ts';
+import { randomId } from '../../protocol/bytes.ts';
 import { crashWindowMs, type Ownership, type StorageObserver } from '../actorStorage.ts';
 import {
   type Broker,
@@ -79,7 +79,6 @@ const recordSchema = z.object({
 /** This outlasts the election of a new stream leader. */
 const enqueueTimeoutMs = 8_000;
 const openTimeoutMs = 20_000;
-const idBytes = 12;
 /** The interval between checks for lost data, and the shorter one while data is lost. */
 const verifyIntervalsMs = { intact: 5_000, lost: 1_000 };
 /** Handled events are removed from the inbox in batches of this size. */
@@ -132,7 +131,7 @@ export class SingletonStore {
     this.#options = options;
     this.#bucket = new Bucket(broker, bucket);
     this.#inbox = broker.stream(inboxStream(address));
-    this.#processId = toHex(random.bytes(idBytes));
+    this.#processId = randomId(random);
     this.#watermarks = watermarks;
     this.#watermarkSources = {
       inbox: inboxStream(address),
@@ -191,7 +190,7 @@ export class SingletonStore {
       // During an outage, the time in the queue counts towards the timeout, so that timeouts do not add up.
       const withinMs = this.#isUnreachable ? queuedMs + enqueueTimeoutMs - clock.elapsed() : enqueueTimeoutMs;
       // An append that has timed out may still arrive after later ones. The actor then drops it because of its number.
-      this.#senderId ??= toHex(random.bytes(idBytes));
+      this.#senderId ??= randomId(random);
       const numbered = `${this.#senderId}.${++this.#sendCount}`;
       const outcome = withinMs > 0 ? await this.#append(message, numbered, false, withinMs) : 'unknown';
       this.#isUnreachable = outcome === 'unknown';
@@ -321,7 +320,7 @@ export class SingletonStore {
     const record = { entries, handled: await this.#resolveLastHandled(handled, entry) };
     if (record.handled > handled) this.#checkRollback(entry);
     const subject = this.#bucket.subjectOf(stateKey(address));
-    const id = toHex(random.bytes(idBytes));
+    const id = randomId(random);
     const writer = new FencedWriter(
       { stream: this.#bucket.stream, subject, id, name: address.name, clock, reporter: observer, mayWrite },
       entry?.revision ?? 0,

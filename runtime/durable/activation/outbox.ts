@@ -13,7 +13,8 @@
 
 import type { AnyEventObject } from 'xstate';
 import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
-import { toHex } from '../../../protocol/bytes.ts';
+import { sleep } from '../../../bus/waiting.ts';
+import { randomId } from '../../../protocol/bytes.ts';
 import type { FencingToken } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { errorCode } from '../../core/errors.ts';
@@ -38,7 +39,6 @@ export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing
   readonly onChange: () => void;
 }
 
-const idBytes = 12;
 const retryMs = 500;
 /** After this time, an event to a receiver that this process does not know becomes a dead letter. */
 const unknownReceiverTimeoutMs = 20_000;
@@ -139,7 +139,7 @@ export class Outbox {
   #add(to: string, event: AnyEventObject, isOutsideDispatch: boolean): Promise<boolean> | undefined {
     const data = tryEncodeEvent(event);
     if (data === undefined) return undefined;
-    this.#senderId ??= toHex(this.#options.random.bytes(idBytes));
+    this.#senderId ??= randomId(this.#options.random);
     const stored = [to, this.#senderId, ++this.#count, data] as const;
     const trace = this.#options.tracing?.traceparent();
     const entry = new OutboxEntry(this, trace === undefined ? stored : [...stored, trace], 'new');
@@ -207,8 +207,7 @@ export class Outbox {
         if (answer !== undefined) entry.settle(answer);
       }
       if (entries.some(({ phase }) => phase === 'arrived')) this.#markChanged();
-      if (entries.some(({ phase }) => phase === 'stored'))
-        await new Promise<void>((resolve) => clock.after(retryMs, resolve));
+      if (entries.some(({ phase }) => phase === 'stored')) await sleep(clock, retryMs);
     }
     this.#delivering.delete(to);
   }

@@ -7,7 +7,7 @@
 import { decodeCbor } from '../../../bus/codec.ts';
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
 import { sleep } from '../../../bus/waiting.ts';
-import { toHex } from '../../../protocol/bytes.ts';
+import { randomId } from '../../../protocol/bytes.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type {
   ActorStorage,
@@ -49,7 +49,6 @@ export interface RestoreSettings {
 
 const keysShownMax = 5;
 const batchSize = 500;
-const idBytes = 12;
 const pollMs = 50;
 /** A claim takes a few seconds at most, unless a process has started in the meantime. */
 const claimTimeoutMs = 60_000;
@@ -168,7 +167,7 @@ class Restore {
     let records: StoredItem[] = [];
     for await (const item of items) {
       const storage = this.#storages.get(item.actor);
-      const id = toHex(this.#settings.random.bytes(idBytes));
+      const id = randomId(this.#settings.random);
       if (item.kind === 'past') await storage?.history.add(item.name, item.data);
       else if (item.kind === 'letter') await storage?.deadLetters.add(item.name, [{ id, data: item.data }]);
       else if (item.kind === 'singleton')

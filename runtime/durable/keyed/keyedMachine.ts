@@ -4,7 +4,7 @@
  */
 import type { AnyEventObject } from 'xstate';
 import { encodeCbor } from '../../../bus/codec.ts';
-import { compareBytes, toHex } from '../../../protocol/bytes.ts';
+import { compareBytes, randomId } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Partition } from '../../../storage/actorStorage.ts';
 import type { AnyDefinition } from '../../core/define.ts';
@@ -51,7 +51,6 @@ export interface KeyedMachineOptions {
   readonly scheduleStart: (delayMs: number) => void;
 }
 
-const idBytes = 12;
 /** The code of the error with which a machine refuses its stored state (state/durable.ts). */
 const unreadableCode = 'STATE_UNREADABLE';
 
@@ -335,7 +334,7 @@ export class KeyedMachine implements Runner, UnitHooks {
 
   #addDeadLetter(event: AnyEventObject, error: string | undefined): void {
     const { host, activation } = this.#options;
-    activation.addDeadLetter({ event, id: toHex(host.world.random.bytes(idBytes)), reason: 'crashed', error });
+    activation.addDeadLetter({ event, id: randomId(host.world.random), reason: 'crashed', error });
   }
 
   /** The workflow has run, so it finishes even if its output cannot be stored. @throws if its context cannot */
@@ -367,7 +366,7 @@ export class KeyedMachine implements Runner, UnitHooks {
     const { stored } = this;
     const known =
       task !== undefined && (isResumed || task === this.#keyPendingFor) ? stored.idempotencyKeys[task] : undefined;
-    const key = known ?? toHex(host.world.random.bytes(idBytes));
+    const key = known ?? randomId(host.world.random);
     if (task !== undefined && known === undefined) stored.idempotencyKeys = { ...stored.idempotencyKeys, [task]: key };
     this.#keyPendingFor = task;
     // The machine may be in the middle of a dispatch that no task of the activation has started.

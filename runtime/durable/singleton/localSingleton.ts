@@ -3,7 +3,7 @@
  * ordinary entries in the process's store, exactly where a plain durable actor keeps its state.
  */
 import type { AnyEventObject } from 'xstate';
-import { toHex } from '../../../protocol/bytes.ts';
+import { randomId } from '../../../protocol/bytes.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { checksumBytes, valueBytesMax } from '../../../storage/entries.ts';
 import { LocalDeadLetterLog } from '../../../storage/local/deadLetterLog.ts';
@@ -23,7 +23,6 @@ import { StorageMonitor } from '../openStorage.ts';
 import { RecordTooLargeError } from '../record.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
-const idBytes = 12;
 /** A restart by the supervisor is no crash of the process, so all incarnations on one store share a process id. */
 const processIds = new WeakMap<Store, string>();
 
@@ -52,7 +51,7 @@ export class LocalSingleton implements Unit {
     this.#settings = settings;
     this.#store = new LocalSingletonStore(store, id);
     this.#monitor = new StorageMonitor(world, id, definition.name);
-    this.#sender = toHex(random.bytes(idBytes));
+    this.#sender = randomId(random);
     const processId = processIds.get(store) ?? this.#sender;
     processIds.set(store, processId);
     const ownership: Ownership = {

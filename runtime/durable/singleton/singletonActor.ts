@@ -5,7 +5,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { Bus } from '../../../bus/bus.ts';
 import { sleep } from '../../../bus/waiting.ts';
-import { toHex } from '../../../protocol/bytes.ts';
+import { randomId } from '../../../protocol/bytes.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { singletonNameOf } from '../../../storage/local/singletonStore.ts';
 import type { Store } from '../../../storage/store.ts';
@@ -70,7 +70,6 @@ interface CurrentDispatch {
   isReturned?: true;
 }
 
-const idBytes = 12;
 const outboxPollMs = 50;
 
 export class SingletonActor implements Runner, UnitHooks {
@@ -309,7 +308,7 @@ export class SingletonActor implements Runner, UnitHooks {
   undelivered(event: AnyEventObject, reason: DeadReason, cause?: string): void {
     if (cause === undefined && this.#currentDispatch !== undefined) this.#currentDispatch.refusal = reason;
     else {
-      const id = toHex(this.#options.site.world.random.bytes(idBytes));
+      const id = randomId(this.#options.site.world.random);
       this.#activation.addDeadLetter({ event, id, reason, error: cause });
     }
   }
