@@ -63,29 +63,21 @@ const readByHand = async (kv: KV): Promise<readonly string[]> => {
   return matching.sort().slice(0, pageSize);
 };
 
-const heapMb = (): number => {
-  globalThis.gc?.();
-  return process.memoryUsage().heapUsed / 1e6;
-};
-
-/** Measures page latency and memory usage in a freshly started process. */
+/** Measures page latency in a freshly started system. */
 const pagesOf = async (url: string, rounds: number) => {
   const samples = { first: [] as number[], next: [] as number[], state: [] as number[], field: [] as number[] };
-  let memoryMb = 0;
   for (let round = 0; round < rounds; round++) {
     const children = [keyed(meter, { runsHere: false })];
     const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
     const system = await createSystem({ tree, name: 'office', nats: { servers: url } });
-    const before = heapMb();
     const limit = pageSize;
     samples.first.push(await timesOf(1, () => system.keys(meter, { limit })));
     samples.next.push(await timesOf(10, (i) => system.keys(meter, { limit, after: keyOf(i * limit) })));
     samples.state.push(await timesOf(10, (i) => system.keys(meter, { limit, state: 'on', after: keyOf(i * limit) })));
     samples.field.push(await timesOf(10, () => system.keys(meter, { limit, where: { kWh: 2 } })));
-    memoryMb = heapMb() - before;
     await system.stop();
   }
-  return { samples, memoryMb };
+  return samples;
 };
 
 const measure = async (url: string, { size: { listedKeys: count, rounds }, say }: Plan): Promise<Part> => {
@@ -97,7 +89,7 @@ const measure = async (url: string, { size: { listedKeys: count, rounds }, say }
   await restoreItems(items, to);
   const filled = count / ((performance.now() - beganMs) / 1_000);
   say(`${count} actors are stored`);
-  const { samples, memoryMb } = await pagesOf(url, rounds);
+  const samples = await pagesOf(url, rounds);
   say('listing finished');
 
   const connection = await connectJetStream({ servers: url, node: 'hand' });
@@ -113,7 +105,6 @@ const measure = async (url: string, { size: { listedKeys: count, rounds }, say }
       'a page by state': figure('ms', samples.state),
       'a page by a field': figure('ms', samples.field),
       'any page, by hand': figure('ms', [readMs]),
-      'memory of the querying process': figure('MB', [memoryMb]),
       'imported actors': figure('/s', [filled]),
       'imported by hand': figure('/s', [filledByHand]),
     },
