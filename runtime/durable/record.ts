@@ -3,7 +3,7 @@
  * escaped, or a hash if that is too long. `storage/README.md` describes the stored format.
  */
 import { z } from 'zod';
-import { decodeCbor } from '../../bus/codec.ts';
+import { decodeCbor, encodeCbor } from '../../bus/codec.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -11,6 +11,7 @@ import { encodePlain } from '../../storage/cborWriter.ts';
 import { DefinitionError } from '../core/errors.ts';
 import type { World } from '../world/world.ts';
 import type { EncodedOutcomes } from './activation/outcomes.ts';
+import { encodeMeasured } from './state/values.ts';
 
 export const keyLengthMax = 128;
 /** A longer token would not fit into the keys of a store. */
@@ -137,6 +138,14 @@ export class RecordTooLargeError extends IsochronError {
     });
   }
 }
+
+/** Like `encodeValue`, with a size limit. @throws UnstorableError, RecordTooLargeError */
+export const encodeWithin = (value: unknown, name: string, bytesMax: number): unknown => {
+  const copy = encodeMeasured(value, name);
+  const bytes = copy.bytesMax > bytesMax ? encodeCbor(copy.value).length : 0;
+  if (bytes > bytesMax) throw new RecordTooLargeError(name, bytes, bytesMax);
+  return copy.value;
+};
 
 /** @throws RecordTooLargeError */
 export const encodeRecord = (record: KeyedRecord, limit = recordBytesMax): Uint8Array => {

@@ -1,12 +1,9 @@
 /** The supervised child behind `keyed`. It opens the storage, and routes each request to the process that owns its key. */
-import type { AnyEventObject, AnyStateMachine } from 'xstate';
+import type { AnyEventObject } from 'xstate';
 import { settlesWithin } from '../../../bus/waiting.ts';
 import { randomId } from '../../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import type { ActorStorage, Placement } from '../../../storage/actorStorage.ts';
-import { type Broker, isBrokerFailure } from '../../../storage/broker.ts';
-import { createLocalActorStorage } from '../../../storage/local/actorStorage.ts';
-import { retry } from '../../../storage/retry.ts';
 import { deferred } from '../../clock/timing.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';
 import type { AnyDefinition } from '../../core/define.ts';
@@ -34,15 +31,16 @@ import { ActorHistory, type SanitizeHistory } from '../activation/history.ts';
 import { type EventOutcome, fingerprintOf } from '../activation/outcomes.ts';
 import { Probation } from '../activation/quarantine.ts';
 import { TimeSlices } from '../activation/timeSlices.ts';
-import { hasBroker, StorageMonitor, withBroker } from '../openStorage.ts';
-import { recordBytesMax, unreadableStatusText } from '../record.ts';
-import { decodeValue, encodeValue, encodeWithin } from '../state/values.ts';
+import { hasBroker, StorageMonitor } from '../openStorage.ts';
+import { encodeWithin, recordBytesMax, unreadableStatusText } from '../record.ts';
+import { decodeValue, encodeValue } from '../state/values.ts';
 import { interruptedReason, stalledStopMs } from './draining.ts';
 import { Forwarder, type Queueing } from './forwarder.ts';
 import { HangWatchdog } from './hangWatch.ts';
+import { openKeyedStorage } from './keyedStorage.ts';
 import { LocalActors } from './localActors.ts';
 import { decodeView } from './remoteViews.ts';
-import { type DeliverBatch, eventTimeoutMs, KeyedRouter, retryRequest } from './router.ts';
+import { type DeliverBatch, KeyedRouter, retryRequest } from './router.ts';
 import { type BatchResult, forwardRequest, type Request } from './rpc.ts';
 import { StoredActorReader } from './storedActorReader.ts';
 import { Watchers } from './watchers.ts';
@@ -123,57 +121,18 @@ export class KeyedUnit implements Unit, ActorsByKey {
   }
 
   start(): void {
-    const { world } = this.#site;
-    const opening = hasBroker(world) ? withBroker(world, (broker) => this.#openShared(broker)) : this.#openLocal();
+    const opening = openKeyedStorage(this.#settings, {
+      id: this.id,
+      world: this.#site.world,
+      monitor: this.#monitor,
+      isWanted: () => this.#exit === undefined,
+      onCleanup: (cleanup) => this.#cleanups.push(cleanup),
+      join: (storage) => this.#join(storage),
+    });
     opening.then(
       (opened) => this.#onStarted(opened),
       (error: unknown) => this.#reportExit(this.#exit ?? toExitReason(error)),
     );
-  }
-
-  #openLocal(): Promise<OpenResources> {
-    const { store, clock, random, log } = this.#site.world;
-    const { historyMs, runsHere } = this.#settings;
-    if (!runsHere) log.warn('runs_here_ignored', { unit: this.id });
-    const { name } = this.definition;
-    return this.#join(createLocalActorStorage({ store, clock, random, name, historyMs, reporter: this.#monitor }));
-  }
-
-  async #openShared(broker: Broker): Promise<OpenResources> {
-    const { clock, random, bus } = this.#site.world;
-    const { historyMs } = this.#settings;
-    const { createSharedActorStorage } = await import('../../../storage/shared/actorStorage.ts');
-    const untilReachable = <T>(open: () => Promise<T>): Promise<T> =>
-      retry(open, {
-        clock,
-        withinMs: eventTimeoutMs,
-        isWanted: () => this.#exit === undefined,
-        isTransient: (error) => isBrokerFailure(error, 'timeout'),
-      });
-    const address = { cluster: bus.cluster, name: await untilReachable(() => this.#resolveName(broker)) };
-    const history = historyMs === undefined ? undefined : { maxAgeMs: historyMs, updates: true };
-    const options = { broker, address, clock, random, history, observer: this.#monitor };
-    const storage = await untilReachable(() => createSharedActorStorage(options));
-    return untilReachable(() => this.#join(storage));
-  }
-
-  async #resolveName(broker: Broker): Promise<string> {
-    const { service, bus, log, clock } = this.#site.world;
-    const { name, machine } = this.definition;
-    if (service === undefined) return name;
-    const { resolveKeyedName } = await import('../../../storage/shared/namespaces.ts');
-    const resolved = await resolveKeyedName({
-      ...service,
-      broker,
-      clock,
-      cluster: bus.cluster,
-      name,
-      runsActors: this.#settings.runsHere,
-      words: legacyServiceSignature(machine),
-      onCollision: (other, namespace) => log.warn('name_shared', { unit: this.id, other, namespace }),
-    });
-    this.#cleanups.push(resolved.close);
-    return resolved.name;
   }
 
   async #join(storage: ActorStorage): Promise<OpenResources> {
@@ -437,14 +396,3 @@ export class KeyedUnit implements Unit, ActorsByKey {
     this.#hooks.exited(reason);
   }
 }
-
-interface StateTree {
-  readonly states: Readonly<Record<string, StateTree>>;
-}
-
-/** Returns the state and event names by which version 0.4 recognised a service. */
-const legacyServiceSignature = (machine: AnyStateMachine): readonly string[] => {
-  const statesOf = ({ states }: StateTree): readonly string[] =>
-    Object.entries(states).flatMap(([name, state]) => [`#${name}`, ...statesOf(state)]);
-  return [...new Set([...statesOf(machine), ...machine.events.map(String)])].sort();
-};

@@ -7,12 +7,10 @@
  * top-level field `$undefined`, and an event uses CBOR's own `undefined`.
  */
 import { types } from 'node:util';
-import { encodeCbor } from '../../../bus/codec.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { InterruptedError } from '../../core/errors.ts';
 import { isActorRef } from '../../core/xstatePrivate.ts';
-import { RecordTooLargeError } from '../record.ts';
 
 /** The message names the path of the value and what is wrong with it. */
 export class UnstorableError extends Error {}
@@ -184,13 +182,13 @@ export interface StateCopy {
   readonly bytesMax: number;
 }
 
-/** Like `encodeValue`, with a size limit. @throws UnstorableError, RecordTooLargeError */
-export const encodeWithin = (value: unknown, name: string, bytesMax: number): unknown => {
+/** Like `encodeValue`, with an upper bound of the copy's size in CBOR. @throws UnstorableError */
+export const encodeMeasured = (
+  value: unknown,
+  name: string,
+): { readonly value: unknown; readonly bytesMax: number } => {
   const encoder = new Encoder([name]);
-  const encoded = encoder.encode(value, 0);
-  const bytes = encoder.bytesMax > bytesMax ? encodeCbor(encoded).length : 0;
-  if (bytes > bytesMax) throw new RecordTooLargeError(name, bytes, bytesMax);
-  return encoded;
+  return { value: encoder.encode(value, 0), bytesMax: encoder.bytesMax };
 };
 
 /**

@@ -1,0 +1,92 @@
+/** Opens the storage of a keyed definition: on the broker if the World has one, and otherwise in its local store. */
+import type { AnyStateMachine } from 'xstate';
+import type { ActorStorage } from '../../../storage/actorStorage.ts';
+import { type Broker, isBrokerFailure } from '../../../storage/broker.ts';
+import { createLocalActorStorage } from '../../../storage/local/actorStorage.ts';
+import { retry } from '../../../storage/retry.ts';
+import type { AnyDefinition } from '../../core/define.ts';
+import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
+import { hasBroker, type StorageMonitor, withBroker } from '../openStorage.ts';
+import { eventTimeoutMs } from './router.ts';
+
+interface StorageSettings {
+  readonly definition: AnyDefinition;
+  readonly historyMs: number | undefined;
+  readonly runsHere: boolean;
+}
+
+/** The supervised child that opens the storage. */
+interface StorageUser<T> {
+  readonly id: string;
+  readonly world: RuntimeWorld;
+  readonly monitor: StorageMonitor;
+  /** Whether a timeout is still worth a retry. */
+  readonly isWanted: () => boolean;
+  /** Registers a function to call when the child exits. */
+  readonly onCleanup: (cleanup: () => void) => void;
+  /** Starts using the storage. On a broker, it is called again after a timeout. */
+  readonly join: (storage: ActorStorage) => Promise<T>;
+}
+
+export const openKeyedStorage = <T>(settings: StorageSettings, user: StorageUser<T>): Promise<T> => {
+  const { id, world, monitor, join } = user;
+  if (hasBroker(world)) return withBroker(world, (broker) => openShared(broker, settings, user));
+  const { store, clock, random, log } = world;
+  const { definition, historyMs, runsHere } = settings;
+  if (!runsHere) log.warn('runs_here_ignored', { unit: id });
+  return join(createLocalActorStorage({ store, clock, random, name: definition.name, historyMs, reporter: monitor }));
+};
+
+const openShared = async <T>(broker: Broker, settings: StorageSettings, user: StorageUser<T>): Promise<T> => {
+  const { world, monitor, isWanted, join } = user;
+  const { clock, random, bus } = world;
+  const { historyMs } = settings;
+  const { createSharedActorStorage } = await import('../../../storage/shared/actorStorage.ts');
+  const untilReachable = <R>(open: () => Promise<R>): Promise<R> =>
+    retry(open, {
+      clock,
+      withinMs: eventTimeoutMs,
+      isWanted,
+      isTransient: (error) => isBrokerFailure(error, 'timeout'),
+    });
+  const address = { cluster: bus.cluster, name: await untilReachable(() => resolveName(broker, settings, user)) };
+  const history = historyMs === undefined ? undefined : { maxAgeMs: historyMs, updates: true };
+  const options = { broker, address, clock, random, history, observer: monitor };
+  const storage = await untilReachable(() => createSharedActorStorage(options));
+  return untilReachable(() => join(storage));
+};
+
+/** Returns the definition's name, qualified with the namespace of its service. */
+const resolveName = async (
+  broker: Broker,
+  { definition, runsHere }: StorageSettings,
+  { id, world, onCleanup }: StorageUser<unknown>,
+): Promise<string> => {
+  const { service, bus, log, clock } = world;
+  const { name, machine } = definition;
+  if (service === undefined) return name;
+  const { resolveKeyedName } = await import('../../../storage/shared/namespaces.ts');
+  const resolved = await resolveKeyedName({
+    ...service,
+    broker,
+    clock,
+    cluster: bus.cluster,
+    name,
+    runsActors: runsHere,
+    words: legacyServiceSignature(machine),
+    onCollision: (other, namespace) => log.warn('name_shared', { unit: id, other, namespace }),
+  });
+  onCleanup(resolved.close);
+  return resolved.name;
+};
+
+interface StateTree {
+  readonly states: Readonly<Record<string, StateTree>>;
+}
+
+/** Returns the state and event names by which version 0.4 recognised a service. */
+const legacyServiceSignature = (machine: AnyStateMachine): readonly string[] => {
+  const statesOf = ({ states }: StateTree): readonly string[] =>
+    Object.entries(states).flatMap(([name, state]) => [`#${name}`, ...statesOf(state)]);
+  return [...new Set([...statesOf(machine), ...machine.events.map(String)])].sort();
+};
