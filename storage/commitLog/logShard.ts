@@ -7,7 +7,7 @@ import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import { BrokerError, isBrokerFailure, type Stream, type Subscription } from '../broker.ts';
 import { deposedMaxMs } from '../shared/deposedLeader.ts';
-import { claimSubject } from '../shared/layout.ts';
+import { claimSubject, shardCount } from '../shared/layout.ts';
 import { RecordTime } from '../shared/recordTime.ts';
 import type { LayoutContext, ShardStoreOptions } from '../shared/shardStore.ts';
 import { StorageLostError } from '../shared/watermarks.ts';
@@ -19,7 +19,10 @@ import { RecordStream } from './recordStream.ts';
 import { LayoutRegistry } from './registry.ts';
 import { createStreams } from './streams.ts';
 
-/** A checkpoint starts this long after a change, or when the tail has reached a quarter of its limit. */
+/**
+ * A checkpoint starts between once and twice this long after a change, or when the tail has reached a quarter of its
+ * limit. The shards are staggered, because events and timers would queue up behind the writes of all of them.
+ */
 const checkpointDelayMs = 5_000;
 const checkpointShare = 1 / 4;
 /** From this share of the limit onwards, the log is trimmed without waiting for an absent replica. */
@@ -296,7 +299,7 @@ export class LogShard {
     const { fill } = this.#log;
     if (this.#isCheckpointing || this.#isBackingOff || fill === 0) return;
     if (fill >= checkpointShare) this.#startCheckpoint();
-    else if (this.#timer === undefined) this.#startTimer(checkpointDelayMs);
+    else if (this.#timer === undefined) this.#startTimer(checkpointDelayMs * (1 + this.#options.number / shardCount));
   }
 
   #startTimer(delayMs: number): void {
