@@ -133,7 +133,7 @@ it('data substituted by the server is rejected, and syncing continues', async ()
   await exchange(eu);
   const server = meeting.link(reachable);
   const [{ data } = { data: new Uint8Array() }] = await server.read(1, 1);
-  await server.publish('eu', 'changed', concatBytes(data.subarray(0, -1), Uint8Array.of(0)));
+  await server.publish('eu', 'changed', concatBytes(data.subarray(0, -1), Uint8Array.of(~(data.at(-1) ?? 0))));
   await server.publish('asia', 'of another region', data);
   await server.publish('eu', 'not sealed', utf8('{}'));
   writeFileSync(join(here, 'b'), 'two');
