@@ -8,6 +8,7 @@
  *
  * A process holds a shard that it should hand over until its running tasks have finished, and peers do not claim it before
  * then. A process that `retires` is assigned no shards. Releases up to 0.4 ignore holds, and take `retires` for `lives`.
+ * A process that is blocked by a slow handler cannot announce holds, so peers also leave its shards alone until it responds.
  *
  * A heartbeat is the text
  * `<joins|lives|retires|leaves|dies> <process id> <monotonic ms> <version> <shard>:<version>,… <held shard>,…`.
@@ -30,6 +31,8 @@ const takeoverMs = 2_500;
 export const silenceMaxMs = 15_000;
 /** The time that peers get to answer a process that joins. */
 const joinResponseWaitMs = 150;
+/** A process whose event loop has run for this long has noticed a new assignment, and released or held its shards. */
+const handoverNoticeMs = 3 * heartbeatMs;
 
 type HeartbeatKind = 'joins' | 'lives' | 'leaves';
 
@@ -47,6 +50,10 @@ interface Peer {
   readonly isRetiring: boolean;
   /** The numbers of the shards that it holds, separated by commas. */
   readonly held: string;
+  /** For how long its event loop has been seen running since the assignment last changed. */
+  responsiveMs: number;
+  /** When its event loop, as opposed to its watchdog thread, last sent a heartbeat. */
+  readonly respondedMs: number;
 }
 
 interface HeartbeatOptions {
@@ -125,12 +132,24 @@ export class Heartbeats {
       const isOwn = (shard: number): boolean =>
         ownerOf(shard, live, this.#requiredVersions.get(shard) ?? 1) === processId;
       this.#assignment = { inputs, shards: new Set(shardNumbersOf(this.#options).filter(isOwn)) };
+      for (const peer of this.#peers.values()) peer.responsiveMs = 0;
     }
     return this.#assignment.shards;
   }
 
   isHeldByPeer(shard: number): boolean {
     return [...this.#peers.values()].some(({ held }) => held.split(',').includes(String(shard)));
+  }
+
+  /**
+   * Returns whether a shard may be taken from an owner that has not released it. Taking it too early is safe because of
+   * fencing, but it discards the work of a slow handler, which then runs again.
+   */
+  mayTakeFrom(ownerId: string, isConnected: boolean): boolean {
+    const peer = this.#peers.get(ownerId);
+    if (peer !== undefined) return peer.responsiveMs >= handoverNoticeMs;
+    // A process that has just joined may not have heard from the owner's watchdog yet.
+    return !isConnected || this.#options.clock.elapsed() >= this.#joinedMs + takeoverMs;
   }
 
   /** Asks peers not to claim a shard, or allows them to again. */
@@ -202,7 +221,12 @@ export class Heartbeats {
       return;
     }
     const nowMs = this.#options.clock.elapsed();
-    const heldBefore = this.#peers.get(id)?.held ?? '';
+    const known = this.#peers.get(id);
+    if (known !== undefined && kind === 'lives' && sentMs === '0') {
+      // A watchdog thread does not know what its process holds, or whether it is retiring.
+      this.#peers.set(id, { ...known, seenMs: nowMs });
+      return;
+    }
     if (kind === 'dies') this.#peers.delete(id);
     else if (kind === 'leaves') {
       this.#peers.delete(id);
@@ -213,6 +237,8 @@ export class Heartbeats {
         version: version === undefined ? undefined : Number(version),
         isRetiring: kind === 'retires',
         held,
+        responsiveMs: known === undefined ? 0 : known.responsiveMs + Math.min(nowMs - known.respondedMs, heartbeatMs),
+        respondedMs: nowMs,
       });
     // Peers exist, and they need time to release the shards that this process should own.
     if (nowMs < this.#claimFromMs) this.#claimFromMs = this.#joinedMs + heartbeatMs;
@@ -221,7 +247,7 @@ export class Heartbeats {
       return this.noteRequired(shard, least);
     });
     if (kind === 'joins') this.#send('lives');
-    if (kind !== 'lives' || held !== heldBefore || news.length > 0) this.#options.onChange();
+    if (kind !== 'lives' || held !== (known?.held ?? '') || news.length > 0) this.#options.onChange();
   }
 
   #onEcho(sentMs: number): void {

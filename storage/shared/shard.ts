@@ -1,4 +1,5 @@
 /** The partition port on one claimed shard. It handles the claim, and leaves the records to the layout's store. */
+import { LeaseLostError } from '../../bus/errors.ts';
 import {
   crashWindowMs,
   type HungDispatch,
@@ -33,6 +34,8 @@ export interface ClaimOptions extends Liveness {
   readonly reporter: FailureReporter;
   /** It returns false while a peer may have taken the shard unnoticed. */
   readonly isConfirmed: () => boolean;
+  /** Whether the shard may be taken from an owner that has not released it. */
+  readonly mayTakeFrom: (ownerId: string, isConnected: boolean) => boolean;
   /** Whether an unacknowledged write is retried. */
   readonly mayWrite: () => boolean;
   /** Called when the shard has to be claimed again. */
@@ -68,7 +71,7 @@ export class Shard implements Partition {
 
   /**
    * Fences every earlier owner, including its writes that are still in flight.
-   * @throws LeaseLostError if another process writes at the same moment
+   * @throws LeaseLostError if another process writes at the same moment, or the owner needs more time
    * @throws StorageLostError if the stream was deleted or rolled back
    */
   static async claim(claim: ClaimOptions): Promise<Shard> {
@@ -77,6 +80,8 @@ export class Shard implements Partition {
     const { previousOwner } = store;
     const shard = new Shard(claim, store);
     if (previousOwner !== '' && claim.hasDied(previousOwner)) await shard.#inspectCrash(previousOwner);
+    if (!claim.mayTakeFrom(previousOwner, shard.#isPreviousOwnerConnected))
+      throw new LeaseLostError(claim.address.name);
     shard.fence.number = await shard.#claimAndMeasure();
     await store.load();
     return shard;

@@ -275,6 +275,8 @@ export class Shards implements Placement {
     this.#measureAtMs = this.#options.clock.elapsed();
     this.#reportOwnership('resumed', owned);
     this.#options.listener.resumed(shard);
+    // Another slow handler could pause the shard again before the next heartbeat starts its handover.
+    if (!this.#heartbeats.assignedShards().has(shard.number)) void this.#drain(owned);
   }
 
   /** A failed claim is repeated with the next heartbeat. */
@@ -295,6 +297,7 @@ export class Shards implements Placement {
         layout: this.#layout,
         reporter: observer,
         hasDied: (processId) => this.hasDied(processId),
+        mayTakeFrom: (ownerId, isConnected) => this.#heartbeats.mayTakeFrom(ownerId, isConnected),
         isConfirmed: () => this.#heartbeats.isValid && (owned?.phase === 'active' || owned?.phase === 'releasing'),
         mayWrite: () => this.#mayWrite(number, owned),
         onLost: () => owned && this.#dropLostShard(owned),
@@ -323,7 +326,7 @@ export class Shards implements Placement {
       listener.acquired(shard);
     } catch (error) {
       if (error instanceof StorageLostError) this.#rejectRequests(number, error);
-      // Losing the race against the previous owner's last write is a normal part of a handover.
+      // Waiting for the previous owner, or losing the race against its last write, is a normal part of a handover.
       else if (!(error instanceof LeaseLostError) && !this.#isClosed) observer.failed('claim', error);
     } finally {
       this.#claimStartTimes.delete(number);
