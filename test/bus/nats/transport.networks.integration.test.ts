@@ -133,7 +133,8 @@ it('requests bypass a validator that silently lost its network, and it notices w
     bus.setReady(true);
     await bus.flush();
   }
-  const client = await connect(server, { role: 'client' }, 'client-1');
+  // Without the names, the server picks a validator at random for every retry, and may always pick the lost one.
+  const client = await connect(server, { role: 'client', validators: [lost.node, other.node] }, 'client-1');
   link.hold();
   const started = performance.now();
   const answers = Array.from({ length: 20 }, () => client.ask('any', 'epoch.valid', { epoch: 1 }));
