@@ -31,7 +31,7 @@ const takeoverMs = 2_500;
 export const silenceMaxMs = 15_000;
 /** The time that peers get to answer a process that joins. */
 const joinResponseWaitMs = 150;
-/** A process whose event loop has run for this long has noticed a new assignment, and released or held its shards. */
+/** The event loop time that a process gets to notice a new assignment, and to release or hold the affected shards. */
 const handoverNoticeMs = 3 * heartbeatMs;
 
 type HeartbeatKind = 'joins' | 'lives' | 'leaves';
@@ -148,7 +148,7 @@ export class Heartbeats {
   mayTakeFrom(ownerId: string, isConnected: boolean): boolean {
     const peer = this.#peers.get(ownerId);
     if (peer !== undefined) return peer.responsiveMs >= handoverNoticeMs;
-    // A process that has just joined may not have heard from the owner's watchdog yet.
+    // A process that has just joined may not have received a heartbeat from the owner's watchdog yet.
     return !isConnected || this.#options.clock.elapsed() >= this.#joinedMs + takeoverMs;
   }
 
@@ -223,7 +223,7 @@ export class Heartbeats {
     const nowMs = this.#options.clock.elapsed();
     const known = this.#peers.get(id);
     if (known !== undefined && kind === 'lives' && sentMs === '0') {
-      // A watchdog thread does not know what its process holds, or whether it is retiring.
+      // The time 0 marks a watchdog's heartbeat, which omits the process's holds and whether it is retiring.
       this.#peers.set(id, { ...known, seenMs: nowMs });
       return;
     }

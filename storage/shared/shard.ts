@@ -71,7 +71,7 @@ export class Shard implements Partition {
 
   /**
    * Fences every earlier owner, including its writes that are still in flight.
-   * @throws LeaseLostError if another process writes at the same moment, or the owner needs more time
+   * @throws LeaseLostError if another process writes at the same moment, or the owner may still release it
    * @throws StorageLostError if the stream was deleted or rolled back
    */
   static async claim(claim: ClaimOptions): Promise<Shard> {
