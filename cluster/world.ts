@@ -23,6 +23,7 @@ import { IsochronError } from '../protocol/errors.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
 import { readShareHeader } from '../protocol/tokens/groupKey.ts';
 import type { VerbRequest } from '../protocol/verbs.ts';
+import { sleepUnlessAborted } from '../runtime/clock/timing.ts';
 import { logBusStatus } from '../runtime/observability/log/busStatus.ts';
 import { createLog } from '../runtime/observability/log/log.ts';
 import { type BurstLog, createBurstLog } from '../runtime/observability/log/logBurst.ts';
@@ -32,6 +33,7 @@ import { openTracing, withUntracedTimers } from '../runtime/observability/trace.
 import type { System } from '../runtime/system/system.ts';
 import { version } from '../runtime/version.ts';
 import type { Clock, Log, Random } from '../runtime/world/world.ts';
+import { StoreError } from '../storage/errors.ts';
 import { type JetStreamSettings, quorumChangesTo, SharedJetStream } from '../storage/jetstream/connection.ts';
 import { openBackups } from '../storage/sqlite/backups.ts';
 import { openStore } from '../storage/sqlite/store.ts';
@@ -72,6 +74,8 @@ interface NodeWorldOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly env: Env;
+  /** Ends the wait for the store lock. */
+  readonly signal: AbortSignal;
   /** The value of `--udp`, such as `192.168.1.255:4210`, which overrides the file. */
   readonly udp?: string | undefined;
 }
@@ -96,7 +100,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     log,
     refusals: rejectionLog,
   });
-  const store = openNodeStore(files, log);
+  const store = await openNodeStore(options, log);
   const nats = await options.nats();
   const tables = new NodeTables(paths.tables, clock, log);
   const metrics = createMetrics(nodeMetrics);
@@ -150,14 +154,28 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
   };
 };
 
+/** How long to wait for the store lock. `status` and `doctor` hold it while they inspect a node that is not running. */
+const storeLockTimeoutMs = 5_000;
+const storeLockRetryMs = 50;
+
 /** Opens the store. If a damaged one was moved away, a new one is created and the node resyncs from the others. */
-const openNodeStore = ({ dir }: NodeFiles, log: Log): Store => {
-  const { serviceToken, store: file } = nodePaths(dir);
+const openNodeStore = async ({ clock, files, signal }: NodeWorldOptions, log: Log): Promise<Store> => {
+  const { serviceToken, store: file } = nodePaths(files.dir);
   // The service token is created on the first run, so it shows that the node has run before.
   const isLost = !existsSync(file) && existsSync(serviceToken);
-  const store = openStore(file, { onDamage: (key, reason) => log.error('store_entry_damaged', { key, reason }) });
-  if (isLost) log.warn('store_begun_anew', { file });
-  return store;
+  const endMs = clock.elapsed() + storeLockTimeoutMs;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const store = openStore(file, { onDamage: (key, reason) => log.error('store_entry_damaged', { key, reason }) });
+      if (isLost) log.warn('store_begun_anew', { file });
+      return store;
+    } catch (error) {
+      const isLocked = error instanceof StoreError && error.code === 'STORE_LOCKED';
+      if (!isLocked || signal.aborted || clock.elapsed() >= endMs) throw error;
+      if (attempt === 1) log.info('waiting_for_store_lock', { file, timeoutMs: storeLockTimeoutMs });
+    }
+    await sleepUnlessAborted(clock, storeLockRetryMs, signal);
+  }
 };
 
 const createJetStream = (

@@ -108,6 +108,10 @@ export const logActions: Readonly<Record<string, Meanings>> = {
     ['folder_not_synced', "The folder in this validator's configuration could not be opened, so it is not synced."],
     ['store_failed store_recovered', 'Writes to the store are failing, or are succeeding again.'],
     [
+      'waiting_for_store_lock',
+      'Another process, such as `isochron doctor`, has `file` open. The node exits if that lasts longer than `timeoutMs`.',
+    ],
+    [
       'store_begun_anew',
       '`file` is missing although the node has run before. The node is recovering its state from the others.',
     ],

@@ -1,8 +1,7 @@
 /** Finds a local node directory, so that `status` and `doctor` can run on a node's own machine. */
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { IsochronError } from '../../protocol/errors.ts';
-import { openStore } from '../../storage/sqlite/store.ts';
+import { isInUse } from '../../storage/sqlite/database.ts';
 import { isClusterDir, realDir } from '../files/clusterFiles.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
 import type { Caller } from '../findCluster.ts';
@@ -31,13 +30,4 @@ export const findNodeDir = ({ cwd, env, globals }: Pick<Caller, 'cwd' | 'env' | 
 };
 
 /** Checks whether a node is running, by testing the lock on its store. */
-export const isNodeRunning = (dir: string): boolean => {
-  const { store } = nodePaths(dir);
-  if (!existsSync(store)) return false;
-  try {
-    openStore(store).close();
-    return false;
-  } catch (error) {
-    return error instanceof IsochronError && error.code === 'STORE_LOCKED';
-  }
-};
+export const isNodeRunning = (dir: string): boolean => isInUse(nodePaths(dir).store);

@@ -13,7 +13,7 @@
  * This code works around four quirks of libsql 0.5.29:
  * - `.get()` adds a field unless `.raw()` is used.
  * - Binding a lone Buffer aborts the process, so parameters are always passed in an array.
- * - Prepared statements keep the file open and locked after `close()`, so `release` first leaves exclusive mode.
+ * - Prepared statements keep the file open and locked after `close()`, so `closeDatabase` first leaves exclusive mode.
  * - `transaction` rolls back twice on a full disk and hides the cause.
  */
 import {
@@ -173,12 +173,43 @@ const loadSqlite = (): typeof Database => {
   }
 };
 
-const connect = (file: string, journal: 'DELETE' | 'WAL', contents: SchemaHooks): Database.Database => {
+/**
+ * Opens a file and takes its lock. This prepares no statement, so `close()` releases the file at once. Otherwise, a
+ * failed attempt could keep a shared lock, which would block the next attempt and the other process.
+ */
+const lock = (file: string): Database.Database => {
   const db = new (loadSqlite())(file, { timeout: lockWaitMs });
   try {
     // Exclusive mode must be set before WAL mode. It avoids a shared memory file and holds the lock permanently.
-    db.pragma('locking_mode = EXCLUSIVE');
-    db.exec('BEGIN EXCLUSIVE; COMMIT;');
+    db.exec('PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; COMMIT;');
+    return db;
+  } catch (error) {
+    if (isLockError(file, error)) db.close();
+    else closeDatabase(db, false);
+    throw error;
+  }
+};
+
+const isLockError = (file: string, error: unknown): boolean => toStoreError(file, error).code === 'STORE_LOCKED';
+
+/**
+ * Checks whether another connection has the file open. It holds the lock only for a moment, because it neither checks
+ * nor prepares the contents. A file that cannot be opened for another reason counts as not in use.
+ */
+export const isInUse = (file: string): boolean => {
+  try {
+    // SQLite would turn a missing or emptied file into a valid database, which would hide the loss of its data.
+    if (statSync(file).size < pageBytesMin) return false;
+    lock(file).close();
+    return false;
+  } catch (error) {
+    return isLockError(file, error);
+  }
+};
+
+const connect = (file: string, journal: 'DELETE' | 'WAL', contents: SchemaHooks): Database.Database => {
+  const db = lock(file);
+  try {
     const isNew = queryValues(db, 'SELECT count(*) FROM sqlite_schema')[0] === 0;
     if (!isNew) contents.check(db);
     db.pragma(`journal_mode = ${journal}`);

@@ -98,7 +98,7 @@ type NodeRuntime = Awaited<ReturnType<typeof openNodeRuntime>>;
 
 /** Creates the node's World (its injected environment), and starts its nats-server unless another process runs it. */
 const openNodeRuntime = async (files: NodeFiles, context: Context, args: Arguments, hasParent: boolean) => {
-  const { clock, env, globals, output, random } = context;
+  const { clock, env, globals, output, random, signal } = context;
   const explicitUrls = globals.nats ?? (env.ISOCHRON_NATS || env.NATS_URL || undefined);
   const initialServers = await resolveInitialServers(files, explicitUrls, hasParent, output);
   let server: OwnServer | undefined;
@@ -107,7 +107,7 @@ const openNodeRuntime = async (files: NodeFiles, context: Context, args: Argumen
     if (explicitUrls === undefined && !hasParent) server = await startServer(files, context);
     return serversWithout(initialServers.urls, server?.foreignUrl).join(',');
   };
-  const opened = await openNodeWorld({ files, clock, random, env, udp: args.text('udp'), nats });
+  const opened = await openNodeWorld({ files, clock, random, env, signal, udp: args.text('udp'), nats });
   context.onExit(opened.close);
   return {
     ...opened,

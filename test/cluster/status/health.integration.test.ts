@@ -205,9 +205,13 @@ describe('a cluster on several machines', { tags: 'slow' }, () => {
 it('a device without any NATS connection still reports its health', async () => {
   await initCluster(join(cli.root, 'lab'), { validators: 1, devices: 1 });
   const dir = join(cli.root, 'lab', 'nodes', 'device-1');
-  cli.start(['node', dir]);
+  const node = cli.start(['node', dir]);
+  // Polling begins before the node is up, as a monitor's would.
   await expect
-    .poll(() => status(dir))
+    .poll(async () => {
+      if (node.child.exitCode !== null) throw new Error(`the node exited: ${(await node.ended).stderr}`);
+      return status(dir);
+    })
     .toMatchObject({
       code: 3,
       health: 'down',

@@ -4,13 +4,14 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import Database from 'libsql';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { isInUse } from '../../../storage/sqlite/database.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
 import type { Store } from '../../../storage/store.ts';
 
@@ -118,6 +119,22 @@ describe('a store shared between processes', () => {
     const { lines } = startWriter();
     const [said] = await once(lines, 'line');
     expect(said).toBe('1');
+  });
+
+  it('is in use only while its writer lives, and checking that leaves no lock behind', async () => {
+    const { child, lines } = startWriter();
+    await once(lines, 'line');
+    expect(isInUse(file)).toBe(true);
+    await kill(child);
+    expect(isInUse(file)).toBe(false);
+    const [said] = await once(startWriter().lines, 'line');
+    expect(Number(said)).toBeGreaterThan(1);
+  });
+
+  it('is neither created nor initialised by checking whether it is in use', () => {
+    expect([isInUse(file), readdirSync(folder)]).toEqual([false, []]);
+    writeFileSync(file, '');
+    expect([isInUse(file), statSync(file).size]).toEqual([false, 0]);
   });
 
   it('loses no acknowledged write and leaves no lock when its process is killed repeatedly', async () => {

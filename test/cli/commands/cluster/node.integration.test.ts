@@ -6,12 +6,14 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { hostAndPort } from '../../../../cluster/files/clusterFiles.ts';
+import { nodePaths } from '../../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../../cluster/files/readCluster.ts';
 import { isAlive } from '../../../../cluster/findCluster.ts';
 import { type ManagedServer, startNatsServer } from '../../../../cluster/host/natsServer.ts';
 import { findFreePorts } from '../../../../cluster/host/ports.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
+import { openStore } from '../../../../storage/sqlite/store.ts';
 import { type Cli, createCli, epochOf, mainFile, operatorOf, type Running } from '../../../support/cli.ts';
 import { initCluster } from '../../../support/commandContext.ts';
 import { requireNatsServer } from '../../../support/servers/natsServer.ts';
@@ -110,6 +112,14 @@ test('a second process on the same node directory is rejected, and the first sto
   expect(await first.ended).toMatchObject({ code: 0, stderr: '' });
   for (const line of first.lines())
     expect(line).toMatchObject({ action: expect.any(String), node: 'device-1', time: expect.any(Number) });
+});
+
+test('a node starts once the command that is inspecting its store has closed it', async () => {
+  const store = openStore(nodePaths(nodeDir('device-1')).store);
+  const node = start('device-1');
+  const waiting = await node.line('timeoutMs').finally(() => store.close());
+  expect(waiting).toMatchObject({ action: 'waiting_for_store_lock', file: expect.stringMatching(/data\.sqlite$/) });
+  await logged(node, 'started');
 });
 
 test('a node exits with its parent process', async () => {
