@@ -51,11 +51,21 @@ it('a running cluster that grows checks the routes of the new server, and asks f
   const cli = createCli();
   await initCluster(join(cli.root, 'lab'), { validators: 2, devices: 0 });
   await cli.start(['up', 'lab', '--json']).line('ready');
-  const run = async (...words: readonly string[]) => (await cli.call(...words, '--dir', 'lab', '--yes')).stdout;
-  const shows = (text: string) => until(text, async () => (await run('status')).includes(text) || undefined);
+  const run = async (...words: readonly string[]) => {
+    const { code, stderr } = await cli.call(...words, '--dir', 'lab', '--yes');
+    expect(code, stderr).toBe(0);
+  };
+  const shows = (text: string) =>
+    until(text, async () => {
+      const { stderr, stdout } = await cli.call('status', '--dir', 'lab');
+      if (!stdout.includes(text)) throw new Error(stdout + stderr);
+      return true;
+    });
   await run('membership', 'add', 'validator-3', '--role', 'validator');
   await shows('ok: full mesh of 3 nats-servers');
   await shows('ok: signed by 1 of 3 validators');
+  // `membership add` recommends the redeal only once the new validator is running.
+  await shows('synchronized  3 of 3 nodes');
   await run('mat', 'redeal', '--threshold', '2');
   await shows('the threshold was raised to 2 after this node started');
   await run('restart', 'validator-1', 'validator-2', 'validator-3');
