@@ -90,7 +90,12 @@ const defineReplicationActor = (context: ReplicaContext) =>
   defineActor({
     name: 'replication',
     machine: replicationMachine,
-    input: () => ({ retryMinMs, retryMaxMs, lookMs: pollIntervalMs, isScanned: !hasDisk(context) }),
+    input: () => ({
+      retryMinMs,
+      retryMaxMs,
+      lookMs: pollIntervalMs,
+      isScanned: context.isScanned || !hasDisk(context),
+    }),
     effects: (world) => ({
       watchLink: (_input, signal, send) => {
         const notifyIfNew = (isNew: boolean): void => void (isNew && send({ type: 'link.news' }));
@@ -173,6 +178,7 @@ const defineFolderActor = (context: FolderContext, watchDisk: WatchDisk) =>
           notifyQueued();
         },
         notifyScanned: () => {
+          context.isScanned = true;
           context.failures.delete('folder_away');
           world.actor('replication').send({ type: 'folder.scanned' });
         },

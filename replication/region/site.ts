@@ -218,6 +218,8 @@ export interface GarbageCollectionPlan {
 export interface ReplicaContext extends ReplicaContextOptions {
   /** Releases the deletions that the mass-deletion guard is holding, and returns their number. */
   allowDeletions?: () => number;
+  /** Whether the initial scan is complete. It is kept here so that it survives a restart of the actors. */
+  isScanned: boolean;
   /** Changed paths that are waiting to be scanned. */
   readonly touched: Set<string>;
   /** Stamps of files that were just written, until the write is recorded in the database. */
@@ -258,6 +260,7 @@ export const hasDisk = (context: ReplicaContext): context is FolderContext => co
 
 export const createReplicaContext = (options: ReplicaContextOptions): ReplicaContext => ({
   ...options,
+  isScanned: false,
   touched: new Set(),
   placed: new Map(),
   unread: new Map(),
