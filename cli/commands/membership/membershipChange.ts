@@ -49,6 +49,9 @@ import {
   confirmAndReplace,
   findOutdatedNodes,
   loadAdministrator,
+  pushExitCode,
+  pushResultLines,
+  pushResultsJson,
   rejectIfOutdated,
   sign,
 } from './signedChange.ts';
@@ -300,19 +303,24 @@ export const redeal = async (context: Context, args: Arguments): Promise<ExitCod
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  await replaceMembership(caller, membership, next);
-  output.result(redealResult, () => redealText(context, redealResult));
-  return exitCodes.ok;
+  const { nodes } = await replaceMembership(caller, membership, next);
+  const running = membership.connection !== undefined;
+  output.result({ ...redealResult, running, nodes: pushResultsJson(nodes) }, () =>
+    redealText(context, redealResult, pushResultLines(nodes, running)),
+  );
+  return pushExitCode(nodes);
 };
 
 const redealText = (
   context: Context,
   { cluster, dir, overlapMs, restart, threshold, validators }: RedealResult,
+  pushLines: readonly string[],
 ): string =>
   [
     `Cluster ${cluster} has a new group key: ${threshold} of ${validators} validators must sign each token.`,
+    ...pushLines,
     ...(restart.length === 0
-      ? ['All validators receive their new key share with the membership.']
+      ? ['Each validator receives its new key share with the membership.']
       : [
           `Restart the validators within ${overlapMs / 1_000} s; until then, tokens signed with either key are valid.`,
           'Next:',

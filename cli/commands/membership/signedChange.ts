@@ -140,11 +140,10 @@ export const confirmAndReplace = async (
   const rekeyedNodes = difference.changed.filter(({ fields }) => fields.includes('peer_id')).map(({ name }) => name);
   const leaving = new Set([...names.removed, ...rekeyedNodes]);
   const expected = nodes.filter(({ node, error }) => error === null || !isUnreachable(error) || !leaving.has(node));
-  const shown = nodes.map(({ node, taken, error }) => ({ node, taken, error }));
-  output.result({ cluster: files.config.cluster, seq, running: connection !== undefined, ...names, nodes: shown }, () =>
+  const running = connection !== undefined;
+  output.result({ cluster: files.config.cluster, seq, running, ...names, nodes: pushResultsJson(nodes) }, () =>
     [
-      resultLine(expected, connection !== undefined),
-      ...pushProblemLines(expected),
+      ...pushResultLines(expected, running),
       ...(next.notes ?? []),
       ...nextStepLines(
         { ...next, next: [...(next.next ?? []), ...(hasOldServer ? [serverHint(files.dir)] : [])] },
@@ -152,8 +151,21 @@ export const confirmAndReplace = async (
       ).map((line) => output.hint(line)),
     ].join('\n'),
   );
-  return nodes.some(({ error }) => error !== null && !isUnreachable(error)) ? exitCodes.failure : exitCodes.ok;
+  return pushExitCode(nodes);
 };
+
+export const pushResultsJson = (nodes: readonly PushResult[]) =>
+  nodes.map(({ node, taken, error }) => ({ node, taken, error }));
+
+/** Describes how many nodes have the new membership, and why the others do not. */
+export const pushResultLines = (nodes: readonly PushResult[], isRunning: boolean): readonly string[] => [
+  resultLine(nodes, isRunning),
+  ...pushProblemLines(nodes),
+];
+
+/** An unreachable node is not a failure, because it fetches the membership when it reconnects. */
+export const pushExitCode = (nodes: readonly PushResult[]): ExitCode =>
+  nodes.some(({ error }) => error !== null && !isUnreachable(error)) ? exitCodes.failure : exitCodes.ok;
 
 const isUnreachable = ({ code }: { readonly code: string }): boolean =>
   code === 'NO_RESPONDERS' || code === 'ASK_TIMEOUT';

@@ -92,6 +92,8 @@ describe('isochron mat', () => {
     const redealt = JSON.parse((await cli.call('mat', 'redeal', '--json')).stdout);
     expect(redealt).toMatchObject({ threshold: 2, validators: 3, seq: 2 });
     expect(redealt.restart).toEqual([]);
+    expect(redealt.running).toBe(true);
+    expect(redealt.nodes).toContainEqual(expect.objectContaining({ node: 'validator-1', error: null }));
     const { token } = await granted();
     expect((await cli.call('mat', 'verify', token)).stdout).toMatch(/ok|stale_view/);
   });

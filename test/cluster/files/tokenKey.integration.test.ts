@@ -41,7 +41,7 @@ it('adding a third validator needs a manual redeal, which add and doctor both re
   const { added, run } = await grown(2);
   expect(added).toContain('isochron mat redeal --threshold 2');
   expect(await run('doctor')).toMatch(/token threshold +warn .*isochron mat redeal --threshold 2/);
-  await run('mat', 'redeal', '--threshold', '2');
+  expect(await run('mat', 'redeal', '--threshold', '2')).toContain('The cluster is not running.');
   expect(await run('doctor')).not.toContain('token threshold');
 });
 
