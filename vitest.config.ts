@@ -1,103 +1,102 @@
 /**
- * The test projects: `house` (repository conventions), `unit` (no processes or network), `integration` (real
- * nats-servers and processes) and `long` (soak tests).
+ * The test projects: `house` (repository conventions), `unit` (virtual time and in-memory transports), `integration`
+ * (real nats-servers and processes) and `long` (soak tests). CONTRIBUTING.md explains the tiers and tags.
  */
 import { availableParallelism } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { productFromBuild } from './test/support/productFromBuild.ts';
+import { prerequisiteTags } from './test/support/runner/prerequisites.ts';
+import { productFromBuild } from './test/support/runner/productFromBuild.ts';
+import { BriefReporter } from './test/support/runner/reporter.ts';
+import { slowTag, tierOptions } from './test/support/runner/tiers.ts';
 
-/** The timeout of `expect.poll`. Vitest's default of one second is too short to wait for a process. */
-const expect = { poll: { timeout: 40_000 } };
+const root = import.meta.dirname;
+const tags = [slowTag, ...prerequisiteTags()];
 
-/** `npm test` skips tests with this tag. `npm run test:slow` and CI run them. */
-const tags = [
-  { name: 'slow', description: 'Process-heavy variations and long simulations, which only `test:slow` and CI run.' },
-];
+const unitTimeoutMs = 30_000;
+/** The longest integration tests take half a minute, and must still pass on a machine ten times slower. */
+const integrationTimeoutMs = 300_000;
+const longTimeoutMs = 10_800_000;
+/** Vitest's default of one second is too short to wait for a process. */
+const pollTimeoutMs = 40_000;
 
-const project = (name: string, include: string[], timeoutMs: number, more: object = {}) => ({
-  test: { name, include, testTimeout: timeoutMs, hookTimeout: timeoutMs, expect, tags, ...more },
-});
-
-/** Tests start hundreds of processes, and the compile cache of Node 22 and later saves a seventh of their time. */
-const env = { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node') };
-
-/** Integration tests mostly wait for other processes, so it pays to run more files at once than there are cores. */
-const integrationOptions = { maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 }, env };
-
-/** The test timeout. The longest test takes half a minute, and must still pass on a machine ten times slower. */
-const testTimeoutMs = 300_000;
-
-/** Additional nats-server binaries. The JetStream and cluster tests listed below also run against each of them. */
-const extraServerBinaries = (process.env.NATS_SERVER_BINS ?? '').split(delimiter).filter((path) => path !== '');
-const jetStreamFiles = [
-  'actors/delivery/**/*',
-  'bus/permissions',
-  'bus/nats/*',
-  'cluster/host/natsServer',
-  'cluster/membership/members',
-  'cluster/status/*',
-  'replication/replication',
-  'replication/server/*',
-  'runtime/durable/{admin,keyed,singleton}/*',
-  'storage/!(sqlite)/*',
-].map((name) => `test/${name}.integration.test.ts`);
-
-/** Small files that take long to run. Without recorded durations, Vitest orders files by size and starts these late. */
-const slowFilePattern =
-  /\/(isolatedUnit|keyed|manual|members|replication|servers|sim|up|page|watchdog)\.integration\.test\.ts$/;
-
-/** This test counts heap objects, which takes ten times as long after other files have run in the same worker. */
-const heapTestPattern = /\/dynamicChildren\.test\.ts$/;
+/** In these modes, tests import the product from `dist/`. */
+const builtModes = ['quick', 'full', 'built'];
 
 /** `XSTATE` selects another installation of XState to test against (test/long/newestXstate.test.ts). */
 const alias = process.env.XSTATE === undefined ? {} : { xstate: process.env.XSTATE };
 
-/** Starts the slowest files first, so that none of them runs alone at the end. */
+/** Small files that take long to run. Without recorded durations, Vitest orders files by size and starts these late. */
+const longFilePattern =
+  /\/(chaos|erasure|keyed|manual|members|quickStart|keyed\.takeover|servers|tour)\.integration\.|actors\.simulation\./;
+
+/** This test counts heap objects, which takes ten times as long after other files have run in the same worker. */
+const heapTestPattern = /\/dynamicChildren\.test\.ts$/;
+
+/** Starts the longest files of each project first, so that none of them runs alone at the end. */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const isLong = ({ moduleId }: TestSpecification): boolean =>
-      slowFilePattern.test(moduleId) || heapTestPattern.test(moduleId);
-    const sorted = await super.sort(files);
-    return [...sorted.filter(isLong), ...sorted.filter((file) => !isLong(file))];
+    const rank = ({ moduleId }: TestSpecification): number =>
+      longFilePattern.test(moduleId) || heapTestPattern.test(moduleId) ? 0 : 1;
+    // A worker is reused only if the next file belongs to the same project.
+    return (await super.sort(files)).sort((a, b) => a.project.name.localeCompare(b.project.name) || rank(a) - rank(b));
   }
 }
 
-// With `isolate: false`, test files share imported modules. Reloading them would take longer than many files run.
-const projects = [
-  // One worker is enough, because starting a second one takes longer than these tests.
-  project('house', ['test/house/**/*.test.ts'], 30_000, {
-    isolate: false,
-    pool: 'threads',
-    maxWorkers: 1,
-    sequence: { groupOrder: 10 },
-  }),
-  project('unit', ['test/**/*.test.ts'], testTimeoutMs, {
-    exclude: ['test/{house,long}/**', '**/*.integration.test.ts'],
-    maxWorkers: Math.max(2, availableParallelism()),
-    isolate: false,
-    setupFiles: ['test/support/seed.ts'],
-    alias,
-  }),
-  project('integration', ['test/**/*.integration.test.ts'], testTimeoutMs, integrationOptions),
-  ...extraServerBinaries.map((path, i) =>
-    project(`integration with ${path}`, jetStreamFiles, testTimeoutMs, {
-      ...integrationOptions,
-      // The server versions are tested one at a time.
-      sequence: { groupOrder: 2 + i },
-      env: { ...env, NATS_SERVER_BIN: path },
-    }),
-  ),
-  project('long', ['test/long/**/*.test.ts'], 10_800_000, {
-    fileParallelism: false,
-    sequence: { groupOrder: 11 },
-  }),
-];
+export default defineConfig(({ mode }) => {
+  const tier = tierOptions(mode, root);
+  const project = (name: string, include: string, timeoutMs: number, options: object) => ({
+    plugins: builtModes.includes(mode) ? [productFromBuild()] : [],
+    test: {
+      name,
+      include: [include],
+      testTimeout: timeoutMs,
+      hookTimeout: timeoutMs,
+      expect: { poll: { timeout: pollTimeoutMs } },
+      tags,
+      // Test files share imported modules, because reloading them would take longer than many files run.
+      isolate: false,
+      ...options,
+    },
+  });
+  // Even unit tests wait for the disk, so one extra worker keeps the cores busy.
+  const unitWorkers = { maxWorkers: availableParallelism() + 1 };
+  // Integration tests mostly wait for other processes. The few in the quick tier share the unit tests' workers.
+  const integrationWorkers = mode === 'quick' ? unitWorkers : { maxWorkers: 4, sequence: { groupOrder: 1 } };
 
-export default defineConfig(({ mode }) => ({
-  test: {
-    sequence: { sequencer: LongestFirst },
-    projects: mode === 'built' ? projects.map((one) => ({ ...one, plugins: [productFromBuild()] })) : projects,
-  },
-}));
+  return {
+    test: {
+      sequence: { sequencer: LongestFirst },
+      ...(builtModes.includes(mode) && { reporters: [new BriefReporter(mode)] }),
+      projects: [
+        project('unit', 'test/**/*.test.ts', unitTimeoutMs, {
+          ...tier,
+          ...unitWorkers,
+          exclude: ['test/{house,long}/**', '**/*.integration.test.ts', ...tier.exclude],
+          setupFiles: ['test/support/seed.ts', 'test/support/runner/hangWatchdog.ts'],
+          // Simulations allocate many short-lived objects, which a larger young generation collects more cheaply.
+          execArgv: ['--max-semi-space-size=64'],
+          alias,
+        }),
+        project('integration', 'test/**/*.integration.test.ts', integrationTimeoutMs, {
+          ...tier,
+          ...integrationWorkers,
+          // Tests start hundreds of processes, and the compile cache of Node 22 and later saves a seventh of their time.
+          env: { NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/node') },
+        }),
+        // One worker is enough, because starting a second one takes longer than these tests.
+        project('house', 'test/house/**/*.test.ts', unitTimeoutMs, {
+          pool: 'threads',
+          maxWorkers: 1,
+          sequence: { groupOrder: 2 },
+        }),
+        project('long', 'test/long/**/*.test.ts', longTimeoutMs, {
+          isolate: true,
+          fileParallelism: false,
+          sequence: { groupOrder: 3 },
+        }),
+      ],
+    },
+  };
+});

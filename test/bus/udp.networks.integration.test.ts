@@ -2,7 +2,7 @@
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, it } from 'vitest';
-import { type Host, makeHost, noHosts } from '../support/cluster/hosts.ts';
+import { type Host, makeHost } from '../support/cluster/hosts.ts';
 import { until } from '../support/until.ts';
 
 const program = fileURLToPath(new URL('../support/servers/udpNode.mjs', import.meta.url));
@@ -39,7 +39,7 @@ const receivesMore = ({ heard }: Node): Promise<true> => {
   return until('more datagrams', () => (heard.length > before + 1 ? true : undefined));
 };
 
-describe.skipIf(noHosts !== undefined)(`datagrams between hosts${noHosts === undefined ? '' : ` (${noHosts})`}`, () => {
+describe('datagrams between hosts', { tags: 'network-namespaces' }, () => {
   it.each(['10.77.1.255', '239.1.2.3'])(
     'datagrams to %s reach a device that started before its network, and again after its adapter returns',
     async (address) => {

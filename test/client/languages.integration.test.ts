@@ -1,6 +1,6 @@
 /** Runs the Python and Go examples against a real cluster, if those languages are installed. */
 import { execFile, spawnSync } from 'node:child_process';
-import { copyFileSync, existsSync, readFileSync } from 'node:fs';
+import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -13,19 +13,13 @@ import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
 import { createCli } from '../support/cli.ts';
 import { counter } from '../support/durable/counter.ts';
+import { go, goPath } from '../support/runner/prerequisites.ts';
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 import { requireNatsServer } from '../support/servers/natsServer.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { until } from '../support/until.ts';
 
 const example = (name: string): string => fileURLToPath(new URL(`../../examples/${name}`, import.meta.url));
-
-const go = process.env.GO ?? 'go';
-/** Debian's package installs the NATS client here. */
-const goPath = process.env.GOPATH ?? '/usr/share/gocode';
-const hasPython = spawnSync('python3', ['--version']).status === 0;
-const hasGo = spawnSync(go, ['version']).status === 0;
-const hasClient = hasGo && existsSync(join(goPath, 'src/github.com/nats-io/nats.go'));
 
 beforeAll(requireNatsServer);
 
@@ -58,52 +52,39 @@ const compile = (name: string): string => {
   return buildDir;
 };
 
-test.skipIf(!hasPython)(
-  `the Python example queries a local node${hasPython ? '' : ' (python3 is missing)'}`,
-  async () => {
-    const { dir, token } = await prepare();
-    const args = [example('ask.py'), join(dir, 'nodes/validator-1'), token];
-    expect(outputOf('python3', args, dir)).toMatch(answers);
-  },
-);
+test('the Python example queries a local node', { tags: 'python' }, async () => {
+  const { dir, token } = await prepare();
+  const args = [example('ask.py'), join(dir, 'nodes/validator-1'), token];
+  expect(outputOf('python3', args, dir)).toMatch(answers);
+});
 
-test.skipIf(!hasGo)(
-  `the Go example queries a local node${hasGo ? '' : ' (go is missing: apt-get install golang-go)'}`,
-  async () => {
-    const buildDir = compile('ask.go');
-    const { dir, token } = await prepare();
-    expect(outputOf('./ask', [join(dir, 'nodes/validator-1'), token], buildDir)).toMatch(answers);
-  },
-);
+test('the Go example queries a local node', { tags: 'go' }, async () => {
+  const buildDir = compile('ask.go');
+  const { dir, token } = await prepare();
+  expect(outputOf('./ask', [join(dir, 'nodes/validator-1'), token], buildDir)).toMatch(answers);
+});
 
-test.skipIf(!hasClient)(
-  `the Go example queries the cluster over NATS${hasClient ? '' : ' (its client is missing: apt-get install golang-github-nats-io-go-nats-dev)'}`,
-  async () => {
-    const buildDir = compile('ask-nats.go');
-    const { dir, nats, token } = await prepare();
-    copyFileSync(join(dir, 'keys/viewer.nk'), join(buildDir, 'viewer.nk'));
-    const { cluster } = JSON.parse(readFileSync(join(dir, 'isochron.json'), 'utf8'));
-    expect(outputOf('./ask', [nats, cluster, 'viewer.nk', token], buildDir)).toMatch(answers);
-  },
-);
+test('the Go example queries the cluster over NATS', { tags: ['go', 'go-nats'] }, async () => {
+  const buildDir = compile('ask-nats.go');
+  const { dir, nats, token } = await prepare();
+  copyFileSync(join(dir, 'keys/viewer.nk'), join(buildDir, 'viewer.nk'));
+  const { cluster } = JSON.parse(readFileSync(join(dir, 'isochron.json'), 'utf8'));
+  expect(outputOf('./ask', [nats, cluster, 'viewer.nk', token], buildDir)).toMatch(answers);
+});
 
-test.skipIf(!hasClient)(
-  `the Go example calls a discoverable keyed actor${hasClient ? '' : ' (its client is missing: apt-get install golang-github-nats-io-go-nats-dev)'}`,
-  { tags: 'slow' },
-  async () => {
-    const buildDir = compile('keyed-nats.go');
-    const server = await startJetStream(temporaryDirectory());
-    onTestFinished(() => server.down());
-    const nats = { servers: server.url };
-    const children = [keyed(counter, { subject: 'demo.counter', hungAfterMs: Number.POSITIVE_INFINITY })];
-    const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
-    const system = await createSystem({ tree, nats, attributeErrors: false });
-    onTestFinished(async () => void (await system.stop()));
-    const { stdout } = await promisify(execFile)('./ask', [server.url], { cwd: buildDir });
-    expect(stdout).toBe('send: handled\nsend: handled\nchanged: 2\nget: 2\nreset: NOT_OPERABLE\n');
-    const client = await connect(nats);
-    const info = await client.request('$SRV.INFO.isochron', '', { timeout: 30_000 }).finally(() => client.close());
-    const subjects = info.json<{ endpoints: { subject: string }[] }>().endpoints.map(({ subject }) => subject);
-    expect(subjects).toEqual(expect.arrayContaining(['demo.counter.send', 'demo.counter.get']));
-  },
-);
+test('the Go example calls a discoverable keyed actor', { tags: ['go', 'go-nats'] }, async () => {
+  const buildDir = compile('keyed-nats.go');
+  const server = await startJetStream(temporaryDirectory());
+  onTestFinished(() => server.down());
+  const nats = { servers: server.url };
+  const children = [keyed(counter, { subject: 'demo.counter', hungAfterMs: Number.POSITIVE_INFINITY })];
+  const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
+  const system = await createSystem({ tree, nats, attributeErrors: false });
+  onTestFinished(async () => void (await system.stop()));
+  const { stdout } = await promisify(execFile)('./ask', [server.url], { cwd: buildDir });
+  expect(stdout).toBe('send: handled\nsend: handled\nchanged: 2\nget: 2\nreset: NOT_OPERABLE\n');
+  const client = await connect(nats);
+  const info = await client.request('$SRV.INFO.isochron', '', { timeout: 30_000 }).finally(() => client.close());
+  const subjects = info.json<{ endpoints: { subject: string }[] }>().endpoints.map(({ subject }) => subject);
+  expect(subjects).toEqual(expect.arrayContaining(['demo.counter.send', 'demo.counter.get']));
+});

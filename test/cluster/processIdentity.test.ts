@@ -1,7 +1,6 @@
 /** Tests that a recorded PID is trusted only while it still belongs to the recorded process. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
 import { isRecordedProcessAlive } from '../../cluster/findCluster.ts';
 import { readIdentityFromPs, readProcessIdentity } from '../../cluster/processIdentity.ts';
@@ -35,8 +34,7 @@ it.each([
   expect(isRecordedProcessAlive({ pid: (await start(...args)).pid })).toBe(expected);
 });
 
-const hasPs = existsSync('/bin/ps');
-it.skipIf(!hasPs)(`ps identifies a process where there is no /proc${hasPs ? '' : ' (ps is missing)'}`, async () => {
+it('ps identifies a process where there is no /proc', { tags: 'ps' }, async () => {
   const { pid } = await start('up');
   expect(readIdentityFromPs(pid)).toEqual({
     start: expect.stringMatching(/^\w{3} \w{3} \d+ \d\d:\d\d:\d\d \d{4}$/),

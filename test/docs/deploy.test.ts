@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { parseCommandLine } from '../../cli/commandLine.ts';
-import { hasPromtool, promtool, promtoolNote } from '../support/cluster/alerts.ts';
+import { promtool } from '../support/runner/prerequisites.ts';
 
 const folder = fileURLToPath(new URL('../../deploy/', import.meta.url));
 const read = (name: string): string => readFileSync(`${folder}${name}`, 'utf8');
@@ -40,7 +40,7 @@ it('the units and containers run valid commands', () => {
   for (const name of units) expect(read(name)).toMatch(/^Restart=always$/m);
 });
 
-it.skipIf(!hasPromtool)(`the alerts fire when they should${promtoolNote}`, () => {
+it('the alerts fire when they should', { tags: ['slow', 'promtool'] }, () => {
   for (const args of [
     ['check', 'rules', 'alerts.yaml'],
     ['test', 'rules', 'alerts.test.yaml'],

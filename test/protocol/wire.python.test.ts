@@ -1,4 +1,7 @@
 /** Runs an independent Python implementation that derives the test vectors from docs/wire.md alone. */
+// @module-tag slow
+// @module-tag python
+// @module-tag openssl
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,16 +15,12 @@ const vectors = fileURLToPath(new URL('../../docs/vectors.json', import.meta.url
 /** `-B` stops Python from writing bytecode next to the source. */
 const run = (...args: readonly string[]) => spawnSync('python3', ['-B', ...args], { encoding: 'utf8' });
 
-const isMissing = run('--version').error !== undefined || spawnSync('openssl', ['version']).error !== undefined;
-if (isMissing)
-  process.stderr.write('no python3 or openssl here: docs/wire.md was not derived by an independent program\n');
-
 const derive = (file: string) => {
   const { status, stdout, stderr } = run(program, file);
   return { status, stderr, lines: stdout.trim().split('\n') };
 };
 
-test.skipIf(isMissing)('the independent implementation reproduces every vector', () => {
+test('the independent implementation reproduces every vector', () => {
   const { status, stderr, lines } = derive(vectors);
   expect({ status, stderr, differences: lines.slice(0, -1) }).toEqual({ status: 0, stderr: '', differences: [] });
   const { derived } = JSON.parse(lines.at(-1) ?? '') as { derived: object };
@@ -39,7 +38,7 @@ test.skipIf(isMissing)('the independent implementation reproduces every vector',
   );
 });
 
-test.skipIf(isMissing)('the independent implementation detects a wrong vector', () => {
+test('the independent implementation detects a wrong vector', () => {
   const wrong = join(temporaryDirectory(), 'vectors.json');
   writeFileSync(
     wrong,

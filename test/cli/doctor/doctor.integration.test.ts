@@ -126,7 +126,7 @@ describe('doctor', () => {
   });
 });
 
-describe.skipIf(!existsSync('/dev/full'))('on a full disk', () => {
+describe('on a full disk', { tags: 'dev-full' }, () => {
   it.each<[string, string[]]>([
     ['a result', ['config', '--preset', 'lab']],
     ['a script', ['completion', 'bash']],

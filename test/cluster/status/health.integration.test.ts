@@ -9,7 +9,7 @@ import type { CheckResult } from '../../../cli/doctor/machine.ts';
 import { readServerFile, serverFilePath } from '../../../cluster/files/servers/serverFile.ts';
 import type { ComponentName, HealthReport } from '../../../protocol/health.ts';
 import { lastingCli, type Running } from '../../support/cli.ts';
-import { firingAlerts, hasPromtool, promtoolNote } from '../../support/cluster/alerts.ts';
+import { firingAlerts } from '../../support/cluster/alerts.ts';
 import { initCluster } from '../../support/commandContext.ts';
 import { type ExpositionSample, parseExposition } from '../../support/exposition.ts';
 import { type Relay, relayTo } from '../../support/faults/relay.ts';
@@ -186,7 +186,7 @@ describe('a cluster on several machines', { tags: 'slow' }, () => {
     await allOk();
   });
 
-  it.skipIf(!hasPromtool)(`fires an alert for each of these faults, and none without a fault${promtoolNote}`, () => {
+  it('fires an alert for each of these faults, and none without a fault', { tags: 'promtool' }, () => {
     expect(firingAlerts(scraped.get('healthy') ?? {})).toEqual([]);
     for (const { component, alert } of faults) expect(firingAlerts(scraped.get(component) ?? {})).toContain(alert);
   });

@@ -12,7 +12,8 @@ import {
   repeated,
   toolLine,
 } from '../../support/hardware/captures.ts';
-import { piecesOf, readAll, sharedCapture } from '../../support/hardware/reading.ts';
+import { piecesOf, readAll } from '../../support/hardware/reading.ts';
+import { capturePath } from '../../support/hardware/realCaptures.ts';
 
 const ones = (usable: Uint8Array): number => usable.reduce((sum, one) => sum + one, 0);
 
@@ -85,9 +86,10 @@ describe('usable tones', () => {
     expect([ones(usable), ...values]).toEqual([0, 0, 0, 0]);
   });
 
-  const shared = sharedCapture('nexmon_bcm43455c0_80mhz.pcap');
-  it.runIf(shared !== undefined)('of a real 80 MHz capture are the two lower sub-bands in every frame', async () => {
-    const { frames } = await readAll(shared ?? '');
+  it('of a real 80 MHz capture are the two lower sub-bands in every frame', {
+    tags: ['slow', 'captures'],
+  }, async () => {
+    const { frames } = await readAll(capturePath('nexmon_bcm43455c0_80mhz.pcap'));
     for (const frame of frames) {
       const tones = usableTones(frame);
       expect([tones.length, tones[0], tones.at(-1)]).toEqual([104, -122, -6]);

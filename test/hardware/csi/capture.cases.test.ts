@@ -1,19 +1,12 @@
-/**
- * Tests real-world captures from other firmware, spreadsheets, shells and archives. The files are not part of the
- * repository.
- */
-import { dirname } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { measuredCsi } from '../../../hardware/csi/measured.ts';
 import { openCsi } from '../../../hardware/open.ts';
 import type { CsiFrame } from '../../../hardware/ports.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { complex, sharedCapture } from '../../support/hardware/reading.ts';
+import { complex } from '../../support/hardware/reading.ts';
+import { capturePath } from '../../support/hardware/realCaptures.ts';
 
-const found = sharedCapture('cases/esp32_plain.csv');
-if (found === undefined)
-  process.stderr.write('Real-world captures not found: set ISOCHRON_VECTORS to their folder to read them too.\n');
-const folder = dirname(found ?? '');
+const folder = capturePath('cases');
 
 const world = { clock: createClock() };
 const never = new AbortController().signal;
@@ -183,7 +176,7 @@ const refused: Readonly<Record<string, RegExp>> = {
   'text_that_is_no_capture/openofdm_samples.txt?type=ci16_le&rate=20e6': /it appears to contain samples/,
 };
 
-describe.runIf(found !== undefined)('a real-world capture', () => {
+describe('a real-world capture', { tags: ['slow', 'captures'] }, () => {
   it.each(Object.entries(cases))('%s', async (name, expected) => {
     const { frames, damaged } = await read(name);
     expect(frames).toHaveLength(expected.frames);

@@ -23,20 +23,16 @@ import {
   type Shape,
   toolLine,
 } from '../../support/hardware/captures.ts';
-import { complex, piecesOf, readAll, sharedCapture } from '../../support/hardware/reading.ts';
+import { complex, piecesOf, readAll } from '../../support/hardware/reading.ts';
+import { capturePath } from '../../support/hardware/realCaptures.ts';
 
-const [nexmonFile, intelFile, espFile] = [
-  'nexmon_bcm43455c0_80mhz.pcap',
-  'iwl5300_log.all_csi.6.7.6.dat',
-  'esp32_example_100hz_pitraffic.csv',
-].map(sharedCapture);
-if (nexmonFile === undefined) {
-  process.stderr.write('Captures of real devices not found: set ISOCHRON_VECTORS to their folder to read them too.\n');
-}
+const nexmonFile = capturePath('nexmon_bcm43455c0_80mhz.pcap');
+const intelFile = capturePath('iwl5300_log.all_csi.6.7.6.dat');
+const espFile = capturePath('esp32_example_100hz_pitraffic.csv');
 
-describe.runIf(nexmonFile !== undefined)('captures of real devices', () => {
+describe('captures of real devices', { tags: ['slow', 'captures'] }, () => {
   it('a Raspberry Pi with Nexmon: 566 frames of 80 MHz', async () => {
-    const { format, frames, counts } = await readAll(nexmonFile ?? '');
+    const { format, frames, counts } = await readAll(nexmonFile);
     expect(format).toBe('nexmon');
     expect(counts).toEqual({ bytes: 622_696, frames: 566, others: 0, damaged: {} });
     const [first] = frames;
@@ -54,7 +50,7 @@ describe.runIf(nexmonFile !== undefined)('captures of real devices', () => {
   });
 
   it('an Intel 5300: 29 frames of three antennas, sorted', async () => {
-    const { format, frames, counts } = await readAll(intelFile ?? '');
+    const { format, frames, counts } = await readAll(intelFile);
     expect(format).toBe('intel5300');
     expect(counts).toEqual({ bytes: 11_455, frames: 29, others: 0, damaged: {} });
     expect([1, 2, 3].map((n) => frames.filter(({ transmitters }) => transmitters === n).length)).toEqual([10, 9, 10]);
@@ -67,7 +63,7 @@ describe.runIf(nexmonFile !== undefined)('captures of real devices', () => {
   });
 
   it('an ESP32: 833 of 834 lines, and the damaged one counted', async () => {
-    const { format, frames, counts } = await readAll(espFile ?? '');
+    const { format, frames, counts } = await readAll(espFile);
     expect(format).toBe('esp32');
     expect(counts).toEqual({ bytes: 403_835, frames: 833, others: 1, damaged: { 'numbers are missing': 1 } });
     expect(frames[0]).toMatchObject({ timeUs: 7313, rssiDbm: -52, noiseDbm: -98, channel: 8, bandwidthMhz: 20 });

@@ -1,6 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Noise } from '../../../hardware/channel.ts';
@@ -8,6 +6,7 @@ import { isOwnPilot } from '../../../hardware/iq/iqCsi.ts';
 import { openCsi } from '../../../hardware/open.ts';
 import type { CsiFrame } from '../../../hardware/ports.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
+import { capturePath } from '../../support/hardware/realCaptures.ts';
 import { everySamples, framesIn, pilots, rateHz } from '../../support/hardware/samples.ts';
 
 /** Offset from a pilot's first sample to its long training symbol. */
@@ -140,12 +139,9 @@ const compare = ({ csi, tones }: CsiFrame, response: Float64Array, late: number)
 
 // ── An over-the-air recording
 
-const folder = process.env.ISOCHRON_VECTORS ?? fileURLToPath(new URL('../../../../shared/data/csi', import.meta.url));
-const recording = resolve(folder, 'iq_openofdm_dot11n_6.5mbps_20msps_ci16le.dat');
-const isPresent = existsSync(recording);
-if (!isPresent) process.stderr.write('Recorded samples not found: set ISOCHRON_VECTORS to their folder.\n');
+const recording = capturePath('iq_openofdm_dot11n_6.5mbps_20msps_ci16le.dat');
 
-describe.runIf(isPresent)('an over-the-air recording', () => {
+describe('an over-the-air recording', { tags: ['slow', 'captures'] }, () => {
   it('matches the published frame count, offset, SNR and amplitudes', async () => {
     const bytes = readFileSync(recording);
     const numbers = new Int16Array(bytes.buffer, bytes.byteOffset, bytes.length / 2);

@@ -12,16 +12,11 @@ import { encodeNpz, readNumpy } from '../../../hardware/saved/numpy.ts';
 import { argumentsOf, commandContext } from '../../support/commandContext.ts';
 import { captures, expectedCsi, repeated } from '../../support/hardware/captures.ts';
 import { readAll } from '../../support/hardware/reading.ts';
+import { systemPython } from '../../support/runner/prerequisites.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-/** Runs the system Python, for which Debian's python3-numpy and python3-scipy are installed. */
-const python = (...args: readonly string[]) => spawnSync('/usr/bin/python3', ['-B', ...args], { encoding: 'utf8' });
+const python = (...args: readonly string[]) => spawnSync(systemPython, ['-B', ...args], { encoding: 'utf8' });
 const script = fileURLToPath(new URL('../../support/hardware/captureArrays.py', import.meta.url));
-const hasSciPy = python('-c', 'import scipy.io').status === 0;
-if (!hasSciPy)
-  process.stderr.write(
-    'no SciPy for /usr/bin/python3 here (python3-numpy, python3-scipy): files of capture were not read with it\n',
-  );
 
 const one = (name: string) => captures.find((capture) => capture.name === name) ?? captures[0]!;
 
@@ -56,7 +51,7 @@ describe('an exported capture', () => {
     }
   });
 
-  it.runIf(hasSciPy)('can be read by numpy.load and scipy.io.loadmat', async () => {
+  it('can be read by numpy.load and scipy.io.loadmat', { tags: ['slow', 'scipy'] }, async () => {
     const { npz, mat } = await written('Intel 5300');
     const { stdout, stderr } = python(script, 'read', npz, mat);
     expect(stderr).toBe('');
@@ -68,7 +63,9 @@ describe('an exported capture', () => {
   });
 });
 
-it.runIf(hasSciPy)('axes are inferred in third-party data sets, or the error says what is missing', async () => {
+it('axes are inferred in third-party data sets, or the error says what is missing', {
+  tags: ['slow', 'scipy'],
+}, async () => {
   const folder = temporaryDirectory();
   expect(python(script, 'write', folder).stderr).toBe('');
   for (const name of ['compressed.mat', 'struct.mat', 'compressed.npz', 'alone.npy']) {

@@ -3,7 +3,8 @@ import { expect, test } from 'vitest';
 import { amplitudesOf } from '../../../hardware/csi/amplitudes.ts';
 import type { CsiFrame } from '../../../hardware/ports.ts';
 import { LinkHistory } from '../../../protocol/radio/history.ts';
-import { readAll, sharedCapture } from '../../support/hardware/reading.ts';
+import { readAll } from '../../support/hardware/reading.ts';
+import { capturePath } from '../../support/hardware/realCaptures.ts';
 import { config } from '../../support/servers/link.ts';
 
 const framesPerWindow = 6;
@@ -11,12 +12,7 @@ const captures = [
   'nexmon_bcm43455c0_80mhz.pcap',
   'iwl5300_log.all_csi.6.7.6.dat',
   'esp32_example_100hz_pitraffic.csv',
-].flatMap((name) => {
-  const path = sharedCapture(name);
-  return path === undefined ? [] : [{ name, path }];
-});
-if (captures.length === 0)
-  process.stderr.write('Captures of real devices not found: set ISOCHRON_VECTORS to their folder to test them too.\n');
+].map((name) => ({ name, path: capturePath(name) }));
 
 /** Returns the frames with the most common shape, because only frames of one shape can be averaged. */
 const mostCommonShape = (frames: readonly CsiFrame[]): readonly CsiFrame[] => {
@@ -43,7 +39,7 @@ const estimateOf = (frames: readonly CsiFrame[]) => {
   return { places: drawn.subcarrierCount, ...history.estimate(drawn, usable) };
 };
 
-test.runIf(captures.length > 0)('real captures have at most a few bits of entropy per window', async () => {
+test('real captures have at most a few bits of entropy per window', { tags: ['slow', 'captures'] }, async () => {
   for (const { name, path } of captures) {
     const { frames } = await readAll(path);
     const { places, windows, plainBits, freshBits, nearBits } = estimateOf(mostCommonShape(frames));

@@ -79,15 +79,13 @@ it('reports lines that can never match, and applies the others', () => {
   ]);
 });
 
-/** A backtracking matcher would need minutes for each of these. */
+/** A backtracking matcher would need minutes for each of these, and the test would time out. */
 it.each([
   ['many stars', `${'*a'.repeat(6)}*b`, 'a'.repeat(255)],
   ['many **', `${'**/a/'.repeat(6)}b`, `${'a/'.repeat(127)}c`],
   ['long brackets', `${`*[${'a-z'.repeat(100)}]`.repeat(6)}[0]`, 'a'.repeat(255)],
-])('a line with %s is matched quickly', (_what, line, path) => {
-  const startMs = performance.now();
+])('a line with %s is matched without backtracking', (_what, line, path) => {
   expect(ignored(line, [path])).toEqual([]);
-  expect(performance.now() - startMs).toBeLessThan(2_000);
 });
 
 it('an invalid line is reported until it is corrected', async () => {
@@ -219,7 +217,6 @@ describe('selective sync with --only', () => {
 describe('compared with git', () => {
   const git = (cwd: string, args: readonly string[], input = '') =>
     spawnSync('git', args, { cwd, input, encoding: 'utf8', env: { PATH: process.env.PATH, HOME: cwd } });
-  const isMissing = git('/', ['--version']).error !== undefined;
 
   const inLines = String.raw`a b ab c é . - ] ! # / / * * ** *** **/ /** ? \ \* \/ [ [ab] [!a] [^b] [a-c] []a] []-a] [a-] [\]a] [é] [b/]`;
   const classes = '[[:alpha:]] [[:punct:]x] [[:no:]] [[:a]';
@@ -259,20 +256,16 @@ describe('compared with git', () => {
     return new Set(git(root, ['check-ignore', '--no-index', '-z', '--stdin'], paths.join('\0')).stdout.split('\0'));
   };
 
-  it.skipIf(isMissing)(
-    `1,000 random ignore files match the same paths${isMissing ? ' (git is not installed)' : ''}`,
-    { tags: 'slow' },
-    () => {
-      // Since 2.52, git treats the stars in `a**/b` as a single star.
-      const isLater = !hiddenByGit([{ lines: ['a**/b'], paths: ['ab'] }]).has('0/ab');
-      const rounds = roundsOf(6, 1_000).filter(({ lines }) => !isLater || !/[^/*]\*\*/.test(lines.join('\n')));
-      const hidden = hiddenByGit(rounds);
-      const differing = rounds.flatMap(({ lines, paths }, i) => {
-        const ours = new Set(ignored(lines.join('\n'), paths));
-        return paths.filter((path) => ours.has(path) !== hidden.has(`${i}/${path}`)).map((path) => ({ lines, path }));
-      });
-      expect(differing).toEqual([]);
-      expect(hidden.size).toBeGreaterThan(1_000);
-    },
-  );
+  it('1,000 random ignore files match the same paths', { tags: ['slow', 'git'] }, () => {
+    // Since 2.52, git treats the stars in `a**/b` as a single star.
+    const isLater = !hiddenByGit([{ lines: ['a**/b'], paths: ['ab'] }]).has('0/ab');
+    const rounds = roundsOf(6, 1_000).filter(({ lines }) => !isLater || !/[^/*]\*\*/.test(lines.join('\n')));
+    const hidden = hiddenByGit(rounds);
+    const differing = rounds.flatMap(({ lines, paths }, i) => {
+      const ours = new Set(ignored(lines.join('\n'), paths));
+      return paths.filter((path) => ours.has(path) !== hidden.has(`${i}/${path}`)).map((path) => ({ lines, path }));
+    });
+    expect(differing).toEqual([]);
+    expect(hidden.size).toBeGreaterThan(1_000);
+  });
 });

@@ -1,17 +1,16 @@
 /** Tests isolated actors whose parent process is killed or frozen, and the parent's own watchdog. */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { freeze } from '../../support/faults/processes.ts';
+import { asPid1 } from '../../support/runner/prerequisites.ts';
 import { isAlive, start } from '../../support/runtime/isolated.ts';
 import { until } from '../../support/until.ts';
 
 const parentFile = fileURLToPath(new URL('../../support/runtime/isolatedParent.mjs', import.meta.url));
 
 /** The `unshare` options for running as PID 1, as in a container. This works only on Linux, and not on every system. */
-const asPid1 = ['--map-root-user', '--pid', '--fork', '--mount-proc', '--kill-child'];
-const canBePid1 = spawnSync('unshare', [...asPid1, 'true']).status === 0;
 
 interface Parent {
   readonly child: ChildProcess;
@@ -113,15 +112,11 @@ describe('a process with a watchdog', () => {
     expect(line.heldMs).toBeGreaterThanOrEqual(1_000);
   });
 
-  test.skipIf(!canBePid1)(
-    'is also terminated as PID 1 of a container, which ignores SIGKILL',
-    { tags: 'slow' },
-    async () => {
-      const parent = startWith(['unshare', ...asPid1], 'watchdog');
-      expect(await parent.exit()).toEqual({ code: null, signal: 'SIGTRAP' });
-      expect(parent.stderr().match(/loop_hung/g)).toHaveLength(1);
-    },
-  );
+  test('is also terminated as PID 1 of a container, which ignores SIGKILL', { tags: 'pid-namespaces' }, async () => {
+    const parent = startWith(['unshare', ...asPid1], 'watchdog');
+    expect(await parent.exit()).toEqual({ code: null, signal: 'SIGTRAP' });
+    expect(parent.stderr().match(/loop_hung/g)).toHaveLength(1);
+  });
 
   test('exits normally after it has stopped the watchdog', async () => {
     const parent = startParent('stopped');

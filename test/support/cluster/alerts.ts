@@ -4,12 +4,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { ExpositionSample } from '../exposition.ts';
+import { promtool } from '../runner/prerequisites.ts';
 import { temporaryDirectory } from '../temporary.ts';
-
-export const promtool = process.env.PROMTOOL ?? 'promtool';
-export const hasPromtool = spawnSync(promtool, ['--version']).status === 0;
-/** A suffix for the names of tests that need promtool. */
-export const promtoolNote = hasPromtool ? '' : ' (promtool is missing: apt-get install prometheus)';
 
 const rules = fileURLToPath(new URL('../../../deploy/alerts.yaml', import.meta.url));
 

@@ -1,7 +1,3 @@
-/** Helpers that read captures from memory, in chunks of any size. */
-import { existsSync } from 'node:fs';
-import { resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { openCapture } from '../../../hardware/csi/capture.ts';
 import type { CaptureCounts, CsiFrame } from '../../../hardware/ports.ts';
 
@@ -29,14 +25,3 @@ export const complex = ({ csi }: CsiFrame, from: number, count: number): string[
     const [real = 0, imaginary = 0] = csi.subarray(2 * (from + i), 2 * (from + i) + 2);
     return `${real}${imaginary < 0 ? '' : '+'}${imaginary}j`;
   });
-
-const given = process.env.ISOCHRON_VECTORS;
-const folders =
-  given === undefined
-    ? [fileURLToPath(new URL('../../../../shared/data/csi', import.meta.url))]
-    : [given, `${given}/csi`];
-
-/** Returns the path of a third-party capture that cannot be redistributed, or `undefined` if it is not available. */
-export const sharedCapture = (name: string): string | undefined => {
-  return folders.map((folder) => resolve(folder, name)).find(existsSync);
-};

@@ -1,5 +1,5 @@
 /** Runs `isochron node` as it runs in production: one process with its files, with or without a server. */
-import { execFile, fork, spawnSync } from 'node:child_process';
+import { execFile, fork } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -82,25 +82,21 @@ test('a node counts epochs without its server, connects when the server starts, 
   await operator.drain();
 });
 
-const hasPython = spawnSync('python3', ['--version']).status === 0;
-const missing = hasPython ? '' : ' (python3 is missing: apt-get install python3)';
-
-test.runIf(hasPython)(
-  `a node gives a Python program the epoch, keys and a token, with or without its server${missing}`,
-  async () => {
-    const url = await startServer();
-    for (const name of ['validator-1', 'validator-2', 'device-1']) start(name);
-    const operator = await operatorOf(dir, url);
-    await until('a head', async () => (await epochOf(operator, 'validator-1')).clusterHead ?? undefined);
-    await operator.drain();
-    const expected =
-      /^validator-\d counts epoch \d+\ndevice-1 is called [0-9a-f]{24} and has keys with validator-\d\nits token, signed by validator-1: ok\n$/;
-    expect(await python('service.py', dir)).toMatch(expected);
-    await server?.stop();
-    server = undefined;
-    expect(await python('service.py', dir)).toMatch(expected);
-  },
-);
+test('a node gives a Python program the epoch, keys and a token, with or without its server', {
+  tags: 'python',
+}, async () => {
+  const url = await startServer();
+  for (const name of ['validator-1', 'validator-2', 'device-1']) start(name);
+  const operator = await operatorOf(dir, url);
+  await until('a head', async () => (await epochOf(operator, 'validator-1')).clusterHead ?? undefined);
+  await operator.drain();
+  const expected =
+    /^validator-\d counts epoch \d+\ndevice-1 is called [0-9a-f]{24} and has keys with validator-\d\nits token, signed by validator-1: ok\n$/;
+  expect(await python('service.py', dir)).toMatch(expected);
+  await server?.stop();
+  server = undefined;
+  expect(await python('service.py', dir)).toMatch(expected);
+});
 
 test('a second process on the same node directory is rejected, and the first stops cleanly', async () => {
   const first = start('device-1');

@@ -1,7 +1,7 @@
 /** Tests that a real process flushes its log on exit and never crashes because of it. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -49,7 +49,7 @@ describe('the log of a process', () => {
     expect(JSON.parse(stdout)).toMatchObject({ action: 'hello', node: 'n', level: 'info' });
   });
 
-  it.skipIf(!existsSync('/dev/full'))('reports lost lines on a full disk without crashing the process', () => {
+  it('reports lost lines on a full disk without crashing the process', { tags: 'dev-full' }, () => {
     const { stdout, status } = run(`
       let lost = 0;
       const log = createLog({ node: 'n', clock, destination: '/dev/full', onError: () => { lost++; } });

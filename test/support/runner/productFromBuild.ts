@@ -1,13 +1,13 @@
 /**
- * A Vite plugin that makes tests import the product from `dist/` under `--mode built`, as in `npm test`. Node.js loads
+ * A Vite plugin that makes tests import the product from `dist/` in `npm test` and under `--mode built`. Node.js loads
  * the build natively, whereas vitest would compile every source in every worker and turn each use of an import into a
- * call. Without that mode, tests import the sources, so running a single file needs no build.
+ * call. Otherwise, tests import the sources, so running a single file needs no build.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type { Plugin } from 'vite';
 
-const root = join(import.meta.dirname, '../..');
+const root = join(import.meta.dirname, '../../..');
 const dist = join(root, 'dist/');
 const isTest = (path: string): boolean => /(^|\/)test\//.test(relative(root, path));
 

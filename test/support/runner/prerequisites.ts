@@ -1,0 +1,71 @@
+/**
+ * Everything that some tests need and npm cannot install. A test declares a prerequisite by using its name as a tag. If
+ * the prerequisite is missing, the test is skipped, and reporter.ts says so at the end of the run.
+ */
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { TestTagDefinition } from 'vitest/config';
+import { findNatsServer } from '../../../cluster/host/natsServer.ts';
+import { noHosts } from '../cluster/hosts.ts';
+import { capturePath } from '../hardware/realCaptures.ts';
+
+export const promtool = process.env.PROMTOOL ?? 'promtool';
+export const go = process.env.GO ?? 'go';
+/** Debian's package installs the NATS client here. */
+export const goPath = process.env.GOPATH ?? '/usr/share/gocode';
+/** Debian installs SciPy for this interpreter, which need not be the first one on PATH. */
+export const systemPython = '/usr/bin/python3';
+/** The arguments with which `unshare` runs a command as PID 1. */
+export const asPid1 = ['--map-root-user', '--pid', '--fork', '--mount-proc', '--kill-child'];
+
+/** Returns the reason why a prerequisite is missing, or undefined if it is present. */
+type Probe = () => string | undefined;
+
+const needsCommand =
+  (command: string, args: readonly string[], reason: string): Probe =>
+  () =>
+    spawnSync(command, args).status === 0 ? undefined : reason;
+
+const needsFile =
+  (path: string, reason: string): Probe =>
+  () =>
+    existsSync(path) ? undefined : reason;
+
+const needsNatsServer: Probe = () => {
+  try {
+    findNatsServer();
+    return undefined;
+  } catch (error) {
+    return (error as Error).message;
+  }
+};
+
+const probes: Readonly<Record<string, Probe>> = {
+  nats: needsNatsServer,
+  captures: needsFile(
+    capturePath('nexmon_bcm43455c0_80mhz.pcap'),
+    'the third-party radio captures are not part of the repository; set ISOCHRON_VECTORS to their folder',
+  ),
+  git: needsCommand('git', ['--version'], 'git is not installed'),
+  openssl: needsCommand('openssl', ['version'], 'openssl is not installed'),
+  ps: needsFile('/bin/ps', 'ps is not installed (Debian package procps)'),
+  python: needsCommand('python3', ['--version'], 'python3 is not installed'),
+  scipy: needsCommand(systemPython, ['-c', 'import scipy'], 'SciPy is not installed (Debian package python3-scipy)'),
+  go: needsCommand(go, ['version'], 'Go is not installed (Debian package golang-go)'),
+  'go-nats': needsFile(
+    join(goPath, 'src/github.com/nats-io/nats.go'),
+    'the NATS client for Go is not installed (Debian package golang-github-nats-io-go-nats-dev)',
+  ),
+  promtool: needsCommand(promtool, ['--version'], 'promtool is not installed (Debian package prometheus)'),
+  'dev-full': needsFile('/dev/full', 'this system has no /dev/full'),
+  'pid-namespaces': needsCommand('unshare', [...asPid1, 'true'], 'unshare cannot create a PID namespace'),
+  'network-namespaces': () => noHosts,
+};
+
+/** Returns one tag per prerequisite. The tag of a missing prerequisite skips its tests, and describes the reason. */
+export const prerequisiteTags = (): TestTagDefinition[] =>
+  Object.entries(probes).map(([name, probe]) => {
+    const reason = probe();
+    return reason === undefined ? { name } : { name, skip: true, description: reason };
+  });
