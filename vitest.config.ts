@@ -82,6 +82,8 @@ export default defineConfig(({ mode }) => {
         project('integration', 'test/**/*.integration.test.ts', integrationTimeoutMs, {
           ...tier,
           ...integrationWorkers,
+          // Concurrent tests start processes, which must not starve the leases and watchdogs of other files.
+          maxConcurrency: 2,
           // Tests start hundreds of processes, and the compile cache of Node 22 and later saves a seventh of their time.
           env: { NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/node') },
         }),

@@ -59,7 +59,7 @@ test('an exiting application reports its last event and exit reason, and the run
       const run = news.programs.find((one) => one.name === name);
       return run !== undefined && (await lastStepOf(url, news, run.id)) !== undefined;
     };
-    if (text !== '') await expect.poll(isSeen, { timeout: 30_000 }).toBe(true);
+    if (text !== '') await expect.poll(isSeen).toBe(true);
     child.stdin.write('seen');
     child.stdin.on('error', () => {});
     if (child.exitCode === null) await once(child, 'close');
@@ -83,14 +83,14 @@ test('an exiting application reports its last event and exit reason, and the run
     'is quick': { end: { code: 0 }, event: { type: 'job', rows: [1] } },
     'is killed': { event: { type: 'job', rows: [1] } },
   };
-  await expect.poll(() => reportedRuns(url), { timeout: 5_000 }).toMatchObject(ends);
+  await expect.poll(() => reportedRuns(url)).toMatchObject(ends);
   expect((await reportedRuns(url))['is killed']?.end).toBeUndefined();
   await close();
   expect(readdirSync(folder)).toHaveLength(4);
   for (const name of readdirSync(folder)) expect(readFileSync(join(folder, name), 'utf8')).not.toContain('sesame');
   const next = await openHub(0, new RunStore(folder));
   onTestFinished(next.close);
-  await expect.poll(() => reportedRuns(next.url), { timeout: 5_000 }).toMatchObject(ends);
+  await expect.poll(() => reportedRuns(next.url)).toMatchObject(ends);
 });
 
 test('runs stored in format version 1 still open, and invalid files are skipped', async () => {

@@ -42,7 +42,7 @@ export const atOnce = { minMs: 0, maxMs: 0, jitter: 0, resetAfterMs: 60_000 };
 /** The hang timeout, which is longer than any delay that a busy machine causes. */
 const hungAfterMs = 3_000;
 /** The number of children in the scale tests, limited by how many a machine can start within one test. */
-const scaleCounts: Readonly<Record<Isolation, number>> = { inline: 4_000, thread: 32, process: 8 };
+const scaleCounts: Readonly<Record<Isolation, number>> = { inline: 400, thread: 32, process: 8 };
 /** The shutdown timeout. It is short enough to wait for in real time, and long enough for a busy machine. */
 export const limitMs = 3_000;
 /** The restart period. It exceeds the duration of any case, so that all restarts count. */

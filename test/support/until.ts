@@ -3,7 +3,9 @@ import { createClock } from '../../runtime/clock/clock.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 
 const clock = createClock();
-const pollMs = 50;
+/** The interval doubles, because most conditions hold within a few milliseconds. */
+const firstPollMs = 2;
+const pollMsMax = 50;
 /** The timeout is far longer than any machine needs, unless something is hung. */
 const timeoutMs = 120_000;
 
@@ -14,7 +16,7 @@ const timeoutMs = 120_000;
 export const until = async <T>(what: string, look: () => Promise<T | undefined> | T | undefined): Promise<T> => {
   const endMs = clock.elapsed() + timeoutMs;
   let last: unknown;
-  for (;;) {
+  for (let pollMs = firstPollMs; ; pollMs = Math.min(2 * pollMs, pollMsMax)) {
     try {
       const found = await look();
       if (found !== undefined) return found;

@@ -145,7 +145,7 @@ it('keeps updating after all NATS servers were restarted', async () => {
   const page = await open(viewer);
   await headOf(page);
   for (const server of ['nats-server', 'nats-server-2']) {
-    expect(await cli.run('restart', server)).toMatchObject({ code: 0 });
+    expect(await cli.call('restart', server)).toMatchObject({ code: 0 });
   }
   const head = await headOf(page);
   expect(await cli.call('send', `${head}/election`, 'operator.stepDown')).toMatchObject({ code: 0 });
@@ -227,7 +227,7 @@ it('removes a validator and replaces the token key, refuses to remove the last o
 
   expect(await cli.call('membership', 'new-logins', '--yes')).toMatchObject({ code: 0 });
   await page.getByText('The cluster rejected this key').waitFor();
-  const again = await open(JSON.parse((await cli.run('viz', '--json')).stdout).console);
+  const again = await open(JSON.parse((await cli.call('viz', '--json')).stdout).console);
   await headOf(again);
   await Promise.all([page.close(), again.close()]);
 });

@@ -1,4 +1,4 @@
-/** Runs `isochron sim` and `replay` as processes. */
+/** Runs `isochron sim` and `replay` with real threads and files. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
@@ -31,7 +31,7 @@ describe('sim', () => {
   });
 
   it('prints a summary and leaves no file behind', async () => {
-    const { code, stdout, stderr } = await cli.run('sim', '--scenario', 'calm', '--minutes', '1', '--seed', '2');
+    const { code, stdout, stderr } = await cli.call('sim', '--scenario', 'calm', '--minutes', '1', '--seed', '2');
     expect([code, stderr]).toEqual([0, '']);
     expect(stdout).toMatch(/^1 run, seed 2: all invariants held\n {2}virtual time {2}1m30s in /);
     expect(readdirSync(cli.root)).toEqual(['tmp']);
@@ -51,7 +51,7 @@ describe('sim', () => {
     const [, unasked = ''] = /npx isochron replay (\S+)\n$/.exec(again.stderr) ?? [];
     expect((await cli.call('replay', unasked)).stdout).toContain('VIOLATION: ');
 
-    const shown = await cli.run('replay', 'd.trace');
+    const shown = await cli.call('replay', 'd.trace');
     expect([shown.code, shown.stderr]).toEqual([0, '']);
     expect(shown.stdout).toMatch(/^0:00:00\.000 {2}validator-1 {3}starts\n/);
     expect(shown.stdout).toContain('VIOLATION: some time after all faults');
@@ -97,7 +97,9 @@ describe('replay', () => {
   const traceLines = async (): Promise<readonly string[]> => {
     const file = join(cli.root, 'run.trace');
     const entries: TraceEntry[] = [];
-    const result = await runScenario(parseScenario({ durationMs: 1_000 }), { onEntry: (entry) => entries.push(entry) });
+    const result = await runScenario(parseScenario({ durationMs: 1_000, devices: 0 }), {
+      onEntry: (entry) => entries.push(entry),
+    });
     const writer = new TraceWriter(file, result, '1');
     for (const entry of entries) writer.add(entry);
     writer.close();

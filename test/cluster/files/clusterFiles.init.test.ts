@@ -130,7 +130,8 @@ describe('a new cluster directory', () => {
   it('starts counting epochs now, with the preset duration', async () => {
     const { snapshot, parameters } = await loadCluster(dir);
     expect(snapshot.deltaTMs).toBe(parameters.epochDurationMs);
-    expect(Math.abs(snapshot.genesisMs - madeMs)).toBeLessThan(60_000);
+    expect(snapshot.genesisMs).toBeGreaterThan(madeMs - snapshot.deltaTMs);
+    expect(snapshot.genesisMs).toBeLessThanOrEqual(createClock().now());
   });
 
   it('gives all validators shares of one group key', async () => {

@@ -9,7 +9,7 @@ import { createInterface } from 'node:readline';
 import { jetstream } from '@nats-io/jetstream';
 import { Kvm } from '@nats-io/kv';
 import { connect } from 'nats';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { MemoryHub } from '../../../bus/memory.ts';
 import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
 import { connectNats } from '../../../bus/nats/transport.ts';
@@ -28,6 +28,7 @@ import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import type { UnitHooks } from '../../../runtime/supervisor/tree.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
+import { relayTo } from '../../support/faults/relay.ts';
 import { clusterLogins, requireNatsServer, type TestLogin } from '../../support/servers/natsServer.ts';
 import { until } from '../../support/until.ts';
 
@@ -127,47 +128,53 @@ describe('the managed nats-server', () => {
     await Promise.all([first.drain(), second.drain()]);
   });
 
-  // Before 2.9.17, nats-server may lose the subscriptions of a client that connects during a reload (nats-server#4130).
-  const withRetries = { retry: 2 };
-  it(
-    'disconnects a removed member, which is reachable through every server after it is readmitted',
-    withRetries,
-    async () => {
-      const [portA = 0, portB = 0, routeA = 0, routeB = 0] = await findFreePorts(createRandom(), 4);
-      const [staying, leaving] = clusterLogins() as [TestLogin, TestLogin];
-      const of = (port: number, route: number, other: number, users: readonly TestLogin[]): ServerConfig => ({
-        cluster: 'test',
-        users,
-        port,
-        routes: {
-          server: `validator-${port === portA ? 1 : 2}`,
-          port: route,
-          secret: '0'.repeat(64),
-          others: [`127.0.0.1:${other}`],
-        },
-      });
-      const both = (users: readonly TestLogin[]) =>
-        [of(portA, routeA, routeB, users), of(portB, routeB, routeA, users)] as const;
-      const [configA, configB] = both([staying, leaving]);
-      const a = await start(configA, { directory: join(directory, String(portA)), config: configA });
-      const b = await start(configB, { directory: join(directory, String(portB)), config: configB });
-      const common = { cluster: 'test', clock: createClock(), random: createRandom() };
-      const first = await connectNats({ ...common, ...staying, node: staying.name, servers: a.url });
-      const second = await connectNats({ ...common, ...leaving, node: leaving.name, servers: b.url });
-      second.answer('membership.get', () => ({ envelope: 'here' }));
-      const asked = () => first.ask(second.node, 'membership.get').catch(() => undefined);
-      await until('an answer', asked);
-      for (const users of [[staying], [staying, leaving]]) {
-        const [nextA, nextB] = both(users);
-        a.reload(nextA);
-        b.reload(nextB);
-        const isIn = users.length === 2;
-        await until(`${isIn}`, () => ((second.status().type === 'connected') === isIn ? true : undefined));
-      }
-      expect(await until('an answer again', asked)).toEqual({ envelope: 'here' });
-      await Promise.all([first.drain(), second.drain()]);
-    },
-  );
+  it('disconnects a removed member, which is reachable through every server after it is readmitted', async () => {
+    const [portA = 0, portB = 0, routeA = 0, routeB = 0] = await findFreePorts(createRandom(), 4);
+    const [staying, leaving] = clusterLogins() as [TestLogin, TestLogin];
+    const of = (port: number, route: number, other: number, users: readonly TestLogin[]): ServerConfig => ({
+      cluster: 'test',
+      users,
+      port,
+      routes: {
+        server: `validator-${port === portA ? 1 : 2}`,
+        port: route,
+        secret: '0'.repeat(64),
+        others: [`127.0.0.1:${other}`],
+      },
+    });
+    const both = (users: readonly TestLogin[]) =>
+      [of(portA, routeA, routeB, users), of(portB, routeB, routeA, users)] as const;
+    const [configA, configB] = both([staying, leaving]);
+    let reloads = 0;
+    const onLog = (line: string): void => {
+      if (line.includes('Reloaded server configuration')) reloads++;
+    };
+    const a = await start(configA, { directory: join(directory, String(portA)), config: configA, onLog });
+    const b = await start(configB, { directory: join(directory, String(portB)), config: configB, onLog });
+    const link = await relayTo(b.url);
+    onTestFinished(() => link.close());
+    const common = { cluster: 'test', clock: createClock(), random: createRandom() };
+    const first = await connectNats({ ...common, ...staying, node: staying.name, servers: a.url });
+    const second = await connectNats({ ...common, ...leaving, node: leaving.name, servers: link.url });
+    second.answer('membership.get', () => ({ envelope: 'here' }));
+    const asked = () => first.ask(second.node, 'membership.get').catch(() => undefined);
+    await until('an answer', asked);
+    const reload = async (users: readonly TestLogin[]): Promise<void> => {
+      const [nextA, nextB] = both(users);
+      reloads = 0;
+      a.reload(nextA);
+      b.reload(nextB);
+      await expect.poll(() => reloads).toBe(2);
+    };
+    await reload([staying]);
+    await expect.poll(() => second.status().type).not.toBe('connected');
+    // Before 2.9.17, nats-server may lose the subscriptions of a client that connects during a reload (nats-server#4130).
+    const restoreLink = link.cut();
+    await reload([staying, leaving]);
+    restoreLink();
+    expect(await until('an answer again', asked)).toEqual({ envelope: 'here' });
+    await Promise.all([first.drain(), second.drain()]);
+  });
 
   it('opens the streams that version 0.1 stored in another account', async () => {
     const store = join(directory, 'jetstream');

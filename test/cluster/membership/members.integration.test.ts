@@ -8,7 +8,7 @@ import { readAdministrator, signNextMembership } from '../../../cluster/files/ne
 import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { type Cli, createCli, operatorOf, pidsOf, unitOf } from '../../support/cli.ts';
-import { argumentsOf, commandContext } from '../../support/commandContext.ts';
+import { argumentsOf, commandContext, initCluster } from '../../support/commandContext.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
 import { until } from '../../support/until.ts';
@@ -21,14 +21,20 @@ beforeEach(() => {
   cli = createCli();
 });
 
+/** Uses a directory, because a temporary cluster also runs simulated radios and folder sync. */
+const startCluster = async (): Promise<{ dir: string; nats: string }> => {
+  const dir = join(cli.root, 'lab');
+  await initCluster(dir);
+  const { nats } = await cli.start(['up', dir, '--json']).line('ready');
+  return { dir, nats: String(nats) };
+};
+
 /** Returns validator-2's server, because the first server is removed together with validator-1. */
 const stayingServer = (dir: string): string =>
   JSON.parse(readFileSync(join(dir, 'isochron.json'), 'utf8')).nats.servers[1];
 
 test('members can be added, joined, removed and revoked while the cluster is running', async () => {
-  const up = cli.start(['up', '--json']);
-  const line = await up.line('ready');
-  const [dir, nats] = [String(line.dir), String(line.nats)];
+  const { dir, nats } = await startCluster();
   const membership = async (...args: readonly string[]) => {
     const { code, stdout, stderr } = await cli.call('--dir', dir, '--json', '--yes', 'membership', ...args);
     return { code, stderr, result: JSON.parse(stdout || 'null') };
@@ -49,7 +55,7 @@ test('members can be added, joined, removed and revoked while the cluster is run
   const { systemKey, cluster } = JSON.parse(readFileSync(join(dir, 'isochron.json'), 'utf8'));
   const joinerDir = join(cli.root, 'elsewhere');
   const options = ['--name', 'device-9', '--system-pubkey', systemKey, '--cluster', cluster, '--nats', nats];
-  const joined = await cli.run('join', joinerDir, '--json', ...options);
+  const joined = await cli.call('join', joinerDir, '--json', ...options);
   const { request } = JSON.parse(joined.stdout);
   const node = cli.start(['node', joinerDir]);
   expect((await membership('add', request)).code).toBe(0);
@@ -69,7 +75,7 @@ test('members can be added, joined, removed and revoked while the cluster is run
       () => true,
     );
   await until('the end of device-2', isGone);
-  const removed = await cli.run('--dir', dir, '--yes', 'membership', 'remove', 'device-2');
+  const removed = await cli.call('--dir', dir, '--yes', 'membership', 'remove', 'device-2');
   expect(removed.stdout).toBe('3 of 3 nodes have the new membership.\n');
   await healthy(...nodes);
   // The servers re-establish their routes shortly after a user is removed.
@@ -89,17 +95,15 @@ test('members can be added, joined, removed and revoked while the cluster is run
 });
 
 test('rejected changes leave no files behind, and a replaced operator key no longer works', async () => {
-  const { dir, nats } = (await cli.start(['up', '--json']).line('ready')) as { dir: string; nats: string };
+  const { dir, nats } = await startCluster();
   const run = (...args: readonly string[]) => cli.call('--dir', dir, '--yes', ...args);
   const env = { XDG_STATE_HOME: join(cli.root, 'state') };
   const { context, release } = commandContext({ globals: { dir, nats, yes: true } });
   const hour = 3_600_000;
   const off = (hours: number) => ({ ...context, env, clock: wrongClock(createClock(), hours * hour) });
-  // Databases, logs and the synced folders change on their own.
+  // Databases and logs change on their own.
   const filesNow = () =>
-    readdirSync(dir, { recursive: true, encoding: 'utf8' }).filter(
-      (name) => !/sqlite|log|jetstream|^folders/.test(name),
-    );
+    readdirSync(dir, { recursive: true, encoding: 'utf8' }).filter((name) => !/sqlite|log|jetstream/.test(name));
   const membershipNow = () => readFileSync(join(dir, 'membership.json'), 'utf8');
 
   const before = [membershipNow(), filesNow()];

@@ -1,8 +1,12 @@
 /** Tests convergence under server, disk, process and clock faults. `test/long` has larger simulations. */
+// @module-tag slow
 import { expect, it } from 'vitest';
 import { simulate } from '../../support/replication/simulatedRegions.ts';
 
-it.each(['lww', 'fork'] as const)('five replicas converge with the %s strategy', { tags: 'slow' }, async (strategy) => {
+/** Each test simulates an hour or more on real folders. */
+const timeout = 300_000;
+
+it.each(['lww', 'fork'] as const)('five replicas converge with the %s strategy', { timeout }, async (strategy) => {
   const { trees, crashes, forgotten, written } = await simulate({
     seed: 4,
     regions: 5,
@@ -21,7 +25,7 @@ it.each(['lww', 'fork'] as const)('five replicas converge with the %s strategy',
 });
 
 it('replicas that resolve conflicts at different times create the same copies, even in an encrypted share', {
-  tags: 'slow',
+  timeout,
 }, async () => {
   const shareKey = '07'.repeat(32);
   const { trees } = await simulate({ seed: 12, regions: 4, files: 40, hours: 1, strategy: 'fork', shareKey });

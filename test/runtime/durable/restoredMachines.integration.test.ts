@@ -86,7 +86,9 @@ test.each(['keyed', 'singleton'] as const)(
   async (kind) => {
     const steps: string[] = [];
     const order = defineActor({ name: `order-${kind}`, machine: workflow(steps), durable: { version: 1 } });
-    const child = kind === 'keyed' ? keyed(order) : singleton(order, { restart: 'transient' });
+    // The first shipment never finishes, so the stop waits for all of this time.
+    const shutdown = 1_000;
+    const child = kind === 'keyed' ? keyed(order, { shutdown }) : singleton(order, { restart: 'transient', shutdown });
     const key = kind === 'keyed' ? 'A' : undefined;
     const first = await open('one', child);
     await first.actor(order, key).send({ type: 'buy', at: new Date(5) });

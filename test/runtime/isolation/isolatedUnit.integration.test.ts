@@ -8,12 +8,14 @@ import { fact } from '../../../runtime/core/facts.ts';
 import type { PersistedState } from '../../../runtime/durable/state/restore.ts';
 import type { ExitReason } from '../../../runtime/supervisor/model.ts';
 import { definitions, type Isolated, isAlive, isolations, realWorld, start } from '../../support/runtime/isolated.ts';
-import { temporaryDirectory } from '../../support/temporary.ts';
+import { lastingDirectory, temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 
 /** The hang timeout, which is far longer than any delay that a busy machine causes. */
 const hungAfterMs = 2_000;
 const heap = 48;
+/** Concurrent tests cannot use per-test temporary directories. */
+const directory = lastingDirectory();
 
 const boom = { type: 'error', code: 'CRASH', message: 'boom' };
 const at = { state: 'idle', event: 'do' };
@@ -55,9 +57,10 @@ afterAll(async () => {
   expect(surplus()).toEqual([]);
 });
 
-describe.each(isolations)('in a %s', (isolation) => {
+// Each test has its own World, and many of them wait for a timeout.
+describe.concurrent.each(isolations)('in a %s', (isolation) => {
   test('an actor starts with its input, handles events, reports its state and runs its `exit` handlers', async () => {
-    const file = join(temporaryDirectory(), 'written');
+    const file = join(directory, `written by a ${isolation}`);
     const run = start(isolation, { input: { from: 41 } });
     run.unit.deliver({ type: 'count' });
     expect(run.unit.view()).toEqual({ state: 'starting', mailbox: 1, isolation, pid: run.unit.view().pid });

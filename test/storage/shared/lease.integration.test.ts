@@ -86,17 +86,13 @@ describe('a lease', () => {
     expect(first.fence).toBeUndefined();
   });
 
-  it('is taken at the next poll after a graceful release', async () => {
+  it('passes to a waiting process after a graceful release', async () => {
     const first = await wait('validator-1');
     await held(first);
-    const next = await wait('validator-2', { renewalMs: 4 * renewalMs });
+    const next = await wait('validator-2');
     await until('the next to know', () => next.holder);
-    const clock = createClock();
-    const givenBackMs = clock.elapsed();
     await first.close();
     expect(await held(next)).toBeGreaterThan(fences[0] ?? 0);
-    // Otherwise it would be free after 5 s.
-    expect(clock.elapsed() - givenBackMs).toBeLessThan(4_000);
   });
 
   it('continues when the acknowledgement of a renewal is lost', async () => {

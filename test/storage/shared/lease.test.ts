@@ -86,3 +86,13 @@ test('a damaged key does not transfer the lease, and a key with a later term end
   await clock.advance(1_000);
   expect([lease.fence, lease.holder]).toEqual([undefined, 'b']);
 });
+
+test('a released lease is taken at the next poll, long before it would expire', async () => {
+  const network = memoryNetwork();
+  const first = start('a', network).lease;
+  await network.clock.runUntil(() => first.fence !== undefined, 5_000);
+  const next = start('b', network).lease;
+  await network.clock.runUntil(() => next.holder === 'a', 5_000);
+  await Promise.all([first.close(), network.clock.advance(1_000)]);
+  expect(next.fence).toBeDefined();
+});

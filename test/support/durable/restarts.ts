@@ -14,6 +14,8 @@ export type Kind = (typeof kinds)[number];
 
 /** Long enough for a write and for a supervisor's first backoff. */
 const settleMs = 100;
+/** A stop must abandon running tasks within `settleMs`, or it would wait in real time for the clock to advance. */
+const shutdown = settleMs / 2;
 
 export const restartable = async (
   kind: Kind,
@@ -29,7 +31,10 @@ export const restartable = async (
     (await Promise.all([result, run.clock.advance(settleMs)]))[0];
   const open = async (machine: AnyStateMachine, changes: Partial<AnyDefinition>): Promise<void> => {
     definition = anyDefinition(defineActor({ name: 'it', machine, durable: { version: 1 }, ...changes } as never));
-    const child = { durable: actor, singleton, keyed: () => keyed(definition) }[kind](definition, options);
+    const child = { durable: actor, singleton, keyed: () => keyed(definition, { shutdown }) }[kind](definition, {
+      shutdown,
+      ...options,
+    });
     const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [child] });
     system = await settled(createSystem({ tree, world, attributeErrors: false }));
   };

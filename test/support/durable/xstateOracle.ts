@@ -21,6 +21,8 @@ const kinds = ['durable', 'keyed', 'singleton'] as const;
 const stepCount = 14;
 /** The virtual time that each phase of a step gets for its writes. All steps together take less than one tick. */
 const phaseMs = 10;
+/** A stop must abandon running tasks within one phase, or it would wait in real time for the clock to advance. */
+const shutdown = phaseMs / 2;
 
 type Step = AnyEventObject | { readonly waitMs: number } | { readonly work: number; readonly fails: boolean };
 
@@ -92,8 +94,8 @@ const isochronRunner = async (seed: number, kind: (typeof kinds)[number], store?
     const definition = anyDefinition(
       defineActor({ name: `m${seed}`, machine, durable: { version: 1 }, restore } as never),
     );
-    const options = { restart: 'transient' } as const;
-    const child = { durable: actor, singleton, keyed: () => keyed(definition, { idleMs: tickMs / 2 }) }[kind](
+    const options = { restart: 'transient', shutdown } as const;
+    const child = { durable: actor, singleton, keyed: () => keyed(definition, { idleMs: tickMs / 2, shutdown }) }[kind](
       definition,
       options,
     );

@@ -61,7 +61,9 @@ export const memberOf = (name: string, meeting: MemoryServer, folder?: string, t
   const about = { cluster: 'files', node: name, role: 'validator', clock, random } as const;
   const bus = new MemoryHub({ clock }).connect(about);
   const replica = openReplica(name, tablesIn(tablesClock), clock, folder !== undefined);
-  const disk = folder === undefined ? undefined : new NodeDisk(folder, { clock, history: replica.history });
+  // These replicas never lose power, so waiting for fsync would only slow the tests down.
+  const sync = async (): Promise<void> => {};
+  const disk = folder === undefined ? undefined : new NodeDisk(folder, { clock, history: replica.history, sync });
   const site = createReplicaContext({
     replica,
     coordinator: meeting.link(() => true),

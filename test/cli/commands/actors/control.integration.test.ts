@@ -15,7 +15,7 @@ const dir = join(cli.root, 'lab');
 
 beforeAll(async () => {
   await initCluster(dir);
-  expect((await cli.run('up', dir, '-d', '--wait')).code).toBe(0);
+  expect((await cli.call('up', dir, '-d', '--wait')).code).toBe(0);
 });
 
 interface Row {

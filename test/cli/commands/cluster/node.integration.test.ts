@@ -61,9 +61,11 @@ const python = async (file: string, ...args: readonly string[]): Promise<string>
   return (await promisify(execFile)('python3', [path, ...args])).stdout;
 };
 
-test('a node counts epochs without its server, connects when the server starts, and keeps its term after SIGKILL', async () => {
+test('a node counts epochs without its server, connects when the server starts, locks its directory, and keeps its term after SIGKILL', async () => {
   const first = start('validator-2');
   await logged(first, 'bus_away');
+  // The second process waits several seconds for the lock, during which the first one counts an epoch.
+  const second = start('validator-2');
   await logged(first, 'epoch_began');
   const url = await startServer();
   await logged(first, 'bus_connected');
@@ -73,6 +75,8 @@ test('a node counts epochs without its server, connects when the server starts, 
     return epoch.clusterHead === null ? undefined : epoch;
   });
   expect(before.clusterHead).toBe('validator-2');
+  const { code, stderr } = await second.ended;
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/^.*another process has this store open.*\n$/)]);
   first.signal('SIGKILL');
   await first.ended;
   start('validator-2');
@@ -98,24 +102,16 @@ test('a node gives a Python program the epoch, keys and a token, with or without
   expect(await python('service.py', dir)).toMatch(expected);
 });
 
-test('a second process on the same node directory is rejected, and the first stops cleanly', async () => {
-  const first = start('device-1');
-  await logged(first, 'started');
-  const second = await cli.run('node', nodeDir('device-1'));
-  expect([second.code, second.stderr]).toEqual([1, expect.stringMatching(/^[^\n]+\n$/)]);
-  expect(second.stderr).toContain('another process has this store open');
-  first.signal('SIGTERM');
-  expect(await first.ended).toMatchObject({ code: 0, stderr: '' });
-  for (const line of first.lines())
-    expect(line).toMatchObject({ action: expect.any(String), node: 'device-1', time: expect.any(Number) });
-});
-
-test('a node starts once the command that is inspecting its store has closed it', async () => {
+test('a node waits for a command that is inspecting its store, and stops cleanly', async () => {
   const store = openStore(nodePaths(nodeDir('device-1')).store);
   const node = start('device-1');
   const waiting = await node.line('timeoutMs').finally(() => store.close());
   expect(waiting).toMatchObject({ action: 'waiting_for_store_lock', file: expect.stringMatching(/data\.sqlite$/) });
   await logged(node, 'started');
+  node.signal('SIGTERM');
+  expect(await node.ended).toMatchObject({ code: 0, stderr: '' });
+  for (const line of node.lines())
+    expect(line).toMatchObject({ action: expect.any(String), node: 'device-1', time: expect.any(Number) });
 });
 
 test('a node exits with its parent process', async () => {

@@ -86,7 +86,7 @@ test('a cluster survives its terminal under nohup, is found from any folder, is 
     nodes: ['validator-1'],
   });
   const elsewhere = cli.with({ cwd: '/' });
-  expect(await elsewhere.run('ps', '--json')).toMatchObject({
+  expect(await elsewhere.call('ps', '--json')).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('validator-1'),
   });
@@ -177,7 +177,7 @@ test('a failed start prints one line and leaves nothing behind, in the foregroun
 
   writeFileSync(join(dir, 'isochron.json'), '{"cluster": 1}');
   for (const more of [[], ['-d']]) {
-    const { code, stdout, stderr } = await cli.run('up', 'lab', ...more);
+    const { code, stdout, stderr } = await cli.call('up', 'lab', ...more);
     expect([code, stdout, stderr]).toEqual([2, '', expect.stringMatching(oneLine)]);
     expect(stderr).toContain('isochron.json');
   }
@@ -207,7 +207,7 @@ test('without a nats-server, a temporary cluster runs in one process, but a dire
   expect(JSON.parse(stdout)).toMatchObject({ ready: true, nats: null, nodes });
   expect(stderr).toMatch(oneLine);
   expect(stderr).toMatch(/in-memory bus.*other terminals cannot reach.*correct or unset that variable/);
-  expect(await without.run('up', '-d')).toMatchObject({ code: 2, stdout: '' });
+  expect(await without.call('up', '-d')).toMatchObject({ code: 2, stdout: '' });
   await initCluster(dir, { validators: 1, devices: 0 });
   expect(await without.call('up', 'lab')).toMatchObject({ code: 2, stderr: expect.stringMatching(oneLine) });
 });
@@ -235,24 +235,18 @@ test.each(['SIGTERM', 'SIGKILL'] as const)(
 );
 
 test('up -d --wait gives up after --timeout, and leaves nothing running', async () => {
-  const { code, stderr } = await cli.run('up', '-d', '--wait', '--timeout', '1ms', ...oneNode);
+  const { code, stderr } = await cli.call('up', '-d', '--wait', '--timeout', '1ms', ...oneNode);
   expect([code, stderr]).toEqual([5, expect.stringContaining('the cluster was not ready within 1 ms')]);
   await expect.poll(async () => (await cli.call('ls')).stdout).toContain('No cluster');
   expect((await cli.call('up', '--timeout', '1s')).code).toBe(2);
 });
 
-test('a temporary cluster has its sockets even if the temporary folder has a long path, as on macOS', async () => {
+test('the temporary cluster has sockets and simulated radios, and syncs two folders with actors that survive a kill', async () => {
+  // The path of a socket is limited, and the temporary folder has a long path on macOS.
   const TMPDIR = join(cli.root, 'T'.repeat(60));
   mkdirSync(TMPDIR);
-  const { up, dir: made } = await startUp(oneNode, { TMPDIR });
-  const hasSocket = existsSync(join(made, 'nodes', 'validator-1', 'service.sock'));
-  up.signal('SIGTERM');
-  await up.ended;
-  expect([hasSocket, existsSync(made)]).toEqual([true, false]);
-});
-
-test('the temporary cluster has simulated radios, and syncs two folders with actors that survive a kill', async () => {
-  const { up, dir: made, nats } = await startUp([]);
+  const { up, dir: made, nats } = await startUp([], { TMPDIR });
+  expect(existsSync(join(made, 'nodes', 'validator-1', 'service.sock'))).toBe(true);
   const bus = await operatorOf(made, nats);
   operator = bus;
   const [first, second] = ['validator-1', 'validator-2'].map((name) => join(made, 'folders', name));

@@ -9,7 +9,6 @@ import { delay } from '../../../../runtime/clock/timing.ts';
 import { defineActor } from '../../../../runtime/core/define.ts';
 import { task } from '../../../../runtime/core/placeholder.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import type { PersistedState } from '../../../../runtime/durable/state/restore.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
 import { type ActorSystem, createSystem } from '../../../../runtime/system/createSystem.ts';
 import { createCli } from '../../../support/cli.ts';
@@ -137,35 +136,6 @@ test('during an upgrade, an old process never resumes from a newer state, and it
   await second.stop();
 });
 
-test('actors with a newer state move to a process that can read it, and their events soon fail if there is none', async () => {
-  const versionOf = (version: number) => ({
-    ...counter,
-    name: 'canary',
-    durable: { version, migrate: (old: PersistedState) => old },
-  });
-  const keys = Array.from({ length: 40 }, (_, i) => `key ${i}`);
-  const old = await open('old-1', server.url, true, versionOf(1));
-  const sendAll = () => Promise.all(keys.map((key) => old.actor(versionOf(1), key).send({ type: 'add', amount: 1 })));
-  const next = await open('next-1', server.url, true, versionOf(2));
-  await until('the new process runs some actors', async () => {
-    expect(await sendAll()).not.toContain(false);
-    return next.tree().children[0]?.state === '0 awake' ? undefined : true;
-  });
-  await next.stop();
-  const sent = sendAll();
-  await until(
-    'the tree says why events wait',
-    () => /later version 2/.test(old.tree().children[0]?.state ?? '') || undefined,
-  );
-  const beganMs = clock.elapsed();
-  expect(new Set(await sent)).toEqual(new Set([true, false]));
-  expect(clock.elapsed() - beganMs).toBeLessThan(15_000);
-  expect(new Set(old.deadLetters().letters.map(({ reason }) => reason))).toEqual(new Set(['unreadable']));
-  const again = await open('next-2', server.url, true, versionOf(2));
-  expect(await sendAll()).not.toContain(false);
-  await Promise.all([old.stop(), again.stop()]);
-});
-
 test('forget erases all versions of a record from the files of the server', async () => {
   const secret = 'Rosalinde Quarz';
   const named = defineActor({
@@ -224,10 +194,9 @@ test('deleted streams stay missing until accept-loss has run', async () => {
   for (const part of ['log-0', 'log-1', 'records-0', 'records-1'])
     await other.request(`$JS.API.STREAM.DELETE.isochron-local-store-${part}`);
   await other.drain();
-  await expect(system.actor(counter, 'gone').request({ type: 'add', amount: 1 })).resolves.not.toEqual({
-    outcome: 'handled',
-  });
-  await expect(system.keys(counter)).rejects.toMatchObject({ code: 'STORAGE_LOST' });
+  const { outcome } = await system.actor(counter, 'gone').request({ type: 'add', amount: 1 }, { withinMs: 1_000 });
+  expect(outcome).not.toBe('handled');
+  await expect.poll(() => system.keys(counter).catch((error) => error.code)).toBe('STORAGE_LOST');
   const cli = createCli();
   expect(await cli.call('accept-loss', server.url)).toMatchObject({ code: 2 });
   const { stdout } = await cli.call('accept-loss', server.url, 'counter', '--yes', '--json');

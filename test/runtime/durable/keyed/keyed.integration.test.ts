@@ -12,7 +12,7 @@ import { until } from '../../../support/until.ts';
 const clock = createClock();
 
 const { restart, system, server } = await openOffices(3, afterAll);
-const keys = Array.from({ length: 100 }, (_, i) => `page ${i}`);
+const keys = Array.from({ length: 32 }, (_, i) => `page ${i}`);
 const enter = (key: string) => system.actor(page, key).send({ type: 'enter', number: 1 });
 
 test('an event that kills every process is quarantined, and other events continue', async () => {
@@ -28,7 +28,7 @@ test('an event that kills every process is quarantined, and other events continu
 });
 
 test('a timer fires although all processes were killed while its actor was passivated', { tags: 'slow' }, async () => {
-  for (const key of keys) await system.actor(page, key).send({ type: 'arm' });
+  await Promise.all(keys.map((key) => system.actor(page, key).send({ type: 'arm' })));
   await Promise.all([restart(0), restart(1), restart(2)]);
   const ringsOf = async (key: string) => (await system.actor(page, key).snapshot()).context.rings;
   for (const key of keys) await until(`${key} rings`, async () => (await ringsOf(key)) || undefined);

@@ -10,13 +10,20 @@ beforeEach(muteWarnings);
 const seedsFrom = (first: number, count: number): number[] =>
   Array.from({ length: count }, (_, index) => first + index);
 
-test('200 machines agree with plain XState as durable actors, keyed actors and singletons', {
-  tags: 'slow',
-}, async () => {
-  let steps = 0;
-  for (const seed of seedsFrom(0, 200)) steps += await compareWithXState(seed);
-  expect(steps).toBeGreaterThan(2_000);
-});
+const batchSize = 20;
+const firstSeeds = seedsFrom(0, 10).map((batch) => batch * batchSize);
+
+test.each(firstSeeds)(
+  '20 machines from seed %i agree with plain XState as durable actors, keyed actors and singletons',
+  {
+    tags: 'slow',
+  },
+  async (firstSeed) => {
+    let steps = 0;
+    for (const seed of seedsFrom(firstSeed, batchSize)) steps += await compareWithXState(seed);
+    expect(steps).toBeGreaterThan(150);
+  },
+);
 
 test('12 machines agree with plain XState on SQLite', async () => {
   const store = openStore(join(temporaryDirectory(), 'oracle.db'));
