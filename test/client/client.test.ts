@@ -152,7 +152,7 @@ describe('a client of a simulated cluster', () => {
 
   it('cannot decrypt keys that are sealed for another member', async () => {
     const stranger = new Client(cluster.connect('device-2'), { ...loginOf('device-2'), kexSecret: kex.secret });
-    expect(await inTime(stranger.deriveKeys({ epoch }))).toEqual({ code: 'DECRYPTION_FAILED' });
+    await expect(inTime(stranger.deriveKeys({ epoch }))).rejects.toMatchObject({ code: 'DECRYPTION_FAILED' });
   });
 });
 

@@ -32,7 +32,7 @@ test('a full disk rejects a new secret atomically, and existing shares are still
   // SQLite raises a smaller limit to the current size of the file.
   tables.change('PRAGMA max_page_count = 1');
   const large = 'x'.repeat(60_000);
-  expect(await site.share(large, 2, ['alice', 'bob'])).toEqual({ code: 'STORE_FULL' });
+  await expect(site.share(large, 2, ['alice', 'bob'])).rejects.toMatchObject({ code: 'STORE_FULL' });
   expect(tables.rows('SELECT count(*) FROM delivery')).toEqual([before]);
   expect(await site.settled(clients[0]!.receive(backup, () => undefined))).toHaveProperty('share.index', 1);
   tables.change('PRAGMA max_page_count = 100000');

@@ -33,7 +33,7 @@ test('every holder receives and confirms its share, and a threshold of shares re
   expect(await combineShares(saved.slice(1))).toEqual(utf8('the secret'));
   for (const delivery of deliveries)
     expect(await site.look(delivery)).toEqual({ status: 'CONFIRMED', steps: 'PENDING DELIVERED CONFIRMED', error: '' });
-  expect(await site.settled(clients[0]!.request(backup))).toEqual({ code: 'WRONG_STATE' });
+  await expect(site.settled(clients[0]!.request(backup))).rejects.toMatchObject({ code: 'WRONG_STATE' });
   expect(await site.ask('delivery.repair', { check: true })).toEqual({ found: [] });
 });
 
@@ -75,12 +75,12 @@ test('an unconfirmed delivery times out, and a new request retries it up to five
   await site.settled(tables.write(() => tables.change("UPDATE delivery SET due_at = 1 WHERE status = 'DELIVERED'")));
   await site.cluster.clock.advance(61_000);
   expect(await site.look(delivery)).toMatchObject({ status: 'FAILED', error: 'not confirmed within 5 minutes' });
-  expect(await site.settled(clients[0]!.request(backup))).toEqual({ code: 'WRONG_STATE' });
+  await expect(site.settled(clients[0]!.request(backup))).rejects.toMatchObject({ code: 'WRONG_STATE' });
   expect(await site.ask('delivery.retry', { delivery_id: delivery })).toMatchObject({
     status: 'PENDING',
     retry_count: 6,
   });
-  expect(await site.ask('delivery.retry', { delivery_id: delivery })).toEqual({ code: 'WRONG_STATE' });
+  await expect(site.ask('delivery.retry', { delivery_id: delivery })).rejects.toMatchObject({ code: 'WRONG_STATE' });
   await site.settled(clients[0]!.receive(backup, () => undefined));
   expect((await site.look(delivery)).steps).toMatch(
     /^PENDING DELIVERED FAILED PENDING .* PENDING DELIVERED CONFIRMED$/,
@@ -114,10 +114,10 @@ test('a holder with a self-generated key learns its name from the server and can
   const received = await site.settled(site.client(own).receive(backup, () => undefined));
   expect(await site.look(deliveries[0]!)).toMatchObject({ status: 'CONFIRMED' });
   expect(await site.settled(site.client(own).prove(received.share))).toBe(deliveries[0]);
-  const answer = await site.settled(site.client(keys[1]!).prove({ ...received.share, bytes: new Uint8Array(1) }));
-  expect(answer).toMatchObject({ code: 'PROOF_INVALID' });
+  const answer = site.settled(site.client(keys[1]!).prove({ ...received.share, bytes: new Uint8Array(1) }));
+  await expect(answer).rejects.toMatchObject({ code: 'PROOF_INVALID' });
   const stranger = site.client({ ...own, secret: site.keyOf('x').secret });
-  expect(await site.settled(stranger.request(backup))).toMatchObject({ code: 'CLIENT_UNKNOWN' });
+  await expect(site.settled(stranger.request(backup))).rejects.toMatchObject({ code: 'CLIENT_UNKNOWN' });
 });
 
 test('a saved reply can be decrypted later without the server', async () => {
@@ -129,7 +129,9 @@ test('a saved reply can be decrypted later without the server', async () => {
     answers.push(await transport.request(...asked));
     throw new ShareError('share', 'kept for later');
   };
-  await site.settled(site.client(keys[0]!, { transport: { ...transport, request } }).request(backup));
+  await expect(
+    site.settled(site.client(keys[0]!, { transport: { ...transport, request } }).request(backup)),
+  ).rejects.toThrow('kept for later');
   const received = clients[0]!.open(backup, answers[0]!);
   await site.settled(clients[0]!.confirm(received));
   expect(received.share).toMatchObject({ index: 1, backupId: backup });
@@ -143,7 +145,7 @@ test('a holder that cannot store its share reports the failure and receives it o
   const full = clients[0]!.receive(backup, () => {
     throw diskError();
   });
-  expect(await site.settled(full)).toEqual({ code: 'ENOSPC' });
+  await expect(site.settled(full)).rejects.toMatchObject({ code: 'ENOSPC' });
   expect(await site.look(deliveries[0]!)).toMatchObject({ status: 'FAILED', error: 'the client could not store it' });
   await site.settled(clients[0]!.receive(backup, () => undefined));
   expect(await site.look(deliveries[0]!)).toMatchObject({ status: 'CONFIRMED' });
@@ -161,12 +163,12 @@ test('a lost key can be replaced, and the server cannot reseal shares for the ne
   const { backup, clients } = await site.holders(['alice', 'bob']);
   await site.settled(clients[0]!.request(backup));
   const key = site.keyOf('alice');
-  expect(await site.register(key)).toEqual({ code: 'CLIENT_EXISTS' });
+  await expect(site.register(key)).rejects.toMatchObject({ code: 'CLIENT_EXISTS' });
   const approval = await site.approval(key);
-  expect(await site.register(key, { approval })).toEqual({ code: 'CLIENT_EXISTS' });
+  await expect(site.register(key, { approval })).rejects.toMatchObject({ code: 'CLIENT_EXISTS' });
   expect(await site.register(key, { approval, replace: true })).toEqual({ client_id: 'alice' });
-  expect(await site.settled(clients[0]!.request(backup))).toEqual({ code: 'KEY_MISMATCH' });
-  expect(await site.settled(site.client(key).request(backup))).toEqual({ code: 'WRONG_STATE' });
+  await expect(site.settled(clients[0]!.request(backup))).rejects.toMatchObject({ code: 'KEY_MISMATCH' });
+  await expect(site.settled(site.client(key).request(backup))).rejects.toMatchObject({ code: 'WRONG_STATE' });
 });
 
 test("only an administrator can replace a holder's key, and each signature is valid once", async () => {
@@ -177,16 +179,18 @@ test("only an administrator can replace a holder's key, and each signature is va
   const { nodes, system } = site.cluster.material;
   const replace = true;
   const refused = { code: 'APPROVAL_NEEDED' };
-  expect(await site.register(stolen, { replace })).toEqual(refused);
+  await expect(site.register(stolen, { replace })).rejects.toMatchObject(refused);
   for (const stranger of [nodes[0]!.member.seed, system.seed])
-    expect(await site.register(stolen, { replace, approval: await site.approval(stolen, stranger) })).toEqual(refused);
+    await expect(
+      site.register(stolen, { replace, approval: await site.approval(stolen, stranger) }),
+    ).rejects.toMatchObject(refused);
   const approval = await site.approval(stolen);
-  expect(await site.register(next, { replace, approval })).toEqual(refused);
-  expect(await site.register({ ...stolen, clientId: 'bob' }, { replace, approval })).toEqual(refused);
+  await expect(site.register(next, { replace, approval })).rejects.toMatchObject(refused);
+  await expect(site.register({ ...stolen, clientId: 'bob' }, { replace, approval })).rejects.toMatchObject(refused);
   for (const key of [stolen, first])
     expect(await site.register(key, { replace, approval: await site.approval(key) })).toEqual({ client_id: 'alice' });
-  expect(await site.register(stolen, { replace, approval })).toEqual(refused);
-  expect(await site.settled(site.client(stolen).request(backup))).toEqual({ code: 'KEY_MISMATCH' });
+  await expect(site.register(stolen, { replace, approval })).rejects.toMatchObject(refused);
+  await expect(site.settled(site.client(stolen).request(backup))).rejects.toMatchObject({ code: 'KEY_MISMATCH' });
   expect(await site.settled(site.client(first).request(backup))).toHaveProperty('share.index', 1);
 });
 
@@ -195,11 +199,11 @@ test('an administrator does not share with a name that an operator registered, a
   const [taken, alice, bob] = [site.keyOf('alice'), site.keyOf('alice'), site.keyOf('bob')];
   await site.register(taken);
   await site.register(bob, { approval: await site.approval(bob) });
-  expect(await site.share('x', 2, ['alice', 'bob'], true)).toEqual({ code: 'APPROVAL_NEEDED' });
+  await expect(site.share('x', 2, ['alice', 'bob'], true)).rejects.toMatchObject({ code: 'APPROVAL_NEEDED' });
   expect(await site.register(alice, { approval: await site.approval(alice) })).toEqual({ client_id: 'alice' });
   const { backup_id: backup, unapproved } = await site.share('x', 2, ['alice', 'bob'], true);
   expect(unapproved).toBeUndefined();
-  expect(await site.settled(site.client(taken).request(backup))).toEqual({ code: 'KEY_MISMATCH' });
+  await expect(site.settled(site.client(taken).request(backup))).rejects.toMatchObject({ code: 'KEY_MISMATCH' });
   expect(await site.settled(site.client(alice).request(backup))).toHaveProperty('share.index', 1);
 });
 
@@ -208,7 +212,7 @@ test('operators can share among holders they registered, and an administrator ca
   const { keys } = await site.holders(['alice', 'bob']);
   expect(await site.share('x', 2, ['alice', 'bob'])).toHaveProperty('unapproved', ['alice', 'bob']);
   for (const key of keys) await site.register(key, { approval: await site.approval(key) });
-  expect(await site.share('x', 2, ['alice', 'bob'], true)).not.toHaveProperty('code');
+  expect(await site.share('x', 2, ['alice', 'bob'], true)).toHaveProperty('backup_id');
 });
 
 test("correcting the server's clock rejects no valid request and accepts no replay", () => {
@@ -239,7 +243,7 @@ test('a client trusts only a server that a validator vouches for, and only the r
   const { backup, keys } = await site.holders(['alice', 'bob']);
   const [key] = keys as [(typeof keys)[0]];
   const untrusting = site.client({ ...key, validators: [site.cluster.material.system.publicKey] });
-  expect(await site.settled(untrusting.request(backup))).toEqual({ code: 'SERVER_UNTRUSTED' });
+  await expect(site.settled(untrusting.request(backup))).rejects.toMatchObject({ code: 'SERVER_UNTRUSTED' });
   const bus = site.cluster.connect('operator', 'operator');
   const ask = async (asked: ShareRequest) => (await bus.ask(site.server.name, 'delivery.request', asked)) as ShareReply;
   let kept: ShareReply | undefined;
@@ -251,7 +255,7 @@ test('a client trusts only a server that a validator vouches for, and only the r
   const transport = { request, requestBatch: none, confirm: none, status: none, close: async () => {} };
   const client = site.client(key, { transport });
   expect(await site.settled(client.request(backup))).toHaveProperty('share.index', 1);
-  expect(await site.settled(client.request(backup))).toEqual({ code: 'SERVER_UNTRUSTED' });
+  await expect(site.settled(client.request(backup))).rejects.toMatchObject({ code: 'SERVER_UNTRUSTED' });
   let longer = 0;
   const prolonged = async (asked: ShareRequest): Promise<ShareReply> => {
     const reply = await ask(asked);
@@ -260,7 +264,7 @@ test('a client trusts only a server that a validator vouches for, and only the r
   const other = site.client(key, { transport: { ...transport, request: prolonged } });
   expect(await site.settled(other.request(backup))).toHaveProperty('share.index', 1);
   longer = 1;
-  expect(await site.settled(other.request(backup))).toEqual({ code: 'SERVER_UNTRUSTED' });
+  await expect(site.settled(other.request(backup))).rejects.toMatchObject({ code: 'SERVER_UNTRUSTED' });
 });
 
 test('a draining server accepts confirmations but sends no shares, and works again after a key rotation', async () => {
@@ -272,7 +276,7 @@ test('a draining server accepts confirmations but sends no shares, and works aga
   await send('operator.drain');
   await site.settled(clients[0]!.confirm(received));
   const noRetries = site.client({ ...site.keyOf('bob') }, { totalMs: 0 });
-  expect(await site.settled(noRetries.request(backup))).toEqual({ code: 'DELIVERY_AWAY' });
+  await expect(site.settled(noRetries.request(backup))).rejects.toMatchObject({ code: 'DELIVERY_AWAY' });
   await send('operator.resume');
   await send('operator.rotate');
   expect(await site.settled(clients[1]!.request(backup))).toHaveProperty('share.index', 2);
@@ -285,7 +289,7 @@ test('holders can prove again that they have their shares, and overdue proofs ar
   for (const client of clients.slice(0, 2)) await site.settled(client.receive(backup, (share) => shares.push(share)));
   expect(await site.ask('delivery.verify', { backup_id: backup })).toEqual({ asked: 2, waiting: 1 });
   await site.settled(clients[0]!.prove(shares[0]!));
-  expect(await site.settled(clients[1]!.prove(shares[0]!))).toEqual({ code: 'WRONG_STATE' });
+  await expect(site.settled(clients[1]!.prove(shares[0]!))).rejects.toMatchObject({ code: 'WRONG_STATE' });
   const overdueProofs = async () => {
     const { deliveries, overdue } = await site.ask('delivery.list', { overdue: true });
     return [overdue, ...deliveries.map(({ client_id }) => client_id)];
@@ -314,16 +318,16 @@ test('a removed client gets no more shares, and only an administrator can reuse 
   const { backup, clients } = await site.holders(['alice', 'bob']);
   await site.register(site.keyOf('carol'));
   await site.settled(clients[1]!.receive(backup, () => undefined));
-  expect(await site.ask('delivery.remove', { client_id: 'mallory' })).toEqual({ code: 'CLIENT_UNKNOWN' });
+  await expect(site.ask('delivery.remove', { client_id: 'mallory' })).rejects.toMatchObject({ code: 'CLIENT_UNKNOWN' });
   const removed = { client_id: 'alice', held: [], waiting: [backup] };
   for (let time = 0; time < 2; time++)
     expect(await site.ask('delivery.remove', { client_id: 'alice' })).toEqual(removed);
   expect(await site.ask('delivery.remove', { client_id: 'bob' })).toMatchObject({ held: [backup], waiting: [] });
-  expect(await site.settled(clients[0]!.request(backup))).toEqual({ code: 'CLIENT_UNKNOWN' });
-  expect(await site.share('x', 2, ['alice', 'bob'])).toEqual({ code: 'CLIENT_UNKNOWN' });
+  await expect(site.settled(clients[0]!.request(backup))).rejects.toMatchObject({ code: 'CLIENT_UNKNOWN' });
+  await expect(site.share('x', 2, ['alice', 'bob'])).rejects.toMatchObject({ code: 'CLIENT_UNKNOWN' });
   const key = site.keyOf('alice');
-  expect(await site.register(key)).toEqual({ code: 'CLIENT_EXISTS' });
-  expect(await site.register(key, { replace: true })).toEqual({ code: 'APPROVAL_NEEDED' });
+  await expect(site.register(key)).rejects.toMatchObject({ code: 'CLIENT_EXISTS' });
+  await expect(site.register(key, { replace: true })).rejects.toMatchObject({ code: 'APPROVAL_NEEDED' });
   expect(await site.register(key, { replace: true, approval: await site.approval(key) })).toEqual({
     client_id: 'alice',
   });
@@ -334,10 +338,10 @@ test('a removed client gets no more shares, and only an administrator can reuse 
 test('an invalid request to share a secret is rejected with the reason', async () => {
   const site = await DeliveryCluster.start();
   await site.holders(['alice', 'bob']);
-  expect(await site.share('x', 3, ['alice', 'bob'])).toEqual({ code: 'SHARE_INVALID' });
-  expect(await site.share('x', 2, ['alice', 'alice'])).toEqual({ code: 'SHARE_INVALID' });
-  expect(await site.share('x', 2, ['alice', 'mallory'])).toEqual({ code: 'CLIENT_UNKNOWN' });
-  expect(await site.share('', 2, ['alice', 'bob'])).toEqual({ code: 'SHARE_INVALID' });
+  await expect(site.share('x', 3, ['alice', 'bob'])).rejects.toMatchObject({ code: 'SHARE_INVALID' });
+  await expect(site.share('x', 2, ['alice', 'alice'])).rejects.toMatchObject({ code: 'SHARE_INVALID' });
+  await expect(site.share('x', 2, ['alice', 'mallory'])).rejects.toMatchObject({ code: 'CLIENT_UNKNOWN' });
+  await expect(site.share('', 2, ['alice', 'bob'])).rejects.toMatchObject({ code: 'SHARE_INVALID' });
 });
 
 test('repair finds and fixes inconsistencies in the tables', async () => {

@@ -208,7 +208,7 @@ test('resharing with the available holders survives a crash and then retires the
   expect(await contribute('bob')).toEqual({ taken: 2, needed: 2 });
   const { next_backup_id: next, ...rest } = await progress();
   expect(rest).toMatchObject({ state: 'delivering', taken: ['alice', 'bob'], refused: [] });
-  expect(await contribute('carol')).toEqual({ code: 'WRONG_STATE' });
+  await expect(contribute('carol')).rejects.toMatchObject({ code: 'WRONG_STATE' });
   const shares = [await receive('dave', next!), await receive('erin', next!)];
   expect(await combineShares(shares)).toEqual(secret);
   // The old shares stay valid until every new holder has confirmed.
@@ -216,9 +216,11 @@ test('resharing with the available holders survives a crash and then retires the
   expect(await cluster.settled(clientOf('carol').prove(held.get('carol')!))).toMatch(/^[0-9a-f]{32}$/);
   shares.push(await receive('alice', next!));
   expect(await progress()).toEqual({ backup_id: backup, state: 'replaced', next_backup_id: next });
-  expect(await cluster.settled(clientOf('carol').prove(held.get('carol')!))).toEqual({ code: 'WRONG_STATE' });
+  await expect(cluster.settled(clientOf('carol').prove(held.get('carol')!))).rejects.toMatchObject({
+    code: 'WRONG_STATE',
+  });
   expect(await cluster.settled(clientOf('dave').prove(shares[0]!))).toMatch(/^[0-9a-f]{32}$/);
-  expect(await begin(['bob', 'carol'])).toEqual({ code: 'WRONG_STATE' });
+  await expect(begin(['bob', 'carol'])).rejects.toMatchObject({ code: 'WRONG_STATE' });
   expect(await cluster.ask('delivery.repair', { check: true })).toEqual({ found: [] });
 });
 
@@ -244,11 +246,11 @@ test("a contribution that does not match the holder's share is rejected and repo
   const transport = cluster.transport();
   const forger = cluster.client(carol, { transport: { ...transport, contribute: forge } });
   const forged = () => cluster.settled(forger.contribute(held.get('carol')!, () => true));
-  expect(await forged()).toEqual({ code: 'PROOF_INVALID' });
+  await expect(forged()).rejects.toMatchObject({ code: 'PROOF_INVALID' });
   // The first point is correct, and the second is not on the curve.
   const [[dealt]] = cluster.tablesOf(cluster.server.name).rows('SELECT points FROM dealing') as [[Uint8Array]];
   points = concatBytes(commitmentAt(dealt, 3), new Uint8Array(33));
-  expect(await forged()).toEqual({ code: 'PROOF_INVALID' });
+  await expect(forged()).rejects.toMatchObject({ code: 'PROOF_INVALID' });
   await contribute('alice');
   expect(await progress()).toMatchObject({ state: 'splitting', taken: ['alice'], refused: ['carol'] });
   expect(await contribute('carol')).toEqual({ taken: 2, needed: 2 });
@@ -260,7 +262,7 @@ test("a contribution that does not match the holder's share is rejected and repo
 test('a holder does not contribute to a holder set that is unsigned, expired or from another cluster', async () => {
   const { backup, clientOf, cluster, contribute, held } = await site('dave', 'erin');
   await cluster.ask('delivery.reshare', { backup_id: backup, threshold: 2, to: ['dave', 'erin'] });
-  expect(await contribute('alice')).toEqual({ code: 'APPROVAL_NEEDED' });
+  await expect(contribute('alice')).rejects.toMatchObject({ code: 'APPROVAL_NEEDED' });
   // An administrator signs a resharing that an older version started.
   await cluster.settled(cluster.dealer().reshare(backup, 2, ['dave', 'erin']));
   const { clock } = cluster.cluster;
@@ -278,7 +280,7 @@ test('a holder does not contribute to a holder set that is unsigned, expired or 
     ],
     ['SYSTEM_KEY_UNKNOWN', cluster.client({ ...earlier, ...secret, clientId: 'alice' })],
   ] as const)
-    expect(await cluster.settled(client.contribute(held.get('alice')!, agree))).toEqual({ code });
+    await expect(cluster.settled(client.contribute(held.get('alice')!, agree))).rejects.toMatchObject({ code });
   expect(await cluster.settled(clientOf('alice').contribute(held.get('alice')!, () => true))).toMatchObject({
     taken: 1,
   });
@@ -288,14 +290,14 @@ test('only one resharing runs at a time, and cancelling it keeps the old shares 
   const { backup, begin, clientOf, cluster, contribute, look: progress, receive } = await site('dave', 'erin');
   await begin(['dave', 'erin']);
   expect(await begin(['dave', 'erin'])).toMatchObject({ state: 'splitting' });
-  expect(await begin(['alice', 'dave'])).toEqual({ code: 'WRONG_STATE' });
+  await expect(begin(['alice', 'dave'])).rejects.toMatchObject({ code: 'WRONG_STATE' });
   await contribute('alice');
   await contribute('bob');
   const { next_backup_id: given } = await progress();
   await receive('dave', given!);
   const cancelled = await cluster.ask('delivery.reshare', { backup_id: backup, cancel: true });
   expect(cancelled).toEqual({ backup_id: backup, state: 'cancelled', next_backup_id: given });
-  expect(await cluster.settled(clientOf('erin').request(given!))).toEqual({ code: 'WRONG_STATE' });
+  await expect(cluster.settled(clientOf('erin').request(given!))).rejects.toMatchObject({ code: 'WRONG_STATE' });
   await begin(['alice', 'dave']);
   await contribute('bob');
   await contribute('carol');
@@ -307,12 +309,12 @@ test('only one resharing runs at a time, and cancelling it keeps the old shares 
 test('resharing requires signed holder keys and a backup in the current format', async () => {
   const { backup, begin, cluster } = await site();
   await cluster.register(cluster.keyOf('mallory'));
-  expect(await begin(['alice', 'mallory'])).toEqual({ code: 'APPROVAL_NEEDED' });
-  expect(await begin(['alice', 'bob'], 3)).toEqual({ code: 'SHARE_INVALID' });
+  await expect(begin(['alice', 'mallory'])).rejects.toMatchObject({ code: 'APPROVAL_NEEDED' });
+  await expect(begin(['alice', 'bob'], 3)).rejects.toMatchObject({ code: 'SHARE_INVALID' });
   const tables = cluster.tablesOf(cluster.server.name);
   await cluster.settled(
     tables.write(() => tables.change('DELETE FROM dealing') + tables.change('DELETE FROM manifest')),
   );
-  expect(await begin(['alice', 'bob'])).toEqual({ code: 'WRONG_STATE' });
-  expect(await cluster.ask('delivery.reshare', { backup_id: backup })).toEqual({ code: 'WRONG_STATE' });
+  await expect(begin(['alice', 'bob'])).rejects.toMatchObject({ code: 'WRONG_STATE' });
+  await expect(cluster.ask('delivery.reshare', { backup_id: backup })).rejects.toMatchObject({ code: 'WRONG_STATE' });
 });

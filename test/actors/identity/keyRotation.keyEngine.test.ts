@@ -93,6 +93,6 @@ test('a raw feature vector is quantised with alpha, and an invalid one is reject
     );
   const vector = Array.from({ length: 64 }, (_, at) => Math.sin(at));
   expect(await derive(vector)).toMatchObject({ channel: 'request', counter: 0 });
-  expect(await derive(vector.slice(1))).toEqual({ code: 'FEATURE_VECTOR_INVALID' });
-  expect(await derive(['1'])).toEqual({ code: 'BAD_REQUEST' });
+  await expect(derive(vector.slice(1))).rejects.toMatchObject({ code: 'FEATURE_VECTOR_INVALID' });
+  await expect(derive(['1'])).rejects.toMatchObject({ code: 'BAD_REQUEST' });
 });

@@ -25,12 +25,12 @@ const enrol = (cluster: SimulatedCluster, validators: readonly string[], kexKey 
     Promise.all(validators.map((name) => cluster.ask(name, 'keys.enrol', { devices: [{ deviceMac: mac, kexKey }] }))),
   );
 
-/** Requests the device's keys from `node` as another validator would. An error is returned as its code. */
+/** Requests the device's keys from `node` as another validator would. */
 const keysBy = async (cluster: SimulatedCluster, node: string, mac = deviceMac) => {
   const from = node === 'validator-1' ? 'validator-2' : 'validator-1';
   const asked = cluster.ask(node, 'keys.derive', { deviceMac: mac, epoch: cluster.epochNow('device-1') }, from);
-  const { code, validator, digest } = await settled<KeyMaterialReply & { code?: string }>(cluster, asked);
-  return code ?? { validator, digest };
+  const { validator, digest } = await settled<KeyMaterialReply>(cluster, asked);
+  return { validator, digest };
 };
 
 const restart = async (cluster: SimulatedCluster, name: string, hasNewDisk = true): Promise<void> => {
@@ -51,7 +51,7 @@ test('a validator with a new disk copies the fleet from the others, and then wor
   cluster.crash('validator-2');
   await cluster.clock.advance(10_000);
   expect(await keysBy(cluster, 'validator-3')).toEqual(own('validator-3'));
-  expect(await keysBy(cluster, 'validator-3', '060000000002')).toBe('DEVICE_UNKNOWN');
+  await expect(keysBy(cluster, 'validator-3', '060000000002')).rejects.toMatchObject({ code: 'DEVICE_UNKNOWN' });
 });
 
 test("a validator that was down adopts the key that replaced a device's old one", async () => {
@@ -87,10 +87,10 @@ test('a validator that cannot copy the fleet forwards requests to those that kno
   await restart(cluster, 'validator-3');
   expect(await keysBy(cluster, 'validator-3')).toEqual(own('validator-1'));
   expect(await keysBy(cluster, 'any')).not.toBe('DEVICE_UNKNOWN');
-  expect(await keysBy(cluster, 'validator-3', '060000000002')).toBe('DEVICE_UNKNOWN');
+  await expect(keysBy(cluster, 'validator-3', '060000000002')).rejects.toMatchObject({ code: 'DEVICE_UNKNOWN' });
   cluster.crash('validator-1');
   await cluster.clock.advance(5_000);
-  expect(await keysBy(cluster, 'validator-3')).toBe('FLEET_AWAY');
+  await expect(keysBy(cluster, 'validator-3')).rejects.toMatchObject({ code: 'FLEET_AWAY' });
 });
 
 test('devices enrolled by version 0.1 are replicated too', async () => {

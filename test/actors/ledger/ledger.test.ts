@@ -83,7 +83,7 @@ test('an operator can stop and start the sync, and a missing block is reported',
   await ask(cluster, 'validator-1', 'ledger.start', {});
   await cluster.clock.advance(1_000);
   expect(await status(cluster, 'validator-1')).toMatchObject({ state: 'inStep', votes: true });
-  expect(await show(cluster, 'validator-1', 7)).toEqual({ code: 'BLOCK_NOT_FOUND' });
+  await expect(show(cluster, 'validator-1', 7)).rejects.toMatchObject({ code: 'BLOCK_NOT_FOUND' });
 });
 
 test.each([

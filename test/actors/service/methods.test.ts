@@ -67,7 +67,7 @@ describe('the service of a node', () => {
         const wanted = { deviceMac, epoch, featureVector, nonce: `0${epoch}`.repeat(16) };
         keys.add((await settled(cluster, end.generate_or_get_key_material(wanted))).featureKey);
         const short = end.generate_or_get_key_material({ ...wanted, featureVector: [1, 2, 3] });
-        expect(await settled(cluster, short)).toEqual({ code: 'FEATURE_VECTOR_INVALID' });
+        await expect(settled(cluster, short)).rejects.toMatchObject({ code: 'FEATURE_VECTOR_INVALID' });
       }
       expect(keys.size, `epoch ${epoch}`).toBe(1);
     }

@@ -73,7 +73,7 @@ describe('a revoked token', () => {
   test('cannot be recorded before the epoch is known', async () => {
     const cluster = await SimulatedCluster.create({ seed: 1, preset: 'lab', devices: 0 });
     cluster.start(first);
-    expect(await revoke(cluster, first, idOf(1))).toEqual({ code: 'NOT_SYNCHRONIZED' });
+    await expect(revoke(cluster, first, idOf(1))).rejects.toMatchObject({ code: 'NOT_SYNCHRONIZED' });
   });
 });
 
@@ -103,7 +103,7 @@ test('at the revocation limit, validators reject further revocations but still v
   const many = Array.from({ length: revocationsMax }, (_, n) => ({ matId: fromHex(idOf(n)), epoch }));
   for (const node of [first, second]) revocationsOf(cluster, node).merge(many, epoch);
   await cluster.clock.advance(2 * cluster.parameters.gossipIntervalMs);
-  expect(await revoke(cluster, first, idOf(revocationsMax))).toEqual({ code: 'REVOCATIONS_FULL' });
+  await expect(revoke(cluster, first, idOf(revocationsMax))).rejects.toMatchObject({ code: 'REVOCATIONS_FULL' });
   expect(await revoke(cluster, first, idOf(0))).toEqual({ revoked: false, already: true });
   const { token } = await grant(cluster, first);
   expect(await verdict(cluster, second, token)).toBe('ok');
@@ -149,7 +149,7 @@ describe('issued tokens', () => {
     const { devicePseudonym, matId } = granted.mat;
     expect(await by({ devicePseudonym })).toEqual({ revoked: true, matIds: [matId] });
     expect(lines.flatMap((line) => line?.matId ?? []).toSorted()).toEqual([...ids, matId].toSorted());
-    expect(await by({ devicePseudonym, matId })).toEqual({ code: 'BAD_REQUEST' });
+    await expect(by({ devicePseudonym, matId })).rejects.toMatchObject({ code: 'BAD_REQUEST' });
   });
 
   test('spread soon after a partition heals, even if they need several replies', async () => {

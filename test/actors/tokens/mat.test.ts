@@ -61,9 +61,13 @@ describe('a device', () => {
     const keys = keysOf(epoch);
     giveKeys(keys, cluster.world(first));
     const claim = claimOf(keys);
-    expect(await askAsDevice(cluster, { ...claim, proof: '00'.repeat(32) })).toEqual({ code: 'BAD_PROOF' });
-    expect(await askAsDevice(cluster, claimOf(keysOf(epoch, 8)))).toEqual({ code: 'UNKNOWN_PSEUDONYM' });
-    expect(await askAsDevice(cluster, { ...claim, epoch: epoch + 2 })).toEqual({ code: 'EPOCH_NOT_TOLERATED' });
+    await expect(askAsDevice(cluster, { ...claim, proof: '00'.repeat(32) })).rejects.toMatchObject({
+      code: 'BAD_PROOF',
+    });
+    await expect(askAsDevice(cluster, claimOf(keysOf(epoch, 8)))).rejects.toMatchObject({ code: 'UNKNOWN_PSEUDONYM' });
+    await expect(askAsDevice(cluster, { ...claim, epoch: epoch + 2 })).rejects.toMatchObject({
+      code: 'EPOCH_NOT_TOLERATED',
+    });
   });
 
   test('gets a token from a validator that has to fetch its keys from another', async () => {
@@ -142,7 +146,7 @@ describe('validators with threshold signing', () => {
     const keys = keysOf(cluster.epochNow(first));
     giveKeys(keys, cluster.world(first));
     // No other validator has the keys or can fetch them.
-    expect(await askAsDevice(cluster, claimOf(keys))).toEqual({ code: 'MAT_NOT_SIGNED' });
+    await expect(askAsDevice(cluster, claimOf(keys))).rejects.toMatchObject({ code: 'MAT_NOT_SIGNED' });
     giveKeys(keys, cluster.world(third));
     expect((await askAsDevice(cluster, claimOf(keys))).mat.issuers).toEqual([first, third]);
   });
@@ -188,7 +192,7 @@ describe('validators with threshold signing', () => {
     const cluster = await running({ validators: 3 });
     cluster.crash(second);
     cluster.crash(third);
-    expect(await grant(cluster, first)).toEqual({ code: 'MAT_NOT_SIGNED' });
+    await expect(grant(cluster, first)).rejects.toMatchObject({ code: 'MAT_NOT_SIGNED' });
   });
 
   test('sign again after their prepared nonces were lost', async () => {

@@ -8,9 +8,8 @@ import { matProof, pseudonymOf } from '../../../protocol/identity/featureKeys.ts
 import type { MatReason } from '../../../protocol/tokens/mats.ts';
 import type { MatReply } from '../../../protocol/tokens/verbs.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
-import { createClock } from '../../../runtime/clock/clock.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import { SimulatedCluster, type SimulationOptions } from '../../../simulation/cluster.ts';
+import { watchThreadPool } from '../threadPool.ts';
 
 /** Starts a cluster and runs it, by default until it has a leader and all nodes are synchronised. */
 export const running = async (options: Partial<SimulationOptions> = {}, forMs = 20_000): Promise<SimulatedCluster> => {
@@ -24,33 +23,31 @@ export const running = async (options: Partial<SimulationOptions> = {}, forMs = 
 const withinMs = 8_000;
 const stepMs = 10;
 
-/** During this span of virtual time, real time also passes so that a busy disk can catch up. */
-const disk = { fromMs: 1_000, toMs: 3_000 };
-const realClock = createClock();
-
 /**
- * Advances time until `work` settles. An error is returned as `{code}`.
- * @param hasDisk whether the work waits for a real disk, which virtual time must not outrun
+ * Advances virtual time until `work` settles, and returns its result. Virtual time waits for disk access and
+ * asynchronous cryptography, so that a busy machine cannot cause a timeout.
+ * @throws the error of `work`, or an error if it does not settle in time
  */
 export const settled = async <T>(
-  { clock }: SimulatedCluster,
+  { clock }: Pick<SimulatedCluster, 'clock'>,
   work: Promise<T> | Promise<unknown>,
-  hasDisk = false,
 ): Promise<T> => {
-  let answer: unknown;
-  void work.then(
-    (reply) => {
-      answer = reply;
-    },
-    (error: { readonly code: string }) => {
-      answer = { code: error.code };
-    },
-  );
-  for (let waitedMs = 0; answer === undefined && waitedMs < withinMs; waitedMs += stepMs) {
-    await clock.advance(stepMs);
-    if (hasDisk && waitedMs >= disk.fromMs && waitedMs < disk.toMs) await delay(realClock, 1);
+  let isSettled = false;
+  const markSettled = (): void => {
+    isSettled = true;
+  };
+  work.then(markSettled, markSettled);
+  const threadPool = watchThreadPool();
+  try {
+    for (let waitedMs = 0; !isSettled && waitedMs < withinMs; waitedMs += stepMs) {
+      await clock.advance(stepMs);
+      await threadPool.idle();
+    }
+  } finally {
+    threadPool.stop();
   }
-  return answer as T;
+  if (!isSettled) throw new Error(`the work did not settle within ${withinMs} ms of virtual time`);
+  return work as Promise<T>;
 };
 
 export const ask = <T>(cluster: SimulatedCluster, node: string, verb: Verb, payload: object): Promise<T> =>

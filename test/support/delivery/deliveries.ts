@@ -63,13 +63,13 @@ export class DeliveryCluster {
     return this.#openTables(node)(deliveryTablesName, deliverySchema);
   }
 
-  /** Advances time until `work` settles. An error is returned as `{code}`. */
+  /** Advances time until `work` settles, and throws if it fails or times out. */
   settled<T>(work: Promise<T>): Promise<T> {
-    return settled(this.cluster, work, true);
+    return settled(this.cluster, work);
   }
 
   ask<V extends Verb>(verb: V, asked: VerbRequest<V>): Promise<VerbReply<V>> {
-    return settled<VerbReply<V>>(this.cluster, this.cluster.ask(this.server.name, verb, asked as object), true);
+    return settled<VerbReply<V>>(this.cluster, this.cluster.ask(this.server.name, verb, asked as object));
   }
 
   keyOf(clientId: string): DeliveryKey {
