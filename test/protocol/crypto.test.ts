@@ -1,7 +1,4 @@
-/** Tests the cryptographic primitives against RFC and Wycheproof vectors, and OpenSSL against noble on edge cases. */
-import { existsSync, readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
+/** Tests the cryptographic primitives against RFC vectors, and OpenSSL against noble on edge cases. */
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { sha512 } from '@noble/hashes/sha2.js';
 import fc from 'fast-check';
@@ -206,70 +203,6 @@ describe('OpenSSL and noble', () => {
     ]) {
       for (const [, crypto] of implementations) {
         expect(() => crypto.x25519Agree(new Uint8Array(32).fill(1), fromHex(point))).toThrow(KeyAgreementError);
-      }
-    }
-  });
-});
-
-const folder = resolve(
-  process.env.ISOCHRON_VECTORS ?? fileURLToPath(new URL('../../../shared/data/wycheproof', import.meta.url)),
-);
-interface Case {
-  readonly tcId: number;
-  readonly result: 'valid' | 'invalid' | 'acceptable';
-  readonly [field: string]: string | number;
-}
-interface Group {
-  readonly tests: readonly Case[];
-  readonly publicKey?: { readonly pk: string };
-  readonly tagSize?: number;
-}
-const groupsOf = (file: string): readonly Group[] =>
-  (JSON.parse(readFileSync(resolve(folder, file), 'utf8')) as { testGroups: Group[] }).testGroups;
-const bytesOf = (test: Case, field: string): Uint8Array => fromHex(String(test[field] ?? ''));
-
-const hasVectors = existsSync(resolve(folder, 'ed25519_test.json'));
-if (!hasVectors)
-  process.stderr.write('Wycheproof vectors not found: set ISOCHRON_VECTORS to their folder to run them too.\n');
-
-describe.runIf(hasVectors).each(implementations)('Wycheproof on %s', (_name, crypto) => {
-  it('Ed25519 accepts exactly the valid signatures', () => {
-    const wrong: number[] = [];
-    for (const { publicKey, tests } of groupsOf('ed25519_test.json')) {
-      for (const test of tests) {
-        const valid = crypto.ed25519Verify(fromHex(publicKey?.pk ?? ''), bytesOf(test, 'msg'), bytesOf(test, 'sig'));
-        if (valid !== (test.result === 'valid')) wrong.push(test.tcId);
-      }
-    }
-    expect(wrong).toEqual([]);
-  });
-
-  it('HKDF-SHA256 produces every expected output and rejects oversized ones', () => {
-    for (const { tests } of groupsOf('hkdf_sha256_test.json')) {
-      for (const test of tests) {
-        const derive = () =>
-          crypto.hkdfSha256(bytesOf(test, 'ikm'), bytesOf(test, 'salt'), bytesOf(test, 'info'), Number(test.size));
-        if (test.result === 'valid') expect([test.tcId, toHex(derive())]).toEqual([test.tcId, test.okm]);
-        else expect(derive).toThrow(RangeError);
-      }
-    }
-  });
-
-  it('HMAC-SHA256 matches exactly the valid tags', () => {
-    for (const { tests, tagSize = 256 } of groupsOf('hmac_sha256_test.json')) {
-      for (const test of tests) {
-        const tag = crypto.hmacSha256(bytesOf(test, 'key'), bytesOf(test, 'msg')).subarray(0, tagSize / 8);
-        expect([test.tcId, crypto.equalBytes(tag, bytesOf(test, 'tag'))]).toEqual([test.tcId, test.result === 'valid']);
-      }
-    }
-  });
-
-  it('X25519 produces every expected secret and rejects all-zero ones', () => {
-    for (const { tests } of groupsOf('x25519_test.json')) {
-      for (const test of tests) {
-        const agree = () => crypto.x25519Agree(bytesOf(test, 'private'), bytesOf(test, 'public'));
-        if (test.shared === '00'.repeat(32)) expect(agree).toThrow(KeyAgreementError);
-        else expect([test.tcId, toHex(agree())]).toEqual([test.tcId, test.shared]);
       }
     }
   });

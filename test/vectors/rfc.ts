@@ -1,5 +1,6 @@
-/** Test vectors as printed in the RFCs: Ed25519 (RFC 8032 §7.1) and X25519 (RFC 7748 §6.1). */
+/** Test vectors from the RFCs. Bytes are in hex. */
 
+/** Ed25519, RFC 8032 §7.1. */
 export const rfc8032 = [
   {
     name: 'TEST 1',
@@ -36,6 +37,7 @@ export const rfc8032 = [
   },
 ] as const;
 
+/** X25519 key agreement, RFC 7748 §6.1. */
 export const rfc7748 = {
   alice: '77076d0a7318a57d3c16c17251b26645df4c2f87ebc0992ab177fba51db92c2a',
   alicePublic: '8520f0098930a754748b7ddcb43ef75a0dbf3a0d26381af4eba4a98eaa9b4e6a',
@@ -54,4 +56,103 @@ export const rfc9180 = {
   aad: '436f756e742d30',
   text: '4265617574792069732074727574682c20747275746820626561757479',
   sealed: 'f938558b5d72f1a23810b4be2ab4f84331acc02fc97babc53a52ae8218a355a96d8770ac83d07bea87e13c512a',
+} as const;
+
+const ascending = (first: number, length: number): string =>
+  Buffer.from(Array.from({ length }, (_, i) => first + i)).toString('hex');
+const ascii = (text: string): string => Buffer.from(text).toString('hex');
+
+/** The X25519 function, RFC 7748 §5.2. The second point has its top bit set, which must be ignored. */
+export const rfc7748Products = [
+  {
+    scalar: 'a546e36bf0527c9d3b16154b82465edd62144c0ac1fc5a18506a2244ba449ac4',
+    point: 'e6db6867583030db3594c1a424b15f7c726624ec26b3353b10a903a6d0ab1c4c',
+    product: 'c3da55379de9c6908e94ea4df28d084f32eccf03491c71f754b4075577a28552',
+  },
+  {
+    scalar: '4b66e9d4d1b4673c5ad22691957d6af5c11b6421e0ea01d42ca4169e7918ba0d',
+    point: 'e5210f12786811d3f4b7959d0538ae2c31dbe7106fc03c3efc4cd549c715a493',
+    product: '95cbde9476e8907d7aade45cb4b873f88b595a68799fa152e6f8f7647aac7957',
+  },
+] as const;
+
+/** HMAC-SHA-256, RFC 4231 §4, without the truncated tag of §4.6. */
+export const rfc4231 = [
+  {
+    section: '4.2',
+    key: '0b'.repeat(20),
+    data: ascii('Hi There'),
+    tag: 'b0344c61d8db38535ca8afceaf0bf12b881dc200c9833da726e9376c2e32cff7',
+  },
+  {
+    section: '4.3',
+    key: ascii('Jefe'),
+    data: ascii('what do ya want for nothing?'),
+    tag: '5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843',
+  },
+  {
+    section: '4.4',
+    key: 'aa'.repeat(20),
+    data: 'dd'.repeat(50),
+    tag: '773ea91e36800e46854db8ebd09181a72959098b3ef8c122d9635514ced565fe',
+  },
+  {
+    section: '4.5',
+    key: ascending(1, 25),
+    data: 'cd'.repeat(50),
+    tag: '82558a389a443c0ea4cc819899f2083a85f0faa3e578f8077a2e3ff46729665b',
+  },
+  {
+    section: '4.7',
+    key: 'aa'.repeat(131),
+    data: ascii('Test Using Larger Than Block-Size Key - Hash Key First'),
+    tag: '60e431591ee0b67f0d8a26aacbf5b77f8e0bc6213728c5140546040f0ee37f54',
+  },
+  {
+    section: '4.8',
+    key: 'aa'.repeat(131),
+    data: ascii(
+      'This is a test using a larger than block-size key and a larger than block-size data. ' +
+        'The key needs to be hashed before being used by the HMAC algorithm.',
+    ),
+    tag: '9b09ffa71b942fcb27635fbcd5b0e944bfdc63644f0713938a7f51535c3a35e2',
+  },
+] as const;
+
+/** HKDF-SHA-256, RFC 5869, Appendix A. */
+export const rfc5869 = [
+  {
+    section: 'A.1',
+    ikm: '0b'.repeat(22),
+    salt: ascending(0, 13),
+    info: ascending(0xf0, 10),
+    okm: '3cb25f25faacd57a90434f64d0362f2a2d2d0a90cf1a5a4c5db02d56ecc4c5bf34007208d5b887185865',
+  },
+  {
+    section: 'A.2',
+    ikm: ascending(0, 80),
+    salt: ascending(0x60, 80),
+    info: ascending(0xb0, 80),
+    okm:
+      'b11e398dc80327a1c8e7f78c596a49344f012eda2d4efad8a050cc4c19afa97c' +
+      '59045a99cac7827271cb41c65e590e09da3275600c2f09b8367793a9aca3db71' +
+      'cc30c58179ec3e87c14c01d5c1f3434f1d87',
+  },
+  {
+    section: 'A.3',
+    ikm: '0b'.repeat(22),
+    salt: '',
+    info: '',
+    okm: '8da4e775a563c18f715f802a063c5a31b8a11f5c5ee1879ec3454e5f3c738d2d9d201395faa4b61a96c8',
+  },
+] as const;
+
+/** AES-256-GCM, RFC 7714 §16.2.1. */
+export const rfc7714 = {
+  key: ascending(0, 32),
+  nonce: '51753c6580c2726f20718414',
+  aad: '8040f17b8041f8d35501a0b2',
+  text: ascii('Gallia est omnis divisa in partes tres'),
+  sealed:
+    '32b1de78a822fe12ef9f78fa332e33aab18012389a58e2f3b50b2a0276ffae0f1ba63799b87b7aa3db36dfffd6b0f9bb7878d7a76c13',
 } as const;

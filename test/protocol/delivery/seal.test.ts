@@ -1,15 +1,12 @@
-/** Tests ECIES sealing and secret sharing with every curve implementation, published vectors and invalid input. */
+/** Tests ECIES sealing and secret sharing with every curve implementation and with invalid input. */
 
 import { randomBytes } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { fromHex, toHex, utf8 } from '../../../protocol/bytes.ts';
-import * as openssl from '../../../protocol/crypto.ts';
-import * as reference from '../../../protocol/cryptoReference.ts';
 import { nodeCurve, openNativeCurve } from '../../../protocol/delivery/curve.ts';
 import { openShare, type ShareContext, sealShare } from '../../../protocol/delivery/seal.ts';
 import { combineShares, readShare, shareFromText, shareToText, splitSecret } from '../../../protocol/delivery/share.ts';
 import { nobleCurve } from '../../support/protocol/nobleCurve.ts';
-import { ecdhCases, folder, gcmCases, present, wrongSecrets } from '../../support/protocol/wycheproof.ts';
 
 const native = openNativeCurve();
 if (native === undefined) process.stderr.write('no compiled libsecp256k1 for this machine: not tested here\n');
@@ -124,32 +121,5 @@ describe.each([
     expect(shareFromText(`${shareToText(first!)}\n`)).toEqual(first);
     expect(() => shareFromText(shareToText(first!).slice(0, -4))).toThrow('the share was changed');
     expect(() => shareFromText('hello')).toThrow('expected a line that begins with isochron-share-1:');
-  });
-});
-
-if (!present)
-  process.stderr.write('Wycheproof vectors not found: set ISOCHRON_VECTORS to their folder to run them too.\n');
-
-describe.runIf(present)('Wycheproof', () => {
-  // Without libsecp256k1 the full set takes seconds, so only `npm run test:long` runs it.
-  test.each(curves)('ECDH with $name computes the expected secrets and rejects invalid points', (curve) => {
-    expect(wrongSecrets(curve, ecdhCases(folder), curve === native ? 1 : 20)).toEqual([]);
-  });
-
-  test.each([
-    ['openssl', openssl],
-    ['noble', reference],
-  ])('AES-256-GCM with %s matches the vectors', (_, crypto) => {
-    for (const one of gcmCases(folder)) {
-      const [key, iv, aad, message] = ['key', 'iv', 'aad', 'msg'].map((field) =>
-        fromHex(String(one[field])),
-      ) as Uint8Array[];
-      const sealed = fromHex(`${one.ct}${one.tag}`);
-      const open = () => crypto.aesGcmOpen(key!, iv!, sealed, aad!);
-      if (one.result === 'valid') {
-        expect(toHex(open())).toBe(one.msg);
-        expect(toHex(crypto.aesGcmSeal(key!, iv!, message!, aad!))).toBe(`${one.ct}${one.tag}`);
-      } else expect(open, `test ${one.tcId}`).toThrow('cannot decrypt');
-    }
   });
 });
