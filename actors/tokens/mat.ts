@@ -225,6 +225,19 @@ const isAcceptedByOthers = async (world: NodeActorWorld, { from, payload }: BusR
   return Promise.any(requests).catch(() => false);
 };
 
+/** Verifies a token, and consults the other validators if this one may lack the key that signed it. */
+const verifyWithPeers = async (
+  world: NodeActorWorld,
+  token: Uint8Array,
+  request: BusRequest<VerbRequest<'mat.verify'>>,
+): Promise<MatReason> => {
+  const localResult = verifyToken(world, token);
+  if (localResult !== 'bad_signature' || !(await isAcceptedByOthers(world, request))) return localResult;
+  // The validator that accepted the token may not have received its revocation yet.
+  const matId = decodeMat(token)?.matId;
+  return matId !== undefined && revocations.of(world).known.has(matId) ? 'revoked' : 'ok';
+};
+
 // ── Signing for other validators ──
 
 const prepareCommitments = async (world: NodeActorWorld, count: number): Promise<VerbReply<'signer.prepare'>> => {
@@ -304,9 +317,7 @@ export const mat = defineNodeActor({
       },
       'mat.verify': async (_, request) => {
         const token = decodeTokenBase64(request.payload.token);
-        const localResult = verifyToken(world, token);
-        const reason =
-          localResult === 'bad_signature' && (await isAcceptedByOthers(world, request)) ? 'ok' : localResult;
+        const reason = await verifyWithPeers(world, token, request);
         if (reason === 'ok') return { valid: true, reason };
         world.metrics.count('tokens_refused_total', { reason });
         const matId = decodeMat(token)?.matId;
