@@ -1,0 +1,139 @@
+/** Tests each stage of a sync against a single bad reply, so that neither a later stage nor an honest peer masks it. */
+
+import { expect, test } from 'vitest';
+import { ConflictError, NoPeerError } from '../../../../actors/ledger/errors.ts';
+import { KeyValueMachine } from '../../../../actors/ledger/keyValue.ts';
+import { applyAnnounced } from '../../../../actors/ledger/sync/apply.ts';
+import { evidenceKey, findTarget, verifyProvenBlock } from '../../../../actors/ledger/sync/chainTips.ts';
+import { createContext } from '../../../../actors/ledger/sync/context.ts';
+import { downloadBlocks, PendingHeaders } from '../../../../actors/ledger/sync/download.ts';
+import { utf8 } from '../../../../protocol/bytes.ts';
+import { type Block, type BlockHeader, encodeBlock, noStateRoot } from '../../../../protocol/ledger/block.ts';
+import { encodeProven } from '../../../../protocol/ledger/certificate.ts';
+import { encodeDelta } from '../../../../protocol/ledger/state.ts';
+import {
+  blockAt,
+  createTestNetwork,
+  honest,
+  type Lie,
+  liar,
+  TestChain,
+  type TestPeer,
+} from '../../../../simulation/ledger/testChain.ts';
+import { filled, TestNode } from '../../../support/cluster/testNode.ts';
+import { settled } from '../../../support/cluster/tokens.ts';
+
+const { signal } = new AbortController();
+const chain = new TestChain().extend(3);
+const fork = new TestChain().extend(3, () => encodeDelta(new Map([['fork', utf8('1')]])));
+const first = blockAt(chain, 1);
+
+const createSync = (peers: Record<string, TestPeer> = {}) => {
+  const node = new TestNode();
+  const link = createTestNetwork(node.clock, peers);
+  const context = createContext(
+    { chain: 'test', validators: chain.validators, link, state: new KeyValueMachine(node.store) },
+    node.world,
+  );
+  const poll = () => {
+    const target = findTarget(context, (bytes, peer) => verifyProvenBlock(context, peer, bytes, signal), signal);
+    return settled<Awaited<typeof target>>(node, target);
+  };
+  const download = async (): Promise<void> => {
+    await poll();
+    const headers = new PendingHeaders(context);
+    await settled(node, headers.link(chain.proven(), signal));
+    await settled(node, downloadBlocks(context, headers, { proven: chain.proven(), to: 3 }, context.config, signal));
+  };
+  return { node, context, poll, download };
+};
+
+const announce = (block: Block, signers = chain) => ({
+  block: encodeBlock(block),
+  proof: encodeProven(signers.proven(block.header)),
+});
+const withHeader = (change: Partial<BlockHeader>): Block => ({ ...first, header: { ...first.header, ...change } });
+
+test('announced blocks are applied once and in order', () => {
+  const { context } = createSync();
+  expect([2, 1, 1, 2].map((height) => applyAnnounced(context, announce(blockAt(chain, height))))).toEqual([
+    'ahead',
+    'applied',
+    'known',
+    'applied',
+  ]);
+});
+
+test.each([
+  ['the votes of strangers', announce(first, new TestChain({ seed: 2 })), 'bad_signature'],
+  ['the proof of another block', { ...announce(first), block: encodeBlock(blockAt(fork, 1)) }, 'different block'],
+  ['another parent', announce(withHeader({ parent: noStateRoot })), 'does not follow'],
+  ['a wrong state root', announce(withHeader({ stateRoot: filled(32, 1) })), 'differs'],
+])('an announced block with %s changes nothing', (_, announced, message) => {
+  const { context } = createSync();
+  const { root } = context.state!;
+  expect(() => applyAnnounced(context, announced)).toThrow(message);
+  expect([context.blocks.height, context.state!.root]).toEqual([0, root]);
+});
+
+test.each<Lie>(['fewVotes', 'highHead'])(
+  'an unproven tip (%s) is rejected every time, even after a valid one',
+  async (lie) => {
+    const { context } = createSync();
+    applyAnnounced(context, announce(first));
+    await verifyProvenBlock(context, 'peer', encodeProven(chain.proven()), signal);
+    const { bytes } = await liar(chain, lie)({ want: 'head' }, 'me');
+    await expect(verifyProvenBlock(context, 'peer', bytes!, signal)).rejects.toMatchObject({ reason: 'bad_proof' });
+    await expect(verifyProvenBlock(context, 'peer', bytes!, signal)).rejects.toMatchObject({ reason: 'bad_proof' });
+  },
+);
+
+test.each([
+  [0, 0, false],
+  [1, 2, true],
+  [1, 3, false],
+  [2, 5, true],
+  [2, 6, false],
+])('replies from %i of %i peers make the tip certain: %s', async (replies, count, isCertain) => {
+  const peers = Array.from({ length: count }, (_, i) => [
+    `peer-${i}`,
+    i < replies ? honest(chain) : liar(chain, 'busy'),
+  ]);
+  expect(await createSync(Object.fromEntries(peers)).poll()).toMatchObject({ isCertain });
+});
+
+test('the highest proven tip becomes the target', async () => {
+  const { target } = await createSync({ behind: honest(new TestChain().extend(1)), ahead: honest(chain) }).poll();
+  expect(target?.header.height).toBe(3);
+});
+
+test('conflicting tips halt the sync and are stored as evidence', async () => {
+  const { node, poll } = createSync({ one: honest(chain), other: honest(fork) });
+  await expect(poll()).rejects.toThrow(ConflictError);
+  expect(node.store.get(evidenceKey)).toMatchObject({ height: 3 });
+});
+
+test.each([[[1]], [[1, 2, 3]]])(
+  'a proven chain that conflicts with the local blocks %j halts the sync',
+  async (heights) => {
+    const { context, poll, download } = createSync({ peer: honest(chain) });
+    for (const height of heights) applyAnnounced(context, announce(blockAt(fork, height)));
+    await expect(heights.length === 3 ? poll() : download()).rejects.toThrow(ConflictError);
+  },
+);
+
+test('blocks from an honest peer are applied', async () => {
+  const { context, download } = createSync({ peer: honest(chain) });
+  await download();
+  expect(context.state!.root).toEqual(chain.state!.root);
+});
+
+test.each<[string, TestPeer]>([
+  ['the blocks of a fork', (question, from) => honest(question.want === 'head' ? chain : fork)(question, from)],
+  ['damaged payloads', liar(chain, 'corrupt')],
+  ['an oversized reply', liar(chain, 'huge')],
+])('a peer that sends %s is banned, and nothing is applied', async (_, peer) => {
+  const { context, download } = createSync({ peer });
+  await expect(download()).rejects.toThrow(NoPeerError);
+  expect([context.blocks.height, context.peers.checkPeerHealth('peer')]).toEqual([0, 'banned']);
+});

@@ -1,0 +1,203 @@
+/** Tests each condition for issuing, co-signing and accepting a token alone. */
+
+import { describe, expect, test } from 'vitest';
+import { clockFact, membersFact, revocationsStaleFact } from '../../../actors/facts.ts';
+import { keyring } from '../../../actors/identity/keyring.ts';
+import { gossip } from '../../../actors/tokens/gossip.ts';
+import { mat, updateGroupKeys, verifyToken } from '../../../actors/tokens/mat.ts';
+import { revocations } from '../../../actors/tokens/revocations.ts';
+import { type SignerResult, signer } from '../../../actors/tokens/signer.ts';
+import { newToken, validateSignRequest } from '../../../actors/tokens/signing.ts';
+import type { SignerTask } from '../../../machines/signer.ts';
+import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
+import { createSigner } from '../../../protocol/crypto.ts';
+import { withoutMember } from '../../../protocol/membership/successor.ts';
+import type { MatFields } from '../../../protocol/messages.ts';
+import { type Commitment, dealGroupKey } from '../../../protocol/tokens/groupKey.ts';
+import type { MatReason } from '../../../protocol/tokens/mats.ts';
+import { signMessage } from '../../../protocol/wire.ts';
+import { FactBoard } from '../../../runtime/core/facts.ts';
+import { createSeededRandom } from '../../../runtime/world/random.ts';
+import { filled, firstSnapshot, macOf, startMs, TestNode } from '../../support/cluster/testNode.ts';
+import { claimOf, keysOf } from '../../support/cluster/tokens.ts';
+
+const random = createSeededRandom(1);
+const thresholdKey = await dealGroupKey({ validators: 3, threshold: 2, random: (length) => random.bytes(length) });
+const groupSigner = createSigner(filled(32, 1));
+const nextGroupKey = createSigner(filled(32, 2)).publicKey;
+const keys = keysOf(10);
+const claim = claimOf(keys);
+const fields = newToken(new TestNode().world, claim, [macOf('validator-1'), macOf('validator-2')]);
+const tokenOf = (change: Partial<MatFields> = {}) => signMessage({ ...fields, ...change }, 'lab', groupSigner.sign);
+
+const createValidator = (groupShare?: Uint8Array): TestNode => {
+  const node = new TestNode('validator-2', { groupShare });
+  node.setMembers({ groupKey: groupSigner.publicKey });
+  keyring.of(node.world).put(keys);
+  return node;
+};
+
+describe('verification', () => {
+  test.each<[string, Partial<MatFields>, MatReason]>([
+    ['in its last millisecond', { issuedAtMs: startMs - 5_000 }, 'ok'],
+    ['one millisecond after its expiry', { issuedAtMs: startMs - 5_001 }, 'expired'],
+    ['with the maximum clock skew', { issuedAtMs: startMs + 5_000 }, 'ok'],
+    ['beyond the clock skew', { issuedAtMs: startMs + 5_001 }, 'expired'],
+    ['two epochs behind', { epoch: 8 }, 'epoch'],
+    ['one epoch behind', { epoch: 9 }, 'ok'],
+    ['one epoch ahead', { epoch: 11 }, 'ok'],
+    ['two epochs ahead', { epoch: 12 }, 'epoch'],
+    ['for another region', { region: 'other' }, 'region'],
+    ['with fewer issuers than the threshold', { issuers: [macOf('validator-1')] }, 'too_few_issuers'],
+  ])('checks a token %s', (_, change, reason) => {
+    expect(verifyToken(createValidator(thresholdKey.shares[1]).world, tokenOf(change))).toBe(reason);
+  });
+
+  test.each<[string, (node: TestNode) => unknown, MatReason]>([
+    ['the token is revoked', ({ world }) => revocations.of(world).merge([fields], 10), 'revoked'],
+    [
+      'one issuer is removed',
+      (node) => node.setMembers({ ...withoutMember(firstSnapshot, 'validator-1'), groupKey: groupSigner.publicKey }),
+      'unknown_issuer',
+    ],
+    ['the gossip actor exits', ({ facts }) => facts.orphan(revocationsStaleFact), 'stale_view'],
+    ['the membership is lost', ({ facts }) => facts.state(membersFact, null), 'stale_view'],
+    ['the epoch is unknown', (node) => node.setClock({ head: null }), 'stale_view'],
+    ['cluster time passes the expiry', (node) => node.setClock({ baseMs: startMs + 5_001 }), 'expired'],
+  ])('fails once %s, whatever other validators say', async (_, change, reason) => {
+    const node = createValidator();
+    node.connect('validator-3').answer('mat.verify', () => ({ valid: true, reason: 'ok' }));
+    updateGroupKeys(node.world);
+    change(node);
+    expect(await node.load(mat).request('device-1', 'mat.verify', { token: toBase64(tokenOf()) })).toEqual({
+      valid: false,
+      reason,
+    });
+  });
+
+  test('fails before the gossip actor has started', () => {
+    const node = createValidator();
+    const facts = new FactBoard();
+    facts.state(membersFact, node.facts.get(membersFact)!);
+    facts.state(clockFact, node.facts.get(clockFact)!);
+    expect(verifyToken({ ...node.world, facts }, tokenOf())).toBe('stale_view');
+  });
+
+  test.each([
+    [12, 'ok'],
+    [13, 'bad_signature'],
+  ])('in epoch %i, a key replaced in epoch 10 gives %s, also after a restart', (now, reason) => {
+    const node = createValidator();
+    updateGroupKeys(node.world);
+    node.setMembers({ groupKey: nextGroupKey });
+    updateGroupKeys(node.world);
+    for (const one of [node.restart(), node]) {
+      one.setMembers({ groupKey: nextGroupKey });
+      one.setClock({ epoch: now });
+      updateGroupKeys(one.world);
+      expect(verifyToken(one.world, tokenOf({ epoch: now }))).toBe(reason);
+    }
+  });
+
+  test.each([
+    { now: 12, from: 'device-1', peerAccepts: true, valid: true },
+    { now: 13, from: 'device-1', peerAccepts: true, valid: false },
+    { now: 12, from: 'device-1', peerAccepts: false, valid: false },
+    { now: 12, from: 'validator-1', peerAccepts: true, valid: false },
+  ])(
+    'a new validator briefly relies on its peers for an unknown key: %o',
+    async ({ now, from, peerAccepts, valid }) => {
+      const node = new TestNode();
+      node
+        .connect('validator-3')
+        .answer('mat.verify', () => ({ valid: peerAccepts, reason: peerAccepts ? 'ok' : 'bad_signature' }));
+      updateGroupKeys(node.world);
+      node.setClock({ epoch: now });
+      updateGroupKeys(node.world);
+      expect(
+        await node.load(mat).request(from, 'mat.verify', { token: toBase64(tokenOf({ epoch: now })) }),
+      ).toMatchObject({ valid });
+    },
+  );
+
+  test('a new validator applies its own revocations to a token that its peers accept', async () => {
+    const node = new TestNode();
+    node.connect('validator-3').answer('mat.verify', () => ({ valid: true, reason: 'ok' }));
+    updateGroupKeys(node.world);
+    await node.load(gossip).request('operator', 'mat.revoke', { matId: toHex(fields.matId) });
+    expect(await node.load(mat).request('device-1', 'mat.verify', { token: toBase64(tokenOf()) })).toEqual({
+      valid: false,
+      reason: 'revoked',
+    });
+  });
+});
+
+describe('issuing', () => {
+  test('succeeds with a valid proof', async () => {
+    const reply = await createValidator().load(mat).request('device-1', 'mat.issue', claim);
+    expect(reply.mat).toMatchObject({
+      epoch: 10,
+      ttlMs: 5_000,
+      issuedAtMs: startMs,
+      devicePseudonym: claim.devicePseudonym,
+    });
+    expect(verifyToken(new TestNode().world, fromBase64(reply.token))).toBe('ok');
+  });
+
+  test.each([
+    ['BAD_PROOF', { ...claim, proof: '00'.repeat(32) }],
+    ['UNKNOWN_PSEUDONYM', claimOf(keysOf(10, 8))],
+    ['UNKNOWN_PSEUDONYM', { ...claim, epoch: 11 }],
+    ['EPOCH_NOT_TOLERATED', claimOf(keysOf(12))],
+  ])('fails with %s', async (code, request) => {
+    await expect(createValidator().load(mat).request('device-1', 'mat.issue', request)).rejects.toMatchObject({ code });
+  });
+});
+
+describe('co-signing', () => {
+  const commitments = [1, 2].map((index) => ({ index, hiding: '00'.repeat(32), binding: '00'.repeat(32) }));
+  const requestOf = (change: Partial<MatFields>) => ({ token: toBase64(tokenOf(change)), commitments });
+
+  test.each([-1_000, 1_000])('accepts a token dated %i ms from now', (offsetMs) => {
+    expect(validateSignRequest(createValidator().world, requestOf({ issuedAtMs: startMs + offsetMs })).epoch).toBe(10);
+  });
+
+  test.each<[string, Partial<MatFields>, object]>([
+    ['a device as issuer', { issuers: ['device-1', 'validator-2'].map(macOf) }, { field: 'issuers' }],
+    ['only other issuers', { issuers: ['validator-1', 'validator-3'].map(macOf) }, { field: 'issuers' }],
+    ['fewer issuers than signers', { issuers: [macOf('validator-2')] }, { field: 'issuers' }],
+    ['more issuers than signers', { issuers: [...fields.issuers, macOf('validator-3')] }, { field: 'issuers' }],
+    ['another region', { region: 'other' }, { field: 'region' }],
+    ['a longer lifetime', { ttlMs: 5_001 }, { field: 'ttlMs' }],
+    ['a past issue time', { issuedAtMs: startMs - 1_001 }, { field: 'issuedAtMs' }],
+    ['a future issue time', { issuedAtMs: startMs + 1_001 }, { field: 'issuedAtMs' }],
+    ['a future epoch', { epoch: 12 }, { epoch: 12 }],
+  ])('refuses a token with %s', async (_, change, details) => {
+    await expect(
+      createValidator().load(mat).request('validator-1', 'signer.sign', requestOf(change)),
+    ).rejects.toMatchObject({ details });
+  });
+
+  test('checks the proof itself instead of trusting the coordinator', async () => {
+    const request = { ...requestOf({}), proof: '00'.repeat(32) };
+    await expect(createValidator().load(mat).request('validator-1', 'signer.sign', request)).rejects.toMatchObject({
+      code: 'BAD_PROOF',
+    });
+  });
+
+  test('uses a prepared nonce only once', async () => {
+    const node = createValidator(thresholdKey.shares[1]);
+    const { effects } = node.load(signer);
+    await effects.loadKeyShare(undefined, new AbortController().signal);
+    const run = (task: SignerTask): SignerResult => {
+      effects.runTasks({ works: [{ call: 1, by: 'mat', task }] });
+      return (node.events.pop() as { outcome: SignerResult }).outcome;
+    };
+    const [own] = (run({ type: 'prepare', count: 1 }) as { value: [Commitment] }).value;
+    const both = [{ index: 1, hiding: groupSigner.publicKey, binding: nextGroupKey }, own];
+    expect(run({ type: 'sign', commitments: both, message: utf8('first') })).toHaveProperty('value.part');
+    expect(run({ type: 'sign', commitments: both, message: utf8('second') })).toMatchObject({
+      message: expect.stringContaining('no unused nonces'),
+    });
+  });
+});
