@@ -1,0 +1,45 @@
+/** Who can sign the next membership, and which keys a change revokes. */
+import { expect, test } from 'vitest';
+import {
+  clusterPaths,
+  readClusterFiles,
+  readClusterMembership,
+  readNkey,
+} from '../../../cluster/files/clusterFiles.ts';
+import { extractAdminProof, signNextMembership } from '../../../cluster/files/nextMembership.ts';
+import { nkeyOf } from '../../../protocol/identity/identity.ts';
+import { lastingCluster } from '../../support/cluster/clusterFiles.ts';
+
+const dir = lastingCluster({ validators: 1, devices: 0 });
+const newKey = (byte: number) => nkeyOf(new Uint8Array(32).fill(byte));
+const storedKey = (name: 'admin' | 'operator' | 'viewer') => readNkey(clusterPaths(dir).key(name));
+
+const sign = (request: Partial<Parameters<typeof signNextMembership>[0]> = {}) => {
+  const files = readClusterFiles(dir);
+  return signNextMembership(
+    { files, present: readClusterMembership(files), admin: storedKey('admin'), nowMs: Date.now(), ...request },
+    {},
+  );
+};
+
+test('another key cannot sign, even on the machine that has the system key', () => {
+  expect(() => sign({ admin: newKey(1) })).toThrow('expected an administrator key');
+});
+
+test("only a handover starts a new generation, which revokes the former administrator's proof", () => {
+  const renewed = sign();
+  expect(renewed.snapshot.adminProof.generation ?? 0).toBe(0);
+  const first = sign({ present: renewed, admin: newKey(1), isHandOver: true });
+  const second = sign({ present: first, admin: newKey(2), isHandOver: true });
+  expect(second.snapshot.adminProof).toMatchObject({ generation: 2, peerId: newKey(2).publicKey });
+  const former = { ...newKey(1), proof: extractAdminProof('membership', first.envelope) };
+  expect(sign({ present: first, admin: former }).snapshot.seq).toBe(first.snapshot.seq + 1);
+  expect(() => sign({ present: second, admin: former })).toThrow(/administrator/);
+});
+
+test('new operator and viewer keys revoke all earlier ones', () => {
+  const first = sign({ people: { operator: newKey(1), viewer: newKey(2) } });
+  const { snapshot } = sign({ present: first, people: { operator: newKey(3), viewer: newKey(4) } });
+  const replaced = [storedKey('operator'), storedKey('viewer'), newKey(1), newKey(2)];
+  expect(new Set(snapshot.revoked)).toEqual(new Set(replaced.map(({ publicKey }) => publicKey)));
+});

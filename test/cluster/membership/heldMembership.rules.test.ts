@@ -1,0 +1,78 @@
+/** Which membership an administrator's command builds on, when it may sign, and when a change counts as refused. */
+import { expect, test } from 'vitest';
+import { fetchNewestMembership, pushMembership, signingTime } from '../../../cluster/membership/heldMembership.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
+import { signAdminProof } from '../../../protocol/membership/sign.ts';
+import {
+  envelopeOf,
+  members,
+  nowMs,
+  ns,
+  proof,
+  proofFields,
+  stranger,
+  system,
+  systemKey,
+  verify,
+} from '../../support/cluster/membership.ts';
+import { verdictOf } from '../../support/verdict.ts';
+
+const versionOf = (seq: number) => ({ seq, issuedAtNs: ns(nowMs + seq) });
+const envelope = envelopeOf(versionOf(2));
+const known = { envelope, snapshot: verify(envelope) };
+const expected = { systemKey, clusterId: 'lab' };
+
+test.each([
+  ['is newer', 3, envelopeOf(versionOf(3))],
+  ['is older', 2, envelopeOf(versionOf(1))],
+  ['has another signer', 2, envelopeOf(versionOf(3), proof, stranger)],
+  ['relies on another system key', 2, envelopeOf(versionOf(3), signAdminProof(proofFields, stranger))],
+  [
+    'is for another cluster',
+    2,
+    envelopeOf({ ...versionOf(3), clusterId: 'other' }, signAdminProof({ ...proofFields, clusterId: 'other' }, system)),
+  ],
+])("if one validator's membership %s, a command that knows version 2 builds on version %i", async (_, seq, offered) => {
+  const ask = async (node: string) => ({ envelope: node === 'validator-2' ? offered : envelope });
+  expect((await fetchNewestMembership({ ask }, known, expected)).snapshot.seq).toBe(seq);
+});
+
+test.each([
+  [60_000, 2],
+  [60_001, 1],
+])(
+  'if the local version 2 is dated %i ms ahead of the cluster, a command builds on version %i',
+  async (aheadMs, seq) => {
+    const ask = async () => ({ envelope: envelopeOf(versionOf(1)) });
+    const time = { fromMs: 0, toMs: nowMs + 2 - aheadMs, offsetMs: 0 };
+    expect((await fetchNewestMembership({ ask }, known, expected, time)).snapshot.seq).toBe(seq);
+  },
+);
+
+test('a change is dated within the current epoch, and is not signed if the clock is off by more than a minute', async () => {
+  const time = { fromMs: 100_000, toMs: 130_000, offsetMs: 0 };
+  expect([40_000, 110_000, 190_000].map((ms) => signingTime(ms, time))).toEqual([100_000, 110_000, 130_000]);
+  for (const ms of [39_999, 190_001]) expect(await verdictOf(() => signingTime(ms, time))).toBe('CLOCK_OFF');
+});
+
+test.each([
+  ['MEMBERSHIP_STALE', 'NO_RESPONDERS', true],
+  ['ADMIN_PROOF_EXPIRED', 'NO_RESPONDERS', true],
+  ['STORE_FULL', 'NO_RESPONDERS', true],
+  ['MEMBERSHIP_STALE', 'taken', false],
+  ['NO_RESPONDERS', 'NO_RESPONDERS', false],
+])('if one node answers %s and the others %s, the change is refused: %s', async (first, others, isRefused) => {
+  const asked = new Set<string>();
+  const ask = async (node: string) => {
+    asked.add(node);
+    const answer = node === 'validator-1' ? first : others;
+    if (answer !== 'taken') throw new IsochronError(answer, 409, 'not taken');
+    return { taken: true, seq: 3 };
+  };
+  const next = { ...known.snapshot, members: members.slice(0, 2) };
+  expect(await pushMembership({ ask }, { envelope, present: known.snapshot, next, by: 'ada' })).toMatchObject({
+    isRefused,
+  });
+  // The removed device must learn of its removal before the servers disconnect it.
+  expect([...asked]).toEqual(['device-1', 'validator-1', 'validator-2', ...(isRefused ? [] : ['host'])]);
+});

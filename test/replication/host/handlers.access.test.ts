@@ -1,0 +1,108 @@
+/** Who may join a hosted sync group, invite others and remove them. */
+import { expect, test } from 'vitest';
+import { nkeyOf } from '../../../protocol/identity/identity.ts';
+import { type Host, handleJoin, handleMemberRequest } from '../../../replication/host/handlers.ts';
+import { hostConfig } from '../../../replication/host/hostConfig.ts';
+import { type HostFile, readHostFile, writeHostFile } from '../../../replication/host/hostFile.ts';
+import type { AccessLevel } from '../../../replication/messages/hosting.ts';
+import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { verdictOf } from '../../support/verdict.ts';
+
+const keyOf = (name: string): string => `U${name.toUpperCase().padEnd(55, '2')}`;
+
+const startHost = () => {
+  const clock = createVirtualClock({ startMs: 0 });
+  let file: HostFile = { port: 0, addresses: [], login: nkeyOf(new Uint8Array(32)).seed, shares: {} };
+  const host: Host = {
+    clock,
+    addresses: () => [],
+    left: { freeBytes: 1, isNearlyFull: false },
+    get file() {
+      return file;
+    },
+    change: (next) => {
+      file = next;
+    },
+  };
+  const ask = (request: object, may: AccessLevel = 'write') =>
+    verdictOf(() => handleMemberRequest(host, 'files', may, request));
+  return {
+    clock,
+    ask,
+    invite: (options = {}, by: AccessLevel = 'write') =>
+      ask({ ask: 'invite', invitation: { key: keyOf('invitation'), may: 'write', ...options } }, by),
+    join: (name: string, { invitation = 'invitation', region = name } = {}) =>
+      verdictOf(() => handleJoin(host, keyOf(invitation), { region, isChosen: true, key: keyOf(name) })),
+    restart: () => {
+      const dir = temporaryDirectory();
+      writeHostFile(dir, file);
+      file = readHostFile(dir);
+    },
+    account: (name: string) =>
+      hostConfig('host', file, { host: '127.0.0.1' }).accounts?.find((account) => account.name === name),
+  };
+};
+
+test.each([
+  [86_399_999, 'accepted'],
+  [86_400_000, 'INVITATION_OVER'],
+])('an invitation that is %i ms old: %s', async (ageMs, verdict) => {
+  const { clock, invite, join } = startHost();
+  await invite();
+  await clock.advance(ageMs);
+  expect(await join('eu')).toBe(verdict);
+});
+
+test('an invitation admits one key, even after a restart, and that key may retry', async () => {
+  const { invite, join, restart } = startHost();
+  await invite();
+  expect(await join('us', { invitation: 'other' })).toBe('INVITATION_OVER');
+  expect(await join('eu')).toBe('accepted');
+  restart();
+  expect(await join('us')).toBe('INVITATION_OVER');
+  expect(await join('eu')).toBe('accepted');
+});
+
+test('a reader can neither invite nor remove', async () => {
+  const { ask, invite, join } = startHost();
+  await invite();
+  await join('eu');
+  expect(await ask({ ask: 'state' }, 'read')).toBe('accepted');
+  expect(await invite({ may: 'read' }, 'read')).toBe('NOT_ALLOWED');
+  expect(await ask({ ask: 'remove', region: 'eu' }, 'read')).toBe('NOT_ALLOWED');
+});
+
+test("a reader's account can write only that reader's status, and reaches the host as a reader", async () => {
+  const { invite, join, account } = startHost();
+  await invite({ may: 'read' });
+  await join('eu');
+  expect(account('share-files')?.users).toEqual([]);
+  const { users = [], imports = [] } = account('share-files-readers') ?? {};
+  expect(imports.filter((entry) => entry.account === 'host')).toMatchObject([{ subject: 'asked.files.read' }]);
+  const readOrReply =
+    /^(\$JS\.API\.(INFO$|STREAM\.INFO|STREAM\.MSG\.GET|DIRECT\.GET)|_R_|_INBOX\.lent|isochron\.host$)|\.asked$/;
+  expect(users[0]?.publish?.filter((subject) => !readOrReply.test(subject))).toEqual(
+    ['state', 'clock', 'encrypted.state', 'encrypted.clock'].map((entry) => `$KV.replication-files.${entry}.eu`),
+  );
+});
+
+test.each([
+  ['write', 'share-files'],
+  ['read', 'share-files-readers'],
+])(
+  'removing a member that may %s revokes its key and all invitations, and retires its name',
+  async (may, accountName) => {
+    const { ask, invite, join, restart, account } = startHost();
+    await invite({ may, isForAll: true });
+    await join('eu');
+    await join('us');
+    await ask({ ask: 'remove', region: 'eu' });
+    restart();
+    expect(account(accountName)?.users).toMatchObject([{ natsKey: keyOf('us') }]);
+    expect(await join('eu')).toBe('INVITATION_OVER');
+    expect(await invite({ region: 'eu' })).toBe('REGION_TAKEN');
+    await invite();
+    expect(await join('asia', { region: 'eu' })).toBe('REGION_TAKEN');
+  },
+);
