@@ -12,7 +12,7 @@ import {
   isAdminBundle,
   signSnapshot,
 } from '../../protocol/membership/sign.ts';
-import { nextSnapshot } from '../../protocol/membership/successor.ts';
+import { isSuccessor, nextSnapshot } from '../../protocol/membership/successor.ts';
 import { type Logins, type Settings, type SnapshotFields, snapshotSchema } from '../../protocol/membership/types.ts';
 import { verifySuccessor } from '../../protocol/membership/verify.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
@@ -77,6 +77,7 @@ interface SigningRequest {
 /**
  * Signs the next snapshot. If the system key is available, this also renews the administrator's proof for a year.
  * @throws FileError, which asks for the system key if it is required
+ * @throws MembershipError if a handover has revoked this administrator
  */
 export const signNextMembership = (signing: SigningRequest, change: Partial<SnapshotFields>): SignedMembership => {
   const { admin, files, nowMs, people: userKeys, present: current, settings, tokenKey } = signing;
@@ -93,6 +94,8 @@ export const signNextMembership = (signing: SigningRequest, change: Partial<Snap
   const envelope = signSnapshot(fields, proof, nkeySigner(admin.seed));
   const expected = { systemKey: files.config.systemKey, clusterId: files.config.cluster, nowMs };
   const snapshot = checkNextMembership(paths, admin.file, () => verifySuccessor(envelope, expected, current.snapshot));
+  // While the cluster is stopped, no node can reject the change before it replaces the files.
+  isSuccessor(snapshot, current.snapshot);
   const bundle = {
     ...(newProof === undefined ? {} : { adminSeed: admin.seed, adminProof: newProof }),
     ...(userKeys === undefined ? {} : { operatorSeed: userKeys.operator.seed }),

@@ -34,7 +34,9 @@ test("only a handover starts a new generation, which revokes the former administ
   expect(second.snapshot.adminProof).toMatchObject({ generation: 2, peerId: newKey(2).publicKey });
   const former = { ...newKey(1), proof: extractAdminProof('membership', first.envelope) };
   expect(sign({ present: first, admin: former }).snapshot.seq).toBe(first.snapshot.seq + 1);
-  expect(() => sign({ present: second, admin: former })).toThrow(/administrator/);
+  expect(() => sign({ present: second, admin: former })).toThrow(
+    expect.objectContaining({ code: 'ADMIN_PROOF_REVOKED' }),
+  );
 });
 
 test('new operator and viewer keys revoke all earlier ones', () => {
