@@ -1,6 +1,6 @@
 /** Who may take a holder's name, and what a removed or replaced key can still do. */
 import { expect, test } from 'vitest';
-import { utf8 } from '../../../protocol/bytes.ts';
+import { toBase64, utf8 } from '../../../protocol/bytes.ts';
 import { publicKeyOf, secretKeyOf, startValidator, type Validator } from '../../support/delivery/memoryValidator.ts';
 import { verdictOf } from '../../support/verdict.ts';
 
@@ -72,4 +72,22 @@ test('`onlySealedSecrets` rejects unapproved holders, and secrets that the valid
   expect(await verdictOf(() => ask('delivery.create', { threshold: 2, to: ['alice', 'bob'], secret: '' }))).toBe(
     'APPROVAL_NEEDED',
   );
+});
+
+test('a share can be resealed only for the registered key, and only until it is delivered', async () => {
+  const { share, holder, ask } = await startValidator();
+  const received = await holder('alice').request(await share());
+  const reseal = (publicKey: Uint8Array) =>
+    verdictOf(() =>
+      ask('delivery.reseal', {
+        delivery_id: received.deliveryId,
+        public_key: toBase64(publicKey),
+        sealed_at: 1,
+        share: '',
+      }),
+    );
+  expect(await reseal(key)).toBe('KEY_MISMATCH');
+  expect(await reseal(publicKeyOf('alice'))).toBe('WRONG_STATE');
+  await holder('alice').confirm(received);
+  expect(await reseal(publicKeyOf('alice'))).toBe('WRONG_STATE');
 });

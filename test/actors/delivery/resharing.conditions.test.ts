@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { verifyHolderSet } from '../../../actors/delivery/holderSets.ts';
 import { toBase64 } from '../../../protocol/bytes.ts';
 import { signDocument } from '../../../protocol/delivery/signed.ts';
-import type { Contribution } from '../../../protocol/delivery/verbs.ts';
-import { admin, nowMs, proof } from '../../support/cluster/membership.ts';
+import type { Confirmation, Contribution } from '../../../protocol/delivery/verbs.ts';
+import { admin, adminId, nowMs, proof } from '../../support/cluster/membership.ts';
 import { publicKeyOf, startValidator } from '../../support/delivery/memoryValidator.ts';
 import { verdictOf } from '../../support/verdict.ts';
 
@@ -104,4 +104,28 @@ test("a contribution needs its holder's consent and signature", async () => {
   const alice = holder('alice', { transport: { ...transport, contribute } });
   expect(await verdictOf(() => alice.contribute(share, () => true))).toBe('SIGNATURE_INVALID');
   expect(await progress()).toMatchObject({ taken: [] });
+});
+
+test('a new holder must prove that it has assembled its share', async () => {
+  const { contribute, holder, progress, ask, transport } = await startResharing();
+  for (const name of to) await contribute(name);
+  const { next_backup_id = '' } = await progress();
+  const evidence = toBase64(new Uint8Array(64).fill(1));
+  const confirm = (message: Confirmation) => ask('delivery.confirm', { ...message, evidence });
+  const carol = holder('carol', { transport: { ...transport, confirm } });
+  expect(await verdictOf(() => carol.receive(next_backup_id, () => {}))).toBe('PROOF_INVALID');
+});
+
+test('only a holder that has confirmed its old share is invited to contribute', async () => {
+  const { holder, ask, backup_id } = await startResharing();
+  const { reshare } = await ask('delivery.secret', { backup_id });
+  for (const name of ['alice', 'carol'])
+    await expect(holder(name).request(reshare!.reshare_id)).rejects.toThrow('has no share of backup');
+});
+
+test('a holder contributes nothing to a validator that it does not trust', async () => {
+  const { holder, keyOf, receive } = await startResharing();
+  const share = await receive('alice');
+  const alice = holder('alice', { key: { ...keyOf('alice'), validators: [adminId] } });
+  expect(await verdictOf(() => alice.contribute(share, () => true))).toBe('SERVER_UNTRUSTED');
 });

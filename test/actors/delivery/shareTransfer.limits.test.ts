@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { runMaintenance } from '../../../actors/delivery/service.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
+import { splitSecret } from '../../../protocol/delivery/share.ts';
 import { startValidator } from '../../support/delivery/memoryValidator.ts';
 import { verdictOf } from '../../support/verdict.ts';
 
@@ -75,4 +76,23 @@ test('the signing key survives a restart, and is replaced after 30 days, one day
   await runMaintenance(server());
   expect(server().keys.signing.publicKey).not.toEqual(publicKey);
   expect(untilMs - server().now()).toBe(dayMs);
+});
+
+test('a share that an older release stored also needs the right proof', async () => {
+  const { holder, server } = await startValidator();
+  const { keys, records, tables, world, now } = server();
+  const share = (await splitSecret(utf8('secret'), 2, 2, (length) => world.random.bytes(length)))[0]!;
+  const { backupId } = share;
+  const deliveryId = '11'.repeat(16);
+  const keptShare = keys.encrypt(share.bytes, deliveryId);
+  await tables.write(() => {
+    records.addBackup(backupId, 2, 2, now());
+    records.add({ deliveryId, clientId: 'alice', backupId, share: 1, keptShare }, now(), now() + dayMs);
+  });
+  const alice = holder('alice');
+  await alice.request(backupId);
+  expect(await verdictOf(() => alice.confirm({ deliveryId, share: { ...share, bytes: utf8('damaged') } }))).toBe(
+    'PROOF_INVALID',
+  );
+  expect(await verdictOf(() => alice.receive(backupId, () => {}))).toBe('accepted');
 });

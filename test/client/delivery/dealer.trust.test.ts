@@ -53,3 +53,22 @@ test('the local copy is deleted when the threshold of holders has confirmed', as
     expect(dealings.all()).toHaveLength(copies);
   }
 });
+
+test('shares that were sealed for a replaced key are not stored', async () => {
+  const validator = await startValidator();
+  const to = ['alice', 'bob'];
+  const dealer = dealerReceiving(validator, 'delivery.keys', await validator.ask('delivery.keys', { clients: to }));
+  await validator.register('alice', { key: publicKeyOf('new key'), replace: true });
+  expect(await verdictOf(() => dealer.share(utf8('secret'), 2, to))).toBe('KEY_MISMATCH');
+});
+
+test("a share is not resealed for a new key on the validator's word alone", async () => {
+  const { dealer, server } = await startValidator();
+  const { records, tables, world } = server();
+  const owner = dealer({ dealings: new Dealings(temporaryDirectory(), secretKeyOf('dealer'), world.random) });
+  await owner.share(utf8('secret'), 2, ['alice', 'bob']);
+  await tables.write(() =>
+    records.putClient({ clientId: 'alice', publicKey: publicKeyOf('new key'), isApproved: true }, 1),
+  );
+  expect(await owner.tend()).toEqual([]);
+});

@@ -118,3 +118,12 @@ test.each([
   await clock.advance(500);
   expect(lease.fence !== undefined).toBe(isOnTime);
 });
+
+test('a renewal whose acknowledgement is lost does not end the term', async () => {
+  const { clock, server, first, fence } = await setUp();
+  server.faults.lostAckRate = 1;
+  await clock.advance(600);
+  server.faults.lostAckRate = 0;
+  await clock.advance(3_000);
+  expect(first.lease.fence).toBe(fence);
+});

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { FencedWriter } from '../../../storage/shared/writer.ts';
 import { memoryNetwork, unobserved } from '../../support/durable/memoryBroker.ts';
+import { verdictOf } from '../../support/verdict.ts';
 
 const message = { subject: 'log.a', data: utf8('state') };
 const fenced = { code: 'LEASE_LOST' };
@@ -54,6 +55,12 @@ describe.each([
     }
     await expect(write()).rejects.toMatchObject(fenced);
     expect(writer.hasEnded).toBe(true);
+  });
+
+  test('is fenced by a write to another subject only if it owns the whole stream', async () => {
+    const { write, log } = setUp();
+    log.append({ ...message, subject: 'log.b' });
+    expect(await verdictOf(write)).toBe('subject' in scope ? 'accepted' : fenced.code);
   });
 
   test('writes nothing once its lease has ended, even if the lease returns', async () => {

@@ -7,7 +7,7 @@ import { listenOnPort } from '../../../runtime/observability/http.ts';
 
 /** Listens on a free loopback port until the test ends, and returns the URL. */
 export const listenDuringTest = (server: Server): Promise<string> => {
-  onTestFinished(() => new Promise<void>((resolve) => server.close(() => resolve())));
+  onTestFinished(() => new Promise<void>((resolve) => server.close(() => resolve()).closeAllConnections()));
   return listenOnPort(server, '127.0.0.1', 0);
 };
 

@@ -22,7 +22,7 @@ const startPrimary = (peers: readonly (string | undefined)[]) => {
   }
   const replicas = new Replicas({ ...world, facts: { get: () => ({ validators }) } } as unknown as NodeActorWorld);
   const settle = async <T>(work: Promise<T>): Promise<T> => (await Promise.all([work, clock.advance(15_000)]))[0];
-  return { replicas, settle, logged };
+  return { clock, replicas, settle, logged };
 };
 
 test.each([
@@ -64,4 +64,12 @@ test.each([
 ])("if a peer is at '%s', a new primary copies the tables from %s", async (reported, source) => {
   const { replicas, settle } = startPrimary([reported]);
   expect(await settle(replicas.ahead(position))).toBe(source);
+});
+
+test.each([
+  [current, 0],
+  [down, 10_000],
+])('if the only peer reports %s, a takeover waits for %i ms', async (reported, waitMs) => {
+  const { clock, replicas, settle } = startPrimary([reported]);
+  expect(await settle(replicas.ahead(position).then(() => clock.elapsed()))).toBe(waitMs);
 });

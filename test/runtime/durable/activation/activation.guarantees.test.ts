@@ -7,7 +7,7 @@ import { Activation, type Runner } from '../../../../runtime/durable/activation/
 import { ActorRecord } from '../../../../runtime/durable/activation/actorRecord.ts';
 import type { Batch } from '../../../../runtime/durable/activation/batch.ts';
 import type { DeadLetterStore } from '../../../../runtime/durable/activation/deadLetters.ts';
-import { syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
+import { RequestTable, syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
 import { Probation } from '../../../../runtime/durable/activation/quarantine.ts';
 import type { KeyedRecord } from '../../../../runtime/durable/record.ts';
 import type { Ownership } from '../../../../storage/actorStorage.ts';
@@ -166,6 +166,14 @@ describe('deduplication after a restart', () => {
     expect(dispatched).toHaveLength(count);
   });
 
+  test('the outcomes of the last 1,000 requests are remembered', () => {
+    const table = new RequestTable();
+    const senders = Array.from({ length: 1_001 }, (_, index) => syntheticSenderId('request', String(index)));
+    for (const sender of senders) table.note(sender, 'crashed');
+    const reloaded = new RequestTable(table.image(), table.detailsImage());
+    expect(senders.slice(0, 2).map((sender) => reloaded.outcomeOf(sender))).toEqual([undefined, 'crashed']);
+  });
+
   test('a sender with a stale fencing token is rejected', async () => {
     const disk: Disk = {};
     await activate(disk).send('pay', outboxEvent(1, 5));
@@ -219,6 +227,33 @@ describe('quarantine', () => {
       await send(type, { ...retry, number });
       expect(dispatched).toEqual([type]);
     }
+  });
+
+  test('a graceful stop withdraws the marks of its own process only', async () => {
+    const disk: Disk = {};
+    await activate(disk).send('pay', { sender: 'other' });
+    await activate(disk).send('poison', retry);
+    const { activation } = activate(disk, { processId: 'second' });
+    await activation.execute(({ record }) => record.marks.add({ type: 'poison' }, false));
+    await activation.drain();
+    expect(await activate(disk).activation.execute(({ record }) => record.marks.of({ type: 'poison' }).crashes)).toBe(
+      1,
+    );
+  });
+
+  test.each([
+    [3_599_999, 1],
+    [3_600_000, 0],
+  ])('when another event is marked %i ms later, the first event has %i crashes', async (laterMs, crashes) => {
+    const disk: Disk = {};
+    await activate(disk).send('poison', retry);
+    const { activation, clock } = activate(disk, { processId: 'second' });
+    await clock.advance(laterMs);
+    const counts = await activation.execute(({ record: { marks } }) => {
+      marks.add({ type: 'other' }, false);
+      return ['poison', 'other'].map((type) => marks.of({ type }).crashes);
+    });
+    expect(counts).toEqual([crashes, 1]);
   });
 
   test('a suspect event is not dispatched before its mark is committed', async () => {

@@ -1,0 +1,96 @@
+/** When an event may leave the outbox, and what must wait behind it. */
+import { expect, test, vi } from 'vitest';
+import { IsochronError } from '../../../../protocol/errors.ts';
+import { type ActorRouter, nullRouter } from '../../../../runtime/core/recipient.ts';
+import { Outbox } from '../../../../runtime/durable/activation/outbox.ts';
+import { testWorld } from '../../../support/runtime/runtime.ts';
+
+const setUp = (overrides: Partial<ActorRouter> = {}) => {
+  const { clock, world } = testWorld();
+  const sent: string[] = [];
+  const reach: ActorRouter = {
+    ...nullRouter,
+    lastingPlace: (id) => id,
+    bring: async (_, events) => {
+      sent.push(...events.map(({ event }) => event.type));
+      return events.map(() => true);
+    },
+    send: (_, { type }) => {
+      sent.push(`${type} directly`);
+      return true;
+    },
+    request: async (_, { type }) => {
+      sent.push(type);
+      return { outcome: 'failed', reason: 'crashed' };
+    },
+    ...overrides,
+  };
+  const outbox = new Outbox({ ...world, reach, maySend: () => true, fence: undefined, onChange: () => {} }, undefined);
+  const commit = async (meanwhile = () => {}): Promise<void> => {
+    outbox.handled();
+    outbox.beginCommit();
+    meanwhile();
+    outbox.committed();
+    await clock.advance(0);
+  };
+  const action = outbox.reach(() => '');
+  void action.send('a', { type: 'first' });
+  return { clock, outbox, sent, commit, action, task: outbox.reach(() => undefined) };
+};
+
+test('an event that is added during a commit waits for the next one', async () => {
+  const { outbox, sent, commit, action } = setUp();
+  await commit(() => {
+    void action.send('a', { type: 'second' });
+    outbox.handled();
+  });
+  expect(sent).toEqual(['first']);
+  await commit();
+  expect(sent).toEqual(['first', 'second']);
+});
+
+test("a task's events and requests wait only for earlier events to the same receiver", async () => {
+  const { clock, sent, commit, task } = setUp();
+  for (const to of ['a', 'b']) {
+    void task.send(to, { type: `event to ${to}` });
+    void task.request?.(to, { type: `request to ${to}` });
+  }
+  await clock.advance(0);
+  expect(sent.splice(0)).toEqual(['event to b directly', 'request to b']);
+  await commit();
+  expect(sent).toEqual(['first', 'event to a', 'request to a']);
+});
+
+test('a closed outbox sends nothing, and leaves its events to the next owner', async () => {
+  const { outbox, sent, commit, task } = setUp();
+  await commit(() => outbox.close());
+  expect(await task.request?.('b', { type: 'request' })).toEqual({ outcome: 'failed', reason: 'stopped' });
+  expect([sent, outbox.isEmpty]).toEqual([[], false]);
+});
+
+test.each([
+  ['NOT_FOUND', true],
+  ['UNAVAILABLE', false],
+])('after 20 s of %s, an event is given up as a dead letter: %s', async (code, isGivenUp) => {
+  const { clock, outbox, sent, commit } = setUp({
+    bring: () => Promise.reject(new IsochronError(code, 500, 'failed')),
+  });
+  await commit();
+  await clock.advance(19_999);
+  expect(outbox.isEmpty).toBe(false);
+  await clock.advance(1);
+  expect([outbox.isEmpty, sent]).toEqual([isGivenUp, isGivenUp ? ['first directly'] : []]);
+});
+
+test('each receiver gets only its own events, and an event is settled once its delivery is committed', async () => {
+  const bring = vi.fn<NonNullable<ActorRouter['bring']>>(async (to) => [to === 'a' || undefined]);
+  const { action, commit } = setUp({ bring });
+  void action.send('b', { type: 'second' });
+  for (const isSettled of [false, true]) {
+    await commit();
+    expect(bring.mock.calls.map(([to, events]) => [to, ...events.map(({ origin }) => origin)])).toMatchObject([
+      ['a', { number: 1, isSettled }],
+      ['b', { number: 2, isSettled: false }],
+    ]);
+  }
+});
