@@ -5,9 +5,9 @@ import { membersFact } from '../../actors/facts.ts';
 import { checkNonceReplay, verifyBusMessage, verifyDatagram } from '../../actors/signedMessages.ts';
 import type { BusMessage } from '../../bus/bus.ts';
 import { withoutMember } from '../../protocol/membership/successor.ts';
-import { termOf } from '../../protocol/messages.ts';
+import { signatureBytes, termOf } from '../../protocol/messages.ts';
 import type { Topic } from '../../protocol/topics.ts';
-import { signMessage } from '../../protocol/wire.ts';
+import { enableVerificationCache, encodeMessage, signMessage } from '../../protocol/wire.ts';
 import { beaconOf, filled, firstSnapshot, identityOf, macOf, signAs, TestNode } from '../support/cluster/testNode.ts';
 
 const claim = { type: 'coordinator', clusterHead: macOf('validator-3'), term: termOf(2, 3) } as const;
@@ -59,4 +59,14 @@ test('a flood cannot evict a nonce that is less than a minute old', () => {
   expect([use(128), use(0)]).toEqual(['too_many_nonces', 'replayed_nonce']);
   clock.advanceSync(1);
   expect([use(128), use(1)]).toEqual([undefined, 'replayed_nonce']);
+});
+
+test('a verified signature does not cover trailing bytes or other content, even with the cache of simulations', () => {
+  enableVerificationCache();
+  const { world } = new TestNode();
+  const valid = signAs('validator-3', claim);
+  const changed = encodeMessage({ ...claim, term: termOf(3, 3), signature: valid.subarray(-signatureBytes) });
+  expect(verifyBusMessage(world, message)).toHaveProperty('member');
+  expect(verifyBusMessage(world, { ...message, payload: Uint8Array.of(...valid, 0) })).toHaveProperty('refused');
+  expect(verifyBusMessage(world, { ...message, payload: changed })).toEqual({ refused: 'bad_signature' });
 });

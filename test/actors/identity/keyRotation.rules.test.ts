@@ -3,9 +3,11 @@
 import { describe, expect, test } from 'vitest';
 import { resyncFact } from '../../../actors/facts.ts';
 import { deriveDeviceKeys } from '../../../actors/identity/deviceKeys.ts';
+import { findEnrolled } from '../../../actors/identity/enrolled.ts';
 import { linkSecret } from '../../../actors/identity/fleet.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
-import { Keyring, keyring, unsealOwnKeys } from '../../../actors/identity/keyring.ts';
+import { Keyring, keyring, storedEpochs, unsealOwnKeys } from '../../../actors/identity/keyring.ts';
+import { replicateFleet } from '../../../actors/identity/sharedFleet.ts';
 import { resync } from '../../../actors/time/resync.ts';
 import { decryptKeyReply, UnknownPseudonymError } from '../../../actors/tokens/keys.ts';
 import { resyncMachine } from '../../../machines/resync.ts';
@@ -15,7 +17,8 @@ import { DecryptionError } from '../../../protocol/cryptoTypes.ts';
 import { sealKeys } from '../../../protocol/identity/seal.ts';
 import { memberNamed, withoutMember, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
-import { filled, firstSnapshot, macOf, TestNode } from '../../support/cluster/testNode.ts';
+import { createMemoryStore } from '../../../storage/memory/store.ts';
+import { filled, firstSnapshot, macOf, startMs, TestNode } from '../../support/cluster/testNode.ts';
 import { keysOf, settled } from '../../support/cluster/tokens.ts';
 import { drive } from '../../support/runtime/machine.ts';
 
@@ -183,4 +186,49 @@ describe('erasure', () => {
     machine.send({ type: 'time.lost', epochs });
     expect(node.load(resync, { value: machine.state() }).published(resyncFact)).toBe(isForced);
   });
+});
+
+test('each epoch has its own keys, which a restart does not change', async () => {
+  const node = new TestNode();
+  const rotate = async (validator: TestNode): Promise<string[]> => {
+    const { effects } = load(validator);
+    for (const keyEpoch of [10, 11]) await effects.deriveKeys({ epoch: keyEpoch, home: null }, signal);
+    return [10, 11].map((keyEpoch) => toHex(keyring.of(validator.world).derivedFor(keyEpoch, deviceMac)!.featureKey));
+  };
+  const keys = await rotate(node);
+  expect(keys[0]).not.toBe(keys[1]);
+  expect(storedEpochs(node.store)).toEqual([10, 11]);
+  expect(await rotate(node.restart())).toEqual(keys);
+});
+
+test('no keys are derived for an epoch that expired while the request was waiting', async () => {
+  const node = new TestNode();
+  const reply = load(node).request('device-1', 'keys.derive', wanted);
+  node.setClock({ epoch: 12 });
+  await expect(reply).rejects.toMatchObject({ code: 'EPOCH_NOT_TOLERATED' });
+});
+
+test('the keyring never returns keys of another device, validator or pseudonym', () => {
+  const ring = new Keyring(createMemoryStore());
+  const keys = { ...keysOf(10), deviceMac: macOf('device-1'), validatorMac: macOf('validator-3') };
+  ring.put(keys);
+  expect(ring.receivedFor(10, deviceMac, macOf('validator-3'))).toBe(keys);
+  expect(ring.receivedFor(10, deviceMac, macOf('validator-1'))).toBeUndefined();
+  expect(ring.receivedFor(10, toHex(macOf('device-2')))).toBeUndefined();
+  for (const fill of [1, 2]) ring.ofEpoch(10).put(deviceMac, keysOf(10, fill));
+  expect(ring.find(10, keysOf(10, 1).pseudonym)?.featureKey).toEqual(filled(32, 1));
+  expect(ring.find(10, keysOf(10, 3).pseudonym)).toBeUndefined();
+});
+
+test.each([
+  [-1, false],
+  [1, true],
+])('a key that a peer enrolled %i ms later replaces the local one: %s', async (laterMs, isReplaced) => {
+  const node = new TestNode();
+  const own = { deviceMac: '0a0000000001', kexKey: toHex(x25519Public(filled(32, 1))) };
+  const remote = { ...own, kexKey: toHex(x25519Public(filled(32, 2))), enrolledAtMs: startMs + laterMs };
+  await load(node).request('operator', 'keys.enrol', { devices: [own] });
+  node.connect('validator-1').answer('keys.enrolled', () => ({ devices: [remote], next: null }));
+  await settled(node, replicateFleet(node.world, new AbortController().signal));
+  expect(toHex(findEnrolled(node.restart().world, own.deviceMac)!.kexKey!)).toBe((isReplaced ? remote : own).kexKey);
 });

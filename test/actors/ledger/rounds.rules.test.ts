@@ -46,7 +46,11 @@ const prepare = (view: number, change: Partial<BlockHeader> = {}): RoundRequest 
   view,
   block: encodeHeader(headerOf(view, change)),
 });
-const commit = (view: number, change: Partial<Ballot> = {}, voters = [0, 1, 2]): RoundRequest => {
+const commit = (
+  view: number,
+  change: Partial<Ballot> = {},
+  voters = [0, 1, 2],
+): Extract<RoundRequest, { step: 'commit' }> => {
   const ballot: Ballot = { phase: 'prepare', set: 0, view, height: 1, block: blockHash(headerOf(view)), ...change };
   const votes = voters.map((voter) => ({ ballot, voter, signature: signers[voter]!.sign(votedBytes(chain, ballot)) }));
   return { step: 'commit', certificate: encodeCertificate(certify(ballot, votes, set)) };
@@ -86,6 +90,17 @@ test.each<[string, RoundRequest[], RoundRequest, string]>([
   ['a decided height', [], prepare(5, { height: 0 }), 'old_height'],
   ['a skipped height', [], prepare(5, { height: 2 }), 'behind'],
   ['another parent', [], prepare(5, { parent: noStateRoot }), 'wrong_parent'],
+  [
+    'a certified block of a later view',
+    [],
+    {
+      step: 'prepare',
+      view: 5,
+      block: encodeHeader(headerOf(6)),
+      justify: commit(4, { block: blockHash(headerOf(6)) }).certificate,
+    },
+    'wrong_view',
+  ],
   ['a block of a later view', [], prepare(5, { view: 6 }), 'wrong_view'],
 ])('a voter refuses %s, also after a restart that discards its blocks', (_, history, request, refused) => {
   const { node, context, voter, accept } = createVoter();
@@ -157,4 +172,17 @@ test('a leader proposes the block with the latest lock, and the decision release
   for (const [index, view] of [3, 5, 4].entries()) voters[index]!.accept(prepare(view), commit(view));
   expect((await proposer.decide(6))?.block.header).toMatchObject({ height: 1, view: 5 });
   expect((await proposer.decide(7))?.block.header).toMatchObject({ height: 2, view: 7 });
+});
+
+test('a leader ignores a reported lock that lacks a quorum', async () => {
+  const forged = { certificate: commit(4, {}, [3]).certificate, block: encodeHeader(headerOf(4)) };
+  const { proposer } = createRound((reply, _, index) => (index === 3 ? { ...reply, ...forged } : reply));
+  expect((await proposer.decide(5))?.block.header.view).toBe(5);
+});
+
+test('a leader ignores a reported lock for a decided height', async () => {
+  const outdated = { certificate: commit(4).certificate, block: encodeHeader(headerOf(4)) };
+  const { proposer } = createRound((reply, _, index) => (index === 3 ? { ...reply, ...outdated } : reply));
+  await proposer.decide(5);
+  expect((await proposer.decide(6))?.block.header.height).toBe(2);
 });

@@ -2,13 +2,14 @@
 
 import { expect, test } from 'vitest';
 import { membersFact } from '../../../actors/facts.ts';
-import { election } from '../../../actors/time/election.ts';
+import { election, hasHigherPriority } from '../../../actors/time/election.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
 import { knownTerm } from '../../../actors/time/terms.ts';
 import type { ElectionContext, PollResult } from '../../../machines/election.ts';
+import { memberNamed } from '../../../protocol/membership/successor.ts';
 import { Members } from '../../../protocol/membership/types.ts';
 import { termOf } from '../../../protocol/messages.ts';
-import { labParameters } from '../../../protocol/parameters.ts';
+import { type ElectionFactor, labParameters } from '../../../protocol/parameters.ts';
 import type { ElectionReply } from '../../../protocol/time/verbs.ts';
 import { firstSnapshot, macOf, signAs, startMs, TestNode } from '../../support/cluster/testNode.ts';
 import { settled } from '../../support/cluster/tokens.ts';
@@ -141,4 +142,34 @@ test.each([
   node.load(election).effects.watchTerms(leading, new AbortController().signal, (event) => node.events.push(event));
   await node.clock.advance(2 * labParameters.electionTimeoutMs);
   expect(node.events).toEqual(expected);
+});
+
+test.each([
+  [12, [{ type: 'epoch.ahead' }]],
+  [20_000, []],
+])('a follower in epoch %i takes over only if it may step the clock', async (ownEpoch, expected) => {
+  const node = new TestNode();
+  node.setClock({ epoch: ownEpoch });
+  node.load(election).effects.watchEpoch(following, new AbortController().signal, (event) => node.events.push(event));
+  await node.clock.advance(labParameters.electionTimeoutMs);
+  expect(node.events).toEqual(expected);
+});
+
+test('a poll without replies reports isolation, unless there is no other validator', async () => {
+  const node = new TestNode();
+  const poll = () => settled(node, node.load(election).effects.pollValidators(following, signal));
+  expect(await poll()).toMatchObject({ isAlone: true });
+  node.setMembers({ members: [memberNamed(firstSnapshot, 'validator-2')] });
+  expect(await poll()).toMatchObject({ isAlone: false });
+});
+
+test.each<[ElectionFactor, object]>([
+  ['uptime', { uptimeS: 6 }],
+  ['latency', { rttMs: 4 }],
+])('the better %s wins, and the higher address breaks a tie', (factor, advantage) => {
+  const low = { mac: macOf('validator-1'), uptimeS: 5, rttMs: 5 };
+  const high = { ...low, mac: macOf('validator-2') };
+  expect(hasHigherPriority({ ...low, ...advantage }, high, [factor])).toBe(true);
+  expect(hasHigherPriority(high, low, [factor])).toBe(true);
+  expect(hasHigherPriority(low, high, [factor])).toBe(false);
 });

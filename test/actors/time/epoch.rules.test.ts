@@ -1,13 +1,14 @@
 /** Tests each rule for beacons, time requests and time replies alone, at its boundary. */
 
 import { expect, test } from 'vitest';
-import { holdoverEpochsFact, leaderFact, udpBeaconFact } from '../../../actors/facts.ts';
+import { clockFact, holdoverEpochsFact, leaderFact, udpBeaconFact } from '../../../actors/facts.ts';
 import { isValidConfig } from '../../../actors/time/beacon.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
 import { knownTerm } from '../../../actors/time/terms.ts';
 import type { EpochContext } from '../../../machines/epoch.ts';
 import { type BeaconFields, termOf } from '../../../protocol/messages.ts';
 import { labParameters } from '../../../protocol/parameters.ts';
+import { featureConfigToJson } from '../../../protocol/time/featureConfig.ts';
 import { beaconOf, filled, macOf, signAs, startMs, TestNode } from '../../support/cluster/testNode.ts';
 
 const record = { epoch: 10, term: termOf(2, 3), seq: 5 };
@@ -142,4 +143,40 @@ test('a feature configuration must be intact and not ahead of the epoch', () => 
   expect(isValidConfig(world, config, 10)).toBe(true);
   expect(isValidConfig(world, config, 9)).toBe(false);
   expect(isValidConfig(world, { ...config, sampleCount: 1 }, 10)).toBe(false);
+});
+
+test('every time request has a new nonce', () => {
+  const { effects } = load();
+  const events: unknown[] = [];
+  for (let i = 0; i < 2; i++)
+    effects.requestTime({ head: 'validator-3', epoch: 10 }, new AbortController().signal, (event) =>
+      events.push(event),
+    );
+  expect(events[0]).not.toEqual(events[1]);
+});
+
+test('a node is no longer synchronised, and has no leader, when the responsible actors exit', () => {
+  const { facts } = new TestNode();
+  facts.state(leaderFact, { name: 'validator-2', term: termOf(3, 2), self: true });
+  facts.orphan(clockFact);
+  facts.orphan(leaderFact);
+  expect([facts.get(clockFact)?.synchronized, facts.get(leaderFact)]).toEqual([false, null]);
+});
+
+test.each([
+  ['the requested', {}, 1, 1],
+  ['a damaged', { sampleCount: 1 }, 1, 0],
+  ['another', {}, 2, 0],
+])('a reply with %s configuration is validated', async (_, change, id, accepted) => {
+  const node = new TestNode();
+  node
+    .connect('validator-3')
+    .answer('config.get', () => featureConfigToJson({ ...beaconOf().featureConfig, ...change }));
+  load(node).effects.fetchConfig(
+    { head: 'validator-3', configId: filled(16, id) },
+    new AbortController().signal,
+    (event) => node.events.push(event),
+  );
+  await node.clock.settle();
+  expect(node.events).toHaveLength(accepted);
 });

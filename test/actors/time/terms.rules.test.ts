@@ -62,7 +62,7 @@ test('the credit exceeds its cap only after a rejected leader, and never for rep
 });
 
 test('a follower with a full disk remembers a term and stores it later', () => {
-  const node = createNode();
+  const node = new TestNode();
   node.store.resize(0);
   recordTerm(node.world, termOf(11, 3));
   expect(knownTerm(node.world)).toBe(termOf(11, 3));

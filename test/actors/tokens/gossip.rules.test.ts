@@ -4,10 +4,12 @@ import { describe, expect, test } from 'vitest';
 import { clockFact, membersFact, revocationsStaleFact } from '../../../actors/facts.ts';
 import { gossip } from '../../../actors/tokens/gossip.ts';
 import { recordIssued } from '../../../actors/tokens/issuedTokens.ts';
+import { mat } from '../../../actors/tokens/mat.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { memberNamed, withoutMember } from '../../../protocol/membership/successor.ts';
 import { Members } from '../../../protocol/membership/types.ts';
+import type { Gossip, Revocation } from '../../../protocol/messages.ts';
 import { revocationsHash } from '../../../protocol/tokens/mats.ts';
 import { decodeMessage } from '../../../protocol/wire.ts';
 import { filled, firstSnapshot, macOf, signAs, startMs, TestNode } from '../../support/cluster/testNode.ts';
@@ -191,4 +193,39 @@ test.each([
   const { eventForFact } = node.load(gossip);
   node.clock.advanceSync(durationMs);
   expect(eventForFact(clockFact, node.facts.get(clockFact)!)).toMatchObject({ hasSlept });
+});
+
+test('the digest depends on the ID and the epoch of a revocation', () => {
+  const hashOf = (id: number, tokenEpoch: number) => revocationsHash([[toHex(filled(16, id)), tokenEpoch]]);
+  expect(hashOf(1, 10)).not.toEqual(hashOf(2, 10));
+  expect(hashOf(1, 10)).not.toEqual(hashOf(1, 11));
+});
+
+test('a peer receives all revocations, even if they need several messages', async () => {
+  const node = new TestNode();
+  const { effects } = node.load(gossip);
+  const received: Revocation[] = [];
+  node
+    .connect('validator-1')
+    .receive(
+      'gossip.entries',
+      ({ payload }) => void received.push(...(decodeMessage(payload as Uint8Array) as Gossip).revocations),
+    );
+  effects.mergeRevocations({
+    revocations: Array.from({ length: 257 }, () => ({ matId: node.world.random.bytes(16), epoch: 10 })),
+  });
+  effects.sendRevocations({ to: 'validator-1', epoch: 10 });
+  await node.clock.settle();
+  expect(new Set(received.map(({ matId }) => toHex(matId))).size).toBe(257);
+});
+
+test.each([
+  [5_000, true],
+  [5_001, false],
+])('a token that is %i ms old is found when its pseudonym is revoked: %s', async (ageMs, revoked) => {
+  const node = new TestNode();
+  const devicePseudonym = '01'.repeat(12);
+  await node.load(mat).request('operator', 'mat.grant', { devicePseudonym, epoch: 10 });
+  await node.clock.advanceTo(startMs + ageMs);
+  expect(await node.load(gossip).request('operator', 'mat.revoke', { devicePseudonym })).toMatchObject({ revoked });
 });

@@ -7,7 +7,14 @@ import { gossip } from '../../../actors/tokens/gossip.ts';
 import { mat, updateGroupKeys, verifyToken } from '../../../actors/tokens/mat.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
 import { type SignerResult, signer } from '../../../actors/tokens/signer.ts';
-import { newToken, validateSignRequest } from '../../../actors/tokens/signing.ts';
+import {
+  collectCommitments,
+  commitmentToJson,
+  getPendingRequests,
+  newToken,
+  runSigningRound,
+  validateSignRequest,
+} from '../../../actors/tokens/signing.ts';
 import type { SignerTask } from '../../../machines/signer.ts';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { createSigner } from '../../../protocol/crypto.ts';
@@ -91,6 +98,7 @@ describe('verification', () => {
     updateGroupKeys(node.world);
     node.setMembers({ groupKey: nextGroupKey });
     updateGroupKeys(node.world);
+    // The overlap must count from the replacement, not from the restart.
     for (const one of [node.restart(), node]) {
       one.setMembers({ groupKey: nextGroupKey });
       one.setClock({ epoch: now });
@@ -199,5 +207,43 @@ describe('co-signing', () => {
     expect(run({ type: 'sign', commitments: both, message: utf8('second') })).toMatchObject({
       message: expect.stringContaining('no unused nonces'),
     });
+  });
+});
+
+describe('coordinating', () => {
+  const commitmentAt = (index: number): Commitment => ({ index, hiding: filled(32, 1), binding: filled(32, 2) });
+
+  test.each([
+    ['the same group key', thresholdKey.groupKey, 3, ['validator-3']],
+    ['another group key', nextGroupKey, 3, []],
+    ['an index beyond the last share', thresholdKey.groupKey, 4, []],
+  ])('checks commitments with %s', async (_, groupKey, index, accepted) => {
+    const node = createValidator(thresholdKey.shares[1]);
+    node.connect('validator-3').answer('signer.prepare', () => ({
+      groupKey: toHex(groupKey),
+      commitments: [commitmentToJson(commitmentAt(index))],
+    }));
+    const pool = collectCommitments(node.world, new AbortController().signal);
+    await node.clock.advance(5_000);
+    expect(Object.keys(await pool)).toEqual(accepted);
+  });
+
+  test('forwards the proof to the signers, and blames only the signer of an invalid share', async () => {
+    const node = createValidator(thresholdKey.shares[1]);
+    const requests: unknown[] = [];
+    const signers = [1, 3].map((index) => ({ name: `validator-${index}`, commitment: commitmentAt(index) }));
+    for (const { name } of signers) {
+      node.connect(name).answer('signer.sign', ({ payload }) => {
+        requests.push(payload);
+        return { part: '00'.repeat(32) };
+      });
+    }
+    const pending = getPendingRequests(node.world);
+    void pending.token(claim);
+    const round = runSigningRound(node.world, { call: 1, signers });
+    await node.clock.settle();
+    expect(requests).toMatchObject([{ proof: claim.proof }, { proof: claim.proof }]);
+    pending.settle(2, { message: 'invalid share', signers: [3] });
+    await expect(round).rejects.toMatchObject({ cheated: ['validator-3'], silent: [] });
   });
 });

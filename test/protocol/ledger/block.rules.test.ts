@@ -1,7 +1,7 @@
 /** Tests each rule that links a header to its parent alone. All hashes are correct, so they mask nothing. */
 
 import { expect, test } from 'vitest';
-import { concatBytes } from '../../../protocol/bytes.ts';
+import { concatBytes, utf8 } from '../../../protocol/bytes.ts';
 import {
   type BlockHeader,
   blockHash,
@@ -12,6 +12,7 @@ import {
   findPayloadFault,
   HeaderBatch,
 } from '../../../protocol/ledger/block.ts';
+import { isChunkValid, KeyValueState, readLeaves, totalBuckets } from '../../../protocol/ledger/state.ts';
 import { blockAt, TestChain } from '../../../simulation/ledger/testChain.ts';
 
 const chain = new TestChain({ hasState: false }).extend(2).changeValidators(1).changeValidators(1);
@@ -48,4 +49,17 @@ test.each<[ChainFault | undefined, Partial<BlockHeader>]>([
 test('payloads with trailing bytes are rejected', () => {
   const padded = Uint8Array.of(...blockAt(chain, 1).payload, 0);
   expect(findPayloadFault(new HeaderBatch(encodeHeader(parent)), padded)?.reason).toBe('wrong_length');
+});
+
+test('a state chunk verifies only at its own position and with exactly its own entries', () => {
+  const state = new KeyValueState();
+  state.apply(new Map([...'abcdefgh'].map((key) => [key, utf8(key)])));
+  const lower = state.chunk(0, 1e6, 512);
+  const upper = state.chunk(512, 1e6, 512);
+  expect(isChunkValid(state.root, lower)).toBe(true);
+  expect(isChunkValid(state.root, { ...lower, entries: new Map([...lower.entries, ...upper.entries]) })).toBe(false);
+  expect(isChunkValid(state.root, { ...upper, entries: new Map([...lower.entries, ...upper.entries]) })).toBe(false);
+  expect(isChunkValid(state.root, { ...lower, siblings: upper.siblings })).toBe(false);
+  expect(isChunkValid(state.root, { ...lower, firstBucket: 512 })).toBe(false);
+  expect(readLeaves(state.root, new Uint8Array(32 * totalBuckets))).toBeUndefined();
 });

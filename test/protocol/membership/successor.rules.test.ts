@@ -82,3 +82,13 @@ test.each(advantages)('a snapshot with %s wins over all lesser advantages', (nam
   expect(() => isSuccessor(loser, winner)).toThrow(MembershipError);
   expect(mayBeNewer(snapshotSummaryOf(winner), loser)).toBe(true);
 });
+
+test.each(advantages.slice(0, 3))('a node whose snapshot has %s does not fetch the other one', (_, advantage) => {
+  const own = { ...current, ...advantage, hash: new Uint8Array(32) };
+  expect(mayBeNewer(snapshotSummaryOf(current), own)).toBe(false);
+  expect(mayBeNewer(snapshotSummaryOf(own), own)).toBe(false);
+});
+
+test('a countersignature makes the same payload a successor', () => {
+  expect(isSuccessor({ ...current, weight: 2 }, current)).toBe(true);
+});

@@ -1,16 +1,16 @@
 /** Tests each stage of a sync against a single bad reply, so that neither a later stage nor an honest peer masks it. */
-
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { ConflictError, NoPeerError } from '../../../../actors/ledger/errors.ts';
 import { KeyValueMachine } from '../../../../actors/ledger/keyValue.ts';
 import { applyAnnounced } from '../../../../actors/ledger/sync/apply.ts';
 import { evidenceKey, findTarget, verifyProvenBlock } from '../../../../actors/ledger/sync/chainTips.ts';
 import { createContext } from '../../../../actors/ledger/sync/context.ts';
 import { downloadBlocks, PendingHeaders } from '../../../../actors/ledger/sync/download.ts';
+import { installBestSnapshot } from '../../../../actors/ledger/sync/snapshots.ts';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import { type Block, type BlockHeader, encodeBlock, noStateRoot } from '../../../../protocol/ledger/block.ts';
-import { encodeProven } from '../../../../protocol/ledger/certificate.ts';
-import { encodeDelta } from '../../../../protocol/ledger/state.ts';
+import { decodeProven, encodeProven } from '../../../../protocol/ledger/certificate.ts';
+import { encodeChunk, encodeDelta } from '../../../../protocol/ledger/state.ts';
 import {
   blockAt,
   createTestNetwork,
@@ -102,8 +102,9 @@ test.each([
   expect(await createSync(Object.fromEntries(peers)).poll()).toMatchObject({ isCertain });
 });
 
-test('the highest proven tip becomes the target', async () => {
-  const { target } = await createSync({ behind: honest(new TestChain().extend(1)), ahead: honest(chain) }).poll();
+test.each(['a', 'b'])('the highest proven tip becomes the target when peer %s is behind', async (behind) => {
+  const peers = { a: honest(chain), b: honest(chain), [behind]: honest(new TestChain().extend(1)) };
+  const { target } = await createSync(peers).poll();
   expect(target?.header.height).toBe(3);
 });
 
@@ -136,4 +137,62 @@ test.each<[string, TestPeer]>([
   const { context, download } = createSync({ peer });
   await expect(download()).rejects.toThrow(NoPeerError);
   expect([context.blocks.height, context.peers.checkPeerHealth('peer')]).toEqual([0, 'banned']);
+});
+
+test.each([
+  [1, 2],
+  [2, undefined],
+])(
+  'a tip of a later validator set counts only if the known set approved the change (chain %i)',
+  async (seed, height) => {
+    const { context, poll } = createSync({ peer: honest(new TestChain({ seed }).changeValidators(1).extend(1)) });
+    expect((await poll()).target?.header.height).toBe(height);
+    expect(context.peers.checkPeerHealth('peer') === 'banned').toBe(height === undefined);
+  },
+);
+
+test.each([
+  [1, true],
+  [2, false],
+])('one of %i validators is certain of the tip without any peer: %s', async (count, isCertain) => {
+  const { clock, world } = new TestNode();
+  const consensus = { pause: () => {}, resume: () => {} };
+  const context = createContext(
+    { chain: 'test', validators: chain.validators.slice(0, count), link: createTestNetwork(clock, {}), consensus },
+    world,
+  );
+  expect(await findTarget(context, decodeProven, signal)).toMatchObject({ isCertain });
+});
+
+describe('a snapshot', () => {
+  const snapshotPeer =
+    (source: TestChain): TestPeer =>
+    ({ want }) => ({
+      bytes: want === 'chunk' ? encodeChunk(source.state!.freeze().chunk(0, 1e6)) : encodeProven(chain.proven()),
+    });
+
+  test.each([
+    ['the proven', chain, true],
+    ['another', fork, false],
+  ])('with %s state is verified before it is installed', async (_, source, isInstalled) => {
+    const { node, context, poll } = createSync({ peer: snapshotPeer(source) });
+    await poll();
+    expect(await settled(node, installBestSnapshot(context, signal))).toBe(isInstalled);
+    expect(context.blocks.height).toBe(isInstalled ? 3 : 0);
+  });
+
+  const installAfter = async (local: TestChain) => {
+    const { node, context, poll } = createSync({ peer: snapshotPeer(chain) });
+    await poll();
+    for (const height of [1, 2, 3]) applyAnnounced(context, announce(blockAt(local, height)));
+    return settled(node, installBestSnapshot(context, signal));
+  };
+
+  test('is ignored unless it is ahead of the local chain', async () => {
+    expect(await installAfter(chain)).toBe(false);
+  });
+
+  test('halts the sync if it conflicts with a local block', async () => {
+    await expect(installAfter(fork)).rejects.toThrow(ConflictError);
+  });
 });
