@@ -214,6 +214,7 @@ describe.each(domain)('%s', (name) => {
 
 test.each(domain.filter((name) => models[name] !== undefined))(
   'the model of %s predicts every step that nodes take',
+  { tags: 'slow' },
   (name) => {
     const known = new Set(
       walk(models[name] as never).edges.map(({ before, event, after }) => stepText(before.at, event.type, after.at)),

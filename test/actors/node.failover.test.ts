@@ -1,4 +1,5 @@
 /** Two validators and a device with the `field` preset, from the first election to a failover, in virtual time. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { leaderFact } from '../../actors/facts.ts';
 import { keyring } from '../../actors/identity/keyring.ts';

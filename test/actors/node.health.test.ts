@@ -1,4 +1,5 @@
 /** The health checks that a node reports on `/readyz` and to `status` and `doctor`, in a simulated cluster. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { enrol } from '../../actors/identity/enrolled.ts';
 import { estimateFleetCapacity, recordRotationTime } from '../../actors/identity/fleet.ts';

@@ -65,7 +65,7 @@ const refusalOf = async (
   return grown?.labels.reason;
 };
 
-test('the unmodified beacon is accepted', async () => {
+test('the unmodified beacon is accepted', { tags: 'slow' }, async () => {
   expect(await refusalOf(signedBy(headName, nextBeacon()))).toBeUndefined();
 });
 
@@ -199,7 +199,7 @@ const counted = (node: string, name: string, reason?: string) =>
     .filter((one) => one.name === name && (reason === undefined || one.labels.reason === reason))
     .reduce((sum, one) => sum + one.value, 0);
 
-test('many small malicious term jumps get no further than one large one', async () => {
+test('many small malicious term jumps get no further than one large one', { tags: 'slow' }, async () => {
   const from = 'validator-1';
   const { mac, rank } = material(from);
   const known = () => cluster.facts(nodeName).get(clockFact)!.term;

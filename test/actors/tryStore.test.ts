@@ -66,7 +66,7 @@ test.each([1, 2])('%i validators with full disks keep running without a leader',
   }
 });
 
-test('a validator with a full disk does not block a lower-priority one from leading', async () => {
+test('a validator with a full disk does not block a lower-priority one from leading', { tags: 'slow' }, async () => {
   const { cluster, said: logged } = await clusterWith('validator-2');
   cluster.crash('validator-1');
   await cluster.clock.advance(60_000);
@@ -77,7 +77,9 @@ test('a validator with a full disk does not block a lower-priority one from lead
   expect(cluster.failures).toEqual([]);
 });
 
-test('a node killed while its disk was full resumes from the stored epoch without violating an invariant', async () => {
+test('a node killed while its disk was full resumes from the stored epoch without violating an invariant', {
+  tags: 'slow',
+}, async () => {
   const faults = [
     { type: 'fullDisk', atMs: 60_000, node: 'device-1', forMs: 100_000 },
     { type: 'crash', atMs: 125_000, node: 'device-1', forMs: 1_000 },

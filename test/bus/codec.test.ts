@@ -82,7 +82,7 @@ describe('payloads', () => {
     );
   });
 
-  it('listCbor builds a valid array of any length from encoded items', () => {
+  it('listCbor builds a valid array of any length from encoded items', { tags: 'slow' }, () => {
     for (const length of [0, 1, 23, 24, 255, 256, 65_535, 65_536]) {
       const list = Array.from({ length }, (_, i) => String(i));
       expect((decodeCbor(encodeCborArray(list.map(encodeCbor))) as string[]).join()).toBe(list.join());

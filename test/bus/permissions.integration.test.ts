@@ -1,4 +1,5 @@
 /** Tests the permissions of every role on a real nats-server, and the known ways to bypass them. */
+// @module-tag slow
 import { jetstream } from '@nats-io/jetstream';
 import { Kvm } from '@nats-io/kv';
 import { connect, errors, type Msg, type NatsConnection, nkeyAuthenticator, type Status } from 'nats';

@@ -1,4 +1,5 @@
 /** Runs the UDP contract tests on real sockets, and tests nodes that have no NATS server. */
+// @module-tag slow
 import { createSocket } from 'node:dgram';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

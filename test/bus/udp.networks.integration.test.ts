@@ -1,4 +1,5 @@
 /** Tests UDP beacons with several network interfaces, and with interfaces that appear and disappear. */
+// @module-tag slow
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, it } from 'vitest';

@@ -1,4 +1,5 @@
 /** Short chaos runs on real processes: they satisfy all invariants, report violations, and leave nothing running. */
+// @module-tag slow
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, rmSync } from 'node:fs';
@@ -53,7 +54,7 @@ afterEach(async () => {
 });
 
 describe(`10 seconds of chaos with seed ${seed}`, () => {
-  it('violate no invariant, recover to a single leader, and leave nothing behind', { tags: 'slow' }, async () => {
+  it('violate no invariant, recover to a single leader, and leave nothing behind', async () => {
     const run = chaos('--seconds', '10', '--validators', '2', '--devices', '1');
     expect(await run.code, run.lines.map((line) => JSON.stringify(line)).join('\n')).toBe(0);
     const plan = await run.of('plan');
@@ -77,7 +78,7 @@ describe(`10 seconds of chaos with seed ${seed}`, () => {
 });
 
 describe('a chaos run that ends early', () => {
-  it('exits 130 and leaves nothing behind when it is interrupted', { tags: 'slow' }, async () => {
+  it('exits 130 and leaves nothing behind when it is interrupted', async () => {
     const run = chaos('--seconds', '20', '--validators', '1', '--devices', '0');
     const { dir } = await run.of('started');
     expect(listClusterProcesses(String(dir)).length).toBeGreaterThan(3);
@@ -87,7 +88,7 @@ describe('a chaos run that ends early', () => {
     expect(existsSync(dirname(String(dir)))).toBe(false);
   });
 
-  it('exits 1 on a violation, reports the node, time and seed, and keeps the logs', { tags: 'slow' }, async () => {
+  it('exits 1 on a violation, reports the node, time and seed, and keeps the logs', async () => {
     const run = chaos('--seconds', '20', '--validators', '1', '--devices', '0');
     const dir = String((await run.of('started')).dir);
     const up = listClusterProcesses(dir).find(({ args }) => args.includes('up'));

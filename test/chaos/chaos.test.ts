@@ -58,7 +58,7 @@ describe('a plan', () => {
     }
   });
 
-  it('never overlaps two faults on one process or connection', () => {
+  it('never overlaps two faults on one process or connection', { tags: 'slow' }, () => {
     const partOf = (fault: ChaosFault): string => {
       if (fault.type === 'killServer' || fault.type === 'freezeServer') return 'server';
       const isNetwork = fault.type === 'cut' || fault.type === 'slow' || fault.type === 'blackhole';

@@ -16,7 +16,7 @@ import { temporaryDirectory } from '../support/temporary.ts';
 test.each([
   ['nats://127.0.0.1:4222', 'isochron up ', 'isochron node '],
   ['tls://v1.example.com:4222,tls://v2.example.com:4222', 'isochron node ', 'isochron up '],
-])('init with servers at %s suggests %s', async (nats, next, other) => {
+])('init with servers at %s suggests %s', { tags: 'slow' }, async (nats, next, other) => {
   const { context, terminal, release } = commandContext({ globals: { nats } });
   await init(context, argumentsOf({ dir: join(temporaryDirectory(), 'site') }));
   await release();

@@ -1,4 +1,5 @@
 /** Runs the read-only commands against a real cluster. */
+// @module-tag slow
 import { execFile } from 'node:child_process';
 import { readdirSync, realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -67,7 +67,7 @@ describe('time requests', () => {
     expect(await new Client(connect('device-3', 'device'), login, 'device-2').epoch()).toMatchObject({ epoch: 16 });
   });
 
-  it('are hedged while a validator hangs, and the first reply wins', async () => {
+  it('are hedged while a validator hangs, and the first reply wins', { tags: 'slow' }, async () => {
     const held = deferred<typeof epochReply>();
     let requests = 0;
     validator.answer('epoch.get', () => (requests++ === 0 ? held.promise : epochReply));
@@ -133,7 +133,7 @@ describe('a client of a simulated cluster', () => {
     expect(await inTime(device.verifyToken(Uint8Array.of(1, 2, 3)))).toEqual({ valid: false, reason: 'malformed' });
   });
 
-  it('gets a threshold-signed token for any device when it connects as a validator', async () => {
+  it('gets a threshold-signed token for any device when it connects as a validator', { tags: 'slow' }, async () => {
     const three = await running({ seed: 3, validators: 3 });
     const { mac } = three.material.nodes.find(({ name }) => name === 'device-1') as NodeMaterial;
     const { kex: own } = three.material.nodes.find(({ name }) => name === 'validator-1') as NodeMaterial;

@@ -1,4 +1,5 @@
 /** Tests the final reports of inspected applications and their stored runs. Each application is a separate process. */
+// @module-tag slow
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';

@@ -76,7 +76,9 @@ const lamp = setup({
 });
 
 describe('an inspected application', () => {
-  test('reports its actors, statecharts and transitions, and receives events from the web UI', async () => {
+  test('reports its actors, statecharts and transitions, and receives events from the web UI', {
+    tags: 'slow',
+  }, async () => {
     const page = openPage();
     const actor = createActor(lamp, { inspect: createInspect({ url, name: 'lamps' }) }).start();
     const { actor: id, definition = '' } = await page.find(({ name }) => name === 'lamp');
@@ -108,7 +110,9 @@ describe('an inspected application', () => {
     await expect(page.send(id, 'press')).rejects.toThrow('409');
   });
 
-  test('runs without the web UI, sends all steps on the first connection, and sends the current state after a reconnect', async () => {
+  test('runs without the web UI, sends all steps on the first connection, and sends the current state after a reconnect', {
+    tags: 'slow',
+  }, async () => {
     const port = Number(new URL(url).port);
     await close();
     const inspect = createInspect({ url });
@@ -127,7 +131,7 @@ describe('an inspected application', () => {
     expect(page.envelopes().filter(({ name }) => name === 'lamp')).toHaveLength(1);
   });
 
-  test('reports the sender of each event', async () => {
+  test('reports the sender of each event', { tags: 'slow' }, async () => {
     const door = createMachine({
       id: 'door',
       initial: 'shut',
@@ -144,7 +148,9 @@ describe('an inspected application', () => {
     await expect.poll(senders).toEqual(['bell', 'house', 'bell', 'web UI', 'bell']);
   });
 
-  test('reports an event that arrives after its actor finished, and one that crashes it', async () => {
+  test('reports an event that arrives after its actor finished, and one that crashes it', {
+    tags: 'slow',
+  }, async () => {
     const inspect = createInspect({ url });
     const boom = () => {
       throw new Error('no such press');
@@ -180,7 +186,7 @@ describe('an inspected application', () => {
       ]);
   });
 
-  test('reports one actor when React strict mode starts, stops and restarts it', async () => {
+  test('reports one actor when React strict mode starts, stops and restarts it', { tags: 'slow' }, async () => {
     const page = openPage();
     const actor = createActor(lamp, { inspect: createInspect({ url }) });
     const initial = actor.getSnapshot();
@@ -194,7 +200,7 @@ describe('an inspected application', () => {
     expect(new Set(roots.map(({ actor: id }) => id)).size).toBe(1);
   });
 
-  test('handles a large, circular or unreadable context, and can redact secrets', async () => {
+  test('handles a large, circular or unreadable context, and can redact secrets', { tags: 'slow' }, async () => {
     const page = openPage();
     const meter = {
       get volts(): never {
@@ -210,7 +216,7 @@ describe('an inspected application', () => {
     expect(JSON.stringify(snapshot).length).toBeLessThan(200_000);
   });
 
-  test('handles many actors, and drops steps of one that is too busy', async () => {
+  test('handles many actors, and drops steps of one that is too busy', { tags: 'slow' }, async () => {
     const counter = createMachine({
       context: { count: 0 },
       on: { add: { actions: assign({ count: ({ context }) => context.count + 1 }) } },
@@ -235,7 +241,7 @@ describe('several runs of one application', () => {
   const program = (id: string) => ({ id, name: 'shop', runtime: 'node', startedAtMs: 0 });
   const inbox = (id: string) => `${url}/programs/inbox?program=${encodeURIComponent(JSON.stringify(program(id)))}`;
 
-  test('are shown side by side, including one that has ended', async () => {
+  test('are shown side by side, including one that has ended', { tags: 'slow' }, async () => {
     const page = openPage();
     const known = () => {
       const ids = new Map<string, boolean>();
@@ -286,7 +292,9 @@ test('runs from before the server started are sent only to listeners that reques
   expect(received).toEqual({ all: ['light', 'light', 'light', 'light'], present: [] });
 });
 
-test('retained runs and machine definitions are bounded, even for applications that never connect their inbox', () => {
+test('retained runs and machine definitions are bounded, even for applications that never connect their inbox', {
+  tags: 'slow',
+}, () => {
   const book = new ProgramRegistry({ clock: { now: () => 0 } });
   const forgotten = new Set<string>();
   book.listen((news) => {
@@ -356,9 +364,9 @@ describe('untrusted requests', () => {
     expect(await ask('/programs/stream', { 'Sec-Fetch-Site': 'same-site' })).toMatchObject({ status: 403 });
   });
 
-  test('from other local users are rejected, and applications do not report to a web UI of another user', async ({
-    skip,
-  }) => {
+  test('from other local users are rejected, and applications do not report to a web UI of another user', {
+    tags: 'slow',
+  }, async ({ skip }) => {
     const isLinux = process.platform === 'linux';
     const own = process.getuid?.() ?? 0;
     // Only root can start a process as another user, so other users fake a different UID instead.

@@ -1,4 +1,5 @@
 /** Runs the Python and Go examples against a real cluster, if those languages are installed. */
+// @module-tag slow
 import { execFile, spawnSync } from 'node:child_process';
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,5 @@
 /** Tests the built Node.js and browser bundles of `isochron/wire` against the vectors of docs/wire.md. */
+// @module-tag slow
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';

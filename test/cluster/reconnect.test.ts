@@ -37,7 +37,7 @@ const monitorDevice = (cluster: SimulatedCluster, onReconnect = () => {}, clock:
   return seen;
 };
 
-test('an unreachable node reconnects to another server once, if that helps', async () => {
+test('an unreachable node reconnects to another server once, if that helps', { tags: 'slow' }, async () => {
   const cluster = await running({ preset: 'field' }, 9_000);
   const seen = monitorDevice(cluster, () => cluster.start(device));
   await cluster.clock.advance(30_000);
@@ -49,7 +49,7 @@ test('an unreachable node reconnects to another server once, if that helps', asy
   expect((seen[0]?.atMs ?? 0) - fromMs).toBeLessThan(30_000);
 });
 
-test('reconnects back off if they do not help', async () => {
+test('reconnects back off if they do not help', { tags: 'slow' }, async () => {
   const cluster = await running({ preset: 'field' }, 9_000);
   const seen = monitorDevice(cluster);
   cluster.network.cut(validators, [device]);
@@ -108,7 +108,7 @@ test.each([
   expect(tried).toEqual(Array.from({ length: times }, () => [...servers].reverse()));
 });
 
-test('a blocked event loop does not trigger a reconnect', async () => {
+test('a blocked event loop does not trigger a reconnect', { tags: 'slow' }, async () => {
   const cluster = await running({ preset: 'field' }, 9_000);
   const seen = monitorDevice(cluster, undefined, cluster.clockOf(device));
   for (let at = 0; at < 20; at++) {

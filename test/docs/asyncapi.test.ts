@@ -10,7 +10,7 @@ import { asyncApiDocument, asyncApiYaml } from '../../scripts/asyncapi.ts';
 
 const written = readFileSync(new URL('../../docs/asyncapi.yaml', import.meta.url), 'utf8');
 
-it('docs/asyncapi.yaml is up to date (npm run docs)', () => {
+it('docs/asyncapi.yaml is up to date (npm run docs)', { tags: 'slow' }, () => {
   expect(written).toBe(asyncApiYaml());
 });
 
@@ -43,7 +43,7 @@ it('every RPC method and permitted request subject has a channel', () => {
   expect(addresses).toEqual(expect.arrayContaining(asked));
 });
 
-it('every reference resolves', () => {
+it('every reference resolves', { tags: 'slow' }, () => {
   const document = parse(written) as Record<string, unknown>;
   const references = [...written.matchAll(/\$ref: ["']?#\/([^"'\s]+)/g)].map((match) => match[1] ?? '');
   expect(references.length).toBeGreaterThan(50);

@@ -1,4 +1,5 @@
 /** Builds examples/clinic in strict mode, and runs it on a real NATS server while each of its processes is killed in turn. */
+// @module-tag slow
 import { randomUUID } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { connect } from '../../client/remote/index.ts';
@@ -22,9 +23,7 @@ test("the tutorial's listings are excerpts of the example", () => {
 const day = '2020-01-06';
 const times = ['09:00', '10:00', '11:00', '14:00', '15:00', '16:00'];
 
-test('each time is booked, charged and confirmed once, even though every process is killed', {
-  tags: 'slow',
-}, async () => {
+test('each time is booked, charged and confirmed once, even though every process is killed', async () => {
   const { ports, run, kill, calls } = await startClinic();
   let turn = 0;
   // Like a load balancer without health checks, this also sends requests to the process that is down.

@@ -1,4 +1,5 @@
 /** Runs the examples as their header comments describe, and checks their output. */
+// @module-tag slow
 import { spawn } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -129,9 +130,7 @@ test('killing an isolated actor over NATS restarts it and leaves its sibling run
   }
 });
 
-test('the examples of docs/api.md and the device keys example run against a real cluster', {
-  tags: 'slow',
-}, async () => {
+test('the examples of docs/api.md and the device keys example run against a real cluster', async () => {
   const folder = folderOf([], join(temporaryDirectory(), 'api'));
   const sh = (code: string): Promise<string> => runListing(folder, { name: 'sh', code, prints: undefined });
   try {

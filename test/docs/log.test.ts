@@ -1,4 +1,5 @@
 /** Checks that docs/log.md lists every rejection reason, and only reasons and events that exist. */
+// @module-tag slow
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { logActions } from '../../scripts/log.ts';

@@ -2,6 +2,7 @@
  * Runs the README, the first-cluster tutorial and every page that needs no cluster. test/long/manual.test.ts runs the
  * remaining pages.
  */
+// @module-tag slow
 import { test } from 'vitest';
 import { isQuick, pagesToRun, runPage } from '../support/runPage.ts';
 import { lastingDirectory } from '../support/temporary.ts';

@@ -20,7 +20,7 @@ describe('generated pages', () => {
     ['api', apiPage],
     ['configuration', configurationPage],
     ['log', logPage],
-  ])('docs/%s.md is up to date (npm run docs)', (name, generate) => {
+  ])('docs/%s.md is up to date (npm run docs)', { tags: 'slow' }, (name, generate) => {
     expect(pageText(`docs/${name}.md`)).toBe(generate());
   });
 

@@ -31,7 +31,7 @@ describe('a simulated channel', () => {
     expect(a).not.toEqual(c);
   });
 
-  it('has mean power 1, and is static without a Doppler shift', () => {
+  it('has mean power 1, and is static without a Doppler shift', { tags: 'slow' }, () => {
     const { device } = createChannel({ seed: 2, dopplerHz: 8 });
     let power = 0;
     for (let second = 0; second < 4_000; second++) power += powerOf(device.responseAt(second * 1_000)) / 4_000;
@@ -56,7 +56,7 @@ describe('a simulated channel', () => {
     expect(-10 * Math.log10(noise / 500 / 52)).toBeCloseTo(20, 0);
   });
 
-  it('gives an eavesdropper the requested correlation, and non-reciprocal ends none', () => {
+  it('gives an eavesdropper the requested correlation, and non-reciprocal ends none', { tags: 'slow' }, () => {
     const channel = createChannel({ seed: 6 });
     for (const correlation of [0, 0.5, 0.95])
       expect(correlationOf(channel.validator, channel.eavesdropper(correlation))).toBeCloseTo(correlation, 1);

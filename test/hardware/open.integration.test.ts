@@ -1,4 +1,5 @@
 /** Tests simulated radios in real processes: channel-derived keys in a cluster, and `isochron capture` without one. */
+// @module-tag slow
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -80,7 +80,7 @@ describe.each(implementations)('%s', (_name, crypto) => {
     expect(crypto.equalBytes(utf8('same'), utf8('longer'))).toBe(false);
   });
 
-  it('still verifies correctly after the key cache overflows', () => {
+  it('still verifies correctly after the key cache overflows', { tags: 'slow' }, () => {
     if (crypto === reference) return;
     const message = utf8('m');
     const signer = native.createSigner(new Uint8Array(32).fill(3));
@@ -106,7 +106,7 @@ describe('OpenSSL and noble', () => {
     return a === true;
   };
 
-  it('give the same keys, signatures, secrets and hashes', () => {
+  it('give the same keys, signatures, secrets and hashes', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(bytes(32), bytes(32), fc.uint8Array({ maxLength: 200 }), (seed, other, message) => {
         expect(native.ed25519Sign(seed, message)).toEqual(reference.ed25519Sign(seed, message));
@@ -123,7 +123,7 @@ describe('OpenSSL and noble', () => {
     );
   });
 
-  it('accept and reject the same damaged signatures', () => {
+  it('accept and reject the same damaged signatures', { tags: 'slow' }, () => {
     const damage = fc.record({ at: fc.nat(95), bit: fc.nat(7), damaged: fc.boolean() });
     fc.assert(
       fc.property(bytes(32), fc.uint8Array({ maxLength: 40 }), damage, (seed, message, { at, bit, damaged }) => {

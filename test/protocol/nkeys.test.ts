@@ -26,7 +26,7 @@ import {
 const bytes32 = fc.uint8Array({ minLength: 32, maxLength: 32 });
 
 describe('an nkey', () => {
-  it('matches the one that the NATS library derives from the same seed', () => {
+  it('matches the one that the NATS library derives from the same seed', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(bytes32, fc.uint8Array({ maxLength: 40 }), (seed, message) => {
         const own = nkeyOf(seed);

@@ -62,7 +62,9 @@ test('the command line accepts durations, lists, strings and nested parameters',
   );
 });
 
-test('a cluster with 10 s epochs and a tolerance of 2 satisfies its invariants for ten epochs', async () => {
+test('a cluster with 10 s epochs and a tolerance of 2 satisfies its invariants for ten epochs', {
+  tags: 'slow',
+}, async () => {
   const parameters = { epochDurationMs: 10_000, epochTolerance: 2 };
   const cluster = await SimulatedCluster.create({
     seed: 3,

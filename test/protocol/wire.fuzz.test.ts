@@ -1,3 +1,4 @@
+// @module-tag slow
 import { it } from 'vitest';
 import { decodeDamaged } from '../support/protocol/damagedMessages.ts';
 

@@ -51,7 +51,7 @@ describe('an encoded message', () => {
     expect(verifyMessage(message, clusterId, signer.publicKey)).toBe(true);
   });
 
-  it('round-trips for arbitrary values', () => {
+  it('round-trips for arbitrary values', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(anyMessage, fc.uint8Array({ minLength: 64, maxLength: 64 }), (fields, signature) => {
         const bytes = encodeMessage({ ...fields, signature });

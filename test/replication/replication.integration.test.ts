@@ -1,4 +1,5 @@
 /** End-to-end tests with real folders, separate processes and a plain nats-server. */
+// @module-tag slow
 import {
   appendFileSync,
   chmodSync,
@@ -142,7 +143,7 @@ test('a wrong path and swapped arguments get an error that names the mistake', a
   expect(await errorOf('serve', join(folder, 'a.txt'))).toContain('is a file, but a server needs a directory');
 });
 
-test('conflict commands accept shell-completed paths, including names with spaces', { tags: 'slow' }, async () => {
+test('conflict commands accept shell-completed paths, including names with spaces', async () => {
   const [eu, us] = [folderOf('both ways/eu'), folderOf('both ways/us')];
   writeFileSync(join(eu, 'für alle.txt'), 'first');
   await exchange('both ways/eu', '--share', 'both-ways');

@@ -1,4 +1,5 @@
 /** Tests the liveness invariants and faults at protocol steps, with regression tests for the stalls that they found. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import type { LedgerStatus } from '../../protocol/ledger/verbs.ts';
 import { SimulatedCluster } from '../../simulation/cluster.ts';
@@ -90,7 +91,7 @@ test.each([
   ['gossip', 'a revocation reaches every validator'],
   ['membership', 'a membership change reaches every node'],
   ['ledger', 'every validator has a new ledger block'],
-])('stopping the %s actor violates the invariant that %s', { tags: 'slow' }, async (actor, promise) => {
+])('stopping the %s actor violates the invariant that %s', async (actor, promise) => {
   const cluster = await SimulatedCluster.create({ seed: 1, preset: 'field', ledger: true });
   const watch = new Watch(cluster, { watched: livenessInvariants });
   watch.startAll();

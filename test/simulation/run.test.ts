@@ -1,4 +1,5 @@
 /** Tests that the simulator is deterministic, applies each fault as documented, and detects bugs. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { clockFact, leaderFact } from '../../actors/facts.ts';
 import { epoch } from '../../actors/time/epoch.ts';

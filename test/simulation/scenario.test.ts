@@ -20,7 +20,7 @@ const runOf = (name: string): Promise<RunResult> => {
 describe.each(namedScenarios.map(({ name }) => name))('the scenario %s', (name) => {
   const scenario = scenarioNamed(name, { durationMs: 5 * minuteMs });
 
-  it('satisfies all invariants', async () => {
+  it('satisfies all invariants', { tags: 'slow' }, async () => {
     expect((await runOf(name)).violations).toEqual([]);
   });
 
@@ -57,7 +57,7 @@ describe('the documented behaviour of the scenarios', () => {
     expect((await runOf(name)).elections).toBeGreaterThan(1);
   });
 
-  it('the validator with the highest rank leads first', async () => {
+  it('the validator with the highest rank leads first', { tags: 'slow' }, async () => {
     const heads: string[] = [];
     const onEntry = (entry: TraceEntry): void => {
       if (entry.type === 'head' && entry.value?.self) heads.push(entry.node);
@@ -92,7 +92,7 @@ it('an empty scenario gets the defaults', () => {
   expect(parseScenario({})).toMatchObject({ validators: 2, devices: 1, durationMs: 6 * minuteMs, faults: [] });
 });
 
-it('a scenario produces the same run after a round trip through JSON', async () => {
+it('a scenario produces the same run after a round trip through JSON', { tags: 'slow' }, async () => {
   const drawn = drawScenario(7, { faults: ['partition', 'slowLink'], durationMs: minuteMs, validators: 2 });
   const read = parseScenario(JSON.parse(JSON.stringify(drawn)));
   expect((await runScenario(read)).traceHash).toBe((await runScenario(drawn)).traceHash);

@@ -37,7 +37,7 @@ const readAll = async (file: string): Promise<readonly TraceLine[]> => {
   return lines;
 };
 
-it('the header and every entry are read back unchanged', async () => {
+it('the header and every entry are read back unchanged', { tags: 'slow' }, async () => {
   const { file, entries, result } = await traced();
   const { header } = await TraceReader.open(file);
   expect(header).toEqual({

@@ -1,4 +1,5 @@
 /** The web UI in a real browser, connected to a real cluster. */
+// @module-tag slow
 import { readFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
@@ -174,7 +175,7 @@ it('adds a node with an admin bundle, and revokes it', async () => {
   await page.close();
 });
 
-it('has no accessibility violations in the light or dark theme', { tags: 'slow' }, async () => {
+it('has no accessibility violations in the light or dark theme', async () => {
   const page = await open(viewer);
   for (const view of ['cluster', 'actors', 'members', 'actors&actor=validator-1/election']) {
     await page.emulateMedia({ colorScheme: 'light' });

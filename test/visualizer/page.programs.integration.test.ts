@@ -2,6 +2,7 @@
  * The web UI without a cluster: inspected programs, synced folders, and keyed actors on a plain NATS server. These
  * tests mostly wait for processes, so they run concurrently.
  */
+// @module-tag slow
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -175,9 +176,7 @@ it.concurrent('shows the statecharts of a synced folder with its queued changes'
 const localTime = (ms: number): string =>
   new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
 
-it.concurrent('resolves a conflict on both replicas, and restores a file and a whole folder', { tags: 'slow' }, async ({
-  expect,
-}) => {
+it.concurrent('resolves a conflict on both replicas, and restores a file and a whole folder', async ({ expect }) => {
   const [eu, us] = ['eu', 'us'].map((region) => join(cli.root, 'shared', region)) as [string, string];
   const texts = () => [eu, us].map((folder) => readFileSync(join(folder, 'plan.txt'), 'utf8'));
   const regions = [eu, us].map((folder, at) => {

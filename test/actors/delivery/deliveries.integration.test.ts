@@ -2,6 +2,7 @@
  * Share delivery on a real cluster: every method and status over NATS, HTTP and gRPC, and a server that is killed
  * midway.
  */
+// @module-tag slow
 import { execFile } from 'node:child_process';
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

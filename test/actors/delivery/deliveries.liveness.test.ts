@@ -1,4 +1,5 @@
 /** Deliveries and resharing finish after faults at protocol steps. `npm run test:long` tries every step. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { drawStepFaults, playDeliveries } from '../../support/delivery/deliverySteps.ts';
 

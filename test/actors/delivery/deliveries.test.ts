@@ -25,7 +25,9 @@ import { diskError } from '../../support/faults/disks.ts';
 const dayMs = 86_400_000;
 const random = createRandom();
 
-test('every holder receives and confirms its share, and a threshold of shares recovers the secret', async () => {
+test('every holder receives and confirms its share, and a threshold of shares recovers the secret', {
+  tags: 'slow',
+}, async () => {
   const site = await DeliveryCluster.start();
   const { backup, deliveries, clients } = await site.holders(['alice', 'bob', 'carol']);
   const saved: Share[] = [];
@@ -59,7 +61,7 @@ test('a client that lost the reply gets the same bytes again, even after a serve
   expect(await site.look(deliveries[0]!)).toMatchObject({ steps: 'PENDING DELIVERED CONFIRMED' });
 });
 
-test('an unconfirmed delivery times out, and a new request retries it up to five times', async () => {
+test('an unconfirmed delivery times out, and a new request retries it up to five times', { tags: 'slow' }, async () => {
   const site = await DeliveryCluster.start();
   const { backup, deliveries, clients } = await site.holders(['alice', 'bob']);
   const [delivery] = deliveries as [string];
@@ -87,7 +89,7 @@ test('an unconfirmed delivery times out, and a new request retries it up to five
   );
 });
 
-test('a batch of large shares is split into replies that fit in NATS messages', async () => {
+test('a batch of large shares is split into replies that fit in NATS messages', { tags: 'slow' }, async () => {
   const site = await DeliveryCluster.start();
   const { keys } = await site.holders(['alice', 'bob']);
   const backups: string[] = [];
@@ -267,7 +269,9 @@ test('a client trusts only a server that a validator vouches for, and only the r
   await expect(site.settled(other.request(backup))).rejects.toMatchObject({ code: 'SERVER_UNTRUSTED' });
 });
 
-test('a draining server accepts confirmations but sends no shares, and works again after a key rotation', async () => {
+test('a draining server accepts confirmations but sends no shares, and works again after a key rotation', {
+  tags: 'slow',
+}, async () => {
   const site = await DeliveryCluster.start();
   const { backup, clients } = await site.holders(['alice', 'bob']);
   const id = `${site.server.name}/deliveries`;
@@ -382,7 +386,7 @@ test('a client key file is read despite a BOM or CRLF, and errors do not reveal 
   }
 });
 
-test('a key file from an older version opens, and a protected one needs its passphrase', () => {
+test('a key file from an older version opens, and a protected one needs its passphrase', { tags: 'slow' }, () => {
   const validators = ['UAHVGGJFVTBWGAOXUG45VX5JDFX747AHXIT7AARQHYYYEZ33A5UKSBQP'];
   const earlier = { client_id: 'alice', cluster: 'lab', secret_key: '0b'.repeat(32), validators };
   const key = keyFromText(JSON.stringify(earlier));

@@ -26,7 +26,7 @@ test('each delivery has an actor that follows it from PENDING to CONFIRMED', asy
   expect(await states()).toEqual({ [alice]: 'CONFIRMED', [bob]: 'PENDING' });
 });
 
-test('a killed actor restarts in the stored state, including earlier attempts', async () => {
+test('a killed actor restarts in the stored state, including earlier attempts', { tags: 'slow' }, async () => {
   const { site, backup, client, alice } = await start();
   await site.settled(client.request(backup));
   await site.cluster.clock.advance(6.5 * minuteMs);

@@ -194,7 +194,9 @@ const site = async (...others: string[]) => {
   return { backup, begin, clientOf, cluster, contribute, held, keyOf, look: progress, receive };
 };
 
-test('resharing with the available holders survives a crash and then retires the old shares', async () => {
+test('resharing with the available holders survives a crash and then retires the old shares', {
+  tags: 'slow',
+}, async () => {
   const { backup, begin, clientOf, cluster, contribute, held, look: progress, receive } = await site('dave', 'erin');
   expect(await begin(['alice', 'dave', 'erin'])).toMatchObject({ state: 'splitting', needed: 2, taken: [] });
   expect(await cluster.settled(clientOf('alice').contribute(held.get('alice')!, () => false))).toBeUndefined();

@@ -1,4 +1,5 @@
 /** End-to-end scenarios in which five holders, each with only a key file and a server address, recover a secret. */
+// @module-tag slow
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

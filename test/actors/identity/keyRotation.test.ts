@@ -32,7 +32,7 @@ const ask = async (cluster: SimulatedCluster, from: string, to: string, verb: Ve
 const keysOf = (cluster: SimulatedCluster, name: string, epoch: number, pseudonym: string): KeyMaterial | undefined =>
   keyring.of(cluster.world(name)).find(epoch, pseudonym);
 
-test('a device and its validator independently derive the same keys and pseudonym', async () => {
+test('a device and its validator independently derive the same keys and pseudonym', { tags: 'slow' }, async () => {
   const cluster = await started();
   const epoch = cluster.epochNow('device-1');
   const deviceMac = macOf(cluster, 'device-1');
@@ -70,7 +70,7 @@ test('every epoch has new keys, and old keys are deleted after one more epoch', 
   expect(seen.size).toBe(5);
 });
 
-test("each validator fetches a device's new keys with one request to the leader", async () => {
+test("each validator fetches a device's new keys with one request to the leader", { tags: 'slow' }, async () => {
   const cluster = await started({ validators: 5 });
   const asked: string[] = [];
   cluster.listen(({ from, to, subject }) => {
@@ -81,7 +81,9 @@ test("each validator fetches a device's new keys with one request to the leader"
   expect(asked).toEqual([head, head, head, head]);
 });
 
-test('after a leader change, a device derives keys with the new leader in the same epoch', async () => {
+test('after a leader change, a device derives keys with the new leader in the same epoch', {
+  tags: 'slow',
+}, async () => {
   const cluster = await started();
   const mac = macOf(cluster, 'device-1');
   cluster.crash('validator-2');
@@ -237,7 +239,7 @@ test('a forced resync clears all keys, and new keys in the same epoch use the ne
   expect([before.counter, after.counter]).toEqual([0, 1]);
 });
 
-test('enrolled devices get keys, even after a restart', async () => {
+test('enrolled devices get keys, even after a restart', { tags: 'slow' }, async () => {
   const cluster = await started();
   const devices = Array.from({ length: 1_500 }, (_, i) => ({
     mac: Uint8Array.of(6, 0, 0, 0, i >> 8, i & 0xff),
@@ -366,6 +368,8 @@ test('with a full disk, the stored keys of the previous epoch are still served',
   expect(await get(epoch)).toMatchObject({ epoch });
 });
 
-test('a validator that was suspended while asking the leader derives no expired keys (seed 1002297)', async () => {
+test('a validator that was suspended while asking the leader derives no expired keys (seed 1002297)', {
+  tags: 'slow',
+}, async () => {
   expect((await runScenario(drawScenario(1_002_297))).violations).toEqual([]);
 });

@@ -42,7 +42,9 @@ const restart = async (cluster: SimulatedCluster, name: string, hasNewDisk = tru
 
 const own = (validator: string) => ({ validator, digest: expect.any(String) });
 
-test('a validator with a new disk copies the fleet from the others, and then works without them', async () => {
+test('a validator with a new disk copies the fleet from the others, and then works without them', {
+  tags: 'slow',
+}, async () => {
   const cluster = await running({ validators: 3 });
   await enrol(cluster, ['validator-1', 'validator-2', 'validator-3']);
   await restart(cluster, 'validator-3');
@@ -54,7 +56,7 @@ test('a validator with a new disk copies the fleet from the others, and then wor
   await expect(keysBy(cluster, 'validator-3', '060000000002')).rejects.toMatchObject({ code: 'DEVICE_UNKNOWN' });
 });
 
-test("a validator that was down adopts the key that replaced a device's old one", async () => {
+test("a validator that was down adopts the key that replaced a device's old one", { tags: 'slow' }, async () => {
   const cluster = await running({ validators: 3 });
   await enrol(cluster, ['validator-1', 'validator-2', 'validator-3']);
   cluster.crash('validator-3');
@@ -81,7 +83,9 @@ const withoutComparison: SimulationOptions['replace'] = (definition) => {
   });
 };
 
-test('a validator that cannot copy the fleet forwards requests to those that know the device', async () => {
+test('a validator that cannot copy the fleet forwards requests to those that know the device', {
+  tags: 'slow',
+}, async () => {
   const cluster = await running({ validators: 3, replace: withoutComparison });
   await enrol(cluster, ['validator-1']);
   await restart(cluster, 'validator-3');
@@ -93,7 +97,7 @@ test('a validator that cannot copy the fleet forwards requests to those that kno
   await expect(keysBy(cluster, 'validator-3')).rejects.toMatchObject({ code: 'FLEET_AWAY' });
 });
 
-test('devices enrolled by version 0.1 are replicated too', async () => {
+test('devices enrolled by version 0.1 are replicated too', { tags: 'slow' }, async () => {
   const cluster = await running();
   await enrol(cluster, ['validator-1']);
   cluster.store('validator-1').delete('fleetKeys.0');

@@ -1,4 +1,5 @@
 /** The ledger on real disks and in a real cluster. */
+// @module-tag slow
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { askVerb } from '../../../bus/requester.ts';
@@ -9,9 +10,7 @@ import { killOften } from '../../support/cluster/ledgerKills.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 
-it('a node that is killed while catching up has no gap or wrong block, and finishes the sync', {
-  tags: 'slow',
-}, async () => {
+it('a node that is killed while catching up has no gap or wrong block, and finishes the sync', async () => {
   const random = createSeededRandom(1);
   const { finished } = await killOften(temporaryDirectory(), 4, () => random.fraction());
   expect(finished).toBeGreaterThan(0);

@@ -26,7 +26,7 @@ const statuses = async (cluster: SimulatedCluster, nodes = cluster.nodes): Promi
 };
 const leaderOf = (cluster: SimulatedCluster): string => cluster.facts('validator-1').get(clockFact)?.head ?? '';
 
-test('all validators finalise the block that the leader proposes', async () => {
+test('all validators finalise the block that the leader proposes', { tags: 'slow' }, async () => {
   const cluster = await running();
   const all = await statuses(cluster);
   expect(new Set(all.map(({ hash, state }) => `${hash} ${state}`)).size).toBe(1);
@@ -43,7 +43,7 @@ test('all validators finalise the block that the leader proposes', async () => {
   ]);
 });
 
-test('an idle cluster writes no blocks, and a validator that was down catches up', async () => {
+test('an idle cluster writes no blocks, and a validator that was down catches up', { tags: 'slow' }, async () => {
   const cluster = await running();
   const leader = leaderOf(cluster);
   const absent = cluster.nodes.find((node) => node !== leader) ?? '';
@@ -60,21 +60,25 @@ test('an idle cluster writes no blocks, and a validator that was down catches up
   });
 });
 
-test.each([2, 3])('with %i validators, losing one stalls the ledger but not the clock', async (validators) => {
-  const cluster = await running({ validators });
-  cluster.crash('validator-2');
-  await cluster.clock.advance(30_000);
-  const before = cluster.epochNow('validator-1');
-  const { height } = await status(cluster, 'validator-1');
-  await cluster.clock.advance(30_000);
-  expect(await status(cluster, 'validator-1')).toMatchObject({ height });
-  expect(cluster.epochNow('validator-1')).toBe(before + 6);
-  expect(cluster.facts('validator-1').get(clockFact)?.synchronized).toBe(true);
-  cluster.start('validator-2');
-  await cluster.clock.advance(30_000);
-  expect(new Set((await statuses(cluster)).map(({ hash }) => hash)).size).toBe(1);
-  expect((await status(cluster, 'validator-1')).height).toBeGreaterThan(height);
-});
+test.each([2, 3])(
+  'with %i validators, losing one stalls the ledger but not the clock',
+  { tags: 'slow' },
+  async (validators) => {
+    const cluster = await running({ validators });
+    cluster.crash('validator-2');
+    await cluster.clock.advance(30_000);
+    const before = cluster.epochNow('validator-1');
+    const { height } = await status(cluster, 'validator-1');
+    await cluster.clock.advance(30_000);
+    expect(await status(cluster, 'validator-1')).toMatchObject({ height });
+    expect(cluster.epochNow('validator-1')).toBe(before + 6);
+    expect(cluster.facts('validator-1').get(clockFact)?.synchronized).toBe(true);
+    cluster.start('validator-2');
+    await cluster.clock.advance(30_000);
+    expect(new Set((await statuses(cluster)).map(({ hash }) => hash)).size).toBe(1);
+    expect((await status(cluster, 'validator-1')).height).toBeGreaterThan(height);
+  },
+);
 
 test('an operator can stop and start the sync, and a missing block is reported', async () => {
   const cluster = await running({ validators: 1 });
@@ -89,7 +93,7 @@ test('an operator can stop and start the sync, and a missing block is reported',
 test.each([
   ['a damaged ledger', (store: Store) => store.keys('ledger.state.').slice(0, 2)],
   ['an empty disk', (store: Store) => store.keys('')],
-])('a validator starts despite %s, and fetches the ledger from the others', async (_, lost) => {
+])('a validator starts despite %s, and fetches the ledger from the others', { tags: 'slow' }, async (_, lost) => {
   const cluster = await running();
   const [name = ''] = cluster.nodes;
   const before = await status(cluster, name);
@@ -105,7 +109,7 @@ test.each([
   expect(hash).toBe((await status(cluster, 'validator-2')).hash);
 });
 
-test('a stalled validator does not block the other three, and catches up afterwards', async () => {
+test('a stalled validator does not block the other three, and catches up afterwards', { tags: 'slow' }, async () => {
   const cluster = await running();
   const leader = leaderOf(cluster);
   const stalled = cluster.nodes.find((node) => node !== leader) ?? '';
@@ -119,7 +123,7 @@ test('a stalled validator does not block the other three, and catches up afterwa
   expect(await status(cluster, stalled)).toMatchObject({ state: 'inStep', height: after.height, hash: after.hash });
 });
 
-test('clocks that are hours off or jump do not affect consensus', async () => {
+test('clocks that are hours off or jump do not affect consensus', { tags: 'slow' }, async () => {
   const cluster = await running();
   const [first = '', second = ''] = cluster.nodes;
   cluster.crash(first);

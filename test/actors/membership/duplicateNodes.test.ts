@@ -14,7 +14,9 @@ const machinesSeenBy = (cluster: SimulatedCluster, node: string, name = 'device-
     .map(({ isStopped, place }) => `${place}${isStopped ? ' stopped' : ''}`)
     .sort();
 
-test('every node detects a cloned disk, the clone stops, and the original keeps running', async () => {
+test('every node detects a cloned disk, the clone stops, and the original keeps running', {
+  tags: 'slow',
+}, async () => {
   const cluster = await running({ validators: 3, devices: 3 }, 20_000);
   cluster.startCopy('device-1', copy);
   await cluster.clock.advance(soonMs);
@@ -37,7 +39,9 @@ test('every node detects a cloned disk, the clone stops, and the original keeps 
   for (const node of cluster.nodes) expect(duplicateDetector.of(cluster.world(node)).all(), node).toEqual([]);
 });
 
-test('a stopped duplicate waits for an operator even after the other machine has gone, and then resumes', async () => {
+test('a stopped duplicate waits for an operator even after the other machine has gone, and then resumes', {
+  tags: 'slow',
+}, async () => {
   const cluster = await running({ validators: 3, devices: 3 }, 20_000);
   cluster.startCopy('device-1', copy);
   await cluster.clock.advance(40_000);
@@ -52,7 +56,7 @@ test('a stopped duplicate waits for an operator even after the other machine has
   expect(cluster.isSynchronized(copy)).toBe(true);
 });
 
-test('a machine that starts shortly before the old one stops takes over automatically', async () => {
+test('a machine that starts shortly before the old one stops takes over automatically', { tags: 'slow' }, async () => {
   const cluster = await running({ validators: 2, devices: 1 }, 20_000);
   cluster.startCopy('device-1', copy);
   await cluster.clock.advance(soonMs);
@@ -62,7 +66,7 @@ test('a machine that starts shortly before the old one stops takes over automati
   expect(cluster.isSynchronized(copy)).toBe(true);
 });
 
-test('a laptop that resumes from sleep stops, and its replacement keeps running', async () => {
+test('a laptop that resumes from sleep stops, and its replacement keeps running', { tags: 'slow' }, async () => {
   const cluster = await running({ validators: 2, devices: 1 }, 20_000);
   const wake = cluster.disconnect('device-1');
   await cluster.clock.advance(soonMs);
@@ -74,7 +78,7 @@ test('a laptop that resumes from sleep stops, and its replacement keeps running'
   expect(whyStopped(cluster.world('device-1'))).toContain(`${copy} is also running as device-1`);
 });
 
-test('duplicates from an older version, which have no start ID, cause no extra pings', async () => {
+test('duplicates from an older version, which have no start ID, cause no extra pings', { tags: 'slow' }, async () => {
   const cluster = await running({ validators: 2, devices: 1 }, 20_000);
   cluster.crash('device-1');
   let asked = 0;
@@ -101,7 +105,9 @@ test('a device that reports a fake duplicate cannot stop a node', async () => {
   expect(whyStopped(cluster.world('validator-1'))).toBeUndefined();
 });
 
-test('restarts, stalls, wrong clocks and late messages are never mistaken for a duplicate', async () => {
+test('restarts, stalls, wrong clocks and late messages are never mistaken for a duplicate', {
+  tags: 'slow',
+}, async () => {
   const network = { loss: 0.05, delayMs: 1, jitterMs: 900, duplication: 0.2 };
   const cluster = await running({ validators: 3, devices: 3, network }, 20_000);
   const names = ['device-1', 'validator-2', 'device-3'];

@@ -58,7 +58,9 @@ test('after a partition all nodes converge within one pull, none regresses, and 
     expect(cluster.system(name).facts.get(membersFact)?.byName('device-4')?.name, name).toBeUndefined();
 });
 
-test('a node that is stalled or has a full disk during a change adopts the new membership afterwards', async () => {
+test('a node that is stalled or has a full disk during a change adopts the new membership afterwards', {
+  tags: 'slow',
+}, async () => {
   cluster = await running({ seed: 9, validators: 3, devices: 2 });
   cluster.clockOf('validator-2')?.stall(20_000);
   const makeRoom = cluster.fillDisk('device-1');

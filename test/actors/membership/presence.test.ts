@@ -25,7 +25,9 @@ const counted = (cluster: SimulatedCluster, node: string, metric: string, reason
     .filter(({ name, labels }) => name === metric && labels.reason === reason)
     .reduce((sum, { value }) => sum + value, 0);
 
-test('members detect each other at startup, a crash within seconds, and a restart immediately', async () => {
+test('members detect each other at startup, a crash within seconds, and a restart immediately', {
+  tags: 'slow',
+}, async () => {
   const cluster = await running({}, soonMs);
   expect(connected(cluster, first)).toEqual([device, second]);
   expect(connected(cluster, device)).toEqual([first, second]);
@@ -42,7 +44,9 @@ test('members detect each other at startup, a crash within seconds, and a restar
   expect(connected(cluster, first)).toEqual([device, second]);
 });
 
-test('a disconnected node sees no members, and sees all of them again after it reconnects', async () => {
+test('a disconnected node sees no members, and sees all of them again after it reconnects', {
+  tags: 'slow',
+}, async () => {
   const cluster = await running({}, soonMs);
   const back = cluster.disconnect(first);
   await cluster.clock.advance(soonMs);
@@ -55,7 +59,7 @@ test('a disconnected node sees no members, and sees all of them again after it r
   ]);
 });
 
-test('a lagging member is busy, an unresponsive one is hung, and a killed one is gone', async () => {
+test('a lagging member is busy, an unresponsive one is hung, and a killed one is gone', { tags: 'slow' }, async () => {
   const cluster = await running({}, soonMs);
   cluster.clockOf(second)?.stall(2_500);
   await cluster.clock.advance(soonMs);
@@ -119,7 +123,7 @@ test('heartbeats from non-members are counted and silently ignored', async () =>
   expect(counted(cluster, first, 'messages_refused_total', 'not_a_member')).toBe(0);
 });
 
-test('a restarted node remembers when a member went down, using one small store entry', async () => {
+test('a restarted node remembers when a member went down, using one small store entry', { tags: 'slow' }, async () => {
   const cluster = await running({}, soonMs);
   cluster.crash(second);
   await cluster.clock.advance(70_000);

@@ -72,7 +72,7 @@ test('a device and its home validator derive the same keys from their measured c
   expect(again.own?.featureKey).toEqual(again.theirs?.featureKey);
 });
 
-test('keys from before a channel agreement stay valid until their epoch ends', async () => {
+test('keys from before a channel agreement stay valid until their epoch ends', { tags: 'slow' }, async () => {
   const cluster = await started(() => walking, 2);
   const last = cluster.epochNow('device-1');
   while (cluster.epochNow('device-1') === last) await cluster.clock.advance(20);
@@ -90,7 +90,7 @@ test('keys from before a channel agreement stay valid until their epoch ends', a
   expect(await ask(cluster, 'validator-2', 'keys.get', other, 'device-2')).toBe('KEYS_NOT_FOUND');
 });
 
-test('a device without a usable channel keeps its link keys, and its status says why', async () => {
+test('a device without a usable channel keeps its link keys, and its status says why', { tags: 'slow' }, async () => {
   const radios: Readonly<Record<string, string>> = { 'device-2': 'sim:?seed=6', 'device-3': 'sim:?seed=5&speed=0' };
   const cluster = await started((node) => (node === 'device-1' ? undefined : (radios[node] ?? walking)), 3);
   const reasons: Record<string, readonly string[]> = {
@@ -108,7 +108,7 @@ test('a device without a usable channel keeps its link keys, and its status says
   expect(own?.featureKey).toEqual(theirs?.featureKey);
 });
 
-test('a static channel produces no keys', async () => {
+test('a static channel produces no keys', { tags: 'slow' }, async () => {
   const cluster = await started(() => `${walking}&speed=0`);
   const { context } = await statusOf(cluster, 'device-1');
   expect(context).toMatchObject({ channel: 'test', reason: 'STATIC_CHANNEL' });
@@ -172,7 +172,9 @@ test('agreement messages are rejected if they are replayed or sent by another de
   expect(await ask(cluster, 'validator-2', 'keys.confirm', one.second)).toBe('EPOCH_NOT_TOLERATED');
 });
 
-test('requesting the mask of a window again with other subcarriers reveals nothing more', async () => {
+test('requesting the mask of a window again with other subcarriers reveals nothing more', {
+  tags: 'slow',
+}, async () => {
   const cluster = await started(() => walking);
   const { endWith, agree } = await impersonateDevice(cluster);
   const right = await agree(endWith(1));
@@ -184,7 +186,7 @@ test('requesting the mask of a window again with other subcarriers reveals nothi
   expect(await ask(cluster, 'validator-2', 'keys.confirm', right.second)).toMatchObject({ channel: 'sampler' });
 });
 
-test('an attacker gets only one guess per window', async () => {
+test('an attacker gets only one guess per window', { tags: 'slow' }, async () => {
   const cluster = await started(() => walking);
   const { endWith, agree } = await impersonateDevice(cluster);
   const right = await agree(endWith(1));

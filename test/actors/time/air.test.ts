@@ -67,7 +67,9 @@ const counted = (cluster: SimulatedCluster, node: string, name: string, label: s
     .filter((sample) => sample.name === name && Object.values(sample.labels).includes(label))
     .reduce((sum, { value }) => sum + value, 0);
 
-test('a device without a server synchronises from UDP beacons, whatever its own clock shows', async () => {
+test('a device without a server synchronises from UDP beacons, whatever its own clock shows', {
+  tags: 'slow',
+}, async () => {
   const cluster = await start();
   cluster.crash('device-1');
   cluster.setClock('device-1', -7 * 3_600_000);
@@ -93,7 +95,7 @@ test('a device stays synchronised for minutes despite clock drift, loss and dela
   expect(Math.abs(clockOf(cluster, 'device-1') - clockOf(cluster, head))).toBeLessThan(20);
 });
 
-test('a device without a server follows a new leader', async () => {
+test('a device without a server follows a new leader', { tags: 'slow' }, async () => {
   const cluster = await start();
   cluster.disconnect('device-1');
   await cluster.clock.advance(20_000);
@@ -124,7 +126,9 @@ test('with no server left, a starting device synchronises, and stays so when its
   }
 });
 
-test('with no server left, a device that is cut off from its leader soon follows another', async () => {
+test('with no server left, a device that is cut off from its leader soon follows another', {
+  tags: 'slow',
+}, async () => {
   const cluster = await start();
   await cluster.clock.advance(40_000);
   for (const node of cluster.nodes) cluster.disconnect(node);
@@ -182,7 +186,7 @@ test('a node that receives beacons from the server ignores datagrams', async () 
   expect(counted(cluster, head, 'air_beacons_total', 'said')).toBeGreaterThan(5);
 });
 
-test('a device falls back to UDP while its server delivers no beacons', async () => {
+test('a device falls back to UDP while its server delivers no beacons', { tags: 'slow' }, async () => {
   const cluster = await start();
   await cluster.clock.advance(20_000);
   const heal = ['validator-1', 'validator-2'].map((node) => cluster.betray(node, 'silence'));

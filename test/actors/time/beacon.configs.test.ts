@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { configFact, leaderFact } from '../../../actors/facts.ts';
 import type { FeatureConfig } from '../../../protocol/messages.ts';

@@ -36,6 +36,7 @@ const flap = async (cluster: SimulatedCluster, cut: keyof typeof cuts, times: nu
 
 test.each([1, 2, 3, 4, 5, 6].map((seed) => [seed % 2 === 0 ? 'partition' : 'disconnect', seed] as const))(
   'a leader whose link flaps is replaced once, and leads again when the link is stable (%s, seed %i)',
+  { tags: 'slow' },
   async (cut, seed) => {
     const { cluster, leaders } = await started(seed);
     await flap(cluster, cut, 4, 22_000);
@@ -45,7 +46,7 @@ test.each([1, 2, 3, 4, 5, 6].map((seed) => [seed % 2 === 0 ? 'partition' : 'disc
   },
 );
 
-test('slower flaps lengthen the hold-down until it outlasts them', async () => {
+test('slower flaps lengthen the hold-down until it outlasts them', { tags: 'slow' }, async () => {
   const { cluster, leaders } = await started(1);
   await flap(cluster, 'partition', 4, 60_000);
   expect(leaders).toEqual([flapping, 'validator-2', flapping, 'validator-2']);
@@ -59,7 +60,9 @@ test('a validator that has flapped takes over at once when the leader fails', as
   expect(leaders.at(-1)).toBe(flapping);
 });
 
-test('a validator that has flapped and stays cut off leads its own side before its holdover ends', async () => {
+test('a validator that has flapped and stays cut off leads its own side before its holdover ends', {
+  tags: 'slow',
+}, async () => {
   const { cluster } = await started(1);
   await flap(cluster, 'partition', 1, 5_000);
   cuts.partition(cluster);

@@ -1,4 +1,5 @@
 /** A network partition. Each side must elect its own leader, and the simulation must report a side that does not. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { runScenario } from '../../../simulation/run.ts';
 import { parseScenario } from '../../../simulation/scenario.ts';
@@ -24,9 +25,7 @@ const partitioned = (loss: number) =>
     ],
   });
 
-test('each side of a partition has one leader, and there is a single leader after it heals', {
-  tags: 'slow',
-}, async () => {
+test('each side of a partition has one leader, and there is a single leader after it heals', async () => {
   expect((await runScenario(partitioned(0))).violations).toEqual([]);
 });
 

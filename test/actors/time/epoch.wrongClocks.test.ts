@@ -21,7 +21,9 @@ const ask = async (cluster: SimulatedCluster, ...request: Parameters<SimulatedCl
   return reply;
 };
 
-test('a validator that led alone with a clock an hour ahead moves the others forward when it leads them', async () => {
+test('a validator that led alone with a clock an hour ahead moves the others forward when it leads them', {
+  tags: 'slow',
+}, async () => {
   const cluster = await SimulatedCluster.create({ seed: 11, preset: 'field' });
   cluster.setClock('validator-2', hourMs);
   cluster.start('validator-2');
@@ -39,7 +41,9 @@ test('a validator that led alone with a clock an hour ahead moves the others for
   expect(cluster.epochNow('device-1')).toBeGreaterThanOrEqual(alone);
 });
 
-test('a cluster that ran on a fast clock keeps its epoch after restarting with correct clocks', async () => {
+test('a cluster that ran on a fast clock keeps its epoch after restarting with correct clocks', {
+  tags: 'slow',
+}, async () => {
   const cluster = await SimulatedCluster.create({ seed: 12, preset: 'field' });
   cluster.setClock('validator-2', hourMs);
   cluster.startAll();
@@ -70,7 +74,9 @@ test('a leader that meets a newer leader with a different time adopts it without
   for (const node of cluster.nodes) expect([node, cluster.facts(node).get(clockFact)?.head]).toEqual([node, head]);
 });
 
-test('stopping the election actor stops beacons, and stopping the epoch actor stops serving requests', async () => {
+test('stopping the election actor stops beacons, and stopping the epoch actor stops serving requests', {
+  tags: 'slow',
+}, async () => {
   const cluster = await running({ seed: 14 });
   const head = cluster.facts('device-1').get(clockFact)?.head ?? '';
   const other = head === 'validator-1' ? 'validator-2' : 'validator-1';
@@ -95,7 +101,9 @@ test('after a partition, a leader claims a term above any that the other side ha
   expect(cluster.facts('device-1').get(clockFact)).toMatchObject({ head, synchronized: true });
 });
 
-test('a node that returns after many elections with its clock a month behind soon synchronises', async () => {
+test('a node that returns after many elections with its clock a month behind soon synchronises', {
+  tags: 'slow',
+}, async () => {
   const cluster = await running({ seed: 16 });
   cluster.crash('device-1');
   for (let elections = 0; elections < 20; elections++) {

@@ -1,4 +1,5 @@
 /** Tests a validator that led alone with a fast clock, and then follows a leader whose epoch is lower. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { clockFact, leaderFact } from '../../../actors/facts.ts';
 import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { clockFact, clusterNow, holdoverEpochsFact, resyncFact, timeRequestFact } from '../../../actors/facts.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
@@ -42,7 +43,7 @@ describe('a device in holdover', () => {
     expect(facts.get(timeRequestFact)).toBe(0);
   });
 
-  test('asks each of many validators in turn, even while waiting for another', { tags: 'slow' }, async () => {
+  test('asks each of many validators in turn, even while waiting for another', async () => {
     const cluster = await running({ seed: 11, validators: 5 });
     const validators = cluster.nodes.filter((name) => name !== nodeName);
     cluster.network.partition([nodeName], validators);
@@ -113,9 +114,7 @@ const skewMs = (cluster: SimulatedCluster): number => {
   return Math.max(...times) - Math.min(...times);
 };
 
-test('after 150 s of holdover with up to 100 ppm of drift, clocks are within 20 ms', {
-  tags: 'slow',
-}, async () => {
+test('after 150 s of holdover with up to 100 ppm of drift, clocks are within 20 ms', async () => {
   const skews: number[] = [];
   for (let seed = 1; seed <= 4; seed += 1) {
     const cluster = await running(

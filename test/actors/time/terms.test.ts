@@ -63,7 +63,7 @@ test('a validator that exceeded the term limit and then waited cannot desynchron
   await expectSynchronized();
 });
 
-test('a node that was off while the term jumped to the limit follows the next leader', async () => {
+test('a node that was off while the term jumped to the limit follows the next leader', { tags: 'slow' }, async () => {
   cluster.crash(liar);
   for (const node of [weak, head, device]) {
     cluster.store(node).put('election.term', { term: latest, atMs: cluster.clock.now(), credit: 0 });

@@ -152,7 +152,7 @@ describe('issued tokens', () => {
     await expect(by({ devicePseudonym, matId })).rejects.toMatchObject({ code: 'BAD_REQUEST' });
   });
 
-  test('spread soon after a partition heals, even if they need several replies', async () => {
+  test('spread soon after a partition heals, even if they need several replies', { tags: 'slow' }, async () => {
     const cluster = await validators({ validators: 3 });
     const heal = cluster.network.partition([first], [second, third]);
     const { mat } = await grant(cluster, second);
@@ -216,7 +216,7 @@ test('a rejected token and a validator in another epoch are logged once, however
   expect(lines).toEqual(['token_refused malformed', `epoch_gap ${second}`]);
 });
 
-test('validators that agree exchange very few messages', async () => {
+test('validators that agree exchange very few messages', { tags: 'slow' }, async () => {
   const cluster = await validators();
   let messages = 0;
   cluster.listen(({ subject }) => {
@@ -230,7 +230,9 @@ test('validators that agree exchange very few messages', async () => {
 /** docs/limits.md gives the figures for 30 validators. */
 const manyValidators = Number(process.env.VALIDATORS ?? 10);
 
-test(`a revocation reaches ${manyValidators} validators within a second (p99) despite 10 % loss`, async () => {
+test(`a revocation reaches ${manyValidators} validators within a second (p99) despite 10 % loss`, {
+  tags: 'slow',
+}, async () => {
   const cluster = await validators({
     validators: manyValidators,
     network: { loss: 0.1, delayMs: 1, jitterMs: 20, duplication: 0.01 },

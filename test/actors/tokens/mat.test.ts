@@ -46,7 +46,7 @@ const exclusions = (cluster: SimulatedCluster, node: string) =>
     .map(({ labels, value }) => ({ ...labels, value }));
 
 describe('a device', () => {
-  test('that proves its keys gets a token that every validator accepts', async () => {
+  test('that proves its keys gets a token that every validator accepts', { tags: 'slow' }, async () => {
     const cluster = await shared();
     const keys = keysOf(cluster.epochNow(first));
     giveKeys(keys, cluster.world(first));
@@ -141,7 +141,7 @@ describe('validators with threshold signing', () => {
     expect(await verdict(cluster, first, token)).toBe('ok');
   });
 
-  test("each verify the device's proof", async () => {
+  test("each verify the device's proof", { tags: 'slow' }, async () => {
     const cluster = await shared(3);
     const keys = keysOf(cluster.epochNow(first));
     giveKeys(keys, cluster.world(first));
@@ -151,7 +151,7 @@ describe('validators with threshold signing', () => {
     expect((await askAsDevice(cluster, claimOf(keys))).mat.issuers).toEqual([first, third]);
   });
 
-  test('reject only the bad token, not those queued behind it', async () => {
+  test('reject only the bad token, not those queued behind it', { tags: 'slow' }, async () => {
     const cluster = await running({
       validators: 3,
       network: { loss: 0, delayMs: 5, jitterMs: 0, duplication: 0 },

@@ -1,4 +1,5 @@
 /** Tests that applications and synced folders can log in to external NATS servers with every authentication method. */
+// @module-tag nats
 import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,5 @@
 /** Tests that the fast message reader agrees with the nats.js parser, and that TLS certificates are verified. */
+// @module-tag slow
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

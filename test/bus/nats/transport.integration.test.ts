@@ -1,4 +1,5 @@
 /** Runs the bus contract tests against a real nats-server with the generated permissions. */
+// @module-tag slow
 import { connect, type NatsConnection, headers as natsHeaders, nkeyAuthenticator } from 'nats';
 import { afterAll, afterEach, beforeAll, describe } from 'vitest';
 import type { Bus } from '../../../bus/bus.ts';

@@ -1,4 +1,5 @@
 /** Tests connections with wrong clocks, slow links and silent network loss. */
+// @module-tag nats
 import { connect as connectAlone, type NatsConnection } from 'nats';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Bus } from '../../../bus/bus.ts';

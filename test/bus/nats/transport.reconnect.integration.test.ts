@@ -1,4 +1,5 @@
 /** Tests the NATS bus with servers that go down, restart, change or misbehave. */
+// @module-tag slow
 import { connect, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Bus, BusMessage, BusStatus } from '../../../bus/bus.ts';

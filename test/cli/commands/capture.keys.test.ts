@@ -1,4 +1,5 @@
 /** Tests `capture --keys` with simulated recordings from both ends of a link. */
+// @module-tag slow
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { FrameArrays } from '../../../cli/capture/arrays.ts';

@@ -266,7 +266,7 @@ describe('isochron capture', () => {
     expect(jsonLines(command.terminal).at(-1).summary).toMatchObject({ source: '-', frames: 39 });
   });
 
-  it('shows the results exactly once when it is interrupted', async () => {
+  it('shows the results exactly once when it is interrupted', { tags: 'slow' }, async () => {
     const command = commandContext({ isTerminal: true });
     const ended = run(command.context, argumentsOf({ source: 'sim:?every=1' }));
     await until('frames on the terminal', () => /[1-9]\d* frames/.test(command.terminal.text()) || undefined);

@@ -96,7 +96,7 @@ test('a share is read from a saved email in any transfer encoding', async () => 
     expect(await act('check', [save('mail.eml', text)])).toContain(`share 1 of 3 for backup ${shares[0]!.backupId}`);
 });
 
-test('a printed share can be recovered from its QR code and from its words', async () => {
+test('a printed share can be recovered from its QR code and from its words', { tags: 'slow' }, async () => {
   const secret = random.bytes(32);
   const { act, combine, dir, names, save, shares } = await holders(secret);
   await act('print', [names[0]!], { output: 'page.html' });
@@ -119,7 +119,7 @@ test('a printed share can be recovered from its QR code and from its words', asy
   await expect(act('check', [save('short', words.slice(1).join(' '))])).rejects.toThrow('a word is wrong or missing');
 });
 
-test('a long share is printed without its words, and a very long one is rejected', async () => {
+test('a long share is printed without its words, and a very long one is rejected', { tags: 'slow' }, async () => {
   const page = async (length: number): Promise<string> => {
     const { act, dir, names } = await holders(random.bytes(length));
     await act('print', [names[0]!], { output: 'page.html' });
@@ -178,7 +178,7 @@ test('combine skips damaged, duplicate and unrelated shares while enough good on
   await expect(combine([...names, ...other.names], 'none')).rejects.toThrow('belongs to backup');
 });
 
-test('numbered words are read in any order, and a wrong number or word is named', async () => {
+test('numbered words are read in any order, and a wrong number or word is named', { tags: 'slow' }, async () => {
   const { shares } = await holders(random.bytes(32));
   const words = shareToWords(shares[0]!)!;
   const numbered = words.map((word, at) => ({ word, number: at + 1 }));

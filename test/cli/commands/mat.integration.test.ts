@@ -1,4 +1,5 @@
 /** Runs `isochron mat` against three validator processes whose signers run in threads. */
+// @module-tag slow
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -88,7 +89,7 @@ describe('isochron mat', () => {
     expect((await cli.call('enrol', 'nothing.txt')).code).toBe(2);
   });
 
-  it('rotates the key shares and signs tokens with them without a restart', { tags: 'slow' }, async () => {
+  it('rotates the key shares and signs tokens with them without a restart', async () => {
     const redealt = JSON.parse((await cli.call('mat', 'redeal', '--json')).stdout);
     expect(redealt).toMatchObject({ threshold: 2, validators: 3, seq: 2 });
     expect(redealt.restart).toEqual([]);

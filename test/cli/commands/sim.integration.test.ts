@@ -1,4 +1,5 @@
 /** Runs `isochron sim` and `replay` with real threads and files. */
+// @module-tag slow
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
@@ -20,7 +21,7 @@ const writeScenario = (name: string, scenario: object): void =>
   writeFileSync(join(cli.root, name), JSON.stringify(scenario));
 
 describe('sim', () => {
-  it('prints the same results in seed order for any number of threads', { tags: 'slow' }, async () => {
+  it('prints the same results in seed order for any number of threads', async () => {
     const args = ['sim', '--seed', '40', '--runs', '3', '--scenario', 'lossy', '--minutes', '1', '--json'];
     const [one, two] = [await cli.call(...args, '--jobs', '1'), await cli.call(...args, '--jobs', '2')];
     expect([one.code, two.code, one.stderr]).toEqual([0, 0, '']);
@@ -62,14 +63,14 @@ describe('sim', () => {
     ]);
   });
 
-  it('reports a trace that cannot be written as an error, but still prints the results', { tags: 'slow' }, async () => {
+  it('reports a trace that cannot be written as an error, but still prints the results', async () => {
     const { code, stdout, stderr } = await cli.call('sim', '--scenario', 'calm', '--minutes', '1', '--trace', 'no/x');
     expect(code).toBe(2);
     expect(stderr).toContain('no/x');
     expect(stdout).toContain('all invariants held');
   });
 
-  it('stops immediately on Ctrl-C and prints the summary so far', { tags: 'slow' }, async () => {
+  it('stops immediately on Ctrl-C and prints the summary so far', async () => {
     const running = cli.start([
       'sim',
       '--runs',

@@ -179,7 +179,9 @@ describe('the output of sim', () => {
   });
 });
 
-it('a failure that is still being shrunk on Ctrl-C is reported with the shortest scenario so far', async () => {
+it('a failure that is still being shrunk on Ctrl-C is reported with the shortest scenario so far', {
+  tags: 'slow',
+}, async () => {
   const failed = {
     result: await runScenario(parseScenario({ durationMs: 1_000, network: { loss: 1 }, seed: 3 })),
     shortest: parseScenario({ durationMs: 777, seed: 3 }),
@@ -256,7 +258,7 @@ describe('replay', () => {
   };
   const lost = { promise: 'nobody is lost', what: 'somebody is', node: 'device-1', atMs: 100_000 };
 
-  it('steps through a trace on a terminal', async () => {
+  it('steps through a trace on a terminal', { tags: 'slow' }, async () => {
     const file = traceOf([lost]);
     const { context, terminal, stdin, release } = commandContext();
     const ended = replay(context, argumentsOf({ file }));

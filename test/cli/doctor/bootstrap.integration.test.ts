@@ -1,6 +1,7 @@
 /**
  * Runs `doctor --bootstrap` against a real TLS server that is discovered through a real DNS server, both on loopback.
  */
+// @module-tag slow
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';

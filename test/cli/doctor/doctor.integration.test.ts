@@ -1,4 +1,5 @@
 /** Tests the findings and exit codes of `isochron doctor`, and runs `init`, `keys` and `completion` as commands. */
+// @module-tag slow
 import { spawnSync } from 'node:child_process';
 import { chmodSync, closeSync, cpSync, existsSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -28,12 +28,12 @@ const steppedClock = (pausesMs: readonly number[], setMs: number): Clock => {
 const clockStatus = async (clock: Clock): Promise<string | undefined> =>
   (await machineChecks({ clock, env: process.env })).find(({ name }) => name === 'clock')?.status;
 
-it('a pause of the process is not mistaken for a clock step', async () => {
+it('a pause of the process is not mistaken for a clock step', { tags: 'slow' }, async () => {
   expect(await clockStatus(steppedClock([40, 0], 0))).toBe('ok');
   expect(await clockStatus(steppedClock([0, 40], 0))).toBe('ok');
 });
 
-it('a clock step during the check causes a warning', async () => {
+it('a clock step during the check causes a warning', { tags: 'slow' }, async () => {
   expect(await clockStatus(steppedClock([0, 0], -30))).toBe('warn');
   expect(await clockStatus(steppedClock([10, 0], 30))).toBe('warn');
 });

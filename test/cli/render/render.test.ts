@@ -148,7 +148,7 @@ describe('a table', () => {
     expect(tableLines(columns.slice(0, 2), rows, { paint: unpainted })[2]).toBe('device-1     ok');
   });
 
-  it('can have 150,000 rows', () => {
+  it('can have 150,000 rows', { tags: 'slow' }, () => {
     const many = Array.from({ length: 150_000 }, () => rows[0] as Row);
     expect(tableLines(columns, many, { paint: unpainted })).toHaveLength(150_001);
   });

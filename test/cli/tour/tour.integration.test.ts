@@ -1,4 +1,5 @@
 /** `isochron tour` on a real cluster. Its steps are the end-to-end test of every actor. */
+// @module-tag slow
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -22,7 +23,7 @@ const actors = [
   'supervisor',
 ];
 
-test('the tour observes every actor at work, and removes its cluster', { tags: 'slow', timeout: 900_000 }, async () => {
+test('the tour observes every actor at work, and removes its cluster', { timeout: 900_000 }, async () => {
   requireNatsServer();
   const cli = createCli();
   const ended = await cli.run('tour', '--yes', '--json');
@@ -39,7 +40,7 @@ test('the tour observes every actor at work, and removes its cluster', { tags: '
   expect(dir && existsSync(dir)).toBe(false);
 });
 
-test('an interrupted tour exits 130 and removes its cluster', { tags: 'slow' }, async () => {
+test('an interrupted tour exits 130 and removes its cluster', async () => {
   requireNatsServer();
   const cli = createCli();
   const tour = cli.start(['tour', '--yes', '--json']);

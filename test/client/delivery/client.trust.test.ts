@@ -28,7 +28,9 @@ test('one of the validators in the key file must have signed the server key', as
   expect(await verdictOf(() => trusting.request(backupId))).toBe('accepted');
 });
 
-test('a reply is rejected if any signed field has changed, or if it answers an earlier request', async () => {
+test('a reply is rejected if any signed field has changed, or if it answers an earlier request', {
+  tags: 'slow',
+}, async () => {
   const { share, holder, transport, ask } = await startValidator();
   const backupId = await share();
   const replies: ShareReply[] = [];

@@ -6,7 +6,7 @@ import { utf8 } from '../../../protocol/bytes.ts';
 const start = () =>
   MockDeliveryServer.start({ secret: utf8('the secret'), threshold: 2, clients: ['alice', 'bob', 'carol'] });
 
-test('holders receive and confirm their shares, and retry temporary errors', async () => {
+test('holders receive and confirm their shares, and retry temporary errors', { tags: 'slow' }, async () => {
   const server = await start();
   const shares: Share[] = [];
   server.failNext('unreachable', 'DELIVERY_AWAY');
@@ -29,7 +29,7 @@ test('permanent errors are not retried, and a damaged share fails its delivery',
   expect(server.recordOf('carol')).toMatchObject({ status: 'CONFIRMED', retry_count: 1 });
 });
 
-test('a confirmation whose reply was lost can be repeated safely', async () => {
+test('a confirmation whose reply was lost can be repeated safely', { tags: 'slow' }, async () => {
   const server = await start();
   const alice = server.client('alice', { timeoutMs: 5 });
   const received = await alice.request(server.backupId);

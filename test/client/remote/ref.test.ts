@@ -33,7 +33,7 @@ const lost: Fault = () => {
 };
 const badGateway: Fault = () => new Response('<h1>Bad Gateway</h1>', { status: 502 });
 
-it('handles events once and in order, even if responses are lost', async () => {
+it('handles events once and in order, even if responses are lost', { tags: 'slow' }, async () => {
   const { app, faults } = await setUp();
   const ref = app.actor('counter', 'a/b');
   expect(await ref.peek()).toBeNull();
@@ -57,7 +57,7 @@ it('rejects a request that the server does not allow, and reports unknown if the
   expect(() => connect('localhost:8081/actors')).toThrow(TypeError);
 });
 
-it('shares one stream among observers, and catches up after a reconnect', async () => {
+it('shares one stream among observers, and catches up after a reconnect', { tags: 'slow' }, async () => {
   const { app, system, streams, faults } = await setUp();
   const ref = app.actor('counter', 'a');
   expect(app.actor('counter', 'a')).toBe(ref);

@@ -157,7 +157,7 @@ test('an event is rejected if it would crash the machine or its actor does not e
   expect(await send('tell')).toMatchObject({ snapshot: { status: 'active', context: { name: 'told' } } });
 });
 
-test('a replay beyond the history limit is refused, and the simulation continues', async () => {
+test('a replay beyond the history limit is refused, and the simulation continues', { tags: 'slow' }, async () => {
   const { clock, send } = await play(
     `createMachine({ initial: 'a', states: { a: { after: { 1: 'b' } }, b: { after: { 1: 'a' } } } })`,
   );

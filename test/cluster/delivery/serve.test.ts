@@ -120,7 +120,9 @@ test('the reply to an invalid signature is delayed without blocking other reques
   expect(await forged).toBe(401);
 });
 
-test('requests are forwarded to the validator that stores the deliveries, and its errors keep their code and status', async () => {
+test('requests are forwarded to the validator that stores the deliveries, and its errors keep their code and status', {
+  tags: 'slow',
+}, async () => {
   let refusal: DeliveryError | undefined;
   const asked = new Set<string>();
   const elsewhere = new DeliveryError('DELIVERY_AWAY', 'validator-2 keeps them', { keeper: 'validator-2' });
@@ -156,7 +158,9 @@ test('requests are forwarded to the validator that stores the deliveries, and it
   expect([...asked]).toEqual(['validator-2 delivery.status']);
 });
 
-test('REST and gRPC clients recover from a silently dropped connection and ignore http_proxy', async () => {
+test('REST and gRPC clients recover from a silently dropped connection and ignore http_proxy', {
+  tags: 'slow',
+}, async () => {
   const { rest, grpc } = await serve(async () => record);
   // This server does not support CONNECT, so using it as a proxy would fail.
   vi.stubEnv('http_proxy', rest);
@@ -197,7 +201,7 @@ test('gRPC rejects an oversized message, and treats an overloaded proxy as a tem
   busy.close();
 });
 
-test('an invalid signature gets HTTP 401 with the expected authentication scheme', async () => {
+test('an invalid signature gets HTTP 401 with the expected authentication scheme', { tags: 'slow' }, async () => {
   const { rest } = await serve(() => Promise.reject(new DeliveryError('SIGNATURE_INVALID', 'another key signed it')));
   const { status, headers } = await fetch(`${rest}${root}/request`, { method: 'POST', body: '{}' });
   expect([status, headers.get('www-authenticate')]).toEqual([401, 'Isochron']);
@@ -328,7 +332,7 @@ test('hundreds of idle connections neither lock out holders nor interrupt active
 
 // ── TLS ─────────────────────────────────────────────────────────────────────
 
-test('clients connect to both ports only if the server key is pinned', async () => {
+test('clients connect to both ports only if the server key is pinned', { tags: 'slow' }, async () => {
   const { certFile, keyFile, caFile } = writeCertificate(temporaryDirectory());
   const { rest, grpc } = await serve(async () => record, undefined, { port: 0, grpcPort: 0, certFile, keyFile });
   const [ca, pin] = [readFileSync(caFile, 'utf8'), pinOf(readFileSync(certFile, 'utf8'))];

@@ -79,7 +79,9 @@ test('a backup excludes earlier backups and never overwrites an unrelated file',
   expect(() => save()).toThrow('expected a new file');
 });
 
-test('an encrypted backup needs its passphrase, and corruption is distinguished from a wrong passphrase', async () => {
+test('an encrypted backup needs its passphrase, and corruption is distinguished from a wrong passphrase', {
+  tags: 'slow',
+}, async () => {
   save({ passphrase: 'correct horse' });
   expect((await openBackup(file, async () => 'correct horse')).cluster).toBe('lab');
   await expect(openBackup(file, async () => 'wrong horse')).rejects.toThrow('passphrase is wrong');

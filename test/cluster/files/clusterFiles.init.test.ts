@@ -329,7 +329,7 @@ describe('key files', () => {
 });
 
 describe('sizes, names and ports', () => {
-  it('disk usage grows linearly with the number of devices', async () => {
+  it('disk usage grows linearly with the number of devices', { tags: 'slow' }, async () => {
     const diskOf = async (devices: number): Promise<number> => {
       const made = join(temporaryDirectory(), 'lab');
       await writeCluster(made, { validators: 1, devices });

@@ -65,7 +65,7 @@ test('files from different sets or clusters, and modified files, are rejected wi
   expect(existsSync(join(cli.root, 'erin.deputy'))).toBe(false);
 });
 
-test('a custodian file can be protected with a passphrase', async () => {
+test('a custodian file can be protected with a passphrase', { tags: 'slow' }, async () => {
   const locked = cli.with({ env: { ISOCHRON_PASSPHRASE: 'correct horse' } });
   await locked.call('deputies', 'anna', 'ben', '--dir', dir);
   const files = ['anna', 'ben'].map((name) => join(cli.root, `${name}.deputy`));

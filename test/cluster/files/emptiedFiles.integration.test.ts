@@ -2,6 +2,7 @@
  * Tests state files after a power cut: a device sets them aside and fetches their content again, but a validator does
  * not.
  */
+// @module-tag slow
 import { existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import Database from 'libsql';

@@ -1,4 +1,5 @@
 /** Tests the token threshold when validators are added or removed. */
+// @module-tag slow
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { adjustThreshold } from '../../../protocol/tokens/groupKey.ts';
@@ -45,9 +46,7 @@ it('adding a third validator needs a manual redeal, which add and doctor both re
   expect(await run('doctor')).not.toContain('token threshold');
 });
 
-it('a running cluster that grows checks the routes of the new server, and asks for restarts after the redeal', {
-  tags: 'slow',
-}, async () => {
+it('a running cluster that grows checks the routes of the new server, and asks for restarts after the redeal', async () => {
   const cli = createCli();
   await initCluster(join(cli.root, 'lab'), { validators: 2, devices: 0 });
   await cli.start(['up', 'lab', '--json']).line('ready');

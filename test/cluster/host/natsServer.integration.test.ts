@@ -1,4 +1,5 @@
 /** The managed nats-server, as a real process: it starts, reloads and stops, and never outlives its parent. */
+// @module-tag slow
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';

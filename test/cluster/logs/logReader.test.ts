@@ -66,7 +66,7 @@ describe('reading', () => {
     expect(next()).toEqual([40]);
   });
 
-  it('quickly rejects a huge file without line breaks', () => {
+  it('quickly rejects a huge file without line breaks', { tags: 'slow' }, () => {
     const { path, read, all } = logs();
     writeFileSync(path('a'), 'x');
     truncateSync(path('a'), 3_000_000_000);
@@ -107,7 +107,7 @@ describe('reading', () => {
     ]);
   });
 
-  it('reads several megabytes from a start time in chunks, and then follows from the end', () => {
+  it('reads several megabytes from a start time in chunks, and then follows from the end', { tags: 'slow' }, () => {
     const { write, all, next, path } = logs({ sinceMs: 30_000 });
     const lines = (from: number, to: number, node: string) =>
       Array.from({ length: to - from }, (_, i) => line(from + i, node, { text: 'ß'.repeat(i % 90) })).join('');
@@ -181,7 +181,7 @@ describe('following', () => {
     expect(next()).toEqual([1, 2]);
   });
 
-  it('returns a very large number of new lines in one poll', () => {
+  it('returns a very large number of new lines in one poll', { tags: 'slow' }, () => {
     const { write, next } = logs();
     write('busy', line(1, 'busy').repeat(150_000));
     expect(next()).toHaveLength(150_000);

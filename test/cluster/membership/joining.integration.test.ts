@@ -1,6 +1,7 @@
 /**
  * Tests that a new node generates its own keys, discovers a real server through DNS, and starts once it has been added.
  */
+// @module-tag slow
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';

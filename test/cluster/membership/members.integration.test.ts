@@ -1,4 +1,5 @@
 /** Tests adding and removing members of a running cluster without restarting the others. */
+// @module-tag slow
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';

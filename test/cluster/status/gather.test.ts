@@ -381,7 +381,7 @@ test('the majority state wins, unknown states are ignored, and each observer is 
   expect(view.members[2]).toMatchObject({ heardMs: 1_500, seenBy: { 'validator-1': 'gone', 'validator-2': 'hung' } });
 });
 
-test('a running cluster reports a crashed member as gone', async () => {
+test('a running cluster reports a crashed member as gone', { tags: 'slow' }, async () => {
   const cluster = await running({ devices: 1 }, 5_000);
   cluster.crash('device-1');
   await cluster.clock.advance(9_000);

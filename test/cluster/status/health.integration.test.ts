@@ -2,6 +2,7 @@
  * Breaks each component of a real cluster, and expects `status`, `doctor`, the metrics and an alert to report it. The
  * nodes run from copies of their directories, as on separate machines, and their servers are joined through relays.
  */
+// @module-tag slow
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -128,7 +129,7 @@ const faults: readonly Fault[] = [
 
 const scraped = new Map<ComponentName | 'healthy', Awaited<ReturnType<typeof scrape>>>();
 
-describe('a cluster on several machines', { tags: 'slow' }, () => {
+describe('a cluster on several machines', () => {
   it('is healthy, seen from the cluster directory and from a node directory', async () => {
     await expect
       .poll(async () => {

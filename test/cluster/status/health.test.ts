@@ -84,7 +84,9 @@ describe('the ledger check', () => {
     return { checkIn, cluster, leader };
   };
 
-  it('finds a stall although every validator is connected and claims to vote, and clears when it ends', async () => {
+  it('finds a stall although every validator is connected and claims to vote, and clears when it ends', {
+    tags: 'slow',
+  }, async () => {
     const { checkIn, cluster, leader } = await start(2);
     // A validator that cannot store its vote casts none.
     const { store } = cluster.world('validator-1');
@@ -104,7 +106,7 @@ describe('the ledger check', () => {
     expect(await checkIn(60_000)).not.toHaveProperty('status');
   });
 
-  it('tolerates one unreachable validator of four, but not two', async () => {
+  it('tolerates one unreachable validator of four, but not two', { tags: 'slow' }, async () => {
     const { checkIn, cluster } = await start(4);
     cluster.crash('validator-1');
     expect(await checkIn(30_000)).not.toHaveProperty('status');
@@ -115,7 +117,7 @@ describe('the ledger check', () => {
   });
 });
 
-it('the deliveries check reports a lost database once a failover would have ended', async () => {
+it('the deliveries check reports a lost database once a failover would have ended', { tags: 'slow' }, async () => {
   const cluster = await running({ seed: 22 });
   const node = monitored(cluster, 'validator-1');
   const tree = childOf('validator-1', { children: [childOf('validator-1/deliveries', { state: 'serving.ready' })] });

@@ -1,4 +1,5 @@
 /** Tests that a cluster with one nats-server per validator survives the loss of most servers. */
+// @module-tag slow
 import { cpSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
@@ -104,9 +105,7 @@ it('a cluster keeps running on one of three servers, and the last one cannot be 
   await agreed(validators);
 });
 
-it('standalone nodes run their own servers, survive the loss of one, and get new keys through the membership', {
-  tags: 'slow',
-}, async () => {
+it('standalone nodes run their own servers, survive the loss of one, and get new keys through the membership', async () => {
   const ports = await findFreePorts(createRandom(), 3);
   await init('--nats', ports.map((port) => `tls://localhost:${port}`).join());
   const at = (name: string, file = ''): string => join(cli.root, 'machines', name, file);

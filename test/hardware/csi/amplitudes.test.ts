@@ -98,7 +98,7 @@ describe('usable tones', () => {
 });
 
 describe('amplitudes', () => {
-  it('are independent of the receiver gain and have a mean square of 1', () => {
+  it('are independent of the receiver gain and have a mean square of 1', { tags: 'slow' }, () => {
     const amplitude = fc.integer({ min: 1, max: 5000 });
     fc.assert(
       fc.property(

@@ -2,6 +2,7 @@
  * Fuzzes the capture parsers: damaged input must yield frames and counts, never an exception. `npm run test:long` runs
  * a million cases per parser.
  */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { fuzzCaptures, parsers } from '../../support/hardware/captureFuzz.ts';
 

@@ -250,7 +250,7 @@ describe('pcapng', () => {
 });
 
 describe('a stream', () => {
-  it('can be split into chunks anywhere', async () => {
+  it('can be split into chunks anywhere', { tags: 'slow' }, async () => {
     await fc.assert(
       fc.asyncProperty(fc.constantFrom(...captures), fc.integer({ min: 1, max: 3000 }), async (capture, size) => {
         const { frames, counts } = await readAll(piecesOf(repeated(capture, 3), size));

@@ -24,7 +24,7 @@ const noise = (seed: number, samples: number, size = 0.01): Float32Array => {
 };
 
 describe('a legacy preamble', () => {
-  it('yields the channel, carrier offset and SNR', async () => {
+  it('yields the channel, carrier offset and SNR', { tags: 'slow' }, async () => {
     const runs = fc.asyncProperty(
       seeds,
       fc.integer({ min: 10, max: 45 }),
@@ -53,7 +53,7 @@ describe('a legacy preamble', () => {
     await fc.assert(runs, { numRuns: 60 });
   });
 
-  it('is found regardless of block boundaries', async () => {
+  it('is found regardless of block boundaries', { tags: 'slow' }, async () => {
     const { iq } = await pilots({ seed: 4, snrDb: 12, frames: 12 });
     const whole = await framesIn([iq]);
     expect(whole.frames).toHaveLength(12);
@@ -86,7 +86,7 @@ describe('a legacy preamble', () => {
     await fc.assert(runs, { numRuns: 60 });
   });
 
-  it('is not detected in noise, a carrier or a signal without Q', async () => {
+  it('is not detected in noise, a carrier or a signal without Q', { tags: 'slow' }, async () => {
     const slice = 1_000_000;
     for (let seed = 0; seed < 10; seed++) expect((await framesIn([noise(seed, slice)])).frames).toEqual([]);
     const carrier = noise(1, slice / 10).map((value, i) => value + 0.1 * Math.cos(0.01 * (i >> 1) - (i % 2) * 1.5708));
@@ -105,7 +105,7 @@ describe('a legacy preamble', () => {
     expect((await framesIn([damaged])).frames).toHaveLength(4);
   });
 
-  it('counts as an own pilot only if it has the matching training pattern', async () => {
+  it('counts as an own pilot only if it has the matching training pattern', { tags: 'slow' }, async () => {
     const bytes = fc.uint8Array({ minLength: 32, maxLength: 64 });
     const runs = fc.asyncProperty(seeds, bytes, bytes, async (seed, ours, other) => {
       fc.pre(ours.some((byte, i) => byte !== other[i]) && new Set(ours).size > 16 && new Set(other).size > 16);

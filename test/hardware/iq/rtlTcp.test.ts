@@ -92,7 +92,7 @@ describe('rtl_tcp', () => {
     await expect(source.tune({ centerHz: 5e9 })).rejects.toMatchObject({ details: { field: 'centerHz' } });
   });
 
-  it('keeps I and Q aligned regardless of chunk sizes', async () => {
+  it('keeps I and Q aligned regardless of chunk sizes', { tags: 'slow' }, async () => {
     const server = await rtlTcp();
     const { source, clock } = openAt(server.url);
     await source.open(never);
@@ -112,7 +112,9 @@ describe('rtl_tcp', () => {
     }
   });
 
-  it('drops a whole USB transfer after a command, which takes half a second at the lowest rates', async () => {
+  it('drops a whole USB transfer after a command, which takes half a second at the lowest rates', {
+    tags: 'slow',
+  }, async () => {
     const server = await rtlTcp();
     const { source, clock } = openAt(`${server.url}?rate=250e3`);
     const blocks = source.stream(never)[Symbol.asyncIterator]();
@@ -143,7 +145,7 @@ describe('rtl_tcp', () => {
     expect(server.commands.filter((command) => command === '1 500000000')).toHaveLength(2);
   });
 
-  it('fails with a reason when the server stays unreachable', async () => {
+  it('fails with a reason when the server stays unreachable', { tags: 'slow' }, async () => {
     const server = await rtlTcp();
     const { source, clock } = openAt(server.url);
     await source.open(never);

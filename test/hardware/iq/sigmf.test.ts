@@ -126,7 +126,7 @@ describe('a SigMF recording', () => {
     expect((await read(location)).blocks[0]).toMatchObject({ firstSample: 1_000, droppedBefore: 0 });
   });
 
-  it('is checked against its sha512, headers and trailer included', async () => {
+  it('is checked against its sha512, headers and trailer included', { tags: 'slow' }, async () => {
     const data = Uint8Array.from({ length: 300_001 }, (_, i) => i * 7);
     const sha512 = createHash('sha512').update(data).digest('hex');
     const captures = [{ 'core:sample_start': 0, 'core:header_bytes': 5 }];
@@ -186,7 +186,7 @@ describe('a SigMF recording', () => {
     expect(await codeOf(join(temporaryDirectory(), 'none.sigmf-meta'))).toBe('NO_SUCH_SOURCE');
   });
 
-  it('throws only SourceError, whatever its metadata contains', () => {
+  it('throws only SourceError, whatever its metadata contains', { tags: 'slow' }, () => {
     const good = JSON.stringify({
       global: { 'core:datatype': 'ci16_le', 'core:version': '1.2.5', 'core:num_channels': 1, 'core:offset': 0 },
       captures: [{ 'core:sample_start': 0, 'core:header_bytes': 4 }],

@@ -35,21 +35,25 @@ const written = async (name: string) => {
 };
 
 describe('an exported capture', () => {
-  it.each(captures.map(({ name }) => name))('%s round-trips through both file formats', async (name) => {
-    const { source, npz, mat } = await written(name);
-    const { frames } = await readAll(source);
-    for (const file of [npz, mat]) {
-      const again = await readAll(file);
-      expect(again.frames).toHaveLength(3);
-      for (const [i, { format, tones, receivers, transmitters, sender, rssiDbm, timeUs }] of frames.entries()) {
-        expect(again.frames[i]).toMatchObject({ format, tones, receivers, transmitters, sender, rssiDbm, timeUs });
+  it.each(captures.map(({ name }) => name))(
+    '%s round-trips through both file formats',
+    { tags: 'slow' },
+    async (name) => {
+      const { source, npz, mat } = await written(name);
+      const { frames } = await readAll(source);
+      for (const file of [npz, mat]) {
+        const again = await readAll(file);
+        expect(again.frames).toHaveLength(3);
+        for (const [i, { format, tones, receivers, transmitters, sender, rssiDbm, timeUs }] of frames.entries()) {
+          expect(again.frames[i]).toMatchObject({ format, tones, receivers, transmitters, sender, rssiDbm, timeUs });
+        }
+        // Words that are not measurements are exported as 0.
+        const values = expectedCsi(one(name).shape);
+        expect([...again.frames[0]!.csi].every((value, i) => value === values[i] || value === 0)).toBe(true);
+        expect(again.frames[0]!.csi.some((value) => value !== 0)).toBe(true);
       }
-      // Words that are not measurements are exported as 0.
-      const values = expectedCsi(one(name).shape);
-      expect([...again.frames[0]!.csi].every((value, i) => value === values[i] || value === 0)).toBe(true);
-      expect(again.frames[0]!.csi.some((value) => value !== 0)).toBe(true);
-    }
-  });
+    },
+  );
 
   it('can be read by numpy.load and scipy.io.loadmat', { tags: ['slow', 'scipy'] }, async () => {
     const { npz, mat } = await written('Intel 5300');
@@ -86,7 +90,7 @@ it('axes are inferred in third-party data sets, or the error says what is missin
   );
 });
 
-it('a damaged file is either read or rejected with a SourceError', async () => {
+it('a damaged file is either read or rejected with a SourceError', { tags: 'slow' }, async () => {
   const { npz, mat } = await written('Intel 5300');
   const file = join(temporaryDirectory(), 'damaged');
   const change = fc.tuple(fc.constantFrom(npz, mat), fc.nat(1_500), fc.nat(255), fc.nat(40_000));

@@ -222,7 +222,7 @@ describe('a large state', () => {
     return true;
   };
 
-  test('matches the in-memory state across failed writes, reopening and snapshots', () => {
+  test('matches the in-memory state across failed writes, reopening and snapshots', { tags: 'slow' }, () => {
     const play = (all: readonly (readonly [StateDelta, string])[]): void => {
       const store = createMemoryStore();
       const expected = new KeyValueState();
@@ -251,7 +251,7 @@ describe('a large state', () => {
     fc.assert(fc.property(steps, play), { numRuns: 5 });
   });
 
-  test('is written to disk during a restore, whatever the size of its values', () => {
+  test('is written to disk during a restore, whatever the size of its values', { tags: 'slow' }, () => {
     const source = new KeyValueState();
     source.apply(new Map(Array.from({ length: 20_000 }, (_, i) => [`k${i}`, new Uint8Array(1_000)])));
     const store = createMemoryStore();

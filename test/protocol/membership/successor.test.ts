@@ -67,7 +67,7 @@ describe('a node', () => {
   });
 });
 
-it('nodes that have seen the same snapshots agree, in whatever order they arrived', () => {
+it('nodes that have seen the same snapshots agree, in whatever order they arrived', { tags: 'slow' }, () => {
   const random = createSeededRandom(16);
   const pick = <T>(from: readonly T[]): T => from[Math.floor(random.fraction() * from.length)] as T;
   const begin = verify(envelopeOf());

@@ -11,17 +11,7 @@ import {
   sketchBits,
 } from '../../../protocol/radio/agreement.ts';
 import type { LinkVector } from '../../../protocol/radio/history.ts';
-import {
-  agree,
-  codeOf,
-  endOf,
-  guessOf,
-  lineOf,
-  linkSecret,
-  listen,
-  terms,
-  windowsOf,
-} from '../../support/servers/link.ts';
+import { agree, codeOf, endOf, guessOf, linkSecret, listen, terms, windowsOf } from '../../support/servers/link.ts';
 
 const random = (length: number): Uint8Array => new Uint8Array(length).fill(3);
 
@@ -36,7 +26,6 @@ describe('two ends of one channel', () => {
     tags: 'slow',
   }, () => {
     const { agreed, listeners } = listen(7, 300, [0.5, 0.95]);
-    process.stdout.write(`${listeners.map((one) => lineOf(one, agreed)).join('\n')}\n`);
     expect(agreed).toBeGreaterThanOrEqual(297);
     for (const { heard, corrected: mended, statedBits, leakBits, keys } of listeners) {
       expect(heard / agreed).toBeLessThanOrEqual(2 ** -statedBits);
@@ -134,6 +123,7 @@ describe('a distant attacker who has the link secret', () => {
     [2, 0.01],
   ])(
     'rarely guesses the bits of a validator with %i antennas, despite knowing its masks',
+    { tags: 'slow' },
     (validatorAntennas, share) => {
       const channel = createChannel({ seed: 3, validatorAntennas });
       const guesses = 200;
@@ -144,7 +134,6 @@ describe('a distant attacker who has the link secret', () => {
         const answer = answerPlaces(validator, offer);
         return codeOf(() => recoverBits(validator, sketchBits(guessOf(device, answer), offer, answer, random).sketch));
       }).filter((code) => code === undefined).length;
-      process.stdout.write(`${validatorAntennas} antennas: ${right} of ${guesses} guesses were right\n`);
       expect(right / guesses).toBeLessThan(share);
     },
   );

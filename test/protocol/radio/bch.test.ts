@@ -18,7 +18,7 @@ const words = fc.integer({ min: 16, max: sketchBitsMax }).chain((count) =>
 );
 const flipped = (bits: Uint8Array, place: number): Uint8Array => bits.with(place, 1 - (bits[place] ?? 0));
 
-test('the bits are recovered if at most one differs', () => {
+test('the bits are recovered if at most one differs', { tags: 'slow' }, () => {
   fc.assert(
     fc.property(words, ({ bits, seed, place }) => {
       const sketch = makeSketch(bits, (length) => seed.slice(0, length));
@@ -29,7 +29,7 @@ test('the bits are recovered if at most one differs', () => {
   );
 });
 
-test('the bits are never recovered if two differ', () => {
+test('the bits are never recovered if two differ', { tags: 'slow' }, () => {
   fc.assert(
     fc.property(words, ({ bits, seed, place, other }) => {
       const sketch = makeSketch(bits, (length) => seed.slice(0, length));

@@ -29,7 +29,7 @@ describe('the most common value estimate', () => {
 });
 
 describe('a channel', () => {
-  it('with movement has a few bits per window, and more with a longer history', () => {
+  it('with movement has a few bits per window, and more with a longer history', { tags: 'slow' }, () => {
     const channel = createChannel({ seed: 1 });
     const [few, many] = [historyOf(channel, 8), historyOf(channel, 128)].map((one) => one.estimate(config, usable));
     expect(few?.freshBits).toBeGreaterThan(freshBitsMin);
@@ -38,7 +38,7 @@ describe('a channel', () => {
     expect(many?.nearBits, 'for a nearby attacker').toBeLessThan(0.2);
   });
 
-  it('without movement has no entropy, whatever noise is added', () => {
+  it('without movement has no entropy, whatever noise is added', { tags: 'slow' }, () => {
     for (const snrDb of [5, 10, 20, 30]) {
       const history = historyOf(createChannel({ seed: 2, dopplerHz: 0, snrDb }), 100);
       expect(history.estimate(config, usable).freshBits, `${snrDb} dB`).toBeLessThan(0.2);

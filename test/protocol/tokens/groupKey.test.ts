@@ -45,7 +45,7 @@ describe('a group key', () => {
     [3, 2],
     [5, 3],
     [7, 4],
-  ])('for %i validators can be used by any %i of them', async (validators, threshold) => {
+  ])('for %i validators can be used by any %i of them', { tags: 'slow' }, async (validators, threshold) => {
     const dealt = await dealGroupKey({ validators, threshold, random: seeded(validators) });
     const shares = await Promise.all(dealt.shares.map(parseGroupShare));
     for (const chosen of [shares.slice(0, threshold), shares.slice(-threshold).reverse()]) {

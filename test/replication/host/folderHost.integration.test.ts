@@ -1,4 +1,5 @@
 /** End-to-end tests of `isochron replicate serve`. */
+// @module-tag slow
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { jetstreamManager } from '@nats-io/jetstream';
@@ -41,9 +42,7 @@ const rawConnectionOf = async (folder: string): Promise<NatsConnection> => {
   return connection;
 };
 
-test('several folders join with one invitation, a reader cannot write, and a removed member receives nothing more', {
-  tags: 'slow',
-}, async () => {
+test('several folders join with one invitation, a reader cannot write, and a removed member receives nothing more', async () => {
   const first = await serve('server', '--share', 'work', '--encrypt');
   joinAs('anna', first.line);
   const ben = joinAs('ben', first.line);
@@ -88,7 +87,7 @@ test('several folders join with one invitation, a reader cannot write, and a rem
   expect(await arrives('anna', 'late')).toBe('');
 });
 
-test('a read-only member cannot modify the server with any NATS client', { tags: 'slow' }, async () => {
+test('a read-only member cannot modify the server with any NATS client', async () => {
   const { line } = await serve('strict');
   joinAs('owner', line);
   await until('its folder', () => existsSync(pathOf('owner/.isochron')) || undefined);
@@ -138,7 +137,7 @@ test('a read-only member cannot modify the server with any NATS client', { tags:
   expect(await stored()).toEqual(before);
 });
 
-test('a folder can join while the server reloads for another member', { tags: 'slow' }, async () => {
+test('a folder can join while the server reloads for another member', async () => {
   const { line } = await serve('crowded');
   const relay = await relayTo(readHostFile(pathOf('crowded')).port);
   onTestFinished(() => relay.close());
@@ -179,9 +178,7 @@ const hostOf = async (name: string, roomMb: number) => {
 
 const statusOf = (name: string) => callReplica(pathOf(name), { ask: 'status' }, { clock: createClock() });
 
-test('a read-only folder serves a file that the server lacks, to writers and to other readers', {
-  tags: 'slow',
-}, async () => {
+test('a read-only folder serves a file that the server lacks, to writers and to other readers', async () => {
   const { line } = await hostOf('tiny', 10);
   const author = joinAs('author', line);
   const inviteReader = (): Promise<string> =>
@@ -219,9 +216,7 @@ test('a read-only folder serves a file that the server lacks, to writers and to 
   }
 });
 
-test('replicas report a full server disk and resume when it has space again', {
-  tags: 'slow',
-}, async () => {
+test('replicas report a full server disk and resume when it has space again', async () => {
   const { line, reports } = await hostOf('filled', 100);
   joinAs('sender', line);
   joinAs('recipient', line);
@@ -243,7 +238,7 @@ test('replicas report a full server disk and resume when it has space again', {
   expect(reports.at(-1)).toContain('the server has free space again');
 });
 
-test('a server at its storage limit reports it, and resumes when the limit is raised', { tags: 'slow' }, async () => {
+test('a server at its storage limit reports it, and resumes when the limit is raised', async () => {
   const { host, line, reports } = await hostOf('small', 4);
   const [from, to] = [joinAs('from', line), joinAs('to', line)];
   let stderrText = '';

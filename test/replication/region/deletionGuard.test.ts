@@ -26,7 +26,7 @@ const withPhotos = async () => {
   return { ...pair, points, before: treeOf(pair.there), failures };
 };
 
-it('a disk mounted over a directory neither deletes the hidden files nor syncs its own', async () => {
+it('a disk mounted over a directory neither deletes the hidden files nor syncs its own', { tags: 'slow' }, async () => {
   const { here, there, before, exchangeAll, failures, points } = await withPhotos();
   renameSync(join(here, 'photos'), join(here, '.isochron/hidden'));
   write(here, 'photos/of somebody else.jpg');
@@ -48,7 +48,7 @@ it('a disk mounted over a directory neither deletes the hidden files nor syncs i
   expect(failures()).toBe('');
 });
 
-it('photos moved to a larger disk keep syncing, and missing ones are downloaded again', async () => {
+it('photos moved to a larger disk keep syncing, and missing ones are downloaded again', { tags: 'slow' }, async () => {
   const { here, there, before, exchangeAll, points } = await withPhotos();
   rmSync(join(here, photos[0] as string));
   points.push(join(here, 'photos'));
@@ -61,7 +61,9 @@ it('photos moved to a larger disk keep syncing, and missing ones are downloaded 
   expect(treeOf(there)).toEqual(left);
 });
 
-it('a directory replaced by a link to the outside is kept on other replicas until the deletion is confirmed', async () => {
+it('a directory replaced by a link to the outside is kept on other replicas until the deletion is confirmed', {
+  tags: 'slow',
+}, async () => {
   const { here, there, eu, before, exchangeAll, failures } = await withPhotos();
   const other = join(temporaryDirectory(), 'photos');
   renameSync(join(here, 'photos'), other);
@@ -98,7 +100,7 @@ it('files deleted while ignored are downloaded again when they are no longer ign
 it.each([
   ['a file', 'letters/re\u0301sume\u0301', 'letters/r\u00e9sum\u00e9'],
   ['a folder', 're\u0301sume\u0301/letter', 'r\u00e9sum\u00e9/letter'],
-])('%s keeps its name when it is rewritten in another Unicode form', async (_what, first, next) => {
+])('%s keeps its name when it is rewritten in another Unicode form', { tags: 'slow' }, async (_what, first, next) => {
   const { here, there, exchangeAll } = resolvingPair();
   for (const [from, to] of [
     [first, next],

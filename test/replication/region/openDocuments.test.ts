@@ -52,7 +52,7 @@ it.each([
 const openIn = ({ site }: Member) =>
   buildRegionStatus(site, clock.now()).open.map(({ by, region, state }) => [region, by, state]);
 
-it('an open document is shown on the other replica, which also gets its lock file', async () => {
+it('an open document is shown on the other replica, which also gets its lock file', { tags: 'slow' }, async () => {
   const { here, there, eu, us, exchangeAll } = pairOf();
   const lock = '.~lock.plan.odt#';
   writeFileSync(join(here, 'plan.odt'), 'plan');

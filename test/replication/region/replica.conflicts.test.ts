@@ -47,7 +47,7 @@ const editConcurrently = async ({ here, there, exchangeAll }: ReturnType<typeof 
   await exchangeAll();
 };
 
-it('the losing version stays as a conflict copy, even if the winner saves again', async () => {
+it('the losing version stays as a conflict copy, even if the winner saves again', { tags: 'slow' }, async () => {
   const pair = resolvingPair();
   const { here, there, exchangeAll } = pair;
   await editConcurrently(pair, 'letters/plan.txt');
@@ -93,7 +93,7 @@ it('an edit wins over a later metadata change without a conflict, and the permis
   for (const { site } of [pair.eu, pair.us]) expect(listConflicts(site.replica)).toEqual([]);
 });
 
-it('a second edit also wins over a concurrent metadata change', async () => {
+it('a second edit also wins over a concurrent metadata change', { tags: 'slow' }, async () => {
   const { here, there, eu, us, turn, exchangeAll } = resolvingPair();
   write(here, 'plan', 'old');
   await exchangeAll();
@@ -149,7 +149,7 @@ it('a non-empty file wins over a newer empty one', async () => {
   expect([treeOf(here), treeOf(there)]).toEqual([{ settings: 'all that was set' }, { settings: 'all that was set' }]);
 });
 
-it('a second conflict leaves the copies from the first in place', async () => {
+it('a second conflict leaves the copies from the first in place', { tags: 'slow' }, async () => {
   const pair = resolvingPair();
   await editConcurrently(pair, 'plan');
   write(pair.here, 'plan', 'again by eu');
@@ -207,33 +207,37 @@ it('concurrent commits to one branch create a conflict branch and no other confl
 it.each([
   ['site/.git', 'site'],
   ['site/.git/modules/fonts', 'site/.git/modules/fonts'],
-])('concurrent commits with packed refs in %s also create a conflict branch', async (git, repository) => {
-  const pair = resolvingPair();
-  const { eu, here, there, exchangeAll } = pair;
-  const [first, ofEu, ofUs] = ['1', '2', '3'].map((letter) => letter.repeat(40)) as [string, string, string];
-  write(here, `${git}/packed-refs`, `# pack-refs with: peeled\n${first} refs/heads/main\n`);
-  write(here, 'other', 'other');
-  // A dry run writes nothing.
-  const dry = { disk: new NodeDisk(here, { isReadOnly: true }), replica: eu.site.replica };
-  expect(await unpackBranches(dry, git)).toEqual([]);
-  await exchangeAll();
-  expect(treeOf(there)[`${git}/refs/heads/main`]).toBe(`${first}\n`);
-  for (const [folder, commit] of [
-    [here, ofEu],
-    [there, ofUs],
-  ] as const) {
-    await clock.advance(1_000);
-    rmSync(join(folder, git, 'refs/heads/main'));
-    write(folder, `${git}/packed-refs`, `# pack-refs with: peeled\n${commit} refs/heads/main\n`);
-  }
-  for (let i = 0; i < 3; i++) await exchangeAll();
-  const [conflict] = listConflicts(eu.site.replica);
-  expect(conflict?.git).toMatchObject({ repository, branch: 'main', others: [{ region: 'eu' }] });
-  const { [`${git}/refs/heads/main`]: main, ...others } = treeOf(here);
-  expect(main).toBe(`${ofUs}\n`);
-  expect(others[`${git}/refs/heads/${conflict?.git?.others[0]?.name}`]).toBe(`${ofEu}\n`);
-  expect(treeOf(there)).toEqual(treeOf(here));
-});
+])(
+  'concurrent commits with packed refs in %s also create a conflict branch',
+  { tags: 'slow' },
+  async (git, repository) => {
+    const pair = resolvingPair();
+    const { eu, here, there, exchangeAll } = pair;
+    const [first, ofEu, ofUs] = ['1', '2', '3'].map((letter) => letter.repeat(40)) as [string, string, string];
+    write(here, `${git}/packed-refs`, `# pack-refs with: peeled\n${first} refs/heads/main\n`);
+    write(here, 'other', 'other');
+    // A dry run writes nothing.
+    const dry = { disk: new NodeDisk(here, { isReadOnly: true }), replica: eu.site.replica };
+    expect(await unpackBranches(dry, git)).toEqual([]);
+    await exchangeAll();
+    expect(treeOf(there)[`${git}/refs/heads/main`]).toBe(`${first}\n`);
+    for (const [folder, commit] of [
+      [here, ofEu],
+      [there, ofUs],
+    ] as const) {
+      await clock.advance(1_000);
+      rmSync(join(folder, git, 'refs/heads/main'));
+      write(folder, `${git}/packed-refs`, `# pack-refs with: peeled\n${commit} refs/heads/main\n`);
+    }
+    for (let i = 0; i < 3; i++) await exchangeAll();
+    const [conflict] = listConflicts(eu.site.replica);
+    expect(conflict?.git).toMatchObject({ repository, branch: 'main', others: [{ region: 'eu' }] });
+    const { [`${git}/refs/heads/main`]: main, ...others } = treeOf(here);
+    expect(main).toBe(`${ofUs}\n`);
+    expect(others[`${git}/refs/heads/${conflict?.git?.others[0]?.name}`]).toBe(`${ofEu}\n`);
+    expect(treeOf(there)).toEqual(treeOf(here));
+  },
+);
 
 /** Makes `us` receive the changes from `eu` without writing them. */
 const receiveOnly = async ({ eu, us, turn }: ReturnType<typeof resolvingPair>): Promise<void> => {
@@ -242,7 +246,7 @@ const receiveOnly = async ({ eu, us, turn }: ReturnType<typeof resolvingPair>): 
   await mergeFetchedChanges(us.world, us.site);
 };
 
-it('a kill while a repository is being moved leaves no packed branch at the old path', async () => {
+it('a kill while a repository is being moved leaves no packed branch at the old path', { tags: 'slow' }, async () => {
   const pair = resolvingPair();
   const { us, here, there, exchangeAll } = pair;
   write(here, 'old/.git/packed-refs', `${'1'.repeat(40)} refs/heads/topic\n`);
@@ -303,12 +307,16 @@ it('a packed branch that cannot be unpacked on a full disk does not block syncin
   expect(treeOf(there)['site/.git/packed-refs']).toBe(list);
 });
 
-it.each(['lww', 'fork'] as const)('a git branch keeps its name with the %s strategy', async (strategy) => {
-  const pair = resolvingPair(strategy);
-  await editConcurrently(pair, 'site.git/refs/heads/main');
-  expect(readFileSync(join(pair.here, 'site.git/refs/heads/main'), 'utf8')).toBe('by us');
-  expect(treeOf(pair.there)).toEqual(treeOf(pair.here));
-});
+it.each(['lww', 'fork'] as const)(
+  'a git branch keeps its name with the %s strategy',
+  { tags: 'slow' },
+  async (strategy) => {
+    const pair = resolvingPair(strategy);
+    await editConcurrently(pair, 'site.git/refs/heads/main');
+    expect(readFileSync(join(pair.here, 'site.git/refs/heads/main'), 'utf8')).toBe('by us');
+    expect(treeOf(pair.there)).toEqual(treeOf(pair.here));
+  },
+);
 
 it('conflicts that an older release left in disposable git files are closed', async () => {
   const pair = resolvingPair();

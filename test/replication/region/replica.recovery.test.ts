@@ -236,7 +236,9 @@ it('a clock that jumps hours ahead while connected is detected before anything i
   expect(eu.site.replica.records.queueSize).toBe(1);
 });
 
-it('a new replica gets the files of departed members, even after the server was replaced', async () => {
+it('a new replica gets the files of departed members, even after the server was replaced', {
+  tags: 'slow',
+}, async () => {
   const { meeting, here, eu, us } = pairOf();
   const wipeServer = meeting.backup();
   const away = temporaryDirectory();

@@ -34,7 +34,7 @@ const read = (folder: string, path: string): string => readFileSync(join(folder,
 const modeOf = (folder: string, path: string): number => statSync(join(folder, path)).mode & 0o777;
 const photos = Array.from({ length: 12 }, (_, i) => `photos/${i}.jpg`);
 
-it('renaming the main directory is synced without triggering the deletion guard', async () => {
+it('renaming the main directory is synced without triggering the deletion guard', { tags: 'slow' }, async () => {
   const { here, there, eu, exchangeAll } = resolvingPair();
   for (const path of photos) write(here, path);
   await exchangeAll();
@@ -45,7 +45,9 @@ it('renaming the main directory is synced without triggering the deletion guard'
   expect(eu.site.deletionGuard.heldCount).toBe(0);
 });
 
-it('after a mass deletion, new files still sync and the deletions wait for confirmation', async () => {
+it('after a mass deletion, new files still sync and the deletions wait for confirmation', {
+  tags: 'slow',
+}, async () => {
   const { here, there, eu, exchangeAll } = resolvingPair();
   for (const path of photos) write(here, path);
   await exchangeAll();
@@ -61,7 +63,7 @@ it('after a mass deletion, new files still sync and the deletions wait for confi
   expect(eu.site.failures.size).toBe(0);
 });
 
-it('a large deletion in small steps is held, but repeated rebuilds are not', async () => {
+it('a large deletion in small steps is held, but repeated rebuilds are not', { tags: 'slow' }, async () => {
   const { here, there, eu, exchangeAll } = pairOf();
   const years = ['2011', '2012', '2013', '2014', '2015'];
   const fill = (year: string): void => {
@@ -89,7 +91,7 @@ it('a large deletion in small steps is held, but repeated rebuilds are not', asy
   expect([treeOf(there), eu.site.deletionGuard.heldCount]).toEqual([{}, 0]);
 });
 
-it('a continuously written log is synced as a consistent snapshot', async () => {
+it('a continuously written log is synced as a consistent snapshot', { tags: 'slow' }, async () => {
   const { here, there, eu, exchangeAll } = resolvingPair();
   const text = 'line\n'.repeat(10_000);
   write(here, 'log', text);
@@ -253,7 +255,7 @@ it('a branch is written before HEAD points to it', async () => {
   expect(missing).toEqual([]);
 });
 
-it('a commit made during a scan is synced together with its objects', async () => {
+it('a commit made during a scan is synced together with its objects', { tags: 'slow' }, async () => {
   const { here, there, eu, exchangeAll } = pairOf();
   write(here, '.git/refs/heads/main', 'first');
   write(here, '.git/objects/11/first');
@@ -366,7 +368,7 @@ it.each([1, 2, 3])(
   },
 );
 
-it('reftables are written before tables.list names them', async () => {
+it('reftables are written before tables.list names them', { tags: 'slow' }, async () => {
   const { here, there, us, exchangeAll } = pairOf();
   const list = '.git/reftable/tables.list';
   const listed = (): string => `.git/reftable/${read(there, list)}`;
@@ -387,7 +389,7 @@ it('reftables are written before tables.list names them', async () => {
   expect(treeOf(there)).toEqual(treeOf(here));
 });
 
-it('a new branch that advances during a scan exists when HEAD points to it', async () => {
+it('a new branch that advances during a scan exists when HEAD points to it', { tags: 'slow' }, async () => {
   const { here, there, eu, us, exchangeAll } = pairOf();
   write(here, '.git/HEAD', 'main');
   write(here, '.git/refs/heads/main');
@@ -402,7 +404,9 @@ it('a new branch that advances during a scan exists when HEAD points to it', asy
   expect(treeOf(there)).toEqual(treeOf(here));
 });
 
-it('a branch deleted while offline remains on other replicas until HEAD has moved off it', async () => {
+it('a branch deleted while offline remains on other replicas until HEAD has moved off it', {
+  tags: 'slow',
+}, async () => {
   const { here, there, eu, us, exchangeAll } = pairOf();
   write(here, '.git/HEAD', 'next');
   write(here, '.git/refs/heads/main');

@@ -1,4 +1,5 @@
 /** Tests the JetStream coordinator against a real server with limited storage. */
+// @module-tag nats
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';

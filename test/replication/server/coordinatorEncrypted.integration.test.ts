@@ -1,4 +1,5 @@
 /** Tests that a real server's files reveal neither the names nor the contents of an encrypted share. */
+// @module-tag slow
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

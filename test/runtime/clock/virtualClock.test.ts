@@ -148,7 +148,7 @@ describe('the virtual clock', () => {
     expect(clock.elapsed()).toBe(10);
   });
 
-  it('stops a timer that re-arms itself without delay instead of hanging', () => {
+  it('stops a timer that re-arms itself without delay instead of hanging', { tags: 'slow' }, () => {
     const clock = createVirtualClock();
     const spin = () => void clock.after(0, spin);
     clock.after(7, spin);

@@ -2,6 +2,7 @@
  * Tests error attribution in a separate process with real sockets and timers, which the test runner would otherwise
  * intercept.
  */
+// @module-tag slow
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';

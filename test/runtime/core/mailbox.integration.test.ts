@@ -1,4 +1,5 @@
 /** Tests the queueing, ordering and dead letters of actors in real threads and processes. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { setup } from 'xstate';
 import type { ActorDefinition } from '../../../runtime/core/define.ts';

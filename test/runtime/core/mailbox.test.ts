@@ -83,7 +83,7 @@ describe('a message', () => {
     expect(log).toEqual(['a']);
   });
 
-  test('that is sent during a dispatch is queued, so long chains do not recurse', async () => {
+  test('that is sent during a dispatch is queued, so long chains do not recurse', { tags: 'slow' }, async () => {
     const log: string[] = [];
     let depth = 0;
     let deepest = 0;
@@ -122,7 +122,7 @@ describe('a message', () => {
     ]);
   });
 
-  test('loop between actors does not starve timers', async () => {
+  test('loop between actors does not starve timers', { tags: 'slow' }, async () => {
     let rounds = 0;
     const { send, clock } = await start(() => {
       rounds++;

@@ -1,4 +1,5 @@
 /** Request outcomes and stored dead letters, on SQLite and on NATS. */
+// @module-tag slow
 import { join } from 'node:path';
 import { connect as connectNats } from 'nats';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';

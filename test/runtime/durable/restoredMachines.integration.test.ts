@@ -1,4 +1,5 @@
 /** Unchanged XState machines move between processes on a real nats-server. The tests in state/ cover the details. */
+// @module-tag slow
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import {
   type AnyStateMachine,

@@ -4,11 +4,17 @@ import { simulate } from '../../support/durable/simulation/simulate.ts';
 
 const seeds = Array.from({ length: 24 }, (_, index) => index + 1);
 
-test.each(seeds)('the bank stays safe under faults and recovers, with seed %i', async (seed) => {
+const quickSeedCount = 3;
+
+const expectSafeRun = async (seed: number): Promise<void> => {
   const { violations, acknowledged } = await simulate(seed);
   expect(violations).toEqual([]);
   expect(acknowledged).toBeGreaterThan(0);
-});
+};
+
+const title = 'the bank stays safe under faults and recovers, with seed %i';
+test.each(seeds.slice(0, quickSeedCount))(title, expectSafeRun);
+test.each(seeds.slice(quickSeedCount))(title, { tags: 'slow' }, expectSafeRun);
 
 test('a seed determines the whole run', async () => {
   const traceOf = async (): Promise<readonly string[]> => {

@@ -1,4 +1,5 @@
 /** Tests that an actor has the same exit reasons and World in a thread and in a process, and leaks nothing. */
+// @module-tag slow
 import { execFileSync } from 'node:child_process';
 import { closeSync, existsSync, openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -309,9 +310,7 @@ describe.concurrent.each(isolations)('in a %s', (isolation) => {
     await second.exited();
   });
 
-  test('a busy actor is logged and a hung actor is killed, and both log lines name the cause', {
-    tags: 'slow',
-  }, async () => {
+  test('a busy actor is logged and a hung actor is killed, and both log lines name the cause', async () => {
     const run = start(isolation, { hungAfterMs });
     await run.up();
     const { pid } = run.unit.view();

@@ -1,4 +1,5 @@
 /** Tests isolated actors whose parent process is killed or frozen, and the parent's own watchdog. */
+// @module-tag slow
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
@@ -77,9 +78,7 @@ describe('a frozen process', () => {
     };
   };
 
-  test('is killed as hung, unless its parent was frozen too, as when a laptop is suspended', {
-    tags: 'slow',
-  }, async () => {
+  test('is killed as hung, unless its parent was frozen too, as when a laptop is suspended', async () => {
     const parent = startParent('freeze');
     const [pids, freezeOne, freezeAnother] = await Promise.all([pidsOf(parent), startAnother(), startAnother()]);
     const all = [parent.child.pid ?? 0, ...pids];

@@ -1,4 +1,5 @@
 /** Tests that a thread or process runs only its actor, never the whole application, however that was started. */
+// @module-tag slow
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,5 @@
 /** Pools with real threads and processes, in which a job that kills its worker affects no other job. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import type { AnyStateMachine } from 'xstate';
 import type { ActorDefinition } from '../../../runtime/core/define.ts';

@@ -320,7 +320,7 @@ describe('durable jobs', () => {
     expect(result).toBe('2 steps');
   });
 
-  test('are not quarantined while the store is failing, however often they run', async () => {
+  test('are not quarantined while the store is failing, however often they run', { tags: 'slow' }, async () => {
     const { run, pool } = await openLoads();
     const end = pool.run({ steps: 2 }, { id: 'a' });
     await run.clock.advance(1_500);

@@ -1,4 +1,5 @@
 /** Tests `/livez`, `/readyz` and `/metrics` on real processes: `up`, a node under it, and a standalone node. */
+// @module-tag slow
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';

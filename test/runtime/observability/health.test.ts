@@ -76,7 +76,7 @@ describe('/livez', () => {
     });
   });
 
-  it('reports a blocked event loop', async () => {
+  it('reports a blocked event loop', { tags: 'slow' }, async () => {
     const clock = createClock();
     const startMs = clock.elapsed();
     const { url } = await serve({ clock });
@@ -293,7 +293,7 @@ describe('a misbehaving client', () => {
     await until('its timer to go', () => (clock.pending() === 0 ? true : undefined));
   });
 
-  it('that never reads is disconnected, and other clients are served in the meantime', async () => {
+  it('that never reads is disconnected, and other clients are served in the meantime', { tags: 'slow' }, async () => {
     const metrics = createMetrics(nodeMetrics);
     // Make the response larger than the socket buffers.
     const long = 'x'.repeat(10_000);
@@ -311,7 +311,9 @@ describe('a misbehaving client', () => {
     await until('its timer to go', () => (clock.pending() === 0 ? true : undefined));
   });
 
-  it('that opens more than 64 connections loses the oldest ones and cannot lock others out', async () => {
+  it('that opens more than 64 connections loses the oldest ones and cannot lock others out', {
+    tags: 'slow',
+  }, async () => {
     const { clock, metrics, server } = await virtual();
     await Promise.all(Array.from({ length: 80 }, () => dial(server)));
     const dropped = () => metrics.read().find(({ name }) => name === 'health_dropped_total')?.value;

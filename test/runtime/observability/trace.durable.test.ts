@@ -36,7 +36,7 @@ const order = defineActor({
   }),
 });
 
-test.each(storageKinds)('concurrent requests each have one trace, on %s', async (kind) => {
+test.each(storageKinds)('concurrent requests each have one trace, on %s', { tags: 'slow' }, async (kind) => {
   const spans = registerSdk();
   const tracing = await openTracing('1.2.3');
   const { start, settle, clock } = createDeployment(kind);

@@ -2,6 +2,7 @@
  * Tests that the cost per child does not grow with the number of siblings, by comparing one supervisor with 10 000
  * children against 100 supervisors with 100 each. `npm run bench -- actors` measures the absolute cost.
  */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { decide } from '../../../runtime/supervisor/decide.ts';
 import type { ChildRules } from '../../../runtime/supervisor/model.ts';

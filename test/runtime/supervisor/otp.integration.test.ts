@@ -2,6 +2,7 @@
  * Runs the OTP shutdown cases with threads and processes. isolatedUnit.integration.test.ts covers their startup, and
  * `npm run test:long` runs every OTP case with them.
  */
+// @module-tag slow
 import { testIsolated } from '../../otp/isolated.ts';
 import { stop } from '../../otp/stop.ts';
 

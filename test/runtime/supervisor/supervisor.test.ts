@@ -127,7 +127,7 @@ test('an observer of a supervisor sees each decision and only transitions of its
   ]);
 });
 
-test('exited incarnations are garbage collected', async () => {
+test('exited incarnations are garbage collected', { tags: 'slow' }, async () => {
   const { setFlagsFromString } = await import('node:v8');
   const { runInNewContext } = await import('node:vm');
   setFlagsFromString('--expose-gc');

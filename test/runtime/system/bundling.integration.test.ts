@@ -1,4 +1,5 @@
 /** Tests that a bundled application can still start threads and processes. */
+// @module-tag slow
 import { execFile, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

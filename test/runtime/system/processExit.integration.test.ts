@@ -1,4 +1,5 @@
 /** Tests how a process with a system exits. Each script runs in its own process with the built library. */
+// @module-tag slow
 import { spawn } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { root } from '../../support/repository.ts';

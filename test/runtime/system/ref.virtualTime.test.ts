@@ -45,7 +45,7 @@ test('events, tasks, queries and stop complete without advancing the clock', asy
   expect(clock.elapsed()).toBe(0);
 });
 
-test('a wait that cannot be satisfied fails with the current state', async () => {
+test('a wait that cannot be satisfied fails with the current state', { tags: 'slow' }, async () => {
   const { system, clock, ref } = await open();
   await ref.send({ type: 'pay' });
   await Promise.all([

@@ -1,4 +1,5 @@
 /** Tests application-defined verbs on a real server, served from a thread. */
+// @module-tag slow
 import { connect } from 'nats';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { AnyStateMachine } from 'xstate';

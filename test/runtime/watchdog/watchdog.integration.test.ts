@@ -1,4 +1,5 @@
 /** Tests that `up` restarts hung or frozen node processes and nats-servers. */
+// @module-tag slow
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,5 @@
 /** Tests that the token invariants hold in normal runs and detect a validator that accepts invalid tokens. */
+// @module-tag slow
 import { describe, expect, test, vi } from 'vitest';
 import type { AnyDefinition } from '../../../runtime/core/define.ts';
 import { SimulatedCluster } from '../../../simulation/cluster.ts';

@@ -18,7 +18,7 @@ const neighbours = Array.from({ length: 20_000 }, (_, i) => `k${i}`).filter((one
 const checkpointMs = 6_000;
 
 const it = (title: string, body: (network: ReturnType<typeof memoryNetwork>) => Promise<void>): void =>
-  test(title, () => {
+  test(title, { tags: 'slow' }, () => {
     const network = memoryNetwork();
     return network.settled(body(network), 600_000);
   });

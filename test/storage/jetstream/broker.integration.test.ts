@@ -1,4 +1,5 @@
 /** Runs the broker contract and the actor storage contract on a real server. */
+// @module-tag nats
 import type { NatsConnection } from 'nats';
 import { afterAll, beforeAll } from 'vitest';
 import { createClock } from '../../../runtime/clock/clock.ts';

@@ -1,4 +1,5 @@
 /** Durable actors, synced folders and the CLI in accounts with limits, with restricted users and behind a leaf node. */
+// @module-tag slow
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -192,7 +193,7 @@ test('the documented permissions are enough for actors, folders and the CLI, wit
   await syncFolders(cli, ...login);
 });
 
-test('actors and folders reach the JetStream domain of a hub through a leaf node', { tags: 'slow' }, async () => {
+test('actors and folders reach the JetStream domain of a hub through a leaf node', async () => {
   const [port] = await findFreePorts(createRandom());
   const hub = await serverWith(`server_name: hub\nleafnodes { listen: "127.0.0.1:${port}" }`, 'domain: hub');
   const remotes = `leafnodes { remotes: [{ url: "nats://127.0.0.1:${port}" }] }`;

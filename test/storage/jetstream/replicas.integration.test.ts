@@ -1,4 +1,5 @@
 /** The replica count comes from the server or from an option, and no process lowers it. */
+// @module-tag slow
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { jetstreamManager } from '@nats-io/jetstream';
@@ -92,7 +93,7 @@ test('one URL of a cluster raises all streams to three replicas, and a lower opt
   expect(await countsAt(servers)).toEqual([3]);
 });
 
-test('a running process raises a stream that it uses but did not create', { tags: 'slow' }, async () => {
+test('a running process raises a stream that it uses but did not create', async () => {
   const [url] = await startCluster();
   const connection = await connect({ servers: url });
   onTestFinished(() => connection.close());
@@ -124,13 +125,13 @@ test('a deletion that the server refuses is an error, and a missing message is n
   await expect(streams.deleteMessage('locked', 1).catch(ignoreMissing)).rejects.toThrow('not permitted');
 });
 
-test('keyed actors that know one URL of a cluster get three replicas', { tags: 'slow' }, async () => {
+test('keyed actors that know one URL of a cluster get three replicas', async () => {
   const [servers] = await startCluster();
   expect(await runOnce({ servers }, keyed(billing, { historyMs: 3_600_000 }), 'A')).toEqual([]);
   expect(await countsAt(servers)).toEqual([3]);
 });
 
-test('a shared folder that knows one URL of a cluster gets three replicas', { tags: 'slow' }, async () => {
+test('a shared folder that knows one URL of a cluster gets three replicas', async () => {
   const [url] = await startCluster();
   const cli = createCli();
   mkdirSync(join(cli.root, 'files'));
@@ -141,7 +142,7 @@ test('a shared folder that knows one URL of a cluster gets three replicas', { ta
   expect(await countsAt(url)).toEqual([3]);
 });
 
-test('a cluster of two servers stores one replica and logs a warning', { tags: 'slow' }, async () => {
+test('a cluster of two servers stores one replica and logs a warning', async () => {
   const servers = await startRouted(temporaryDirectory(), 2);
   onTestFinished(async () => void (await Promise.all(servers.map((server) => server.down('SIGKILL')))));
   const url = servers[0]?.url ?? '';

@@ -1,4 +1,5 @@
 /** Leases on a real server have at most one holder, whatever fails. */
+// @module-tag slow
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { type KV, Kvm } from '@nats-io/kv';
 import type { NatsConnection } from 'nats';
@@ -150,9 +151,7 @@ describe('a lease', () => {
 });
 
 describe('with three servers', () => {
-  it('only one of two conflicting writes succeeds, and only one of two candidates takes a lease', {
-    tags: 'slow',
-  }, async () => {
+  it('only one of two conflicting writes succeeds, and only one of two candidates takes a lease', async () => {
     const arena = await openArena();
     try {
       const write = await writersOf(arena);

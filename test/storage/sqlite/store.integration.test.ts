@@ -2,6 +2,7 @@
  * Tests the SQLite store with real processes: it has a single writer, a killed process leaves no lock, and no
  * acknowledged write is lost.
  */
+// @module-tag slow
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';

@@ -130,7 +130,7 @@ test('the file stays locked for other processes after an integrity check and a b
   tables.close();
 });
 
-test('deleted data is soon erased from all files', async () => {
+test('deleted data is soon erased from all files', { tags: 'slow' }, async () => {
   const { file, open } = onDisk();
   const tables = open();
   await tables.write(() => tables.change("INSERT INTO item VALUES ('the share of alice')"));

@@ -57,7 +57,7 @@ test('the diagrams in docs/machines/ are up to date (run npm run docs)', () => {
   for (const [name, text] of drawings) expect(readFileSync(new URL(name, folder), 'utf8'), name).toBe(text);
 });
 
-test('text from a machine is escaped, in any writing system', async () => {
+test('text from a machine is escaped, in any writing system', { tags: 'slow' }, async () => {
   const names = ['<script>1</script>', '"&amp;\u0000', '🚦 green', 'שלום', 'x'.repeat(10_000)];
   const states = Object.fromEntries(names.map((name) => [name, { description: name, on: { [name]: name } }]));
   const layout = await layOut(readStatechart({ states }, '<b>'), { layout: () => Promise.reject(new Error('no')) });
@@ -103,7 +103,7 @@ test('an edge that would cross text is listed inside its state instead', async (
   ]);
 });
 
-test('the layout does not depend on CPU load', async () => {
+test('the layout does not depend on CPU load', { tags: 'slow' }, async () => {
   const elk: Elk = new ElkApi.default();
   const chart = readStatechart(allMachines.beacon?.config, 'beacon');
   const busy = {
@@ -115,7 +115,7 @@ test('the layout does not depend on CPU load', async () => {
 test.each([
   ['never answers', () => new Promise<never>(() => undefined)],
   ['fails', () => Promise.reject(new Error('no'))],
-])('when ELK %s, transitions are listed inside their states', async (_, layout) => {
+])('when ELK %s, transitions are listed inside their states', { tags: 'slow' }, async (_, layout) => {
   const layouted = await layOut(large, { layout }, { signal: AbortSignal.timeout(20) });
   expect(layouted).toMatchObject({ isSimple: true, links: [] });
   expect(layouted.boxes).toHaveLength(901);

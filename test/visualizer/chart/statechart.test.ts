@@ -134,7 +134,7 @@ test('a target that does not exist is shown as written', () => {
   expect(text).toEqual(['go → nowhere', 'cut → #x.y', '…']);
 });
 
-test('any object is accepted as a definition, and other values are rejected', () => {
+test('any object is accepted as a definition, and other values are rejected', { tags: 'slow' }, () => {
   const keys = [
     'states',
     'on',

@@ -1,4 +1,5 @@
 /** Shares that the validators have deleted are also erased from JetStream, and deliveries continue afterwards. */
+// @module-tag slow
 import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'nats';
@@ -31,7 +32,6 @@ const filesContaining = (dir: string, shares: readonly Buffer[]): string[] =>
     .filter((name) => shares.some((share) => readFileSync(join(dir, name)).includes(share)));
 
 test('only backups contain a share after its confirmation or a reshare', {
-  tags: 'slow',
   timeout: 300_000,
 }, async () => {
   const cli = createCli();
@@ -77,7 +77,6 @@ test('only backups contain a share after its confirmation or a reshare', {
 });
 
 test('the log is created while one of three servers is down, and gets its third replica later', {
-  tags: 'slow',
   timeout: 300_000,
 }, async () => {
   const servers = await startRouted(temporaryDirectory());

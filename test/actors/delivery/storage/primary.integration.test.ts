@@ -1,4 +1,5 @@
 /** Choosing the primary among several validators, with a lease and a log on a real JetStream server. */
+// @module-tag nats
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -56,7 +56,9 @@ const start = async () => {
   return { ...own, desk, forget, root };
 };
 
-test("the validators' disks and keys reveal no secret with one share fewer than the threshold", async () => {
+test("the validators' disks and keys reveal no secret with one share fewer than the threshold", {
+  tags: 'slow',
+}, async () => {
   const { approve, dealer, desk, forget, kexSecret, root, shareAsBefore, world } = await start();
   const holders = new Map(['alice', 'bob', 'carol'].map((name) => [name, random.bytes(32)]));
   for (const [name, secret] of holders) await approve(name, openCurve().publicKey(secret));

@@ -25,7 +25,7 @@ const healthOf = ({ manager }: TestSyncManager, peer: PeerId) => manager.context
 const reasonOf = ({ manager }: TestSyncManager, peer: PeerId) => manager.context.peers.bannedFor(peer);
 const stateOf = async ({ manager }: TestSyncManager) => (await manager.getSyncStatus()).state;
 
-test('incremental sync requests a block only after the previous one has arrived', async () => {
+test('incremental sync requests a block only after the previous one has arrived', { tags: 'slow' }, async () => {
   const chain = new TestChain().extend(100);
   const sync = await start(chain, { config: { defaultStrategy: 'incremental', strategySwitchThreshold: 0 } });
   await sync.settle(100);
@@ -153,7 +153,7 @@ describe('downloads', () => {
     expect(await sync.settle(400)).toBeLessThan(5_000);
   });
 
-  test('requests for large blocks are limited by size rather than by count', async () => {
+  test('requests for large blocks are limited by size rather than by count', { tags: 'slow' }, async () => {
     const chain = new TestChain({ hasState: false }).extend(40, () => new Uint8Array(400_000));
     const sync = await start(chain, { config: { strategySwitchThreshold: 0 } });
     await sync.settle(40);
@@ -207,7 +207,7 @@ describe('downloads', () => {
     expect(new Set(asked).size).toBe(asked.length);
   });
 
-  test('requests shrink when a full reply would exceed the timeout', async () => {
+  test('requests shrink when a full reply would exceed the timeout', { tags: 'slow' }, async () => {
     const value = (height: number) => encodeDelta(new Map([[`k${height % 50}`, new Uint8Array(1_000)]]));
     const chain = new TestChain().extend(1_500, value);
     const sync = await start(chain, { config: {}, bytesPerSecond: 20_000 });
@@ -283,7 +283,7 @@ describe('snapshots', () => {
     expect(sync.manager.context.blocks.height).toBe(0);
   });
 
-  test('the sync finishes even if the chain outgrows its snapshots', async () => {
+  test('the sync finishes even if the chain outgrows its snapshots', { tags: 'slow' }, async () => {
     const chain = new TestChain().extend(600, wide);
     const sync = await start(chain, { config: fast });
     sync.network.delayMs = 100;
@@ -329,7 +329,7 @@ test('replies are compressed for peers that support it, and a decompression bomb
 });
 
 describe('fetched data', () => {
-  test('headers are fetched once, even if the block download keeps restarting', async () => {
+  test('headers are fetched once, even if the block download keeps restarting', { tags: 'slow' }, async () => {
     const chain = new TestChain().extend(9_000);
     let isAway = true;
     const asked: number[] = [];
@@ -345,7 +345,7 @@ describe('fetched data', () => {
     expect(asked.toSorted((a, b) => a - b)).toEqual([1, 1_201, 5_101, 9_001]);
   });
 
-  test('headers that do not fit in memory are spilled to disk', async () => {
+  test('headers that do not fit in memory are spilled to disk', { tags: 'slow' }, async () => {
     const chain = new TestChain().extend(9_000);
     const sync = await start(chain, { config: { progressReportIntervalMs: 60_000 }, peers: {} });
     const stopping = sync.manager.stopSync();
@@ -479,7 +479,9 @@ describe('snapshots that are not delivered', () => {
     expect(await sync.settle(3_900)).toBeLessThan(5_000);
   });
 
-  test('blocks added during a slow snapshot download are fetched without another snapshot', async () => {
+  test('blocks added during a slow snapshot download are fetched without another snapshot', {
+    tags: 'slow',
+  }, async () => {
     const value = (height: number): Uint8Array => encodeDelta(new Map([[`k${height}`, new Uint8Array(50_000)]]));
     const chain = new TestChain().extend(100, value);
     const growing = withParts(chain, (question, from) => {

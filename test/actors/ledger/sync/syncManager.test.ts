@@ -283,7 +283,7 @@ describe('SyncTestFramework', () => {
     expect(await framework.testLargeScaleSync(2_000, 12)).toMatchObject({ blocks: 2_000, usefulShare: 1 });
   });
 
-  test('unreliable peers are tolerated, and malicious ones are banned at little cost', async () => {
+  test('unreliable peers are tolerated, and malicious ones are banned at little cost', { tags: 'slow' }, async () => {
     expect((await framework.testPeerFailureRecovery(0.3)).banned).toEqual([]);
     const lies = ['corrupt', 'badHeaders', 'highHead', 'fewVotes', 'garbage'] as const;
     const { banned, usefulShare } = await framework.testMaliciousPeerDetection(lies);

@@ -1,4 +1,5 @@
 /** Runs the control commands against a real cluster, and checks their effects, prompts and exit codes. */
+// @module-tag slow
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';

@@ -17,7 +17,7 @@ const exported = async (values: Readonly<Record<string, Value>>, json = false): 
   return readFileSync(join(cwd, 'out'), 'utf8');
 };
 
-test('a machine from a file is drawn without anything that the file prints', async () => {
+test('a machine from a file is drawn without anything that the file prints', { tags: 'slow' }, async () => {
   const svg = await exported({ what: machines, name: 'light', theme: 'dark' });
   expect(svg).toMatch(/^<svg .*class="statechart dark"/);
   expect(svg).toContain('data-state="green"');
@@ -33,7 +33,7 @@ test('a built-in statechart is exported as a Mermaid diagram or as its definitio
   });
 });
 
-test('an input that cannot be drawn gets a one-line explanation', async () => {
+test('an input that cannot be drawn gets a one-line explanation', { tags: 'slow' }, async () => {
   const dir = temporaryDirectory();
   const file = (name: string, text: string): string => {
     writeFileSync(join(dir, name), text);

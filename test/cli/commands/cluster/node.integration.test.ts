@@ -1,4 +1,5 @@
 /** Runs `isochron node` as it runs in production: one process with its files, with or without a server. */
+// @module-tag slow
 import { execFile, fork } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

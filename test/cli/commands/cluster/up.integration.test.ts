@@ -1,4 +1,5 @@
 /** `isochron up` with a real nats-server and real node processes: startup, readiness, failures and shutdown. */
+// @module-tag slow
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
@@ -73,9 +74,7 @@ test.each([[['SIGTERM']], [['SIGHUP', 'SIGHUP']]] as const)(
   },
 );
 
-test('a cluster survives its terminal under nohup, is found from any folder, is distinguished from another, and is cleaned up after SIGKILL', {
-  tags: 'slow',
-}, async () => {
+test('a cluster survives its terminal under nohup, is found from any folder, is distinguished from another, and is cleaned up after SIGKILL', async () => {
   const a = await startUp(oneNode, { _: '/usr/bin/nohup' });
   a.up.signal('SIGHUP');
   expect(a.line).toEqual({
@@ -116,9 +115,7 @@ test('a cluster survives its terminal under nohup, is found from any folder, is 
   expect(await a.up.ended).toMatchObject({ code: 0 });
 });
 
-test('only one up can run a directory, and a later up in the background keeps its epochs, terms and logs', {
-  tags: 'slow',
-}, async () => {
+test('only one up can run a directory, and a later up in the background keeps its epochs, terms and logs', async () => {
   const [port] = await findFreePorts(createRandom(), 1);
   const url = `nats://[::1]:${port}`;
   await initCluster(dir, { nats: url, validators: 1, devices: 1 });
@@ -156,9 +153,7 @@ test('only one up can run a directory, and a later up in the background keeps it
   expect((await cli.call('down', 'lab', '--json')).stdout).toBe('{"stopped":false,"dir":null,"pid":null}\n');
 });
 
-test('a failed start prints one line and leaves nothing behind, in the foreground and in the background', {
-  tags: 'slow',
-}, async () => {
+test('a failed start prints one line and leaves nothing behind, in the foreground and in the background', async () => {
   await initCluster(dir, { validators: 1, devices: 1 });
   const config = readFileSync(join(dir, 'isochron.json'), 'utf8');
   const { port } = new URL((JSON.parse(config) as { nats: { url: string } }).nats.url);

@@ -1,4 +1,5 @@
 /** Tests that a checkout updates from its origin. The test creates both repositories. */
+// @module-tag slow
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

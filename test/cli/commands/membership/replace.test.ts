@@ -1,4 +1,5 @@
 /** Tests which files `isochron replace` and `isochron move` change in the directory of a stopped cluster. */
+// @module-tag slow
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

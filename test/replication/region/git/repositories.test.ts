@@ -1,4 +1,5 @@
 /** Tests conflicts in git files other than branches. Nothing that git cannot recreate may be lost silently. */
+// @module-tag slow
 import { mkdirSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';

@@ -1,4 +1,5 @@
 /** Tests the activity feed shown in the web UI. */
+// @module-tag slow
 import { mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';

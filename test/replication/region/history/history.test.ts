@@ -58,7 +58,9 @@ const archivedIn = (folder: string): readonly string[] =>
     .map(({ name, parentPath }) => readFileSync(join(parentPath, name), 'utf8'))
     .sort();
 
-it('restoring a directory brings back deleted and replaced files, and archives the current ones', async () => {
+it('restoring a directory brings back deleted and replaced files, and archives the current ones', {
+  tags: 'slow',
+}, async () => {
   const { here, there, us, exchangeAll } = pairOf();
   write(here, 'letters/plan.txt', 'one');
   write(here, 'letters/run.sh', '#!/bin/sh');
@@ -156,7 +158,9 @@ it('content that only another replica has is requested from it', async () => {
   expect(treeOf(here)).toEqual(before);
 });
 
-it('a large version that another replica needs is uploaded continuously, each piece once', async () => {
+it('a large version that another replica needs is uploaded continuously, each piece once', {
+  tags: 'slow',
+}, async () => {
   const meeting = createMemoryServer();
   const here = temporaryDirectory();
   const { site, world } = memberOf('eu', meeting, here, clock);
@@ -209,7 +213,9 @@ it('a restore waits while another replica is making progress, then withdraws its
   expect(eu.site.downloads.missing.size).toBe(0);
 });
 
-it('a directory can be previewed and rewound, archiving later files and leaving git repositories untouched', async () => {
+it('a directory can be previewed and rewound, archiving later files and leaving git repositories untouched', {
+  tags: 'slow',
+}, async () => {
   const { here, there, us, exchangeAll } = pairOf();
   const both = async (): Promise<void> => {
     for (let i = 0; i < 2; i++) await exchangeAll();
@@ -331,7 +337,9 @@ it('archived files without a history row are reindexed, after a power cut or an 
   expect(readFileSync(join(there, 'letters/old.txt'), 'utf8')).toBe('old');
 });
 
-it('a version is kept for the configured period, which for a conflict starts when it is resolved', async () => {
+it('a version is kept for the configured period, which for a conflict starts when it is resolved', {
+  tags: 'slow',
+}, async () => {
   const { here, there, us, exchangeAll } = pairOf();
   const days = async (count: number): Promise<void> => {
     // A real replica scans at least this often.
@@ -360,7 +368,9 @@ it('a version is kept for the configured period, which for a conflict starts whe
   expect(existsSync(join(there, 'plan'))).toBe(true);
 });
 
-it('by default, versions are kept for a month, thinned to hourly after a day, and evicted at the size limit', async () => {
+it('by default, versions are kept for a month, thinned to hourly after a day, and evicted at the size limit', {
+  tags: 'slow',
+}, async () => {
   const { here, there, us, exchangeAll } = pairOf();
   const look = async (): Promise<readonly string[]> => {
     await clock.advance(hourMs);

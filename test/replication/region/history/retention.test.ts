@@ -104,7 +104,7 @@ class SmallDisk extends NodeDisk {
   }
 }
 
-it('a full disk evicts the oldest archived files, except those that a conflict needs', async () => {
+it('a full disk evicts the oldest archived files, except those that a conflict needs', { tags: 'slow' }, async () => {
   const { here, there, us, exchangeAll } = pairOf();
   const disk = new SmallDisk(there, us.site.replica, 55_000);
   Object.assign(us.site, { disk });

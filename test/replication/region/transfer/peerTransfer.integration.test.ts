@@ -1,4 +1,5 @@
 /** Tests peer-to-peer transfers of files that do not fit on the server. */
+// @module-tag slow
 import { closeSync, existsSync, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -31,9 +32,7 @@ const equal = (...folders: readonly string[]): Promise<true> =>
     return new Set(paths.map((path) => hashOf(readFileSync(path)))).size === 1 ? true : undefined;
   });
 
-test('a file that does not fit on the server blocks nothing else, and reaches a replica that joins', {
-  tags: 'slow',
-}, async () => {
+test('a file that does not fit on the server blocks nothing else, and reaches a replica that joins', async () => {
   const [here = '', there = ''] = ['here', 'there'].map(folderOf);
   const about = ['--share', 'little', '--nats', server.url];
   writeFileSync(join(here, name), largeFile());
@@ -50,9 +49,7 @@ test('a file that does not fit on the server blocks nothing else, and reaches a 
   await Promise.all(regions.map(({ ended }) => ended));
 });
 
-test("a file larger than the server's storage syncs in an encrypted share, including an edit and a new member", {
-  tags: 'slow',
-}, async () => {
+test("a file larger than the server's storage syncs in an encrypted share, including an edit and a new member", async () => {
   const [eu = '', us = '', late = ''] = ['eu', 'us', 'late'].map(folderOf);
   const nats = ['--nats', server.url];
   const invite = async (region: string): Promise<string> =>
@@ -83,9 +80,7 @@ test("a file larger than the server's storage syncs in an encrypted share, inclu
   expect(readFileSync(join(late, name)).subarray(20_000_000, 20_000_006).toString()).toBe('edited');
 });
 
-test('the server gets a file that peers have exchanged, and a peer that exits is shown as stopped', {
-  tags: 'slow',
-}, async () => {
+test('the server gets a file that peers have exchanged, and a peer that exits is shown as stopped', async () => {
   await server.down();
   await server.up(10 * roomMb);
   const about = ['--share', 'stored', '--nats', server.url];

@@ -28,7 +28,9 @@ it.each([
   expect(await decidedBy(`export const choose = (path, versions) => ${choice};`)).toEqual(expected);
 });
 
-it('a module also decides between an edit and a metadata change, as in older releases, and the edit is kept', async () => {
+it('a module also decides between an edit and a metadata change, as in older releases, and the edit is kept', {
+  tags: 'slow',
+}, async () => {
   const { here, there, exchangeAll } = resolvingPair({
     name: 'largest',
     choose: (_path, versions) => versions.toSorted((a, b) => b.size - a.size)[0],

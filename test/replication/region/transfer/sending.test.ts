@@ -50,7 +50,7 @@ it('a large file is sent in time slices, and no piece is read or looked up twice
 const piecesOf = (...bytes: readonly number[]): Buffer =>
   Buffer.concat(bytes.map((one) => Buffer.alloc(pieceBytes, one)));
 
-it('only the changed piece of a file is transferred, as a delta against the old piece', async () => {
+it('only the changed piece of a file is transferred, as a delta against the old piece', { tags: 'slow' }, async () => {
   const { here, there, eu, us } = pairOf();
   writeFileSync(pathOf(here, 'disk'), piecesOf(1, 2, 3));
   await exchange(eu, us);
@@ -74,7 +74,7 @@ it('only the changed piece of a file is transferred, as a delta against the old 
   expect(load.mock.calls.map(([, like]) => like?.length)).toEqual([undefined, pieceBytes]);
 });
 
-it('a replica prefetches a large file during its upload, and small files overtake it', async () => {
+it('a replica prefetches a large file during its upload, and small files overtake it', { tags: 'slow' }, async () => {
   const { here, there, eu, us } = pairOf();
   const { signal } = new AbortController();
   const site = { ...us.site, disk: new NodeDisk(there) };
@@ -110,7 +110,7 @@ it('a replica prefetches a large file during its upload, and small files overtak
   expect(load).toHaveBeenCalledTimes(1 + 9 - count);
 });
 
-it('a partial download is resumed only up to the first corrupt piece', async () => {
+it('a partial download is resumed only up to the first corrupt piece', { tags: 'slow' }, async () => {
   const { here, there, eu, us } = pairOf();
   writeFileSync(pathOf(here, 'disk'), piecesOf(1, 2, 3));
   await exchange(eu);
@@ -122,7 +122,7 @@ it('a partial download is resumed only up to the first corrupt piece', async () 
   expect(load).toHaveBeenCalledTimes(3);
 });
 
-it('a local duplicate that disappears while being copied does not corrupt the download', async () => {
+it('a local duplicate that disappears while being copied does not corrupt the download', { tags: 'slow' }, async () => {
   const { here, there, eu, us } = pairOf();
   writeFileSync(pathOf(there, 'copy'), piecesOf(1, 2, 3));
   await exchange(us);
@@ -234,33 +234,39 @@ it.each([
   ['took', 'the server has only its list', 1],
   ['ignored', 'the server has all of it', 10],
   ['left', 'the server has all of it', 10],
-] as const)('after a restart, when the peer reports %s for a large file, %s', async (outcome, _what, count) => {
-  const { eu, here } = pairOf();
-  const { site, world } = eu;
-  const { signal } = new AbortController();
-  writeFileSync(pathOf(here, 'film.mov'), piecesOf(1, 2, 3, 4, 5, 6, 7, 8, 9));
-  await scanAll(world, { ...site, disk: new NodeDisk(here) }, signal);
-  await joinShare(world, site);
-  site.sending.bases.clear();
-  const { coordinator } = site;
-  const link: Coordinator = {
-    ...coordinator,
-    serve: () => () => undefined,
-    announce: async (_region, _data, word) => {
-      const hash = site.replica.records.file('film.mov')?.versions[0].file.hash ?? '';
-      if (word === 'offered') createPeerSource(world, site).onStatus('us', hash, outcome);
-    },
-  };
-  Object.assign(site, { coordinator: link });
-  const state = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
-  site.others.set('us', { region: 'us', atMs: clock.now(), takes: true, ...state });
-  while ((await pushQueued(world, site, 1_000, signal)).isMore);
-  expect(site.replica.records.queueSize).toBe(0);
-  expect(await coordinator.contents()).toHaveLength(count);
-  expect(listPendingUploads(site.replica)).toHaveLength(outcome === 'took' ? 1 : 0);
-});
+] as const)(
+  'after a restart, when the peer reports %s for a large file, %s',
+  { tags: 'slow' },
+  async (outcome, _what, count) => {
+    const { eu, here } = pairOf();
+    const { site, world } = eu;
+    const { signal } = new AbortController();
+    writeFileSync(pathOf(here, 'film.mov'), piecesOf(1, 2, 3, 4, 5, 6, 7, 8, 9));
+    await scanAll(world, { ...site, disk: new NodeDisk(here) }, signal);
+    await joinShare(world, site);
+    site.sending.bases.clear();
+    const { coordinator } = site;
+    const link: Coordinator = {
+      ...coordinator,
+      serve: () => () => undefined,
+      announce: async (_region, _data, word) => {
+        const hash = site.replica.records.file('film.mov')?.versions[0].file.hash ?? '';
+        if (word === 'offered') createPeerSource(world, site).onStatus('us', hash, outcome);
+      },
+    };
+    Object.assign(site, { coordinator: link });
+    const state = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
+    site.others.set('us', { region: 'us', atMs: clock.now(), takes: true, ...state });
+    while ((await pushQueued(world, site, 1_000, signal)).isMore);
+    expect(site.replica.records.queueSize).toBe(0);
+    expect(await coordinator.contents()).toHaveLength(count);
+    expect(listPendingUploads(site.replica)).toHaveLength(outcome === 'took' ? 1 : 0);
+  },
+);
 
-it('the sender keeps waiting for a peer that reports progress without requesting pieces', async () => {
+it('the sender keeps waiting for a peer that reports progress without requesting pieces', {
+  tags: 'slow',
+}, async () => {
   const { here, eu } = pairOf();
   const { coordinator } = eu.site;
   const { signal } = new AbortController();

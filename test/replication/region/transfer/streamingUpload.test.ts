@@ -1,4 +1,5 @@
 /** Tests the streaming of large new files while they are still being hashed. */
+// @module-tag slow
 import { closeSync, openSync, renameSync, writeFileSync, writeSync } from 'node:fs';
 import { join as pathOf } from 'node:path';
 import { expect, it } from 'vitest';

@@ -78,7 +78,9 @@ const transferredPair = async () => {
   return { ...pair, handOver, fromServer };
 };
 
-it('the author uploads after the peer-to-peer transfer, and both replicas show the file as unstored until then', async () => {
+it('the author uploads after the peer-to-peer transfer, and both replicas show the file as unstored until then', {
+  tags: 'slow',
+}, async () => {
   const { eu, us, here, fromServer } = await transferredPair();
   await upload(eu);
   expect(await eu.site.coordinator.contents()).toHaveLength(1);
@@ -100,7 +102,7 @@ it('the author uploads after the peer-to-peer transfer, and both replicas show t
   expect(await fromServer()).toEqual(treeOf(here));
 });
 
-it('a recipient uploads when the author has stopped', async () => {
+it('a recipient uploads when the author has stopped', { tags: 'slow' }, async () => {
   const { eu, us, here, fromServer } = await transferredPair();
   await publishStopped(eu.world, eu.site);
   await uploadLater(us);
@@ -108,7 +110,7 @@ it('a recipient uploads when the author has stopped', async () => {
   expect(await fromServer()).toEqual(treeOf(here));
 });
 
-it('a file that an older release left only on the peers is uploaded', async () => {
+it('a file that an older release left only on the peers is uploaded', { tags: 'slow' }, async () => {
   const { eu, here, fromServer } = await transferredPair();
   const { replica } = eu.site;
   await removePendingUploads(replica, new Set(listPendingUploads(replica).map(({ hash }) => hash)));
@@ -120,20 +122,24 @@ it('a file that an older release left only on the peers is uploaded', async () =
 it.each([
   ['before', 1 + count],
   ['after', 2],
-])('a file that is edited %s its upload reaches the server in %i stored objects', async (when, objects) => {
-  const { eu, here, handOver, fromServer } = await transferredPair();
-  if (when === 'after') await uploadLater(eu);
-  const file = openSync(join(here, 'film.mov'), 'r+');
-  writeSync(file, 'edited', 3 * pieceBytes);
-  closeSync(file);
-  const stored = vi.spyOn(eu.site.coordinator, 'store');
-  await handOver();
-  await uploadLater(eu);
-  expect(stored).toHaveBeenCalledTimes(objects);
-  expect(await fromServer()).toEqual(treeOf(here));
-});
+])(
+  'a file that is edited %s its upload reaches the server in %i stored objects',
+  { tags: 'slow' },
+  async (when, objects) => {
+    const { eu, here, handOver, fromServer } = await transferredPair();
+    if (when === 'after') await uploadLater(eu);
+    const file = openSync(join(here, 'film.mov'), 'r+');
+    writeSync(file, 'edited', 3 * pieceBytes);
+    closeSync(file);
+    const stored = vi.spyOn(eu.site.coordinator, 'store');
+    await handOver();
+    await uploadLater(eu);
+    expect(stored).toHaveBeenCalledTimes(objects);
+    expect(await fromServer()).toEqual(treeOf(here));
+  },
+);
 
-it('a moved file is uploaded from its new path, and a deleted file is not uploaded', async () => {
+it('a moved file is uploaded from its new path, and a deleted file is not uploaded', { tags: 'slow' }, async () => {
   const { eu, here, handOver } = await transferredPair();
   renameSync(join(here, 'film.mov'), join(here, 'moved.mov'));
   await handOver();
@@ -145,7 +151,7 @@ it('a moved file is uploaded from its new path, and a deleted file is not upload
   expect(await eu.site.coordinator.contents()).toHaveLength(1);
 });
 
-it('an upload that does not fit frees its space, names the cause, and is retried', async () => {
+it('an upload that does not fit frees its space, names the cause, and is retried', { tags: 'slow' }, async () => {
   const { eu, here, fromServer } = await transferredPair();
   const { coordinator } = eu.site;
   const { store } = coordinator;
@@ -162,7 +168,7 @@ it('an upload that does not fit frees its space, names the cause, and is retried
   expect(await fromServer()).toEqual(treeOf(here));
 });
 
-it('a replica reports content as missing until it has all of it', async () => {
+it('a replica reports content as missing until it has all of it', { tags: 'slow' }, async () => {
   const { eu, us, here } = pairOf();
   writeFileSync(join(here, 'film.mov'), film());
   await exchange(eu);

@@ -1,4 +1,5 @@
 /** Outbox events arrive exactly once and in order on a real server, while processes fail. */
+// @module-tag slow
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -12,9 +13,7 @@ import { until } from '../../../support/until.ts';
 const file = fileURLToPath(new URL('../../../support/durable/shopProgram.mjs', import.meta.url));
 const keys = Array.from({ length: 40 }, (_, i) => `order ${i}`);
 
-test('each payment reaches a keyed actor and a singleton exactly once while processes are killed, paused and stopped', {
-  tags: 'slow',
-}, async () => {
+test('each payment reaches a keyed actor and a singleton exactly once while processes are killed, paused and stopped', async () => {
   const server = await startJetStream(temporaryDirectory());
   const processes: ChildProcess[] = [];
   const start = async (): Promise<ChildProcess> => {

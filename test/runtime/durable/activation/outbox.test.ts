@@ -190,7 +190,7 @@ test('the events of an action arrive once and in order, whenever the process die
   expect(deaths).toBeGreaterThanOrEqual(6);
 });
 
-test('thousands of events from one action arrive, and the outbox is then empty', async () => {
+test('thousands of events from one action arrive, and the outbox is then empty', { tags: 'slow' }, async () => {
   const { run, store, system, soon } = await open();
   expect(await soon(system.actor(order, 'a').send({ type: 'pay', count: 2_000 }))).toBe(true);
   await run.clock.advance(2_000);

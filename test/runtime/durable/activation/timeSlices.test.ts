@@ -1,4 +1,5 @@
 /** A backlog of keyed actors shares the event loop with the rest of the process. */
+// @module-tag slow
 import { expect, onTestFinished, test } from 'vitest';
 import { type AnyEventObject, createMachine } from 'xstate';
 import { defineActor } from '../../../../runtime/core/define.ts';

@@ -1,4 +1,5 @@
 /** A backup moves singletons between SQLite and NATS, with their dead letters and their queued events. */
+// @module-tag slow
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { assign, setup } from 'xstate';

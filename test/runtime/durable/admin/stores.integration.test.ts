@@ -1,4 +1,5 @@
 /** Queries, histories, backups and checks of stored actors behave the same on SQLite and on NATS. */
+// @module-tag slow
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';

@@ -56,7 +56,9 @@ const open = (capacity?: number) => {
   return { owner, offer, router };
 };
 
-test('at ten times the capacity, goodput holds, the backlog is bounded, and the excess is refused at once', async () => {
+test('at ten times the capacity, goodput holds, the backlog is bounded, and the excess is refused at once', {
+  tags: 'slow',
+}, async () => {
   const { owner, offer, router } = open(2_000);
   const first = await offer(10 * capacityPerSecond, 20);
   const later = await offer(10 * capacityPerSecond, 10);
@@ -71,7 +73,9 @@ test('at ten times the capacity, goodput holds, the backlog is bounded, and the 
   expect([...(await offer(capacityPerSecond / 2, 2)).outcomes.keys()]).toEqual([true]);
 });
 
-test('a backlog that takes longer than the timeout is handled completely, even across short outages', async () => {
+test('a backlog that takes longer than the timeout is handled completely, even across short outages', {
+  tags: 'slow',
+}, async () => {
   const { owner, offer, router } = open();
   const all = [await offer(10 * capacityPerSecond, 5)];
   for (let outage = 0; outage < 2; outage++) {

@@ -44,27 +44,31 @@ const order = defineActor({
 
 const keys = Array.from({ length: 64 }, (_, index) => `other-${index}`);
 
-test.each(['joins', 'stops'])('when a process %s, a slow task finishes and delays no other key', async (change) => {
-  const { start, settle, clock } = createDeployment();
-  const children = [keyed(order, { shutdown: 60_000 })];
-  const web = await start([keyed(order, { runsHere: false })], { name: 'web' });
-  const first = await start(children);
-  const slow = Array.from({ length: 8 }, (_, index) => web.system.actor(order, `slow-${index}`));
-  if (change === 'stops') await start(children, { name: 'two' });
-  await clock.advance(takeoverMs);
-  await settle(Promise.all(slow.map((ref) => ref.send({ type: 'pay', ms: 25_000 }))));
-  const changed = change === 'stops' ? first.system.stop() : start(children, { name: 'two' });
-  if (change === 'joins') await changed;
-  await clock.advance(1_000);
-  const options = { until: 'paid', withinMs: 2_000 } as const;
-  const others = keys.map((key) => web.system.actor(order, key).request({ type: 'pay', ms: 100 }, options));
-  expect(new Set((await settle(Promise.all(others))).map(({ outcome }) => outcome))).toEqual(new Set(['handled']));
-  await clock.advance(30_000);
-  await changed;
-  expect((await settle(web.system.keys(order, { state: 'paid' }))).total).toBe(keys.length + slow.length);
-});
+test.each(['joins', 'stops'])(
+  'when a process %s, a slow task finishes and delays no other key',
+  { tags: 'slow' },
+  async (change) => {
+    const { start, settle, clock } = createDeployment();
+    const children = [keyed(order, { shutdown: 60_000 })];
+    const web = await start([keyed(order, { runsHere: false })], { name: 'web' });
+    const first = await start(children);
+    const slow = Array.from({ length: 8 }, (_, index) => web.system.actor(order, `slow-${index}`));
+    if (change === 'stops') await start(children, { name: 'two' });
+    await clock.advance(takeoverMs);
+    await settle(Promise.all(slow.map((ref) => ref.send({ type: 'pay', ms: 25_000 }))));
+    const changed = change === 'stops' ? first.system.stop() : start(children, { name: 'two' });
+    if (change === 'joins') await changed;
+    await clock.advance(1_000);
+    const options = { until: 'paid', withinMs: 2_000 } as const;
+    const others = keys.map((key) => web.system.actor(order, key).request({ type: 'pay', ms: 100 }, options));
+    expect(new Set((await settle(Promise.all(others))).map(({ outcome }) => outcome))).toEqual(new Set(['handled']));
+    await clock.advance(30_000);
+    await changed;
+    expect((await settle(web.system.keys(order, { state: 'paid' }))).total).toBe(keys.length + slow.length);
+  },
+);
 
-test('a rolling deploy under load fails no request and interrupts no task', async () => {
+test('a rolling deploy under load fails no request and interrupts no task', { tags: 'slow' }, async () => {
   const { start, launch, settle, clock } = createDeployment();
   const running = [await start([keyed(order)], { name: 'old-1' }), await start([keyed(order)], { name: 'old-2' })];
   const results: Promise<unknown>[] = [];

@@ -1,4 +1,5 @@
 /** Slow and hanging handlers of keyed actors and singletons, in real processes, because a hang kills its process. */
+// @module-tag slow
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -59,7 +60,7 @@ test('an actor that hangs while it starts costs one process', async () => {
   expect(await (await start(options)).call({ id: 'first', blockMs: 0 })).toEqual({ outcome: 'failed', reason: 'hung' });
 });
 
-test('a handler that outlasts the takeover time completes once beside a second process', { tags: 'slow' }, async () => {
+test('a handler that outlasts the takeover time completes once beside a second process', async () => {
   const folder = temporaryDirectory();
   const server = await startJetStream(folder);
   onTestFinished(() => server.down());
@@ -77,7 +78,7 @@ const singletonOptions = async (hungAfterMs: number) => {
   return { nats: { servers: server.url }, trail: join(folder, 'trail'), hungAfterMs, isSingleton: true };
 };
 
-test("a singleton's handler that outlasts its lease completes beside a second process", { tags: 'slow' }, async () => {
+test("a singleton's handler that outlasts its lease completes beside a second process", async () => {
   const options = await singletonOptions(60_000);
   const [one] = await Promise.all([start({ ...options, name: 'one' }), start({ ...options, name: 'two' })]);
   await one.call({ id: 'slow', blockMs: 4_000 });
@@ -85,7 +86,7 @@ test("a singleton's handler that outlasts its lease completes beside a second pr
   expect(await one.call({ inspect: true, count: 1 })).toEqual({ count: 1, deadLetters: [] });
 });
 
-test('an event that hangs a singleton costs one process and is then quarantined', { tags: 'slow' }, async () => {
+test('an event that hangs a singleton costs one process and is then quarantined', async () => {
   const options = await singletonOptions(2_000);
   const first = await start(options);
   await first.call({ id: 'poison', blockMs: 600_000 });

@@ -44,7 +44,7 @@ const recordOf = (key: string, { value, context, version, isDone = false, times 
   } as KeyedRecord);
 };
 
-test('a list shows the same fields of each actor as its decoded record', () => {
+test('a list shows the same fields of each actor as its decoded record', { tags: 'slow' }, () => {
   const leaf = fc.oneof(
     fc.string({ unit: 'binary' }),
     fc.integer(),

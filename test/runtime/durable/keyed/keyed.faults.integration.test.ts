@@ -1,4 +1,5 @@
 /** Keyed actors on a real server that fails, or whose stored data is changed. */
+// @module-tag slow
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect as connectNats } from 'nats';
@@ -90,7 +91,7 @@ test('a batch that is too large for one message is split', async () => {
   await office.stop();
 });
 
-test('a process starts with more servers than the one that created the streams', { tags: 'slow' }, async () => {
+test('a process starts with more servers than the one that created the streams', async () => {
   const servers = await startRouted(temporaryDirectory());
   const urls = servers.map(({ url }) => url);
   const one = await until('the servers have found each other', () => open('small', urls[0]));

@@ -166,7 +166,7 @@ test('a receiver never runs inside the dispatch of its sender', async () => {
   expect(rang).toEqual([false, false]);
 });
 
-test('the first event is handled even if the actor is slow to start', async () => {
+test('the first event is handled even if the actor is slow to start', { tags: 'slow' }, async () => {
   let starts = 0;
   const stalled = defineActor({
     name: 'bell',

@@ -1,4 +1,5 @@
 /** Keyed actors in several processes, on a real server. */
+// @module-tag slow
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
@@ -27,7 +28,7 @@ test('an event that kills every process is quarantined, and other events continu
   expect((await system.actor(page, 'bad').snapshot()).context.numbers).toEqual([1, 1]);
 });
 
-test('a timer fires although all processes were killed while its actor was passivated', { tags: 'slow' }, async () => {
+test('a timer fires although all processes were killed while its actor was passivated', async () => {
   await Promise.all(keys.map((key) => system.actor(page, key).send({ type: 'arm' })));
   await Promise.all([restart(0), restart(1), restart(2)]);
   const ringsOf = async (key: string) => (await system.actor(page, key).snapshot()).context.rings;
@@ -35,9 +36,7 @@ test('a timer fires although all processes were killed while its actor was passi
   expect(await Promise.all(keys.map(ringsOf))).toEqual(keys.map(() => 1));
 });
 
-test('timers and schedules are correct even if the clocks of the processes are hours off', {
-  tags: 'slow',
-}, async () => {
+test('timers and schedules are correct even if the clocks of the processes are hours off', async () => {
   const restartAll = (nodeArgs?: readonly string[]) => Promise.all([0, 1, 2].map((place) => restart(place, nodeArgs)));
   for (const aheadMs of [7_200_000, -7_200_000]) {
     await restartAll(wrongClockArgs(aheadMs));

@@ -67,7 +67,9 @@ test('if the owner does not reply, all events that were queued during the timeou
   expect([dead.length, tries < 200]).toEqual([10_000, true]);
 });
 
-test('a burst to many actors starts 2,048 at a time, and actors that are retrying block no others', async () => {
+test('a burst to many actors starts 2,048 at a time, and actors that are retrying block no others', {
+  tags: 'slow',
+}, async () => {
   let [inFlight, highest] = [0, 0];
   const { clock, sendMany } = open(({ token }) => {
     if (token.startsWith('down')) throw new Error('the partition has no owner');

@@ -1,4 +1,5 @@
 /** The parts of a singleton that need a real server or a real thread. */
+// @module-tag slow
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../../../runtime/clock/clock.ts';
 import { delay } from '../../../../runtime/clock/timing.ts';

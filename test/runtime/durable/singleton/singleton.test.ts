@@ -232,7 +232,9 @@ describe('on a broker', () => {
     expect(begun).toEqual(['first', 'second', 'third']);
   });
 
-  test('whenever a process stops during its start, a queued event runs once and leaves no crash mark', async () => {
+  test('whenever a process stops during its start, a queued event runs once and leaves no crash mark', {
+    tags: 'slow',
+  }, async () => {
     const leftForNext: boolean[] = [];
     for (let runMs = 0; runMs <= 24; runMs++) {
       const { start, begun, enqueue, record, clock } = deployWorker();

@@ -1,4 +1,5 @@
 /** Generated machines behave as on plain XState, although Isochron restarts after every step. test/long has 10,000 more. */
+// @module-tag slow
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { openStore } from '../../../../storage/sqlite/store.ts';
@@ -15,9 +16,6 @@ const firstSeeds = seedsFrom(0, 10).map((batch) => batch * batchSize);
 
 test.each(firstSeeds)(
   '20 machines from seed %i agree with plain XState as durable actors, keyed actors and singletons',
-  {
-    tags: 'slow',
-  },
   async (firstSeed) => {
     let steps = 0;
     for (const seed of seedsFrom(firstSeed, batchSize)) steps += await compareWithXState(seed);

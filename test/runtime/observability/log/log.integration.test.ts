@@ -1,4 +1,5 @@
 /** Tests that a real process flushes its log on exit and never crashes because of it. */
+// @module-tag slow
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -101,7 +102,7 @@ describe('a cluster', () => {
     return [text, ...(/^[0-9a-f]{64}$/.test(text) ? [Buffer.from(text, 'hex')] : [])];
   };
 
-  it('leaks no secret into other files or into command output', { tags: 'slow' }, async () => {
+  it('leaks no secret into other files or into command output', async () => {
     requireNatsServer();
     const cli = createCli();
     const output: string[] = [];

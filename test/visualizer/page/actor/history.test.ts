@@ -14,7 +14,7 @@ test('unchanged parts of the context are shared between steps', () => {
   expect(second).toEqual({ head: { name: 'x' }, list: [{ n: 1 }, { n: 3 }] });
 });
 
-test('the history keeps the newest steps, and fewer of them if they are large', () => {
+test('the history keeps the newest steps, and fewer of them if they are large', { tags: 'slow' }, () => {
   const history = new StepHistory();
   for (let i = 0; i < stepsMax + 10; i += 1) history.add(step('tick', 'on', { i }));
   expect(history.steps.length).toBe(stepsMax);
