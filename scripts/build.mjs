@@ -1,9 +1,8 @@
 /**
- * Builds `dist/`: tsc checks the types and writes declarations, and rolldown bundles the code. This script is plain
+ * Builds `dist/`: tsc writes the declarations while rolldown bundles the code. This script is plain
  * JavaScript because it runs before anything has been built. `prepare`, `start` and `test` all call it, and it does
  * nothing if `dist/` is up to date.
  */
-import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
   accessSync,
@@ -23,6 +22,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { writeDeclarations } from './declarations.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const dist = join(root, 'dist');
@@ -49,8 +49,7 @@ try {
 } catch ({ message }) {
   fail(`the sources have changed since the last build, but this user cannot write to dist/: ${message}`);
 }
-const checked = spawnSync(process.execPath, [tsc, '-p', join(root, 'tsconfig.json')], { stdio: 'inherit' });
-if (checked.status !== 0) process.exit(checked.status ?? 1);
+const declaring = writeDeclarations(root, tsc).catch(({ message }) => fail(message));
 const { bundle, withSlashes } = await import('./bundle.mjs');
 const { page } = await import('./page.mjs');
 const { elk } = await import('./elk.mjs');
@@ -59,6 +58,7 @@ const files = new Map(
   built.flat().map((file) => [withSlashes(file.fileName), 'code' in file ? file.code : file.source]),
 );
 for (const [path, text] of files) replace(join(dist, path), text);
+const declarations = new Set((await declaring).map(withSlashes));
 removeLeftovers();
 const Executable = 0o755;
 const bin = join(dist, 'cli', 'main.js');
@@ -76,8 +76,8 @@ function digestOfSources() {
       for (const name of readdirSync(join(root, path)).sort()) if (name !== 'node_modules') add(join(path, name));
     } else if (stat) hash.update(`${path}\0${stat.size}\0`).update(readFileSync(join(root, path)));
   };
-  for (const path of [...include, 'visualizer', 'package.json', 'tsconfig.json', 'node_modules/.package-lock.json'])
-    add(path);
+  const settings = ['package.json', 'tsconfig.json', 'tsconfig.types.json', 'node_modules/.package-lock.json'];
+  for (const path of [...include, 'visualizer', ...settings]) add(path);
   return hash.digest('hex');
 }
 
@@ -93,9 +93,8 @@ function replace(path, text) {
 /** Deletes outputs whose source no longer exists, so that nothing can import them, and outdated web UI assets. */
 function removeLeftovers() {
   for (const path of readdirSync(dist, { recursive: true, encoding: 'utf8' }).map(withSlashes)) {
-    const module = path.replace(/\.d\.ts$|\.js(\.map)?$/, '');
-    const isOurs = module !== path || path.startsWith('visualizer/page/assets/');
-    if (isOurs && !files.has(path) && !files.has(`${module}.js`)) rmSync(join(dist, path));
+    const isOurs = /\.d\.ts$|\.js(\.map)?$|^chunks\/|^visualizer\/page\/assets\//.test(path);
+    if (isOurs && !files.has(path) && !declarations.has(path)) rmSync(join(dist, path));
   }
 }
 

@@ -10,8 +10,11 @@
  * Trade-off: stack traces refer to chunks, and need the source maps to find the original line.
  */
 import { readdirSync, readFileSync } from 'node:fs';
+import { builtinModules, isBuiltin } from 'node:module';
 import { basename, isAbsolute, join, relative, sep } from 'node:path';
 import { rolldown } from 'rolldown';
+import { esmExternalRequirePlugin } from 'rolldown/plugins';
+import { licencesOf } from './licences.mjs';
 
 /**
  * Entry modules of applications, processes and threads. Dynamically imported modules are entries too. An entry that is
@@ -29,8 +32,38 @@ const light = /(cli\/main|runtime\/watchdog\/watchdogThread|client\/.*|hardware\
 /** Folders that are not published, so their code needs separate chunks. */
 const tools = /^(bench|chaos|scripts|test)\//;
 
-/** zod is bundled because it consists of nearly a hundred modules. All other packages stay external. */
-const isExternal = (id) => !isAbsolute(id) && !/^(\.|zod($|\/))/.test(id);
+/**
+ * zod is compiled in because it consists of nearly a hundred modules, and nats.js because it works only with a single
+ * copy of its core (docs/decisions.md). All other packages stay external.
+ */
+const compiledIn = /^(zod|nats|@nats-io|tweetnacl)($|\/)/;
+const isExternal = (id) => !isAbsolute(id) && !/^(\.|builtin:)/.test(id) && !isBuiltin(id) && !compiledIn.test(id);
+
+/**
+ * Turns the `require` calls of nats.js into imports. Otherwise, the helper chunk that every entry loads would import
+ * `node:module`, which browsers lack.
+ */
+const importBuiltins = () => esmExternalRequirePlugin({ external: [/^node:/, ...builtinModules] });
+
+/** Keeps the benchmarks on this project's packages, although `bench/node_modules` has an older nats.js for a rival. */
+const rootPackages = (root) => ({
+  name: 'root-packages',
+  resolveId: {
+    filter: { id: compiledIn },
+    handler(id, importer) {
+      return importer?.startsWith(join(root, 'bench', sep)) ? this.resolve(id, join(root, 'index.ts')) : null;
+    },
+  },
+});
+
+/** Exposes the compiled-in nats.js to tests, because errors from another copy would fail its `instanceof` checks. */
+const natsForTests = () => ({
+  name: 'nats-for-tests',
+  buildStart() {
+    for (const id of ['nats', '@nats-io/jetstream', '@nats-io/kv'])
+      this.emitFile({ type: 'chunk', id, fileName: `test/packages/${id}.js` });
+  },
+});
 
 /** Gives a path forward slashes, which the patterns above and output names need on Windows too. */
 export const withSlashes = (path) => path.replaceAll(sep, '/');
@@ -42,11 +75,15 @@ export const bundle = async (root) => {
   const build = await rolldown({
     input: [],
     cwd: root,
-    platform: 'node',
+    // For the platform 'node', the shared helper chunk would import `node:module` even though nothing uses it.
+    platform: 'neutral',
+    resolve: { mainFields: ['main'] },
     external: isExternal,
     // Lets entries export additional names that other chunks need.
     preserveEntrySignatures: 'allow-extension',
-    plugins: [ownFiles(root, sources)],
+    // tweetnacl tests for `require` before it loads node:crypto, which `importBuiltins` turns into an import.
+    transform: { define: { 'typeof require': '"function"' } },
+    plugins: [importBuiltins(), natsForTests(), rootPackages(root), ownFiles(root, sources)],
   });
   const { output } = await build.generate({
     chunkFileNames: ({ moduleIds }) =>
@@ -64,7 +101,12 @@ export const bundle = async (root) => {
     },
   });
   await build.close();
-  return [...output, ...(await webEntry(root, 'client/inspect')), ...(await webEntry(root, 'client/wire', '.web'))];
+  const files = [
+    ...output,
+    ...(await webEntry(root, 'client/inspect')),
+    ...(await webEntry(root, 'client/wire', '.web')),
+  ];
+  return [...files, { fileName: 'LICENSES.txt', source: licencesOf(root, files) }];
 };
 
 /**
@@ -104,8 +146,6 @@ const ownFiles = (root, sources) => {
   return {
     name: 'own-files',
     buildStart() {
-      const license = readFileSync(join(root, 'node_modules/zod/LICENSE'));
-      this.emitFile({ type: 'asset', fileName: 'chunks/LICENSE.zod', source: license });
       for (const path of sources) {
         files.set(path, this.emitFile({ type: 'chunk', id: join(root, path), fileName: path.replace(/ts$/, 'js') }));
       }
@@ -148,7 +188,8 @@ const chunkNamer = (entryFiles) => {
     // A thread reloads its code after each crash, and an extra file costs it more time than some unused code.
     const isLight = by.some((start) => entryFiles.includes(start) && light.test(withSlashes(start)));
     const reachedFrom = isOfGuest ? `guest, ${isLight}` : by.join('|');
-    if (!names.has(reachedFrom)) names.set(reachedFrom, `${names.size}-${basename(id).replace(/\..*/, '')}`);
+    if (!names.has(reachedFrom))
+      names.set(reachedFrom, `${names.size}-${basename(id).replace(/^builtin:.*-|\..*/, '')}`);
     return names.get(reachedFrom);
   };
 };

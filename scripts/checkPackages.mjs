@@ -1,7 +1,7 @@
 /**
  * Packs both packages and checks them as users receive them: publint checks the manifests, arethetypeswrong checks
  * that the types resolve, and this script checks the source maps and the links between the documents. It needs an
- * up-to-date `dist/` and no network.
+ * up-to-date `dist/`.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -10,6 +10,7 @@ import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
+import { installValidators } from './validators/install.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const work = mkdtempSync(join(tmpdir(), 'isochron-packages-'));
@@ -25,7 +26,7 @@ const manifestProblems = async (folder) => {
 };
 
 const typeProblems = (archive) => {
-  const attw = join(root, 'node_modules/@arethetypeswrong/cli/dist/index.js');
+  const attw = join(installValidators(), 'node_modules/@arethetypeswrong/cli/dist/index.js');
   const options = ['--profile', 'esm-only', '--no-definitely-typed', '--format', 'ascii'];
   const { status, stdout, stderr } = spawnSync(process.execPath, [attw, archive, ...options], { encoding: 'utf8' });
   return status === 0 ? [] : [`arethetypeswrong:\n${stdout}${stderr}`];

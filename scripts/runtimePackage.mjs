@@ -3,10 +3,11 @@
  * prom-client and OpenTelemetry are optional peers. All other dependencies are pure JavaScript and are bundled. That
  * includes nats.js, so the version whose private API the bus uses never conflicts with the application's own.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
+import { licenceSeparator, licencesOf, packageFolderOf } from './licences.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const dist = join(root, 'dist');
@@ -24,15 +25,15 @@ const loadedByPath = [
 const optional = ['libsql', 'prom-client', '@opentelemetry/api'];
 const isPeer = (id) => ['xstate', ...optional].some((name) => id === name || id.startsWith(`${name}/`));
 /** Packages that internal declarations refer to, but that users need not install. */
-const untyped = [...optional, ...manifest.bundleDependencies];
+const untyped = [...optional, 'nats', '@nats-io/jetstream', '@nats-io/kv'];
 
 /** Writes the files of the package into `folder`. */
 export const writeRuntimePackage = async (folder) => {
   const output = await bundled();
   for (const file of output) write(folder, file.fileName, file.type === 'chunk' ? file.code : file.source);
-  const modules = output.flatMap((file) => (file.type === 'chunk' ? file.moduleIds : []));
   write(folder, 'LICENSE', readFileSync(join(root, 'LICENSE')));
-  write(folder, 'LICENSES.txt', licencesOf([...modules, join(root, 'node_modules', 'zod')]));
+  const licences = [readFileSync(join(dist, 'LICENSES.txt'), 'utf8'), licencesOf(root, output)];
+  write(folder, 'LICENSES.txt', licences.join(licenceSeparator));
   write(folder, 'README.md', readFileSync(join(root, 'scripts', 'runtimePackage.md')));
   const typeFiles = Object.values(exported).map((name) => `${name}.d.ts`);
   for (const [path, text] of declarations(typeFiles)) write(folder, path, text);
@@ -68,19 +69,15 @@ const withSourceMap = (id) =>
 
 /**
  * Names the chunk of a module. The layout of `dist/` is preserved, because the code locates its thread and process
- * entries by relative path. nats.js has its own chunk, which only applications that use NATS load.
+ * entries by relative path.
  */
 const chunkOf = (id) => {
-  const folder = packageFolderOf(id);
+  const folder = packageFolderOf(root, id);
   // Browsers load this package, so it must not share a chunk with packages that need Node.js.
   if (folder?.endsWith('eventsource-parser')) return 'eventsource-parser';
-  if (folder !== undefined) return /nats|tweetnacl/.test(folder.split('node_modules').at(-1)) ? 'nats' : 'packages';
+  if (folder !== undefined) return 'packages';
   return basename(dirname(id)) === 'chunks' ? basename(id, '.js') : null;
 };
-
-/** Returns the folder of the installed package that a module belongs to, or undefined for this project's modules. */
-const packageFolderOf = (id) =>
-  id.startsWith(dist) ? undefined : /^.*node_modules[/\\](?:@[^/\\]+[/\\])?[^/\\]+/.exec(id)?.[0];
 
 const runtimeManifest = () => {
   const { version, keywords, license, repository, homepage, bugs, type, engines } = manifest;
@@ -103,17 +100,6 @@ const runtimeManifest = () => {
 const write = (folder, path, text) => {
   mkdirSync(dirname(join(folder, path)), { recursive: true });
   writeFileSync(join(folder, path), text);
-};
-
-/** Returns the licence texts of the bundled packages. */
-const licencesOf = (modules) => {
-  const packages = new Set(modules.flatMap((id) => packageFolderOf(id) ?? []));
-  const texts = [...packages].sort().map((path) => {
-    const file = readdirSync(path).find((name) => /^licen[cs]e/i.test(name));
-    const { name, version } = JSON.parse(readFileSync(join(path, 'package.json'), 'utf8'));
-    return `${name} ${version}\n\n${file === undefined ? '' : readFileSync(join(path, file), 'utf8')}`;
-  });
-  return texts.join(`\n${'-'.repeat(72)}\n\n`);
 };
 
 /**

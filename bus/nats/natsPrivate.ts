@@ -5,7 +5,7 @@
  * - does not reconnect after the clock is set back until the clock has caught up (`limitReconnectWait`);
  * - spends most of its time encoding and decoding (`createPublisher`, messageReader.ts).
  *
- * Trade-off: package.json pins the nats.js packages to one exact version and bundles them. If a new version lacks one of
+ * Trade-off: package.json pins the nats.js packages to one exact version, which is compiled in. If a new version lacks one of
  * these parts, the public API is used, and test/bus/nats/messageReader.integration.test.ts reports which part is missing.
  */
 import { connect, type Socket } from 'node:net';
@@ -65,7 +65,7 @@ export const openConnection = async (settings: ConnectionSettings, delayMs: () =
   let known: KnownServers | undefined;
   const waitedOnce = limitReconnectWait(() => known?.getServers() ?? []);
   const reconnectDelayHandler = (): number => {
-    // The application may have opened its own connections in the meantime, which replace the global transport factory.
+    // The transport factory is global, and any other user of this copy of nats.js replaces it when connecting.
     installTransportFactory();
     waitedOnce();
     return delayMs();

@@ -1,6 +1,5 @@
-/** Checks that docs/asyncapi.yaml is valid AsyncAPI 3 and matches the code. */
+/** Checks that docs/asyncapi.yaml matches the code. `npm run check` validates it against the specification. */
 import { readFileSync } from 'node:fs';
-import { Parser } from '@asyncapi/parser';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { permissionsFor } from '../../bus/permissions.ts';
@@ -14,17 +13,10 @@ it('docs/asyncapi.yaml is up to date (npm run docs)', { tags: 'slow' }, () => {
   expect(written).toBe(asyncApiYaml());
 });
 
-it('docs/asyncapi.yaml is valid AsyncAPI 3, without an error or a warning', { tags: 'slow' }, async () => {
-  const { document, diagnostics } = await new Parser().parse(written);
-  const complaints = diagnostics.filter(({ severity }) => severity <= 1);
-  expect(complaints.map(({ message, path }) => `${path.join('.')}: ${message}`)).toEqual([]);
-  expect(document?.version()).toBe('3.0.0');
-  expect(
-    document
-      ?.operations()
-      .all()
-      .map((operation) => operation.id()),
-  ).toEqual(
+it('every RPC method and topic has an AsyncAPI 3 operation', () => {
+  const { asyncapi, operations } = asyncApiDocument() as { asyncapi: string; operations: object };
+  expect(asyncapi).toBe('3.0.0');
+  expect(Object.keys(operations)).toEqual(
     expect.arrayContaining([
       ...Object.keys(verbs),
       ...Object.keys(topics).map((topic) => expect.stringContaining(topic)),

@@ -14,16 +14,22 @@ const isTest = (path: string): boolean => /(^|\/)test\//.test(relative(root, pat
 /** Vitest can mock a module only in code that it loads itself. */
 const replacesModules = (path: string): boolean => /^vi\.mock\(/m.test(readFileSync(path, 'utf8'));
 
+const builtFileOf = (id: string, importer: string): string | undefined => {
+  // Tests pass connections and errors to the product, so they use the copy of nats.js that is compiled into it.
+  if (/^(nats$|@nats-io\/)/.test(id)) return join(dist, 'test/packages', `${id}.js`);
+  const source = join(dirname(importer), id);
+  if (!/^\..*\.ts$/.test(id) || isTest(source)) return undefined;
+  return join(dist, relative(root, source).replace(/ts$/, 'js'));
+};
+
 export const productFromBuild = (): Plugin => ({
   name: 'product-from-build',
   enforce: 'pre',
   config: () => ({ test: { server: { deps: { external: [/\/dist\/.*\.js$/] } } } }),
   resolveId(id, importer) {
-    if (importer === undefined || !/^\..*\.ts$/.test(id)) return undefined;
-    const source = join(dirname(importer), id);
-    if (isTest(source) || !isTest(importer) || replacesModules(importer)) return undefined;
-    const built = join(dist, relative(root, source).replace(/ts$/, 'js'));
+    if (importer === undefined || !isTest(importer)) return undefined;
+    const built = builtFileOf(id, importer);
     // The web UI is built only as a bundle, so its modules are loaded from source.
-    return existsSync(built) ? built : undefined;
+    return built !== undefined && existsSync(built) && !replacesModules(importer) ? built : undefined;
   },
 });
