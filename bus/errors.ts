@@ -101,15 +101,15 @@ export class TlsRequiredError extends IsochronError {
 
 /** There is no nats-server binary on this machine. */
 export class NatsServerMissingError extends IsochronError {
-  constructor(looked: readonly string[]) {
-    super(
-      'NATS_SERVER_MISSING',
-      503,
-      'nats-server not found: install it (`apt-get install nats-server`, `brew install nats-server`) or set NATS_SERVER_BIN',
-      {
-        details: { looked },
-      },
-    );
+  /**
+   * @param command installs the server on this platform
+   * @param notes why it was not obtained automatically, or how it can be
+   */
+  constructor(looked: readonly string[], command: string, notes: readonly string[]) {
+    const remedy = `to install it yourself, run \`${command}\`, or set NATS_SERVER_BIN`;
+    super('NATS_SERVER_MISSING', 503, `nats-server not found: ${[...notes, remedy].join('; ')}`, {
+      details: { looked },
+    });
   }
 }
 

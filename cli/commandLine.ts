@@ -299,7 +299,7 @@ const runCall = async (
     const code = await Promise.race([completion, waitForInterrupt(signal)]);
     return signal.aborted ? exitCodes.interrupted : code;
   } catch (error) {
-    if (signal.aborted && !endsBySignal) return exitCodes.interrupted;
+    if (signal.aborted && (!endsBySignal || error === signal.reason)) return exitCodes.interrupted;
     reportError(error, output, env);
     return exitCodeOf(error);
   } finally {

@@ -32,7 +32,15 @@ import {
   tlsOption,
   withOwnServerFirst,
 } from './files/clusterFiles.ts';
-import { type Caller, type ClusterRecord, type FoundCluster, findCluster, NoClusterError } from './findCluster.ts';
+import {
+  type Caller,
+  type ClusterRecord,
+  ClusterRecords,
+  type FoundCluster,
+  findCluster,
+  InMemoryClusterError,
+  NoClusterError,
+} from './findCluster.ts';
 import { loginFailureText, resolveServerLogin } from './serverLogin.ts';
 import { Gatherer } from './status/gather.ts';
 import type { NodeView } from './status/view.ts';
@@ -95,7 +103,8 @@ export const tryFindCluster = (caller: Caller): FoundCluster | NoClusterError =>
   } catch (error) {
     if (error instanceof NoClusterError) return error;
     const { NATS_URL: url } = caller.env;
-    if (url && error instanceof ClusterUnavailableError) return new NoClusterError(url);
+    const hasDir = caller.globals.dir !== undefined || Boolean(caller.env.ISOCHRON_DIR);
+    if (url && !hasDir && error instanceof ClusterUnavailableError) return new NoClusterError(url);
     throw error;
   }
 };
@@ -139,9 +148,12 @@ export const listApplications = async (caller: Caller, { url }: NoClusterError):
   }
   // NATS_URL may be set for other tools, so it does not turn a missing cluster into a usage error.
   if (caller.globals.nats !== undefined || caller.env.ISOCHRON_NATS) throw new NoClusterError(url, reason);
-  throw new ClusterUnavailableError(
-    `${reason}. Also, no cluster is running here; start one with: ${commandText(['up'])}`,
-  );
+  const [inMemory] = new ClusterRecords(caller.env).inMemory();
+  const local =
+    inMemory === undefined
+      ? `no cluster is running here; start one with: ${commandText(['up'])}`
+      : new InMemoryClusterError(inMemory).message;
+  throw new ClusterUnavailableError(`${reason}. Also, ${local}`);
 };
 
 const retryMs = 300;

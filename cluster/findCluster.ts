@@ -3,7 +3,7 @@
  * that commands in other terminals can find it.
  */
 import { existsSync, readdirSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir, userInfo } from 'node:os';
+import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { splitServerUrls, withoutCredentials } from '../bus/nats/servers.ts';
 import { toHex, utf8 } from '../protocol/bytes.ts';
@@ -16,8 +16,7 @@ import { ClusterUnavailableError, isAccessDenied, systemCodeOf, UsageError } fro
 import { isClusterDir, readClusterFiles, readClusterName, realDir } from './files/clusterFiles.ts';
 import { makeDirectory } from './files/write.ts';
 import { readProcessIdentity } from './processIdentity.ts';
-
-type Env = Readonly<Record<string, string | undefined>>;
+import { type Env, userStateDirectory } from './userDirectories.ts';
 
 export interface GlobalOptions {
   /** The value of `--dir`, as typed. */
@@ -77,7 +76,7 @@ export interface FoundCluster {
  * URL, and `NATS_URL` does so if there is no record.
  * @throws ClusterUnavailableError, UsageError, FileError; CLUSTER_AMBIGUOUS if several are running and none is selected
  */
-export const findCluster = (
+export const locateCluster = (
   { cwd, env, globals }: Pick<Caller, 'cwd' | 'env' | 'globals'>,
   records = new ClusterRecords(env),
 ): FoundCluster => {
@@ -101,6 +100,25 @@ export const findCluster = (
   return soleRunningCluster(records, cwd);
 };
 
+/**
+ * Finds the cluster for a command that needs its servers or its logs, or that changes it.
+ * @throws what `locateCluster` throws; InMemoryClusterError
+ */
+export const findCluster: typeof locateCluster = (caller, records) => {
+  const found = locateCluster(caller, records);
+  if (found.record?.inMemory) throw new InMemoryClusterError(found.record);
+  return found;
+};
+
+/** The cluster is running without a nats-server, so no other process can connect to it. */
+export class InMemoryClusterError extends ClusterUnavailableError {
+  constructor({ dir, pid }: ClusterRecord) {
+    super(
+      `the cluster in ${dir} is running in memory (process ${pid}) because it has no nats-server, so other commands cannot reach it; install nats-server as that process suggested, and start the cluster again`,
+    );
+  }
+}
+
 /** No known cluster uses this NATS server, although standalone applications with actors may. */
 export class NoClusterError extends UsageError {
   readonly url: string;
@@ -115,7 +133,9 @@ export class NoClusterError extends UsageError {
 
 /** Resolves `--dir`. It may also be the name of a running cluster, unless a directory with that name exists. */
 const resolveDirOption = (records: ClusterRecords, dir: string, name: string): string =>
-  existsSync(dir) ? dir : (records.running().find((one) => readClusterName(one.dir) === name)?.dir ?? dir);
+  existsSync(dir)
+    ? dir
+    : ([...records.running(), ...records.inMemory()].find((one) => readClusterName(one.dir) === name)?.dir ?? dir);
 
 /** @param url one URL, or a comma-separated list */
 const findRunningByUrl = (records: ClusterRecords, url: string): FoundCluster | undefined => {
@@ -146,6 +166,8 @@ const soleRunningCluster = (records: ClusterRecords, cwd: string): FoundCluster 
   const running = records.running();
   const [only] = running;
   if (only?.nats == null) {
+    const [inMemory] = records.inMemory();
+    if (inMemory !== undefined) throw new InMemoryClusterError(inMemory);
     const [subdirectory] = listClusterDirs(cwd);
     const remedy =
       subdirectory === undefined
@@ -189,8 +211,10 @@ export const commandFor = (
 export interface ClusterRecord {
   /** The absolute path of the cluster directory, with symbolic links resolved. */
   readonly dir: string;
-  /** The server URL, or null during startup. */
+  /** The server URL, or null during startup and for an in-memory cluster. */
   readonly nats: string | null;
+  /** Set if the cluster runs inside the `up` process, without a nats-server. */
+  readonly inMemory?: true;
   /** The URL of the web UI, or null if there is none. */
   readonly console: string | null;
   /** The URL of `host`'s health server, or null during startup. */
@@ -208,22 +232,8 @@ const ownerOnlyDirMode = 0o700;
 /** Length of the digest that names a record file. 64 bits are enough for one user's clusters. */
 const recordNameChars = 16;
 
-/** Returns `$XDG_STATE_HOME/isochron/clusters`, by default below `~/.local/state` (XDG Base Directory 0.8). */
-export const stateDirectory = (env: Env): string => {
-  const given = env.XDG_STATE_HOME;
-  const base = given?.startsWith('/') ? given : join(homeOf(env), '.local', 'state');
-  return join(base, 'isochron', 'clusters');
-};
-
-/** Returns the home directory. A container user may have none, so this falls back to `/`, as login(1) does. */
-const homeOf = ({ HOME: home }: Env): string => {
-  if (home?.startsWith('/')) return home;
-  try {
-    return userInfo().homedir;
-  } catch {
-    return '/';
-  }
-};
+/** Returns the directory of the records. */
+export const stateDirectory = (env: Env): string => join(userStateDirectory(env), 'clusters');
 
 /** The records of running clusters. Reading a record whose process has exited removes it. */
 export class ClusterRecords {
@@ -235,9 +245,13 @@ export class ClusterRecords {
     this.#isUp = isRunning;
   }
 
-  /** Lists the clusters that have finished starting. */
+  /** Lists the clusters that have finished starting and have a server. */
   running(): readonly ClusterRecord[] {
     return this.live().filter(({ nats }) => nats !== null);
+  }
+
+  inMemory(): readonly ClusterRecord[] {
+    return this.live().filter(({ inMemory }) => inMemory);
   }
 
   /** Lists the clusters whose process is alive, including those that are still starting. */

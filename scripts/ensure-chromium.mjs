@@ -1,16 +1,16 @@
-/** Installs Chromium for the web UI tests if it is missing. */
-import { ensure } from './install.mjs';
+/**
+ * Installs Chromium for the web UI tests if it is missing and this process is root. It needs the build. Without a
+ * browser, it prints the command that installs one and exits with code 6, or with 0 if `--optional` is given.
+ */
+const built = (path) => import(new URL(`../dist/${path}`, import.meta.url).href);
+const { ensureChromium } = await built('scripts/chromium.js');
+const { exitCodes } = await built('cli/exitCodes.js');
 
-ensure({
-  script: 'ensure-chromium',
-  programs: [
-    'chromium-headless-shell',
-    'chromium',
-    'google-chrome',
-    '/Applications/Google Chrome.app/Contents/MacOS/Google Chrome',
-  ],
-  variable: 'CHROMIUM_BIN',
-  apt: 'chromium-headless-shell',
-  brew: ['--cask', 'google-chrome'],
-  page: 'https://www.chromium.org/getting-involved/download-chromium',
-});
+const announce = (text) => process.stderr.write(`${text}\n`);
+
+try {
+  await ensureChromium(process.env.CHROMIUM_BIN, announce);
+} catch (error) {
+  announce(error.message);
+  if (!process.argv.includes('--optional')) process.exitCode = exitCodes.unavailable;
+}

@@ -1,16 +1,16 @@
 /**
- * Installs nats-server if it is missing. With `--optional`, a failed installation is not an error: `npm start` then
- * uses the in-memory bus, and tests that need the server explain why they fail.
+ * Obtains nats-server if it is missing, in the same way as `isochron up`. It needs the build. If no server can be had,
+ * it prints the reason and exits with code 6, or with 0 if `--optional` is given.
  */
-import { ensure } from './install.mjs';
+const built = (path) => import(new URL(`../dist/${path}`, import.meta.url).href);
+const { ensureNatsServer } = await built('cluster/install/ensureNatsServer.js');
+const { exitCodes } = await built('cli/exitCodes.js');
 
-ensure({
-  script: 'ensure-nats',
-  programs: ['nats-server'],
-  variable: 'NATS_SERVER_BIN',
-  apt: 'nats-server',
-  // Debian's package starts an unauthenticated server on port 4222, which a cluster may need.
-  aptEnds: ['systemctl', 'disable', '--now', 'nats-server'],
-  brew: ['nats-server'],
-  page: 'https://nats.io/download',
-});
+const announce = (text) => process.stderr.write(`${text}\n`);
+
+try {
+  await ensureNatsServer({ env: process.env, announce });
+} catch (error) {
+  announce(error.message);
+  if (!process.argv.includes('--optional')) process.exitCode = exitCodes.unavailable;
+}

@@ -15,15 +15,18 @@ export const variables: Readonly<Record<string, string>> = {
   NATS_KEY: 'The private key of the client certificate. Equivalent to `--tlskey`.',
   NATS_JS_DOMAIN: 'The JetStream domain. Equivalent to `--js-domain`.',
   NATS_INBOX_PREFIX: 'The prefix of reply subjects. Equivalent to `--inbox-prefix`.',
-  NATS_SERVER_BIN: 'The path to the `nats-server` binary. By default, it is looked up on `PATH`.',
+  NATS_SERVER_BIN:
+    'The path to the `nats-server` binary. By default, it is looked up on `PATH` and then in [the cache](install.md#nats-server).',
   ISOCHRON_LOG_LEVEL:
     'The log level of nodes and `isochron up`: `trace`, `debug`, `info` (default), `warn`, `error` or `fatal`.',
   ISOCHRON_HARDWARE: 'The [radio source](hardware.md) for every node. It overrides `hardware.source`.',
   ISOCHRON_PASSPHRASE: 'The passphrase for backups, custodian files and holder keys, for use in scripts.',
   ISOCHRON_VIZ: 'The address of the web UI to which `isochron/inspect` reports. `off` disables the inspector.',
-  ISOCHRON_NO_INSTALL: 'Set it to `1` to stop the npm scripts from installing `nats-server` or Chromium.',
+  ISOCHRON_NO_INSTALL:
+    'Set it to `1` to stop `isochron up`, `isochron tour` and the npm scripts from downloading `nats-server` or Chromium.',
   ISOCHRON_DEBUG: 'If set, CLI errors include a stack trace.',
   CHROMIUM_BIN: 'The path to the Chromium binary that the web UI tests use.',
+  XDG_CACHE_HOME: 'The directory under which a downloaded `nats-server` is stored. The default is `~/.cache`.',
   XDG_STATE_HOME: 'The directory in which `isochron up` registers running clusters. The default is `~/.local/state`.',
   XDG_CONFIG_HOME:
     'The directory under which `isochron replicate --systemd` writes its unit file. The default is `~/.config`.',

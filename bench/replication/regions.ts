@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MemoryHub } from '../../bus/memory.ts';
-import { findNatsServer } from '../../cluster/host/natsServer.ts';
 import { findFreePorts } from '../../cluster/host/ports.ts';
+import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import { replicationTree } from '../../replication/region/actors.ts';
 import { openReplica } from '../../replication/region/replica.ts';
 import { createReplicaContext, type ReplicaContext } from '../../replication/region/site.ts';
@@ -40,7 +40,7 @@ export interface Testbed {
 export const openTestbed = async (): Promise<Testbed> => {
   const root = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   const [port = 0, pages = 0] = await findFreePorts(random);
-  const binary = findNatsServer() ?? 'nats-server';
+  const binary = findNatsServer();
   const args = ['-a', '127.0.0.1', '-p', String(port), '-m', String(pages), '-js', '-sd', join(root, 'nats')];
   const child: ChildProcess = spawn(binary, args, { stdio: 'ignore' });
   const close = (): void => {

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { type Complete, RootCommand, script, type Command as TabCommand } from '@bomb.sh/tab';
 import { cliMainFile, cliProgramName, shellQuote } from '../../cluster/commandText.ts';
 import { clusterPaths } from '../../cluster/files/clusterFiles.ts';
-import { ClusterRecords, findCluster } from '../../cluster/findCluster.ts';
+import { ClusterRecords, locateCluster } from '../../cluster/findCluster.ts';
 import { fromBase64, fromUtf8 } from '../../protocol/bytes.ts';
 import {
   type Arguments,
@@ -71,7 +71,7 @@ const candidates = (kind: CompletionKind, context: Context): readonly string[] =
       case 'cluster':
         return new ClusterRecords(context.env).live().map(({ dir }) => dir);
       case 'node':
-        return memberNames(findCluster(context).dir);
+        return memberNames(locateCluster(context).dir);
       case 'directory':
         return listDirectory(context.cwd).flatMap((entry) => (entry.isDirectory() ? [entry.name] : []));
       case 'file':

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { isAtLeast, replicatedVersionMin } from '../../bus/nats/versions.ts';
 import { messageOf } from '../../cluster/errors.ts';
 import { stateDirectory } from '../../cluster/findCluster.ts';
-import { findNatsServer } from '../../cluster/host/natsServer.ts';
+import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 import type { Clock } from '../../runtime/world/world.ts';
 import { openStore } from '../../storage/sqlite/store.ts';

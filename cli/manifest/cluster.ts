@@ -104,7 +104,7 @@ export const clusterCommands: readonly UngroupedSpec[] = [
     name: 'up',
     summary: 'run a whole cluster on this machine',
     description:
-      'Starts a process for each node and a nats-server for each validator, restarts any that fail, and reports when all nodes agree on an epoch. Without a directory, it creates a temporary cluster and removes it on exit. On a terminal it shows a live table.\n\nSIGINT, SIGTERM or closing the terminal shuts the cluster down gracefully (exit 0). Under nohup it keeps running after the terminal closes. Nodes and servers always exit with it.',
+      'Starts a process for each node and a nats-server for each validator, restarts any that fail, and reports when all nodes agree on an epoch. Without a directory, it creates a temporary cluster and removes it on exit. On a terminal it shows a live table.\n\nA missing nats-server is downloaded with apt-get (without root) or Homebrew, unless ISOCHRON_NO_INSTALL=1 is set.\n\nSIGINT, SIGTERM or closing the terminal shuts the cluster down gracefully (exit 0). Under nohup it keeps running after the terminal closes. Nodes and servers always exit with it.',
     json: 'one line when the cluster is ready; its `console` URL contains the viewer key, which is otherwise printed only on a terminal',
     args: [{ name: 'dir', summary: 'directory created by init', value: text('dir', 'directory') }],
     options: [

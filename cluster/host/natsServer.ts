@@ -1,14 +1,14 @@
 /**
- * Finds, configures, starts, monitors and stops a nats-server. The server exits with this process even after SIGKILL: a
+ * Configures, starts, monitors and stops a nats-server. The server exits with this process even after SIGKILL: a
  * wrapper shell reads a pipe from this process, and kills the server when the kernel closes that pipe.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { accessSync, existsSync, mkdirSync, constants as modes, readFileSync, renameSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, statSync } from 'node:fs';
 import { constants } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
-import { BusOptionError, NatsServerFailedError, NatsServerMissingError, PortInUseError } from '../../bus/errors.ts';
+import { BusOptionError, NatsServerFailedError, PortInUseError } from '../../bus/errors.ts';
 import { natsConfig, type ServerConfig } from '../../bus/nats/serverConfig.ts';
 import { storeAccount } from '../../bus/nats/servers.ts';
 import { toHex } from '../../protocol/bytes.ts';
@@ -20,6 +20,7 @@ import { describeExit, type ExitReason } from '../../runtime/supervisor/model.ts
 import type { Clock, Timer } from '../../runtime/world/world.ts';
 import { systemCodeOf } from '../errors.ts';
 import { secretFile, writeFileAtomic } from '../files/write.ts';
+import { findNatsServer } from '../install/findNatsServer.ts';
 
 /** The startup timeout. JetStream needs several seconds to recover a full store. */
 const startTimeoutMs = 15_000;
@@ -27,40 +28,6 @@ const startTimeoutMs = 15_000;
 const stopTimeoutMs = 5_000;
 const recentLinesMax = 20;
 const signalExitCodeBase = 128;
-/** Directories in which package managers install nats-server. They may be missing from PATH, as sbin is on Debian. */
-const fallbackBinDirs = [
-  '/usr/sbin',
-  '/usr/local/sbin',
-  '/usr/local/bin',
-  '/usr/bin',
-  '/opt/homebrew/bin',
-  '/home/linuxbrew/.linuxbrew/bin',
-];
-
-/**
- * Returns the path of nats-server, looking at `NATS_SERVER_BIN`, then PATH, then the usual directories.
- * @throws NatsServerMissingError; BusOptionError if NATS_SERVER_BIN is not an executable file
- */
-export const findNatsServer = (env: Readonly<Record<string, string | undefined>> = process.env): string => {
-  const configured = env.NATS_SERVER_BIN;
-  if (configured !== undefined && configured !== '') {
-    if (isExecutable(configured)) return configured;
-    throw new BusOptionError('NATS_SERVER_BIN', `an executable file, got ${configured}`);
-  }
-  const directories = [...(env.PATH ?? '').split(delimiter).filter((path) => path !== ''), ...fallbackBinDirs];
-  const found = directories.map((path) => join(path, 'nats-server')).find(isExecutable);
-  if (found === undefined) throw new NatsServerMissingError(directories);
-  return found;
-};
-
-const isExecutable = (path: string): boolean => {
-  try {
-    accessSync(path, modes.X_OK);
-    return true;
-  } catch {
-    return false;
-  }
-};
 
 export interface ManagedServerOptions {
   /** The directory for `nats.conf`. It is created if necessary, but its parent must exist. */

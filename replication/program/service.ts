@@ -17,6 +17,7 @@ const forwardedEnvNames = [
   'NATS_URL',
   'NODE_EXTRA_CA_CERTS',
   'PATH',
+  'XDG_CACHE_HOME',
   ...credentialEnvVars,
 ];
 

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import type { BusMessage } from '../../bus/bus.ts';
-import { NatsServerMissingError } from '../../bus/errors.ts';
 import { type Link, MemoryHub, type MemoryHubOptions } from '../../bus/memory.ts';
 import { natsConfig, type ServerConfig } from '../../bus/nats/serverConfig.ts';
 import { checkServers, isLoopback } from '../../bus/nats/servers.ts';
@@ -151,12 +150,6 @@ describe('the server configuration', () => {
     });
     expect(text.match(/cert_file: "c.pem"/g)).toHaveLength(2);
     expect(text).not.toContain('no_tls');
-  });
-
-  it('the error for a missing server is one line with installation instructions', () => {
-    expect(new NatsServerMissingError(['/a']).message).toMatch(
-      /^nats-server not found: install it \(.*apt-get install nats-server.*\) or set NATS_SERVER_BIN$/,
-    );
   });
 });
 

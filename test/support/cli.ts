@@ -3,7 +3,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
@@ -12,6 +12,7 @@ import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import { runCommandLine } from '../../cli/commandLine.ts';
 import { isAlive } from '../../cluster/findCluster.ts';
+import { userCacheDirectory } from '../../cluster/userDirectories.ts';
 import { type TreeNode, treeNodeSchema } from '../../protocol/supervisor/verbs.ts';
 import { epochReplySchema } from '../../protocol/time/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
@@ -111,12 +112,15 @@ const inherited = (name: string): Record<string, string> => {
   return value === undefined ? {} : { [name]: value };
 };
 
-/** Builds a clean environment that inherits only the search paths and the compile cache. */
+/** Builds a clean environment that inherits only the search paths and the caches. */
 const environment = (root: string): Record<string, string> => ({
   PATH: process.env.PATH ?? '',
   HOME: root,
   TMPDIR: join(root, 'tmp'),
   XDG_STATE_HOME: join(root, 'state'),
+  // A downloaded nats-server is in the real user's cache, and no test may start another download.
+  XDG_CACHE_HOME: dirname(userCacheDirectory(process.env)),
+  ISOCHRON_NO_INSTALL: '1',
   ...inherited('NATS_SERVER_BIN'),
   ...inherited('NODE_COMPILE_CACHE'),
 });

@@ -10,9 +10,11 @@
  */
 import { execFile } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { searchPath } from '../../cluster/install/executables.ts';
+import { cachedNatsServer } from '../../cluster/install/findNatsServer.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -102,7 +104,9 @@ export const runNode = async (folder: string, ...args: readonly string[]): Promi
 /** Uses a separate state directory, so that a page's commands find only its own clusters. */
 const environmentOf = (folder: string, env: Readonly<Record<string, string>>): NodeJS.ProcessEnv => ({
   ...process.env,
-  PATH: [join(folder, 'node_modules', '.bin'), process.env.PATH ?? ''].join(delimiter),
+  PATH: [join(folder, 'node_modules', '.bin'), ...searchPath(process.env), dirname(cachedNatsServer(process.env))].join(
+    delimiter,
+  ),
   XDG_STATE_HOME: join(folder, '.state'),
   ISOCHRON_VIZ: 'off',
   ...env,

@@ -4,7 +4,7 @@
 import { commandText } from '../../../cluster/commandText.ts';
 import { ClusterUnavailableError, UsageError } from '../../../cluster/errors.ts';
 import { readClusterFiles, readClusterMembership } from '../../../cluster/files/clusterFiles.ts';
-import { findCluster } from '../../../cluster/findCluster.ts';
+import { locateCluster } from '../../../cluster/findCluster.ts';
 import {
   describeRange,
   fieldParameters,
@@ -49,7 +49,7 @@ const loadEffectiveConfig = (context: Context, presetName: string | undefined): 
 
 const tryFindClusterDir = (context: Context): string | undefined => {
   try {
-    return findCluster(context).dir;
+    return locateCluster(context).dir;
   } catch (error) {
     if (error instanceof ClusterUnavailableError) return undefined;
     throw error;

@@ -13,7 +13,7 @@ import {
   readClusterFiles,
 } from '../../../cluster/files/clusterFiles.ts';
 import { readText } from '../../../cluster/files/read.ts';
-import { type FoundCluster, findCluster, NoClusterError } from '../../../cluster/findCluster.ts';
+import { type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } from '../../../cluster/findCluster.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
 import type { Arguments, Context } from '../../command.ts';
@@ -93,6 +93,7 @@ const clusterChecks = async (context: Context): Promise<readonly CheckResult[]> 
   try {
     found = findCluster(context);
   } catch (error) {
+    if (error instanceof InMemoryClusterError) return [warn('cluster', error.message)];
     if (error instanceof ClusterUnavailableError) return [ok('cluster', 'none found; specify one with --dir')];
     const { dir } = context.globals;
     // The other files in the directory are checked even if its configuration cannot be read.

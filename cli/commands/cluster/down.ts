@@ -5,8 +5,8 @@ import { readClusterName, realDir } from '../../../cluster/files/clusterFiles.ts
 import {
   type ClusterRecord,
   ClusterRecords,
-  findCluster,
   isRecordedProcessAlive,
+  locateCluster,
 } from '../../../cluster/findCluster.ts';
 import { delay } from '../../../runtime/clock/timing.ts';
 import type { Clock } from '../../../runtime/world/world.ts';
@@ -25,7 +25,7 @@ export const ls = async ({ env, output }: Context): Promise<undefined> => {
 
 const columns: readonly TableColumn<Row>[] = [
   { title: 'CLUSTER', text: ({ cluster }) => cluster ?? '-' },
-  { title: 'SERVER', text: ({ nats }) => nats ?? 'starting' },
+  { title: 'SERVER', text: ({ inMemory, nats }) => nats ?? (inMemory ? 'in memory' : 'starting') },
   { title: 'PID', text: ({ pid }) => String(pid), align: 'right', optional: 1 },
   { title: 'DIRECTORY', text: ({ dir }) => dir },
 ];
@@ -61,7 +61,7 @@ const findRecord = (context: Context, dir: string | undefined): ClusterRecord | 
   const records = new ClusterRecords(context.env);
   if (dir !== undefined) return records.recordOf(realDir(resolve(context.cwd, dir)));
   try {
-    return findCluster(context).record;
+    return locateCluster(context).record;
   } catch (error) {
     if (error instanceof ClusterUnavailableError) return records.live()[0];
     throw error;

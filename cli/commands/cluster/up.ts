@@ -11,7 +11,7 @@ import { describeExit } from '../../../runtime/supervisor/model.ts';
 import { installCrashHandlers } from '../../../runtime/system/strayErrors.ts';
 import type { Arguments, Context } from '../../command.ts';
 import { type ExitCode, reportError } from '../../exitCodes.ts';
-import { clusterEndedError, type OpenedCluster, openCluster } from './upCluster.ts';
+import { clusterEndedError, type OpenedCluster, obtainServer, openCluster } from './upCluster.ts';
 import { isDetached, notifyParent, readyLine, readyMessage, upDetached } from './upReady.ts';
 
 /** After this long without agreement between the nodes, `up` prints that it is still waiting. */
@@ -22,8 +22,11 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
   const [forMs, healthPort] = [args.number('for'), args.number('health-port')];
   const temporary = temporaryOptionsOf(args, dir);
   const timeoutMs = args.number('timeout');
-  if (args.flag('detach'))
+  if (args.flag('detach')) {
+    // A download must not count towards the startup timeout.
+    await obtainServer(context, true);
     return upDetached(context, { dir, temporary, wait: args.flag('wait'), timeoutMs, forMs, healthPort });
+  }
   if (timeoutMs !== undefined && !args.flag('wait'))
     throw new UsageError('--timeout needs -d: without it, up stays in the foreground and waits indefinitely');
   if (args.flag('wait'))

@@ -12,10 +12,10 @@ import {
 } from '../../../cluster/files/makeCluster.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { type LoadedCluster, loadCluster } from '../../../cluster/files/readCluster.ts';
-import { ClusterRecords } from '../../../cluster/findCluster.ts';
+import { type ClusterRecord, ClusterRecords } from '../../../cluster/findCluster.ts';
 import { startNatsCluster } from '../../../cluster/host/natsCluster.ts';
-import { findNatsServer } from '../../../cluster/host/natsServer.ts';
 import { type HostHealth, type RunningCluster, serveHostHealth } from '../../../cluster/host/runningCluster.ts';
+import { ensureNatsServer } from '../../../cluster/install/ensureNatsServer.ts';
 import { readProcessIdentity } from '../../../cluster/processIdentity.ts';
 import { socketPathProblem } from '../../../cluster/service/listen.ts';
 import type { IsochronError } from '../../../protocol/errors.ts';
@@ -46,7 +46,7 @@ export const openCluster = async (
   { healthPort, needsServer }: OpenOptions,
 ): Promise<OpenedCluster> => {
   const { clock, env, output, random } = context;
-  const server = findServer(needsServer, env);
+  const server = await obtainServer(context, needsServer);
   const records = new ClusterRecords(env);
   // As a side effect, reading the records deletes the temporary clusters and keys left behind by an `up` that was
   // killed with SIGKILL.
@@ -55,19 +55,24 @@ export const openCluster = async (
   const whole = await loadCluster(dir);
   for (const file of whole.updated) output.message(`${file}: updated to match the cluster's isochron.json`);
   warnAboutLongSocketPaths(context, whole);
+  const owner = { pid: process.pid, processStart: readProcessIdentity(process.pid)?.start };
+  const record = { dir, nats: null, console: null, health: null, ...owner, temporary: 'preset' in source };
   if (typeof server !== 'string') {
     output.message(inMemoryNotice(server));
     const { startMemoryCluster } = await import('../../../cluster/host/memoryCluster.ts');
     const health = await serveHostHealth(context, whole, healthPort);
+    try {
+      register(context, records, { ...record, health: health.url, inMemory: true });
+    } catch (error) {
+      // This fallback must also work for a user without a writable home directory.
+      output.message(`Other commands will not know about this cluster: ${messageOf(error)}`);
+    }
     const cluster = startMemoryCluster({ whole, clock, random, env, metrics: health.metrics, isServed: true });
     context.onExit(() => cluster.stop());
     health.follow(cluster);
     return { cluster, health, page: null, whole };
   }
-  const owner = { pid: process.pid, processStart: readProcessIdentity(process.pid)?.start };
-  const record = { dir, nats: null, console: null, health: null, ...owner, temporary: 'preset' in source };
-  records.claim(record);
-  context.onExit(() => records.release(dir, process.pid));
+  register(context, records, record);
   const health = await serveHostHealth(context, whole, healthPort);
   const cluster = await startNatsCluster({ whole, clock, random, env, metrics: health.metrics });
   context.onExit(() => cluster.stop());
@@ -91,6 +96,11 @@ export const openCluster = async (
   });
   health.follow(cluster);
   return { cluster, health, page, whole };
+};
+
+const register = (context: Context, records: ClusterRecords, record: ClusterRecord): void => {
+  records.claim(record);
+  context.onExit(() => records.release(record.dir, record.pid));
 };
 
 const warnAboutLongSocketPaths = ({ output }: Context, { nodes }: LoadedCluster): void => {
@@ -118,12 +128,15 @@ const requireDirectory = (dir: string): string => {
 };
 
 /**
- * Returns the path of nats-server, or the error if it is missing and not required.
+ * Returns the path of nats-server, or the error if it cannot be obtained and is not required.
  * @throws NatsServerMissingError, BusOptionError
  */
-const findServer = (required: boolean, env: Context['env']): string | IsochronError => {
+export const obtainServer = async (
+  { env, output, signal }: Context,
+  required: boolean,
+): Promise<string | IsochronError> => {
   try {
-    return findNatsServer(env);
+    return await ensureNatsServer({ env, signal, announce: (message) => output.message(message) });
   } catch (error) {
     const isAbsent = error instanceof NatsServerMissingError || error instanceof BusOptionError;
     if (isAbsent && !required) return error;
@@ -133,11 +146,8 @@ const findServer = (required: boolean, env: Context['env']): string | IsochronEr
 
 /** Explains why the cluster is running in memory, what that means, and how to change it. */
 const inMemoryNotice = (reason: IsochronError): string => {
-  const [why, remedy] =
-    reason instanceof NatsServerMissingError
-      ? ['no nats-server found', 'apt-get install nats-server, or brew install nats-server']
-      : [reason.message, 'correct or unset that variable'];
-  return `${why}: running on the in-memory bus in this process, which other terminals cannot reach; to change that: ${remedy}`;
+  const remedy = reason instanceof NatsServerMissingError ? '' : '; correct or unset that variable';
+  return `Running on the in-memory bus, which the web UI and other terminals cannot reach. ${reason.message}${remedy}`;
 };
 
 const createTemporaryDir = async (context: Context, plan: TemporaryCluster): Promise<string> => {

@@ -10,7 +10,7 @@ import { createProgramHub } from '../../../cluster/console/programs.ts';
 import { createRunStore, serveClusterWebUi, serveConsole } from '../../../cluster/console/server.ts';
 import { ClusterUnavailableError, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles, readNkey } from '../../../cluster/files/clusterFiles.ts';
-import { type FoundCluster, NoClusterError } from '../../../cluster/findCluster.ts';
+import { type FoundCluster, InMemoryClusterError, NoClusterError } from '../../../cluster/findCluster.ts';
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
 import { openFolderHub } from '../../../replication/index.ts';
 import { type Arguments, type Context, parseJsonOption } from '../../command.ts';
@@ -70,6 +70,7 @@ const findClusterIfAny = (context: Context, isRequired: boolean): FoundCluster |
     return tryFindCluster(context);
   } catch (error) {
     if (isRequired || !(error instanceof ClusterUnavailableError)) throw error;
+    if (error instanceof InMemoryClusterError) context.output.message(error.message);
     return undefined;
   }
 };

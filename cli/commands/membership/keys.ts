@@ -6,7 +6,7 @@ import { FileError } from '../../../cluster/errors.ts';
 import { realDir } from '../../../cluster/files/clusterFiles.ts';
 import { type KeyFile, listKeyFiles } from '../../../cluster/files/keyFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
-import { findCluster } from '../../../cluster/findCluster.ts';
+import { locateCluster } from '../../../cluster/findCluster.ts';
 import type { Arguments, Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { wrappedTableLines } from '../../render/table.ts';
@@ -32,7 +32,7 @@ export const run = async (context: Context, _args: Arguments): Promise<ExitCode 
 /** Returns the given directory if it belongs to a node, and the cluster directory otherwise. */
 const findKeyDirectory = (context: Context): string => {
   const here = resolve(context.cwd, context.globals.dir ?? '.');
-  return existsSync(nodePaths(here).memberKey) ? realDir(here) : findCluster(context).dir;
+  return existsSync(nodePaths(here).memberKey) ? realDir(here) : locateCluster(context).dir;
 };
 
 /** The length of the longest public key, so that no key is truncated. */

@@ -15,7 +15,6 @@ import { MemoryHub } from '../../../bus/memory.ts';
 import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
 import { connectNats } from '../../../bus/nats/transport.ts';
 import {
-  findNatsServer,
   type ManagedServer,
   type ManagedServerOptions,
   routeRecoveryMs,
@@ -24,6 +23,7 @@ import {
 } from '../../../cluster/host/natsServer.ts';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
 import { defineNatsProcess } from '../../../cluster/host/serverUnit.ts';
+import { findNatsServer } from '../../../cluster/install/findNatsServer.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import type { UnitHooks } from '../../../runtime/supervisor/tree.ts';

@@ -1,24 +1,9 @@
 /** Launches a real browser for the web UI tests. */
-import { accessSync, constants } from 'node:fs';
-import { delimiter, join } from 'node:path';
 import { type Browser, chromium } from 'playwright-core';
-
-const names = ['chromium-headless-shell', 'chromium', 'google-chrome'];
-/** The macOS location, and directories that may be missing from PATH. scripts/install.mjs searches the same places. */
-const applications = ['/Applications/Google Chrome.app/Contents/MacOS/Google Chrome'];
-const usualDirectories = ['/usr/local/bin', '/usr/bin', '/opt/homebrew/bin', '/home/linuxbrew/.linuxbrew/bin'];
+import { findChromium } from '../../../scripts/chromium.ts';
 
 const installed = (): string => {
-  const directories = [...(process.env.PATH ?? '').split(delimiter), ...usualDirectories];
-  const paths = names.flatMap((name) => directories.map((directory) => join(directory, name)));
-  const found = [process.env.CHROMIUM_BIN ?? '', ...paths, ...applications].find((path) => {
-    try {
-      accessSync(path, constants.X_OK);
-      return path !== '';
-    } catch {
-      return false;
-    }
-  });
+  const found = findChromium();
   if (found === undefined)
     throw new Error('Chromium was not found; run node scripts/ensure-chromium.mjs to install it');
   return found;

@@ -1,0 +1,65 @@
+/** Finds the nats-server binary, and explains how to get one on this platform. */
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { BusOptionError, NatsServerMissingError } from '../../bus/errors.ts';
+import { commandText, shellQuote } from '../commandText.ts';
+import { type Env, userCacheDirectory } from '../userDirectories.ts';
+import { findExecutable, isExecutable, searchPath } from './executables.ts';
+
+const versionTimeoutMs = 30_000;
+/** The release that the suggested download command fetches. */
+const suggestedVersion = 'v2.10.27';
+/** The architecture names in NATS release archives, by Node's names. */
+const releaseArchitectures: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm7' };
+
+export const cachedNatsServer = (env: Env): string => join(userCacheDirectory(env), 'bin', 'nats-server');
+
+/**
+ * Returns the path of nats-server, looking at `NATS_SERVER_BIN`, then `directories`, then the user's cache. It never
+ * downloads anything.
+ * @throws NatsServerMissingError; BusOptionError if NATS_SERVER_BIN is not an executable file
+ */
+export const findNatsServer = (env: Env = process.env, directories = searchPath(env)): string => {
+  const configured = env.NATS_SERVER_BIN;
+  if (configured !== undefined && configured !== '') {
+    if (isExecutable(configured)) return configured;
+    throw new BusOptionError('NATS_SERVER_BIN', `an executable file, got ${configured}`);
+  }
+  const installed = findExecutable('nats-server', directories);
+  if (installed !== undefined) return installed;
+  const cached = cachedNatsServer(env);
+  if (isWorkingNatsServer(cached)) return cached;
+  throw new NatsServerMissingError([...directories, dirname(cached)], installCommand(env, directories), [
+    ...(existsSync(cached) ? [`${cached} does not run`] : []),
+    ...(hasApt(directories) ? [`\`${commandText(['up'])}\` can download it without root`] : []),
+  ]);
+};
+
+/** Runs the binary, because a cached file may be truncated or may come from another architecture. */
+export const isWorkingNatsServer = (path: string): boolean => {
+  if (!isExecutable(path)) return false;
+  const { status, stdout } = spawnSync(path, ['--version'], { encoding: 'utf8', timeout: versionTimeoutMs });
+  return status === 0 && stdout.startsWith('nats-server');
+};
+
+export const hasApt = (directories: readonly string[]): boolean =>
+  ['apt-get', 'dpkg-deb'].every((name) => findExecutable(name, directories) !== undefined);
+
+/** Returns the command with which the user can install nats-server, given the package managers in `directories`. */
+export const installCommand = (
+  env: Env,
+  directories: readonly string[],
+  { platform, arch }: Pick<NodeJS.Process, 'platform' | 'arch'> = process,
+): string => {
+  if (hasApt(directories)) return 'sudo apt-get update && sudo apt-get install nats-server';
+  if (platform === 'darwin' || findExecutable('brew', directories) !== undefined) return 'brew install nats-server';
+  const architecture = releaseArchitectures[arch];
+  const target = shellQuote(dirname(cachedNatsServer(env)));
+  if (platform !== 'linux' || architecture === undefined)
+    return `GOBIN=${target} go install github.com/nats-io/nats-server/v2@latest`;
+  // The release binaries are statically linked, so one command serves every distribution.
+  const archive = `nats-server-${suggestedVersion}-linux-${architecture}.tar.gz`;
+  const url = `https://github.com/nats-io/nats-server/releases/download/${suggestedVersion}/${archive}`;
+  return `mkdir -p ${target} && curl -fsSL ${url} | tar -xz --strip-components=1 -C ${target}`;
+};
