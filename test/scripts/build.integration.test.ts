@@ -1,4 +1,5 @@
 /** Checks what `npm ci` leaves in `dist/`, which is also what a git installation or a tarball contains. */
+// @module-tag slow
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';

@@ -2,6 +2,7 @@
  * Runs the real apt against a repository on disk. Its package contains a script that only reports a version, because
  * packing a whole server would take seconds.
  */
+// @module-tag slow
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
@@ -19,7 +20,7 @@ import {
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ensureNatsServer } from '../../../cluster/install/ensureNatsServer.ts';
-import { findNatsServer, hasApt } from '../../../cluster/install/findNatsServer.ts';
+import { findNatsServer } from '../../../cluster/install/findNatsServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const write = (path: string, text: string): void => {
@@ -69,7 +70,7 @@ const createMachine = () => {
 
 const versionOf = (binary: string): string => execFileSync(binary, ['--version'], { encoding: 'utf8' });
 
-describe.runIf(hasApt(['/usr/bin']))('with apt', () => {
+describe('with apt', { tags: 'apt' }, () => {
   it('unpacks the server once, despite empty package lists, and leaves the system unchanged', async () => {
     const { cache, cached, ensure, env, messages, system } = createMachine();
     const before = readdirSync(system, { recursive: true });

@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestTagDefinition } from 'vitest/config';
-import { findNatsServer } from '../../../cluster/host/natsServer.ts';
+import { findNatsServer, hasApt } from '../../../cluster/install/findNatsServer.ts';
 import { noHosts } from '../cluster/hosts.ts';
 import { capturePath } from '../hardware/realCaptures.ts';
 
@@ -47,6 +47,7 @@ const probes: Readonly<Record<string, Probe>> = {
     capturePath('nexmon_bcm43455c0_80mhz.pcap'),
     'the third-party radio captures are not part of the repository; set ISOCHRON_VECTORS to their folder',
   ),
+  apt: () => (hasApt(['/usr/bin']) ? undefined : 'this system does not use apt'),
   git: needsCommand('git', ['--version'], 'git is not installed'),
   openssl: needsCommand('openssl', ['version'], 'openssl is not installed'),
   ps: needsFile('/bin/ps', 'ps is not installed (Debian package procps)'),

@@ -1,4 +1,5 @@
 /** Tests what other commands say about a cluster that runs in memory. */
+// @module-tag slow
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { lastingCli } from '../../../support/cli.ts';
