@@ -1,7 +1,6 @@
 /** The public API for requests, whose sender learns the outcome, and for listing and resending stored dead letters. */
 
 import type { AnyEventObject } from 'xstate';
-import { decodeCbor } from '../../bus/codec.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { checkEvent } from '../core/mailbox.ts';
 import type { RequestError, RequestOptions, RequestOutcome } from '../core/replies.ts';
@@ -13,7 +12,7 @@ import type { DeadLetterSource, KeptLetter, LettersAsked, LettersPage } from './
 import { type EventOutcome, syntheticSenderId } from './activation/outcomes.ts';
 import { decodeView } from './keyed/remoteViews.ts';
 import { tokenOf } from './record.ts';
-import { decodeValue } from './state/values.ts';
+import { valueFromBytes } from './state/valueBytes.ts';
 
 /** The outcome of a resent dead letter, which has no view and no reply. See `RequestOutcome`. */
 export type ResendOutcome =
@@ -73,7 +72,7 @@ export const requestKeyedActor = async (
 
 /** Returns the reply to a handled event, or the error of any other. */
 export const decodeCallReply = ({ reply }: CallResult): unknown =>
-  reply === undefined || reply.length === 0 ? undefined : decodeValue(decodeCbor(reply));
+  reply === undefined || reply.length === 0 ? undefined : valueFromBytes(reply);
 
 /** Reads the state for a retry, whose own resulting state is no longer known. Returns undefined if that fails. */
 const readCurrentView = async (

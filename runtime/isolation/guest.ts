@@ -12,6 +12,7 @@ import { DefinitionError, StartDeclinedError, toExitReason, UnitStateError } fro
 import { Instance } from '../core/instance.ts';
 import type { ActorRouter } from '../core/recipient.ts';
 import type { PersistedState } from '../durable/state/restore.ts';
+import { isStorable } from '../durable/state/values.ts';
 import { StepCopier } from '../observability/inspect/flightRecorder.ts';
 import { toPlainData } from '../observability/plain.ts';
 import type { ExitReason } from '../supervisor/model.ts';
@@ -137,11 +138,11 @@ class Guest {
   }
 
   /**
-   * Reports a dead letter to the host. The result of a failed task may not be cloneable, so it is converted to plain
-   * data.
+   * Reports a dead letter to the host. The result of a failed task may not be cloneable, in which case it is converted
+   * to plain data.
    */
   #sendUndelivered(event: AnyEventObject, reason: string, cause: string | undefined): void {
-    const cloneableEvent = cause === undefined ? event : (toPlainData(event) as AnyEventObject);
+    const cloneableEvent = cause === undefined || isStorable(event) ? event : (toPlainData(event) as AnyEventObject);
     this.#port.send({ type: 'undelivered', event: cloneableEvent, reason, cause });
   }
 

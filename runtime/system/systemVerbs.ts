@@ -2,6 +2,8 @@
  * The RPC methods with which operators inspect and control a supervision tree over the bus (`supervisor.*`, `actor.*`,
  * `live.watch`). Every requested change is written to the audit log.
  */
+
+import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { BusRequest, RequestHandler } from '../../bus/bus.ts';
 import type { VerbSpec } from '../../protocol/declaration.ts';
@@ -13,9 +15,11 @@ import type { MachineView } from '../core/view.ts';
 import type { KeyFound } from '../durable/keyed/keyIndex.ts';
 import { tokenOf } from '../durable/record.ts';
 import { KeptLetters, LetterNotFoundError } from '../durable/requests.ts';
+import { isPlainObject } from '../durable/state/values.ts';
 import { IsolatedUnit } from '../isolation/isolatedUnit.ts';
 import { audit } from '../observability/audit.ts';
 import type { Check } from '../observability/health.ts';
+import { withoutSecrets } from '../observability/log/redact.ts';
 import { toBoundedPlainData, toPlainData, toPlainDefinition } from '../observability/plain.ts';
 import type { ChildCommand } from '../supervisor/child.ts';
 import { SupervisorUnit } from '../supervisor/supervisor.ts';
@@ -66,19 +70,23 @@ export const serveSystemMethods = (
       return {
         total,
         keys,
-        actors: toPlainData(actors) as readonly KeyFound[],
+        actors: actors.map((actor) => ({ ...actor, fields: toPlainData(actor.fields) as KeyFound['fields'] })),
         states: tree.actorsOf(id).reading.states,
       };
     },
     'actor.history': async ({ payload: { id, key, ...wanted } }) => {
       if (key === undefined) return { isKept: true, steps: tree.child(id).recorder.history(wanted) };
       const steps = await tree.actorsOf(id).reading.history(tokenAndKey(tree, id, key)[0], wanted);
-      return { isKept: steps !== undefined, steps: newestStepsThatFit(steps ?? [], historyBytesMax) };
+      return { isKept: steps !== undefined, steps: newestStepsThatFit(steps?.map(toShownStep) ?? [], historyBytesMax) };
     },
     'actor.letters': ({ payload }) => listDeadLetters(tree, payload),
     'actor.resend': async ({ payload: { id, letter, event = {} } }) => {
       const queue = new KeptLetters(() => tree.deadLettersOf(id));
-      return queue.resend(letter, (before) => ({ ...before, ...event, type: before.type }));
+      return queue.resend(letter, (before) => ({
+        ...before,
+        ...(withEdits(before, event) as object),
+        type: before.type,
+      }));
     },
     'actor.discard': async ({ payload: { id, letter } }) => {
       if (await new KeptLetters(() => tree.deadLettersOf(id)).remove(letter)) return { done: true };
@@ -163,6 +171,25 @@ const handleSnapshot = async (
   return { ...shown(view), status: view.status === 'done' ? 'done' : 'active' };
 };
 
+const toShown = <T>(value: T): T => toBoundedPlainData(value, historyBytesMax).value as T;
+
+const toShownStep = ({ event, snapshot, ...step }: PastStep): PastStep => ({
+  ...step,
+  event: toShown(event),
+  snapshot: { ...snapshot, context: toShown(snapshot.context) },
+});
+
+/** An operator edits the redacted copy of an event. The parts that still equal that copy keep their original values. */
+const withEdits = (original: unknown, edited: unknown, shown: unknown = toShown(original)): unknown => {
+  if (isDeepStrictEqual(edited, shown)) return original;
+  if (!isContainer(original) || !isContainer(edited) || !isContainer(shown)) return edited;
+  const fields = Object.entries(edited).map(([name, part]) => [name, withEdits(original[name], part, shown[name])]);
+  return Array.isArray(edited) ? fields.map(([, part]) => part) : Object.fromEntries(fields);
+};
+
+const isContainer = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null && (Array.isArray(value) || isPlainObject(value));
+
 /** Returns the newest steps that fit into `bytesMax`. */
 const newestStepsThatFit = (steps: readonly PastStep[], bytesMax: number): PastStep[] => {
   let bytes = 0;
@@ -181,7 +208,12 @@ const listDeadLetters = async (tree: RunningTree, { id, ...query }: VerbRequest<
   const bytesPerEvent = deadLetterEventsBytesMax / Math.max(1, found.letters.length);
   const shown = found.letters.map(({ event, error, ...letter }) => {
     const { value, isCut } = toBoundedPlainData(event, bytesPerEvent);
-    return { ...letter, event: value, ...(isCut && { cut: true as const }), ...(error && { error }) };
+    return {
+      ...letter,
+      event: value,
+      ...(isCut && { cut: true as const }),
+      ...(error && { error: withoutSecrets(error) }),
+    };
   });
   return { total: found.total, letters: shown };
 };

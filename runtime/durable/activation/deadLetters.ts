@@ -10,7 +10,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
-import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
+import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { DeadLetterLog } from '../../../storage/actorStorage.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
@@ -167,6 +167,6 @@ const encodedEvent = (event: AnyEventObject, limit: number): unknown => {
 };
 
 const decodeDeadLetter = ({ number, data }: { readonly number: number; readonly data: Uint8Array }): KeptLetter => {
-  const { event, ...letter } = deadLetterSchema.parse(decodeCbor(data)) as Omit<KeptLetter, 'number'>;
+  const { event, ...letter } = deadLetterSchema.parse(decodeCborExactly(data)) as Omit<KeptLetter, 'number'>;
   return { number, ...letter, event: decodeValue(event) as AnyEventObject };
 };

@@ -3,10 +3,9 @@
  * that holds the lease activates the actor, and feeds it the inbox one event at a time.
  */
 import type { AnyEventObject } from 'xstate';
-import { encodeCbor } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Broker } from '../../../storage/broker.ts';
-import { decodeEntry, encodeEntry, entryFromCbor } from '../../../storage/entries.ts';
+import { checksumBytes, decodeEntry, encodeEntry, entryFromCbor } from '../../../storage/entries.ts';
 import { singletonNameOf } from '../../../storage/local/singletonStore.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import type { SingletonRecord } from '../../../storage/shared/singletonRecord.ts';
@@ -28,7 +27,8 @@ import { StorageMonitor, withBroker } from '../openStorage.ts';
 import { type KeyedRecord, RecordTooLargeError, recordLimitOf } from '../record.ts';
 import { readFinalView } from '../state/finished.ts';
 import type { PersistedState } from '../state/restore.ts';
-import { decodeState, decodeValue, encodeValue } from '../state/values.ts';
+import { valueToBytes } from '../state/valueBytes.ts';
+import { decodeState, decodeValue } from '../state/values.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
 /** An inbox event is encoded like a store entry with this key. */
@@ -306,9 +306,7 @@ export class SharedSingleton implements Unit {
 
   #encode(event: AnyEventObject, bytesMax: number): Uint8Array | undefined {
     try {
-      const data = entryFromCbor(eventKey, encodeCbor(encodeValue(event, 'event')));
-      if (data.length > bytesMax) throw new RecordTooLargeError('event', data.length, bytesMax);
-      return data;
+      return entryFromCbor(eventKey, valueToBytes(event, 'event', bytesMax - checksumBytes));
     } catch (error) {
       this.#site.world.log.warn('event_unsendable', { unit: this.id, error: errorText(error) });
       return undefined;
