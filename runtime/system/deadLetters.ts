@@ -12,7 +12,7 @@ import type { Clock, Metrics } from '../world/world.ts';
  *
  * - `stopped`: no actor with that id is running or will restart, the actor has finished, or the thread or process that
  * had received the message exited.
- * - `overflow`: the mailbox was full.
+ * - `overflow`: the mailbox, or the buffer of deferred events, was full.
  * - `crashed`: the actor crashed or was killed while handling the message, or its task failed.
  * - `unsendable`: the message cannot be stored, exceeds 1 MB or cannot be copied to the actor's thread or process, or
  * the child accepts no messages.

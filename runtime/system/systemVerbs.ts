@@ -11,9 +11,10 @@ import type { PastStep } from '../../protocol/supervisor/verbs.ts';
 import { type GivenReply, type Verb, type VerbRequest, verbs } from '../../protocol/verbs.ts';
 import { NoStateError, NotOperableError, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance.ts';
+import type { KeyFound } from '../core/keyedActors.ts';
 import type { MachineView } from '../core/view.ts';
-import type { KeyFound } from '../durable/keyed/keyIndex.ts';
-import { tokenOf } from '../durable/record.ts';
+import { initialViewOf } from '../durable/keyed/initialView.ts';
+import { idPartOf, tokenOf } from '../durable/record.ts';
 import { KeptLetters, LetterNotFoundError } from '../durable/requests.ts';
 import { isPlainObject } from '../durable/state/values.ts';
 import { IsolatedUnit } from '../isolation/isolatedUnit.ts';
@@ -22,6 +23,7 @@ import type { Check } from '../observability/health.ts';
 import { withoutSecrets } from '../observability/log/redact.ts';
 import { toBoundedPlainData, toPlainData, toPlainDefinition } from '../observability/plain.ts';
 import type { ChildCommand } from '../supervisor/child.ts';
+import type { Destination } from '../supervisor/destination.ts';
 import { SupervisorUnit } from '../supervisor/supervisor.ts';
 import { noMachineMessage } from '../supervisor/tree.ts';
 import { supervisorMachine } from '../supervisor/views.ts';
@@ -46,9 +48,10 @@ export interface ProcessInfo {
 /** Serves the verbs until the returned functions are called. */
 export const serveSystemMethods = (
   tree: RunningTree,
-  { bus, clock, log }: World,
+  world: World,
   { checks, loopLagMs }: ProcessInfo = {},
 ): readonly (() => void)[] => {
+  const { bus, clock, log } = world;
   const handlers: Handlers = {
     'supervisor.tree': () => {
       const lagMs = loopLagMs?.();
@@ -62,7 +65,7 @@ export const serveSystemMethods = (
     'supervisor.deadLetters': ({ payload }) => tree.deadLetters(payload),
     'supervisor.explain': ({ payload }) => tree.explain(payload.id),
     'actor.send': ({ payload }) => handleSend(tree, payload),
-    'actor.snapshot': ({ payload }) => handleSnapshot(tree, payload),
+    'actor.snapshot': ({ payload }) => handleSnapshot(tree, world, payload),
     'actor.keys': async ({ payload: { id, details = false, ...wanted } }) => {
       const { total, actors } = await tree.actorsOf(id).reading.keys(wanted);
       const keys = actors.map(({ key }) => key);
@@ -76,7 +79,8 @@ export const serveSystemMethods = (
     },
     'actor.history': async ({ payload: { id, key, ...wanted } }) => {
       if (key === undefined) return { isKept: true, steps: tree.child(id).recorder.history(wanted) };
-      const steps = await tree.actorsOf(id).reading.history(tokenAndKey(tree, id, key)[0], wanted);
+      const { reading, definition } = tree.actorsOf(id);
+      const steps = await reading.history(tokenOf(definition.name, key), wanted);
       return { isKept: steps !== undefined, steps: newestStepsThatFit(steps?.map(toShownStep) ?? [], historyBytesMax) };
     },
     'actor.letters': ({ payload }) => listDeadLetters(tree, payload),
@@ -143,15 +147,19 @@ const handleSend = async (
   const { operable } = machineOf(tree, id);
   if (!operable.includes(event.type)) throw new NotOperableError(id, event.type, operable);
   if (tree.child(id).current === undefined) throw new UnitStateError(id, 'is not running');
-  if (key === undefined) void tree.send(id, event);
-  else if (!(await tree.actorsOf(id).send(...tokenAndKey(tree, id, key), event)))
+  const sent = destinationOf(tree, id, key).send(event);
+  if (key !== undefined && !(await sent))
     throw new UnitStateError(id, `did not accept the event ${event.type} for the key '${key}'`);
+  // The reply must not overtake the write to a singleton's inbox.
+  if (tree.child(id).current?.unit?.entrust !== undefined && !(await sent))
+    throw new UnitStateError(id, `did not accept the event ${event.type}`);
   return { done: true };
 };
 
 const handleSnapshot = async (
   tree: RunningTree,
-  { id, key, wakes = true }: VerbRequest<'actor.snapshot'>,
+  world: World,
+  { id, key, wakes }: VerbRequest<'actor.snapshot'>,
 ): Promise<GivenReply<'actor.snapshot'>> => {
   const { name, operable } = machineOf(tree, id);
   const shown = ({ value, tags, context }: MachineView) => ({
@@ -162,13 +170,13 @@ const handleSnapshot = async (
     context: toPlainData(context),
     operable: [...operable],
   });
-  if (key === undefined) return shown(await tree.look(id));
-  const [token] = tokenAndKey(tree, id, key);
-  const actors = tree.actorsOf(id);
-  if (wakes) return shown(await actors.lookAt(token, key));
-  const view = await actors.reading.peek(token);
-  if (view === undefined) throw new NoStateError(id, key);
-  return { ...shown(view), status: view.status === 'done' ? 'done' : 'active' };
+  const destination = destinationOf(tree, id, key);
+  if (key === undefined || wakes === true) return shown(await destination.snapshot());
+  const stored = await destination.peek();
+  if (stored !== undefined) return { ...shown(stored), status: stored.status === 'done' ? 'done' : 'active' };
+  const initial = wakes === undefined ? initialViewOf(tree.actorsOf(id).definition, key, world) : undefined;
+  if (initial === undefined) throw new NoStateError(id, key);
+  return shown(initial);
 };
 
 const toShown = <T>(value: T): T => toBoundedPlainData(value, historyBytesMax).value as T;
@@ -218,10 +226,8 @@ const listDeadLetters = async (tree: RunningTree, { id, ...query }: VerbRequest<
   return { total: found.total, letters: shown };
 };
 
-const tokenAndKey = (tree: RunningTree, id: string, key: string): readonly [token: string, key: string] => [
-  tokenOf(tree.actorsOf(id).definition.name, key),
-  key,
-];
+const destinationOf = (tree: RunningTree, id: string, key: string | undefined): Destination =>
+  tree.destination(key === undefined ? id : `${id}/${idPartOf(tree.actorsOf(id).definition.name, key)}`);
 
 /** @throws UnitStateError if the child currently has no machine */
 const machineOf = (
@@ -231,7 +237,9 @@ const machineOf = (
   const unit = machineUnitOf(tree, id);
   if (unit instanceof SupervisorUnit) return { name: 'supervisor', machine: supervisorMachine, operable: [] };
   const definition =
-    unit instanceof Instance || unit instanceof IsolatedUnit ? unit.definition : unit?.byKey?.definition;
+    unit instanceof Instance || unit instanceof IsolatedUnit
+      ? unit.definition
+      : unit && tree.destination(id).definition;
   if (definition === undefined) throw new UnitStateError(id, unit === undefined ? 'is not running' : noMachineMessage);
   const { name, machine, operable = [] } = definition;
   return { name, machine, operable };

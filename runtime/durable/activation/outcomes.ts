@@ -7,14 +7,9 @@
 import { toHex } from '../../../protocol/bytes.ts';
 import { sha256Hex } from '../../../protocol/crypto.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import { decodeValue, isRefinement } from '../state/values.ts';
-
-/**
- * True if the event was handled, false if the current state ignores it, and otherwise the reason why it is a dead
- * letter.
- */
-export type EventOutcome = boolean | DeadReason;
 
 /** The stored form of a batch's outcomes. `why` holds the reasons by event index, and older releases omit it. */
 export interface EncodedOutcomes {

@@ -2,14 +2,16 @@
 import type { AnyEventObject } from 'xstate';
 import type { CommitWaiter, Partition } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import { UnitStateError } from '../../core/errors.ts';
+import type { EventResult } from '../../core/keyedActors.ts';
 import type { Timer } from '../../world/world.ts';
 import { Activation, type CommitDetails, effectiveDueMs } from '../activation/activation.ts';
-import { ActorRecord, type EventResult, type PendingRecord } from '../activation/actorRecord.ts';
+import { ActorRecord, type PendingRecord } from '../activation/actorRecord.ts';
 import { andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { ActorHistory } from '../activation/history.ts';
-import { type EventOutcome, isRequest } from '../activation/outcomes.ts';
+import { isRequest } from '../activation/outcomes.ts';
 import { decodeRecord, encodeRecord, type KeyedRecord, recordLimitOf } from '../record.ts';
 import { decodeValue } from '../state/values.ts';
 import type { DrainableActor } from './draining.ts';

@@ -4,11 +4,12 @@ import { z } from 'zod';
 import { decodeCborExactly } from '../../../bus/codec.ts';
 import type { CommitWaiter, Placement } from '../../../storage/actorStorage.ts';
 import { encodePlain } from '../../../storage/cborWriter.ts';
+import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import { MachineStartError } from '../../core/errors.ts';
-import type { EventResult } from '../activation/actorRecord.ts';
+import type { EventResult } from '../../core/keyedActors.ts';
 import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
-import { decodeOutcomes, type EncodedOutcomes, type EventOutcome, encodeOutcomes } from '../activation/outcomes.ts';
+import { decodeOutcomes, type EncodedOutcomes, encodeOutcomes } from '../activation/outcomes.ts';
 import { RecordTooLargeError, recordBytesMax, UnreadableRecordError } from '../record.ts';
 import type { Forwarder, Queueing } from './forwarder.ts';
 

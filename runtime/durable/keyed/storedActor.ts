@@ -1,15 +1,15 @@
 /** Reads the state of a keyed actor from its record, without running its machine. */
-import { createActor, getStateNodes } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import { CborItem, toByteString } from '../../../storage/cborItem.ts';
 import { checksumBytes, decodeEntry } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/define.ts';
+import type { PersistedState } from '../../core/persistedState.ts';
 import { type MachineView, type VisibleState, viewOfStored } from '../../core/view.ts';
+import { createActor, getStateNodes } from '../../core/xstate.ts';
 import { decodeRecord, type KeyedRecord } from '../record.ts';
 import { validateAndMigrate } from '../state/durable.ts';
 import { Restoration, rootSnapshotOf } from '../state/restoration.ts';
-import type { PersistedState } from '../state/restore.ts';
 import { decodeState, decodeValue } from '../state/values.ts';
 
 export interface StoredActor extends VisibleState {

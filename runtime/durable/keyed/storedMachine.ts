@@ -6,12 +6,12 @@ import type { AnyEventObject } from 'xstate';
 import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/define.ts';
+import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
 import type { Clock } from '../../world/world.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import { triedByKey } from '../record.ts';
 import { dueScheduledEvent, nextScheduledMs, skipScheduledEvent, type Times } from '../schedules.ts';
 import type { StagingStore } from '../state/durable.ts';
-import type { InvokedWork, PersistedState } from '../state/restore.ts';
 import { collectTimers, mapTimers, runningTasksOf, withTasksMarkedFailed } from '../state/storedTree.ts';
 import { decodeState, decodeValue, encodeState } from '../state/values.ts';
 

@@ -11,7 +11,9 @@ import { createMemoryStore } from '../../../storage/memory/store.ts';
 import type { SingletonRecord } from '../../../storage/shared/singletonRecord.ts';
 import type { InboxEvent, SingletonClaim, SingletonStore } from '../../../storage/shared/singletonStore.ts';
 import { deadline, deferred } from '../../clock/timing.ts';
+import type { DeadLetterSource, EventOutcome } from '../../core/deadLetterQueue.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
+import type { PersistedState } from '../../core/persistedState.ts';
 import type { EventOrigin, StoredEvent } from '../../core/recipient.ts';
 import { type MachineView, viewOfStored } from '../../core/view.ts';
 import type { ExitReason } from '../../supervisor/model.ts';
@@ -19,14 +21,12 @@ import type { ProgramContext, Unit, UnitView } from '../../supervisor/tree.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { originsSuffix } from '../activation/actorRecord.ts';
-import { type DeadLetterSource, DeadLetterStore } from '../activation/deadLetters.ts';
+import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { EmittedCursor, emittedSuffix, missedReason } from '../activation/emittedEvents.ts';
-import type { EventOutcome } from '../activation/outcomes.ts';
 import { HangWatchdog } from '../keyed/hangWatch.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
 import { type KeyedRecord, RecordTooLargeError, recordLimitOf } from '../record.ts';
 import { readFinalView } from '../state/finished.ts';
-import type { PersistedState } from '../state/restore.ts';
 import { valueToBytes } from '../state/valueBytes.ts';
 import { decodeState, decodeValue } from '../state/values.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
@@ -258,7 +258,7 @@ export class SharedSingleton implements Unit {
     this.#settings.hooks.exited(reason);
   }
 
-  /** Takes the events that waited in the supervisor's mailbox during a restart. */
+  /** Takes the events that an earlier incarnation has returned to the supervisor's mailbox. */
   deliver(event: AnyEventObject): void {
     void this.entrust(event);
   }
