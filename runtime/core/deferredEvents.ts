@@ -11,11 +11,15 @@ import type { AnyDefinition } from './define.ts';
 
 /** Maximum number of deferred events per actor. */
 const deferredEventsMax = 1_024;
+/** As for other poison messages, the first attempt is not marked, so this quarantines an event after three crashes. */
+const markedAttemptsMax = 2;
 
 interface DeferredEvent {
   readonly event: AnyEventObject;
   /** It is undefined if the event exists only in memory. */
   readonly stored: StoreValue | undefined;
+  /** How often earlier incarnations have marked it as begun. It is undefined if this incarnation deferred it. */
+  readonly attempts?: number;
 }
 
 export class DeferredEvents {
@@ -49,7 +53,7 @@ export class DeferredEvents {
     this.#definition = definition;
     this.#durable = durable;
     this.#isTransactional = isTransactional;
-    this.#entries = stored.map((one) => ({ event: decodeEvent(one), stored: one }));
+    this.#entries = stored.map(decodeEntry);
   }
 
   get size(): number {
@@ -72,7 +76,7 @@ export class DeferredEvents {
     if (stored !== undefined && this.#isTransactional) return false;
     if (this.#durable !== undefined)
       warnOnce(
-        'EVENT_NOT_STORED',
+        'ISOCHRON_EVENT_NOT_STORED',
         `${this.#definition.name}: the deferred event '${event.type}'`,
         'is too large or is not plain data, so it is lost if the process exits',
       );
@@ -85,6 +89,7 @@ export class DeferredEvents {
     while (this.replaying === undefined) {
       const next = this.#entries.find(({ event }) => handles(event.type));
       if (next === undefined) return;
+      this.#markAttempt(next);
       this.#entries = this.#entries.filter((entry) => entry !== next);
       this.#durable?.stageDeferred(storedOf(this.#entries));
       // Without a transaction, the event is removed first, so that its actions run at most once.
@@ -94,6 +99,22 @@ export class DeferredEvents {
       this.replaying = undefined;
       this.#durable?.flushDeferred();
     }
+  }
+
+  /** A restored event may be what ended the thread or process of the previous incarnation. */
+  #markAttempt(entry: DeferredEvent): void {
+    if (!this.#isTransactional || entry.attempts === undefined) return;
+    const marked = { ...entry, stored: encodeState({ event: entry.event, attempts: entry.attempts + 1 }) };
+    this.#durable?.saveDeferred(storedOf(this.#entries.map((one) => (one === entry ? marked : one))));
+  }
+
+  /** Removes and returns the events whose handlers have repeatedly ended their thread or process. */
+  takePoisonMessages(): readonly AnyEventObject[] {
+    const poison = this.#entries.filter(({ attempts = 0 }) => attempts >= markedAttemptsMax);
+    if (poison.length === 0) return [];
+    this.#entries = this.#entries.filter((entry) => !poison.includes(entry));
+    this.#durable?.saveDeferred(storedOf(this.#entries));
+    return poison.map(({ event }) => event);
   }
 
   /**
@@ -113,5 +134,7 @@ const storedOf = (entries: readonly DeferredEvent[]): readonly StoreValue[] =>
   entries.map(({ stored }) => stored).filter((stored) => stored !== undefined);
 
 /** Decoding changes its argument, which will be stored again. */
-const decodeEvent = (stored: StoreValue): AnyEventObject =>
-  (decodeState(structuredClone(stored)) as { readonly event: AnyEventObject }).event;
+const decodeEntry = (stored: StoreValue): DeferredEvent => {
+  const { event, attempts = 0 } = decodeState(structuredClone(stored)) as unknown as DeferredEvent;
+  return { event, stored, attempts };
+};

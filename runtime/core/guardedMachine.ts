@@ -83,6 +83,6 @@ const checkedDelay =
     if (Number.isFinite(delayMs)) return delayMs;
     const problem =
       typeof delayMs === 'number' ? `is ${delayMs}` : `has the type ${typeof delayMs}, so its event is sent at once`;
-    warnOnce('INVALID_DELAY', `${id}: ${what}`, `${problem}; it must be a finite number of milliseconds`);
+    warnOnce('ISOCHRON_INVALID_DELAY', `${id}: ${what}`, `${problem}; it must be a finite number of milliseconds`);
     return delayMs;
   };

@@ -15,6 +15,7 @@ import { redactedErrorText } from '../observability/log/redact.ts';
 import type { EventPreview } from '../observability/preview.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import type { Unit, UnitHooks, UnitView } from '../supervisor/tree.ts';
+import type { DeadReason } from '../system/deadLetters.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Clock } from '../world/world.ts';
 import { ActorStatus } from './actorStatus.ts';
@@ -120,6 +121,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   }
 
   start(): void {
+    for (const event of this.#deferred?.takePoisonMessages() ?? []) this.#reportDeadLetter(event, 'deadly');
     this.#startMachine();
     // Each iteration drops or postpones one task, so the loop terminates.
     while (this.#phase === 'amended') this.#restartMachine(() => this.#saver?.first(this.persist()));
@@ -227,11 +229,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   }
 
   /** Reports a dead letter to the supervisor. Without a supervisor, dead letters are only counted. */
-  #reportDeadLetter(
-    event: AnyEventObject,
-    reason: 'stopped' | 'invalid' | 'crashed' | 'overflow',
-    cause?: string,
-  ): false {
+  #reportDeadLetter(event: AnyEventObject, reason: DeadReason, cause?: string): false {
     if (this.#hooks.undelivered !== undefined) this.#hooks.undelivered(event, reason, cause);
     else this.#environment.world.metrics.count('dead_letters_total', { actor: this.definition.name, reason });
     return false;

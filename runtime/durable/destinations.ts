@@ -2,24 +2,28 @@
 import type { AnyEventObject } from 'xstate';
 import type { DeadLetterSource } from '../core/deadLetterQueue.ts';
 import type { AnyDefinition } from '../core/define.ts';
+import { UnitStateError } from '../core/errors.ts';
 import type { KeyedActorTarget } from '../core/keyedActors.ts';
 import { defaultMailbox, type Sent } from '../core/mailbox.ts';
 import type { StoredEvent } from '../core/recipient.ts';
+import type { RequestError } from '../core/replies.ts';
 import type { MachineView } from '../core/view.ts';
 import { ChildDestination, type Destination, type DurableExtension } from '../supervisor/destination.ts';
 import type { Observer } from '../world/runtimeWorld.ts';
 import type { World } from '../world/world.ts';
+import { decodeView } from './keyed/remoteViews.ts';
 import { hasBroker } from './openStorage.ts';
 import { idPartOf, resolveIdPart } from './record.ts';
+import { decodeCallReply } from './requests.ts';
 import { readFinalView } from './state/finished.ts';
 
 export const createDurableExtension = (world: World): DurableExtension => ({
   idPartOf,
-  keyedDestination: ({ current }, idPart) => {
+  keyedDestination: ({ id, current }, idPart) => {
     const actors = current?.unit?.byKey;
     if (actors === undefined) return undefined;
     const { token, key } = resolveIdPart(actors.definition.name, idPart);
-    return new KeyedDestination({ actors, token, key });
+    return new KeyedDestination(`${id}/${idPart}`, { actors, token, key });
   },
   singletonDestination: (child) => (hasBroker(world) ? new InboxDestination(child) : new ChildDestination(child)),
   finalViewOf: (id, definition) => readFinalView(world.store, id, definition),
@@ -27,8 +31,10 @@ export const createDurableExtension = (world: World): DurableExtension => ({
 
 class KeyedDestination implements Destination {
   readonly keyed: KeyedActorTarget;
+  readonly #id: string;
 
-  constructor(keyed: KeyedActorTarget) {
+  constructor(id: string, keyed: KeyedActorTarget) {
+    this.#id = id;
     this.keyed = keyed;
   }
 
@@ -43,6 +49,19 @@ class KeyedDestination implements Destination {
   send(event: AnyEventObject): Sent {
     const { actors, token, key } = this.keyed;
     return actors.send(token, key, event);
+  }
+
+  async sendAndRead(event: AnyEventObject): Promise<MachineView | undefined> {
+    const { actors, token, key } = this.keyed;
+    const result = await actors.call(token, key, event);
+    const { outcome, view, isViewLost } = result;
+    if (outcome !== true) {
+      const why = (decodeCallReply(result) as RequestError | undefined)?.code ?? outcome;
+      throw new UnitStateError(this.#id, `did not take the event${why ? `: ${why}` : ''}`);
+    }
+    if (isViewLost === true)
+      throw new UnitStateError(this.#id, 'handled the event, but the resulting state was lost in a failover');
+    return view === undefined ? undefined : decodeView(view);
   }
 
   sendFromOutbox(events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]> {

@@ -199,7 +199,12 @@ export class IsolatedUnit implements Unit {
     this.#observer = world.observerOf(id);
     this.#processes = new HostProcesses((pid) => world.log.warn('process_reaped', { unit: id, pid }));
     const order = buildGuestSpec(definition, module, options);
-    const linkOptions = { id, clock: world.clock, heap, hungAfterMs: Number(hungAfterMs) };
+    const linkOptions = {
+      id,
+      clock: world.clock,
+      heap: Math.floor(Number(heap)) || undefined,
+      hungAfterMs: Number(hungAfterMs),
+    };
     this.#link = new (isolation === 'thread' ? ThreadLink : ProcessLink)(linkOptions, this.#linkHooks());
     this.#host = new HostWorld(id, world, (message) => this.#send(message));
     try {

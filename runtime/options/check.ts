@@ -56,15 +56,15 @@ const faultsIn = (owner: string, options: object, rules: OptionRules, prefix: st
     if (rule.fields !== undefined && typeof value === 'object' && value !== null)
       faults.push(...faultsIn(owner, value, rule.fields, `${path}.`));
     if (rule.isValid(value)) continue;
-    if (rule.isTolerated?.(value)) warnOnce('INVALID_OPTION', `${owner}: ${path}`, rule.expected);
+    if (rule.isTolerated?.(value)) warnOnce('ISOCHRON_INVALID_OPTION', `${owner}: ${path}`, rule.expected);
     else faults.push({ path, message: rule.expected });
   }
-  if (typeof options !== 'object') warnOnce('INVALID_OPTION', `${owner}: the options`, 'must be an object');
+  if (typeof options !== 'object') warnOnce('ISOCHRON_INVALID_OPTION', `${owner}: the options`, 'must be an object');
   else
     for (const name of Object.keys(options))
       if (!Object.hasOwn(rules, name))
         warnOnce(
-          'UNKNOWN_OPTION',
+          'ISOCHRON_UNKNOWN_OPTION',
           `${owner}: ${prefix}${name}`,
           `is not an option and is ignored; the nearest option is ${prefix}${nearestName(name, rules)}`,
         );

@@ -16,9 +16,9 @@ export const alsoCalled = (base: OptionRule, ...synonyms: readonly string[]): Op
 export const numberWhere = (expected: string, holds: (value: number) => boolean): OptionRule =>
   rule(expected, (value) => typeof value === 'number' && holds(value));
 
-/** Tolerates a valid number that is given as text, as it comes from an environment variable. */
+/** Tolerates a valid number that is given as text, as it comes from an environment variable, and `null` for 0. */
 export const orNumericText = (base: OptionRule): OptionRule =>
-  lenient(base, (value) => typeof value === 'string' && base.isValid(Number(value)));
+  lenient(base, (value) => (typeof value === 'string' || value === null) && base.isValid(Number(value)));
 
 export const integerFrom = (min: number): OptionRule =>
   numberWhere(`must be a whole number, ${min} or more`, (value) => Number.isSafeInteger(value) && value >= min);

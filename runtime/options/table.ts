@@ -96,7 +96,7 @@ const child = {
   isolation,
   promoteAfter: count,
   mailbox,
-  heapMb: lenient(count, (value) => value === null || Number(value) >= 1),
+  heapMb: lenient(count, (value) => value === null || Number.isNaN(value) || Number(value) >= 1),
   hungAfterMs,
 };
 

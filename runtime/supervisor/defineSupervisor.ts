@@ -203,6 +203,8 @@ const validateChildKind = (child: ChildDefinition, path: string): DefinitionFaul
         ),
       ];
     case 'program':
+      if (promoteAfter !== undefined)
+        return [{ path: `${path}.promoteAfter`, message: 'is only for children created with actor()' }];
       return faultUnless(
         !isIsolated,
         `${path}.isolation`,

@@ -22,6 +22,12 @@ export interface Destination {
   /** The target for requests, which only keyed actors accept. */
   readonly keyed?: KeyedActorTarget;
   send(event: AnyEventObject): Sent;
+  /**
+   * Sends an event and resolves with the state that it produced, if that is known. It exists where observers see only stored
+   * states, and not their events.
+   * @throws UnitStateError if the event was not handled
+   */
+  sendAndRead?(event: AnyEventObject): Promise<MachineView | undefined>;
   /** See `ActorRouter.bring`. */
   sendFromOutbox(events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]>;
   /** Returns the current state, and activates a keyed actor for that. @throws UnitStateError if there is no machine */
@@ -83,7 +89,7 @@ export class ChildDestination implements Destination {
     const { child } = this;
     if (child.hasKeys)
       warnOnce(
-        'MISSING_KEY',
+        'ISOCHRON_MISSING_KEY',
         child.id,
         "has keyed actors, but an event was sent without a key and is a dead letter. Pass the key, as in actor(order, 'A 7')",
       );

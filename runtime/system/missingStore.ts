@@ -13,7 +13,7 @@ export const warnIfStoreMissing = (child: ChildDefinition, { store, nats, world 
   const durable = leavesOf(child).find(needsStore);
   if (durable === undefined) return;
   warnOnce(
-    'NO_STORE',
+    'ISOCHRON_NO_STORE',
     durable.definition.name,
     "is durable, but createSystem has no `store`, so its state is lost when the process exits. Pass the path of a SQLite file, or store: ':memory:' if that is intended",
   );

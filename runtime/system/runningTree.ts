@@ -96,14 +96,18 @@ export class RunningTree {
     return own === undefined ? this.idOf(definition) : this.directory.idOfOwn(definition, own);
   }
 
+  resolve(id: string): Destination | undefined {
+    return this.directory.resolve(id);
+  }
+
   /** Resolves an id to a keyed actor. */
   byKey(id: string): KeyedActorTarget | undefined {
-    return this.directory.resolve(id)?.keyed;
+    return this.resolve(id)?.keyed;
   }
 
   /** @throws the errors of `child` */
   destination(id: string): Destination {
-    return this.directory.resolve(id) ?? this.child(id).destination;
+    return this.resolve(id) ?? this.child(id).destination;
   }
 
   /**

@@ -90,7 +90,7 @@ interface Task<R> {
 
 export interface HandleOptions<R, T> {
   /** Computes the reply from the outcomes, before any later event can change the state. */
-  readonly reply: (outcomes: readonly EventOutcome[], runner: R | undefined) => T;
+  readonly reply: (outcomes: readonly EventOutcome[], runner: R | undefined, error?: RecordTooLargeError) => T;
   readonly waiter?: ((reply: T) => CommitWaiter) | undefined;
 }
 
@@ -163,7 +163,7 @@ export class Activation<R extends Runner> {
       );
     } catch (error) {
       if (!(error instanceof RecordTooLargeError) || batch.isDivisible === true) throw error;
-      return reply(await this.#rejectOversized(batch, error), undefined);
+      return reply(await this.#rejectOversized(batch, error), undefined, error);
     }
   }
 

@@ -22,7 +22,7 @@ import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { MachineView } from '../../core/view.ts';
 import type { TakenTransition } from '../../core/xstatePrivate.ts';
-import { withoutSecrets } from '../../observability/log/redact.ts';
+import { redactedErrorText, withoutSecrets } from '../../observability/log/redact.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import type { Clock, Random } from '../../world/world.ts';
 import { valueFromBytes } from '../state/valueBytes.ts';
@@ -130,14 +130,13 @@ export class ActorHistory {
 
   /** Adds the transitions of a dispatch that succeeded. */
   recordSuccess(): void {
-    for (const [event, view, taken] of this.#uncommitted.splice(0))
-      this.#add({ ...this.#sanitized(event), taken }, view);
+    for (const [event, view, taken] of this.#uncommitted.splice(0)) this.#add({ ...this.#eventOf(event), taken }, view);
   }
 
   /** Discards the transitions of a dispatch that failed, and records its event and error. */
   recordFailure(event?: AnyEventObject, error?: string): void {
     this.#uncommitted = [];
-    if (event !== undefined) this.#add({ ...this.#sanitized(event), taken: [], error });
+    if (event !== undefined) this.#add({ ...this.#eventOf(event), taken: [], error });
   }
 
   /**
@@ -173,10 +172,19 @@ export class ActorHistory {
     void this.#options.segments.removeAll(this.#token).catch(() => undefined);
   }
 
-  #sanitized(event: AnyEventObject): Pick<Step, 'event' | 'exactEvent'> {
-    const { sanitize = noSanitize } = this.#options;
-    const { plain, exact, isCut } = copyFields(sanitize(event, 'event') as Fields, eventBytesMax);
+  #eventOf(event: AnyEventObject): Pick<Step, 'event' | 'exactEvent'> {
+    const { plain, exact, isCut } = copyFields(this.#sanitize(event, 'event'), eventBytesMax);
     return { event: { ...plain, type: event.type, ...(isCut && { cut: true }) }, exactEvent: exact };
+  }
+
+  /** The event has already taken effect, so a `sanitize` that fails must not fail it. The step shows the error instead. */
+  #sanitize(value: Fields, kind: 'event' | 'context'): Fields {
+    const { sanitize = noSanitize } = this.#options;
+    try {
+      return (sanitize(value, kind) ?? {}) as Fields;
+    } catch (error) {
+      return { sanitizeError: redactedErrorText(error) };
+    }
   }
 
   #add(step: Omit<Step, 'number' | 'atMs'>, view?: MachineView): void {
@@ -194,12 +202,12 @@ export class ActorHistory {
   }
 
   #stateOf({ context, status, tags, value }: MachineView): Partial<Step> {
-    const { definition, sanitize = noSanitize } = this.#options;
+    const { definition } = this.#options;
     const { except = [] } = definition.durable ?? {};
     const now = (context ?? {}) as Fields;
     const before = this.#lastContext;
     this.#lastContext = now;
-    const shown = sanitize(now, 'context') as Fields;
+    const shown = this.#sanitize(now, 'context');
     const changed = Object.keys(shown).filter(
       (field) =>
         !except.includes(field) &&

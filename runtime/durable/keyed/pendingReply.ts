@@ -73,7 +73,7 @@ const isBusinessError = (error: unknown): boolean =>
 const encodeReply = (value: unknown): Uint8Array => valueToBytes(value, 'reply', repliesBytesMax);
 
 /** The text of other errors is meant for operators, who find it in the dead letter. */
-const encodeError = (error: unknown): Uint8Array | undefined => {
+export const encodeError = (error: unknown): Uint8Array | undefined => {
   if (!(error instanceof IsochronError)) return undefined;
   const { code, status, details } = error;
   const summary: RequestError = { code, status, message: errorText(error).slice(0, messageLengthMax) };

@@ -7,7 +7,7 @@
  * `PersistedState` (restore.ts), encoded as values.ts describes. Earlier releases wrote only its fields `value`,
  * `context`, `history`, `delayed` and `invoked`. `actor.<id>.v<version>` holds the state of a later version after a
  * rollback, and `actor.<id>.rejected` holds the last state that was set aside. `actor.<id>.deferred` lists the deferred
- * events, each as `{event}` and encoded like a state.
+ * events, each as `{event, attempts}` and encoded like a state.
  */
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import { StoreError } from '../../../storage/errors.ts';

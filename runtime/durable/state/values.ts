@@ -22,7 +22,7 @@ type Fields = Record<string, unknown>;
 type Path = readonly (string | number)[];
 
 const typeField = '$isochron';
-const undefinedField = '$undefined';
+export const undefinedField = '$undefined';
 /** The store's own limit is slightly higher. The limit also ends cycles. */
 const depthMax = 28;
 /** A context or an output is a field of its state, and that level does not count towards the limit. */
@@ -271,9 +271,9 @@ export const isStorable = (value: unknown, depth = 0): boolean => {
   try {
     new Encoder([]).encode(value, depth);
     return true;
-  } catch (error) {
-    if (error instanceof UnstorableError) return false;
-    throw error;
+  } catch {
+    // Any other error comes from a getter, which makes the value unstorable too.
+    return false;
   }
 };
 
