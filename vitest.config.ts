@@ -12,7 +12,6 @@ import { BriefReporter } from './test/support/runner/reporter.ts';
 import { slowTag, tierOptions } from './test/support/runner/tiers.ts';
 
 const root = import.meta.dirname;
-const tags = [slowTag, ...prerequisiteTags()];
 
 const unitTimeoutMs = 30_000;
 /** The longest integration tests take half a minute, and must still pass on a machine ten times slower. */
@@ -44,7 +43,9 @@ class LongestFirst extends BaseSequencer {
   }
 }
 
-export default defineConfig(({ mode }) => {
+export default defineConfig(async ({ mode }) => {
+  // `npm test` obtains its server here, so that the reporter knows why a download failed.
+  const tags = [slowTag, ...(await prerequisiteTags({ mayDownloadServer: mode === 'quick' }))];
   const tier = tierOptions(mode, root);
   const project = (name: string, include: string, timeoutMs: number, options: object) => ({
     plugins: builtModes.includes(mode) ? [productFromBuild()] : [],

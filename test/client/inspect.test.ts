@@ -207,12 +207,20 @@ describe('an inspected application', () => {
         throw new Error('no meter');
       },
     };
-    const context: Record<string, unknown> = { meter, password: 'x', rows: Array.from({ length: 100_000 }, Math.sqrt) };
+    const context: Record<string, unknown> = {
+      meter,
+      card: '4111',
+      password: 'x',
+      rows: Array.from({ length: 100_000 }, Math.sqrt),
+    };
     context.self = context;
-    const sanitize = (value: unknown) => ({ ...(value as object), password: '***' });
+    const sanitize = (value: unknown) => ({ ...(value as object), card: '***' });
     createActor(createMachine({ id: 'heavy', context }), { inspect: createInspect({ url, sanitize }) }).start();
     const { snapshot } = await page.find(({ name }) => name === 'heavy');
-    expect(snapshot).toMatchObject({ cut: true, context: { meter: { volts: '(unreadable)' }, password: '***' } });
+    expect(snapshot).toMatchObject({
+      cut: true,
+      context: { meter: { volts: '(unreadable)' }, card: '***', password: '[redacted]' },
+    });
     expect(JSON.stringify(snapshot).length).toBeLessThan(200_000);
   });
 

@@ -7,6 +7,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { lastingCli } from '../support/cli.ts';
 import { requireNatsServer } from '../support/servers/natsServer.ts';
+import { until } from '../support/until.ts';
 import { openBrowser } from '../support/web/browser.ts';
 import { browserTimeoutMs, expectAccessible, visit } from '../support/web/visitor.ts';
 
@@ -142,11 +143,20 @@ it('kills the leader after confirmation, and shows the new leader and a dismissi
   await page.close();
 });
 
+const pidOf = async (server: string): Promise<number | null | undefined> => {
+  const { units } = JSON.parse((await cli.call('ps', '--json')).stdout);
+  return units.find(({ id }: { id: string }) => id === server)?.pid;
+};
+
 it('keeps updating after all NATS servers were restarted', async () => {
   const page = await open(viewer);
   await headOf(page);
   for (const server of ['nats-server', 'nats-server-2']) {
+    const oldPid = await until(`${server} to be listed`, () => pidOf(server));
     expect(await cli.call('restart', server)).toMatchObject({ code: 0 });
+    // The command returns before the restart, during which the next one could not reach its target.
+    await expect.poll(() => pidOf(server)).toSatisfy((pid) => typeof pid === 'number' && pid !== oldPid);
+    await expect.poll(() => cli.call('epoch', '--check')).toMatchObject({ code: 0 });
   }
   const head = await headOf(page);
   expect(await cli.call('send', `${head}/election`, 'operator.stepDown')).toMatchObject({ code: 0 });

@@ -189,7 +189,7 @@ describe('a radio that provides IQ samples', () => {
     expect(await statusOf(cluster)).toMatchObject({ reason: null, peers: [{ node: 'device-1', frames: 6 }] });
     radio.pattern = 0.1;
     await cluster.clock.advance(2 * epochMs);
-    expect((await statusOf(cluster)).reason).toMatch(/heard nobody|no frames in 3 windows/);
+    expect((await statusOf(cluster)).reason).toMatch(/no frames received from any node|no frames in 3 windows/);
     radio.pattern = undefined;
     await cluster.clock.advance(2 * epochMs);
   });

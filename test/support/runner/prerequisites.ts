@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestTagDefinition } from 'vitest/config';
+import { ensureNatsServer } from '../../../cluster/install/ensureNatsServer.ts';
 import { findNatsServer, hasApt } from '../../../cluster/install/findNatsServer.ts';
 import { noHosts } from '../cluster/hosts.ts';
 import { capturePath } from '../hardware/realCaptures.ts';
@@ -32,9 +33,11 @@ const needsFile =
   () =>
     existsSync(path) ? undefined : reason;
 
-const needsNatsServer: Probe = () => {
+const whyNoNatsServer = async (mayDownload: boolean): Promise<string | undefined> => {
+  const announce = (message: string): void => void process.stderr.write(`${message}\n`);
   try {
-    findNatsServer();
+    if (mayDownload) await ensureNatsServer({ env: process.env, announce });
+    else findNatsServer();
     return undefined;
   } catch (error) {
     return (error as Error).message;
@@ -42,7 +45,6 @@ const needsNatsServer: Probe = () => {
 };
 
 const probes: Readonly<Record<string, Probe>> = {
-  nats: needsNatsServer,
   captures: needsFile(
     capturePath('nexmon_bcm43455c0_80mhz.pcap'),
     'the third-party radio captures are not part of the repository; set ISOCHRON_VECTORS to their folder',
@@ -64,9 +66,11 @@ const probes: Readonly<Record<string, Probe>> = {
   'network-namespaces': () => noHosts,
 };
 
+const tagFor = (name: string, reason: string | undefined): TestTagDefinition =>
+  reason === undefined ? { name } : { name, skip: true, description: reason };
+
 /** Returns one tag per prerequisite. The tag of a missing prerequisite skips its tests, and describes the reason. */
-export const prerequisiteTags = (): TestTagDefinition[] =>
-  Object.entries(probes).map(([name, probe]) => {
-    const reason = probe();
-    return reason === undefined ? { name } : { name, skip: true, description: reason };
-  });
+export const prerequisiteTags = async (options: { mayDownloadServer: boolean }): Promise<TestTagDefinition[]> => [
+  tagFor('nats', await whyNoNatsServer(options.mayDownloadServer)),
+  ...Object.entries(probes).map(([name, probe]) => tagFor(name, probe())),
+];

@@ -172,7 +172,7 @@ test('a failed start prints one line and leaves nothing behind, in the foregroun
 
   writeFileSync(join(dir, 'isochron.json'), '{"cluster": 1}');
   for (const more of [[], ['-d']]) {
-    const { code, stdout, stderr } = await cli.call('up', 'lab', ...more);
+    const { code, stdout, stderr } = await cli.run('up', 'lab', ...more);
     expect([code, stdout, stderr]).toEqual([2, '', expect.stringMatching(oneLine)]);
     expect(stderr).toContain('isochron.json');
   }

@@ -8,7 +8,6 @@ import { assign, setup } from 'xstate';
 import { createClock } from '../../../../runtime/clock/clock.ts';
 import { delay } from '../../../../runtime/clock/timing.ts';
 import { defineActor } from '../../../../runtime/core/define.ts';
-import type { PersistedState } from '../../../../runtime/core/persistedState.ts';
 import { task } from '../../../../runtime/core/placeholder.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
