@@ -153,7 +153,11 @@ class Scenario {
       this.#combination.kind === 'keyed'
         ? await this.#settle(this.#system.deadLettersOf(this.#subject.definition).list())
         : this.#system.deadLetters();
-    expect(letters).toMatchObject([{ event: { type: 'fail' }, reason: 'crashed' }]);
+    // An actor that will not restart cannot handle the event that it has deferred in memory.
+    const { definition, options } = this.#subject;
+    const dropsDeferred = this.#combination.kind === 'actor' && options.restart === 'temporary' && definition.defers;
+    const dropped = dropsDeferred ? [{ event: { type: 'later' }, reason: 'stopped' }] : [];
+    expect(letters).toMatchObject([{ event: { type: 'fail' }, reason: 'crashed' }, ...dropped]);
     if (this.#subject.options.restart !== 'temporary' && this.#hasTinyQueue) await this.#waitForRestart();
   }
 
