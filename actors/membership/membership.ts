@@ -40,9 +40,10 @@ import { fetchFrom, handleOffer, handlePush, type SnapshotReceiver } from './sna
 
 const membersCache = new WeakMap<object, Members>();
 
-/** @throws MembershipError if the snapshot does not list this node */
-const assertMember = ({ members, seq }: Snapshot, name: string): void => {
-  if (members.some((one) => one.name === name)) return;
+/** @throws MembershipError if the snapshot does not list this node with its current key */
+const assertMember = (world: NodeActorWorld, localSnapshot: SignedSnapshot): void => {
+  if (isListed(world, localSnapshot)) return;
+  const { seq } = localSnapshot.snapshot;
   throw new MembershipError('MEMBERSHIP_UNKNOWN_MEMBER', 'members', `snapshot ${seq} does not list this node`);
 };
 
@@ -58,9 +59,11 @@ export const membership = defineNodeActor({
 
   effects: (world) => ({
     verifySnapshot: async () => {
-      const { snapshot } = loadSnapshot(world);
-      assertMember(snapshot, world.identity.name);
+      const localSnapshot = loadSnapshot(world);
+      const { snapshot } = localSnapshot;
+      // A replaced machine often has outdated keys too, and must remain in the state `replaced`.
       assertNameNotTaken(world);
+      assertMember(world, localSnapshot);
       world.log.info('membership_confirmed', { seq: snapshot.seq, members: snapshot.members.length });
       return snapshot;
     },

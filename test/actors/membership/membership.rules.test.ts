@@ -5,6 +5,7 @@ import { loadSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import { membership } from '../../../actors/membership/membership.ts';
 import { memberNamed, withRevokedMember, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import { firstSnapshot, identityOf, material, nextMembership, TestNode } from '../../support/cluster/testNode.ts';
+import { verdictOf } from '../../support/verdict.ts';
 
 const { signal } = new AbortController();
 const removal = nextMembership(withRevokedMember(firstSnapshot, 'device-1'));
@@ -28,6 +29,9 @@ test.each([
   );
   await node.load(membership).request('operator', 'membership.push', { envelope });
   expect(node.events).toMatchObject([{ isMember }]);
+  const { effects } = node.restart().load(membership);
+  const verdict = await verdictOf(() => effects.verifySnapshot(undefined, signal));
+  expect(verdict).toBe(isMember ? 'accepted' : 'MEMBERSHIP_UNKNOWN_MEMBER');
 });
 
 test('a push must be based on the current snapshot', async () => {
