@@ -121,9 +121,12 @@ export const handleJoin = (host: Host, invitationKey: string, payload: unknown):
   for (const [share, { invitations, people }] of Object.entries(host.file.shares)) {
     const invitation = invitations.find((one) => one.key === invitationKey && one.untilMs > nowMs);
     if (invitation === undefined) continue;
-    const { isForAll = false, may, shareKey, usedBy } = invitation;
+    const { isForAll = false, shareKey, usedBy } = invitation;
     if (usedBy !== undefined && usedBy !== key) break;
     const region = assignMemberName(share, people, key, requestedName, isChosen);
+    // The caller does not prove that it owns `key`, so joining must never reduce a member's access.
+    const member = people[region];
+    const may = member?.may === 'write' && !member.isRemoved ? 'write' : invitation.may;
     const next = { ...invitation, ...(isForAll ? {} : { usedBy: key }) };
     updateShare(host, share, {
       people: { ...people, [region]: { key, may, sinceMs: nowMs } },

@@ -106,3 +106,18 @@ test.each([
     expect(await join('asia', { region: 'eu' })).toBe('REGION_TAKEN');
   },
 );
+
+test.each([
+  ['write', 'read', false, 'share-files'],
+  ['read', 'read', false, 'share-files-readers'],
+  ['read', 'write', false, 'share-files'],
+  ['write', 'read', true, 'share-files-readers'],
+])('a key that may %s and joins again to %s (removed meanwhile: %s) is in %s', async (before, may, isRemoved, name) => {
+  const { ask, invite, join, account } = startHost();
+  await invite({ may: before });
+  await join('eu');
+  if (isRemoved) await ask({ ask: 'remove', region: 'eu' });
+  await invite({ may, key: keyOf('second') });
+  expect(await join('eu', { invitation: 'second' })).toBe('accepted');
+  expect(account(name)?.users).toMatchObject([{ natsKey: keyOf('eu') }]);
+});
