@@ -21,9 +21,9 @@ interface Disk {
 }
 
 /** The actor forwards every event through its outbox. It then throws on `crash`, and its process dies on `poison`. */
-const createRunner = (record: ActorRecord, dispatched: string[]): Runner => ({
+const createRunner = (record: ActorRecord, dispatched: string[], dueMs: number | undefined): Runner => ({
   record,
-  dueMs: undefined,
+  dueMs,
   prepare: () => {},
   stop: () => {},
   kill: () => {},
@@ -41,7 +41,7 @@ const createRunner = (record: ActorRecord, dispatched: string[]): Runner => ({
   },
 });
 
-const activate = (disk: Disk, overrides: Partial<Ownership> = {}) => {
+const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: number) => {
   const { world, clock } = testWorld();
   const ownership = { clock, processId: 'first', hasDied: () => true, isHeld: true, followsCrash: false, ...overrides };
   const dispatched: string[] = [];
@@ -60,7 +60,7 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}) => {
     id: 'node/order/a',
     token: 'a',
     ownership,
-    load: () => createRunner(new ActorRecord(activation.recordOptions('a'), disk.record), dispatched),
+    load: () => createRunner(new ActorRecord(activation.recordOptions('a'), disk.record), dispatched, timerDueMs),
     write: async ({ record }, { dueMs }) => {
       await disk.ready;
       Object.assign(disk, { record, dueMs });
@@ -83,6 +83,18 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}) => {
 };
 
 describe('commits', () => {
+  test('an actor with a distant timer is due immediately until its outbox is delivered', async () => {
+    const disk: Disk = {};
+    const timerDueMs = Date.UTC(2100, 0);
+    const { send, receiver, clock } = activate(disk, {}, timerDueMs);
+    receiver.isUp = false;
+    await send('pay');
+    expect(disk.dueMs).toBe(0);
+    receiver.isUp = true;
+    await clock.advance(10_000);
+    expect(disk.dueMs).toBe(timerDueMs);
+  });
+
   test('the acknowledgement, the answer to a retry and the outbox all wait for the commit', async () => {
     const commit = deferred<void>();
     const { send, receiver, clock, activation } = activate({ ready: commit.promise });
