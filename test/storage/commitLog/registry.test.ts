@@ -1,8 +1,8 @@
 /** When a definition must not run on the commit log. */
 import { expect, test } from 'vitest';
-import { actorsBucket } from '../../../storage/shared/layout.ts';
 import { migrate } from '../../../storage/commitLog/migration.ts';
 import { commitLogDefinitions, LayoutRegistry } from '../../../storage/commitLog/registry.ts';
+import { actorsBucket } from '../../../storage/shared/layout.ts';
 import { selectLayout } from '../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 
@@ -31,13 +31,16 @@ test('a migration does not begin on a server that cannot fence the commit log', 
   expect(await settled(registry.state())).toBeUndefined();
 });
 
-test.each(['open', 'list', 'migrate'] as const)('this release refuses to %s the layout of a later one', async (action) => {
-  const { broker, clock, registry, settled } = await setUp();
-  await settled(registry.advance('future' as 'ready'));
-  const actions = {
-    open: () => registry.resolve(),
-    list: () => commitLogDefinitions(broker, 'local'),
-    migrate: () => migrate({ broker, address, clock }),
-  };
-  await expect(settled<unknown>(actions[action]())).rejects.toMatchObject(unavailable);
-});
+test.each(['open', 'list', 'migrate'] as const)(
+  'this release refuses to %s the layout of a later one',
+  async (action) => {
+    const { broker, clock, registry, settled } = await setUp();
+    await settled(registry.advance('future' as 'ready'));
+    const actions = {
+      open: () => registry.resolve(),
+      list: () => commitLogDefinitions(broker, 'local'),
+      migrate: () => migrate({ broker, address, clock }),
+    };
+    await expect(settled<unknown>(actions[action]())).rejects.toMatchObject(unavailable);
+  },
+);

@@ -10,7 +10,8 @@ import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const backupOf = (...keys: string[]) =>
   async function* (): AsyncGenerator<StoredItem> {
-    for (const key of keys) yield { kind: 'record', actor: 'order', name: key, data: encodeCbor({ key, senders: {}, entries: {} }) };
+    for (const key of keys)
+      yield { kind: 'record', actor: 'order', name: key, data: encodeCbor({ key, senders: {}, entries: {} }) };
   };
 
 test('nothing is restored if one of the actors exists, unless it may be replaced', async () => {
