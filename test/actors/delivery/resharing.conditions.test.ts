@@ -129,3 +129,9 @@ test('a holder contributes nothing to a validator that it does not trust', async
   const alice = holder('alice', { key: { ...keyOf('alice'), validators: [adminId] } });
   expect(await verdictOf(() => alice.contribute(share, () => true))).toBe('SERVER_UNTRUSTED');
 });
+
+test('no share is split for a holder who was removed during the resharing', async () => {
+  const { ask, contribute } = await startResharing();
+  await ask('delivery.remove', { client_id: 'carol' });
+  await expect(contribute('alice')).rejects.toThrow('carol was removed');
+});
