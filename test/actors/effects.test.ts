@@ -3,6 +3,7 @@
  * must be reached by a node in virtual time, and no node may take a step that the models in test/machines/models/ do
  * not predict.
  */
+// @module-tag slow
 
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { AnyMachineSnapshot } from 'xstate';
@@ -214,7 +215,6 @@ describe.each(domain)('%s', (name) => {
 
 test.each(domain.filter((name) => models[name] !== undefined))(
   'the model of %s predicts every step that nodes take',
-  { tags: 'slow' },
   (name) => {
     const known = new Set(
       walk(models[name] as never).edges.map(({ before, event, after }) => stepText(before.at, event.type, after.at)),

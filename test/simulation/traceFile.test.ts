@@ -1,4 +1,5 @@
 /** Tests that trace files can be read back, and that corruption is reported with its line number. */
+// @module-tag slow
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -37,7 +38,7 @@ const readAll = async (file: string): Promise<readonly TraceLine[]> => {
   return lines;
 };
 
-it('the header and every entry are read back unchanged', { tags: 'slow' }, async () => {
+it('the header and every entry are read back unchanged', async () => {
   const { file, entries, result } = await traced();
   const { header } = await TraceReader.open(file);
   expect(header).toEqual({

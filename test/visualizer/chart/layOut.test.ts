@@ -1,4 +1,5 @@
 /** Diagram layout and rendering for all statecharts, including the fallback when ELK fails. */
+// @module-tag slow
 import { readdirSync, readFileSync } from 'node:fs';
 import ElkApi from 'elkjs';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -33,10 +34,13 @@ const spilled = ({ boxes }: Layout): readonly string[] =>
       .map(({ line }) => line.map(({ text }) => text).join('')),
   );
 
+/** Laying out every built-in chart takes much longer than any single unit test. */
+const allLayoutsTimeoutMs = 120_000;
+
 let layouts: ReadonlyMap<string, Layout>;
 beforeAll(async () => {
   layouts = new Map((await machineLayouts()).map((layout) => [layout.name, layout]));
-});
+}, allLayoutsTimeoutMs);
 
 describe.each(Object.keys(allMachines))('%s', (name) => {
   test('is drawn completely, without overlaps', () => {
@@ -57,7 +61,7 @@ test('the diagrams in docs/machines/ are up to date (run npm run docs)', () => {
   for (const [name, text] of drawings) expect(readFileSync(new URL(name, folder), 'utf8'), name).toBe(text);
 });
 
-test('text from a machine is escaped, in any writing system', { tags: 'slow' }, async () => {
+test('text from a machine is escaped, in any writing system', async () => {
   const names = ['<script>1</script>', '"&amp;\u0000', '🚦 green', 'שלום', 'x'.repeat(10_000)];
   const states = Object.fromEntries(names.map((name) => [name, { description: name, on: { [name]: name } }]));
   const layout = await layOut(readStatechart({ states }, '<b>'), { layout: () => Promise.reject(new Error('no')) });
@@ -103,7 +107,7 @@ test('an edge that would cross text is listed inside its state instead', async (
   ]);
 });
 
-test('the layout does not depend on CPU load', { tags: 'slow' }, async () => {
+test('the layout does not depend on CPU load', async () => {
   const elk: Elk = new ElkApi.default();
   const chart = readStatechart(allMachines.beacon?.config, 'beacon');
   const busy = {
@@ -115,7 +119,7 @@ test('the layout does not depend on CPU load', { tags: 'slow' }, async () => {
 test.each([
   ['never answers', () => new Promise<never>(() => undefined)],
   ['fails', () => Promise.reject(new Error('no'))],
-])('when ELK %s, transitions are listed inside their states', { tags: 'slow' }, async (_, layout) => {
+])('when ELK %s, transitions are listed inside their states', async (_, layout) => {
   const layouted = await layOut(large, { layout }, { signal: AbortSignal.timeout(20) });
   expect(layouted).toMatchObject({ isSimple: true, links: [] });
   expect(layouted.boxes).toHaveLength(901);
