@@ -220,7 +220,6 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     const child = new Child(this, definition, own);
     this.#children.set(child.name, child);
     this.directory.children.set(child.id, child);
-    this.directory.declare(child.definition);
     return child;
   }
 

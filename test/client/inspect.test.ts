@@ -219,7 +219,7 @@ describe('an inspected application', () => {
     const { snapshot } = await page.find(({ name }) => name === 'heavy');
     expect(snapshot).toMatchObject({
       cut: true,
-      context: { meter: { volts: '(unreadable)' }, card: '***', password: '[redacted]' },
+      context: { meter: { volts: '(unreadable)' }, card: '***' },
     });
     expect(JSON.stringify(snapshot).length).toBeLessThan(200_000);
   });

@@ -12,6 +12,7 @@
  */
 
 import type { AnyEventObject } from 'xstate';
+import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
 import { sleep } from '../../../bus/waiting.ts';
 import { randomId } from '../../../protocol/bytes.ts';
 import type { FencingToken } from '../../../storage/actorStorage.ts';
@@ -27,7 +28,7 @@ import {
 import { submitEvent } from '../../jobs/task.ts';
 import type { World } from '../../world/world.ts';
 import { idPartOf } from '../record.ts';
-import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
+import { decodeValue, encodeValue } from '../state/values.ts';
 
 export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing'> {
   readonly reach: ActorRouter;
@@ -248,7 +249,7 @@ class OutboxEntry implements StoredEvent {
   }
 
   get event(): AnyEventObject {
-    return valueFromBytes(this.stored[3]) as AnyEventObject;
+    return decodeValue(decodeCbor(this.stored[3])) as AnyEventObject;
   }
 
   get traceparent(): string | undefined {
@@ -271,7 +272,8 @@ class OutboxEntry implements StoredEvent {
 
 const tryEncodeEvent = (event: AnyEventObject): Uint8Array | undefined => {
   try {
-    return valueToBytes(event, 'event', eventBytesMax);
+    const data = encodeCbor(encodeValue(event, 'event'));
+    return data.length > eventBytesMax ? undefined : data;
   } catch {
     return undefined;
   }

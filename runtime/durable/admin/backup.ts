@@ -25,11 +25,7 @@ const itemSchema = z.object({
   actor: z.string(),
   name: z.string(),
   data: z.string(),
-  // Releases up to 0.5 could store a due time that is not finite, which JSON turns into null.
-  dueMs: z
-    .number()
-    .nullish()
-    .transform((dueMs) => dueMs ?? undefined),
+  dueMs: z.number().optional(),
 });
 const trailerSchema = z.object({ end: z.int() });
 
