@@ -30,7 +30,13 @@ const serve = async (): Promise<string> => {
   onTestFinished(() => void upstream.close());
   const server = { servers: `nats://127.0.0.1:${(upstream.address() as AddressInfo).port}` };
   const clock = createVirtualClock({ startMs: 0 });
-  const { url, close } = await serveConsole({ clock, cluster: undefined, server, programs: createProgramHub({ clock }), port: 0 });
+  const { url, close } = await serveConsole({
+    clock,
+    cluster: undefined,
+    server,
+    programs: createProgramHub({ clock }),
+    port: 0,
+  });
   onTestFinished(close);
   return url;
 };
