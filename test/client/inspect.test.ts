@@ -210,7 +210,6 @@ describe('an inspected application', () => {
     const context: Record<string, unknown> = {
       meter,
       card: '4111',
-      password: 'x',
       rows: Array.from({ length: 100_000 }, Math.sqrt),
     };
     context.self = context;

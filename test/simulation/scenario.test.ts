@@ -1,4 +1,5 @@
 /** Tests that each built-in scenario runs, satisfies all invariants, and behaves as its description says. */
+// @module-tag slow
 import { describe, expect, it } from 'vitest';
 import { drawScenario } from '../../simulation/fuzz.ts';
 import { type RunResult, runScenario } from '../../simulation/run.ts';
@@ -20,7 +21,7 @@ const runOf = (name: string): Promise<RunResult> => {
 describe.each(namedScenarios.map(({ name }) => name))('the scenario %s', (name) => {
   const scenario = scenarioNamed(name, { durationMs: 5 * minuteMs });
 
-  it('satisfies all invariants', { tags: 'slow' }, async () => {
+  it('satisfies all invariants', async () => {
     expect((await runOf(name)).violations).toEqual([]);
   });
 
@@ -57,7 +58,7 @@ describe('the documented behaviour of the scenarios', () => {
     expect((await runOf(name)).elections).toBeGreaterThan(1);
   });
 
-  it('the validator with the highest rank leads first', { tags: 'slow' }, async () => {
+  it('the validator with the highest rank leads first', async () => {
     const heads: string[] = [];
     const onEntry = (entry: TraceEntry): void => {
       if (entry.type === 'head' && entry.value?.self) heads.push(entry.node);
@@ -92,7 +93,7 @@ it('an empty scenario gets the defaults', () => {
   expect(parseScenario({})).toMatchObject({ validators: 2, devices: 1, durationMs: 6 * minuteMs, faults: [] });
 });
 
-it('a scenario produces the same run after a round trip through JSON', { tags: 'slow' }, async () => {
+it('a scenario produces the same run after a round trip through JSON', async () => {
   const drawn = drawScenario(7, { faults: ['partition', 'slowLink'], durationMs: minuteMs, validators: 2 });
   const read = parseScenario(JSON.parse(JSON.stringify(drawn)));
   expect((await runScenario(read)).traceHash).toBe((await runScenario(drawn)).traceHash);
@@ -103,7 +104,6 @@ const firstSeed = Number(process.env.ISOCHRON_SEED ?? 1);
 // `npm run test:long` runs thousands more seeds, and `isochron sim` runs any number.
 it.each([0, 1, 2].map((i) => firstSeed + i))(
   'six virtual minutes of random faults violate no invariant: seed %i',
-  { tags: 'slow' },
   async (seed) => {
     expect((await runScenario(drawScenario(seed))).violations).toEqual([]);
   },

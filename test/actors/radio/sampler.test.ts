@@ -1,4 +1,5 @@
 /** The sampler on simulated nodes, with every radio fault injected at the device interface (docs/hardware.md). */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { featuresFact } from '../../../actors/facts.ts';
 import { defineSampler } from '../../../actors/radio/sampler.ts';
@@ -28,7 +29,7 @@ const statusOf = (cluster: SimulatedCluster) => ask<HardwareStatus>(cluster, 'ha
 
 // ── Simulated radios ────────────────────────────────────────────────────────
 
-test('both ends of a link measure the same channel in the same window', { tags: 'slow' }, async () => {
+test('both ends of a link measure the same channel in the same window', async () => {
   const cluster = await running({ radio: () => 'sim:?seed=5&snr=40' }, settledMs);
   const device = cluster.facts('device-1').get(featuresFact)?.[macOf(cluster, 'validator-2')];
   const validator = cluster.facts('validator-2').get(featuresFact)?.[macOf(cluster, 'device-1')];
@@ -42,9 +43,7 @@ test('both ends of a link measure the same channel in the same window', { tags: 
   expect(Math.max(...apart)).toBeLessThan(0.2);
 });
 
-test('a node without a configured radio has no sampler and does not serve the hardware methods', {
-  tags: 'slow',
-}, async () => {
+test('a node without a configured radio has no sampler and does not serve the hardware methods', async () => {
   const cluster = await running({}, settledMs);
   expect(cluster.system('validator-2').has('validator-2/sampler')).toBe(false);
   const refusal = cluster.ask('validator-2', 'hardware.status').catch((error: { code: string }) => error.code);
@@ -101,24 +100,20 @@ describe('a radio that', () => {
       /receive chain 1 is 30 dB weaker than the strongest/,
     ],
     ['has lost a receive chain', 'oneAntennaLess', 'antennaLost', /found 1 receive chains, expected 2/],
-  ])(
-    '%s is reported with the reason, and measures again once it is repaired',
-    { tags: 'slow' },
-    async (_, fault, trouble, reason) => {
-      const { cluster, radio } = await shared();
-      const before = faultCount(cluster, trouble);
-      expect(await statusOf(cluster)).toMatchObject({ trouble: null, reason: null, source: 'test:', snrDb: 20 });
-      radio.fault = fault;
-      await cluster.clock.advance(2 * epochMs);
-      const status = await statusOf(cluster);
-      radio.fault = 'none';
-      expect(status.reason).toMatch(reason);
-      expect(faultCount(cluster, trouble)).toBeGreaterThan(before);
-      await cluster.clock.advance(3 * epochMs);
-      expect(await statusOf(cluster)).toMatchObject({ trouble: null, reason: null });
-      expect(restartsOf(cluster)).toBe(0);
-    },
-  );
+  ])('%s is reported with the reason, and measures again once it is repaired', async (_, fault, trouble, reason) => {
+    const { cluster, radio } = await shared();
+    const before = faultCount(cluster, trouble);
+    expect(await statusOf(cluster)).toMatchObject({ trouble: null, reason: null, source: 'test:', snrDb: 20 });
+    radio.fault = fault;
+    await cluster.clock.advance(2 * epochMs);
+    const status = await statusOf(cluster);
+    radio.fault = 'none';
+    expect(status.reason).toMatch(reason);
+    expect(faultCount(cluster, trouble)).toBeGreaterThan(before);
+    await cluster.clock.advance(3 * epochMs);
+    expect(await statusOf(cluster)).toMatchObject({ trouble: null, reason: null });
+    expect(restartsOf(cluster)).toBe(0);
+  });
 
   test('is read too late by a busy thread is reported as overrun', async () => {
     const { cluster } = await shared();
@@ -130,7 +125,7 @@ describe('a radio that', () => {
     expect(restartsOf(cluster)).toBe(0);
   });
 
-  test('reports an extra antenna in a single frame is not treated as having lost one', { tags: 'slow' }, async () => {
+  test('reports an extra antenna in a single frame is not treated as having lost one', async () => {
     const { cluster, radio } = await shared();
     const before = faultCount(cluster, 'antennaLost');
     radio.fault = 'oneAntennaMore';
@@ -141,7 +136,7 @@ describe('a radio that', () => {
     expect(faultCount(cluster, 'antennaLost')).toBe(before);
   });
 
-  test("is unplugged is retried with backoff, and immediately on an operator's request", { tags: 'slow' }, async () => {
+  test("is unplugged is retried with backoff, and immediately on an operator's request", async () => {
     const { cluster, radio } = await shared();
     radio.fault = 'unplugged';
     await cluster.clock.advance(6 * epochMs);
@@ -151,7 +146,7 @@ describe('a radio that', () => {
     expect(radio.opened).toBe(opened + 1);
   });
 
-  test('triggers a bug crashes the sampler, which its supervisor restarts', { tags: 'slow' }, async () => {
+  test('triggers a bug crashes the sampler, which its supervisor restarts', async () => {
     const { cluster, radio } = await shared();
     radio.fault = 'bug';
     await cluster.clock.advance(11);
@@ -174,7 +169,7 @@ test('a tone that is zero in some frames counts as measured, but one that is zer
 });
 
 describe('a radio that provides IQ samples', () => {
-  test('is reopened without a fault when a new plan changes the training pattern', { tags: 'slow' }, async () => {
+  test('is reopened without a fault when a new plan changes the training pattern', async () => {
     const { cluster, radio } = await withRadio({ configRotationEpochs: 3 });
     expect(radio.opened).toBe(1);
     await cluster.clock.advance(cluster.parameters.configRotationEpochs * epochMs);
@@ -182,7 +177,7 @@ describe('a radio that provides IQ samples', () => {
     expect(await statusOf(cluster)).toMatchObject({ trouble: null, reason: null, epoch: expect.any(Number) });
   });
 
-  test('receives all stations, but only the pilots of the plan are used', { tags: 'slow' }, async () => {
+  test('receives all stations, but only the pilots of the plan are used', async () => {
     const { cluster, radio } = await shared();
     radio.pattern = 0.9;
     await cluster.clock.advance(2 * epochMs);
@@ -195,7 +190,7 @@ describe('a radio that provides IQ samples', () => {
   });
 });
 
-test('injected packets are attributed to the only peer, whatever their address', { tags: 'slow' }, async () => {
+test('injected packets are attributed to the only peer, whatever their address', async () => {
   const { cluster, radio } = await shared();
   radio.isInjected = true;
   await cluster.clock.advance(2 * epochMs);

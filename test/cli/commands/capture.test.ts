@@ -1,4 +1,5 @@
 /** Calls `capture` as a function and checks its output on a terminal, in a pipe, as JSON and in files. */
+// @module-tag slow
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Decoder } from 'cbor-x';
@@ -266,7 +267,7 @@ describe('isochron capture', () => {
     expect(jsonLines(command.terminal).at(-1).summary).toMatchObject({ source: '-', frames: 39 });
   });
 
-  it('shows the results exactly once when it is interrupted', { tags: 'slow' }, async () => {
+  it('shows the results exactly once when it is interrupted', async () => {
     const command = commandContext({ isTerminal: true });
     const ended = run(command.context, argumentsOf({ source: 'sim:?every=1' }));
     await until('frames on the terminal', () => /[1-9]\d* frames/.test(command.terminal.text()) || undefined);

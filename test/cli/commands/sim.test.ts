@@ -1,4 +1,5 @@
 /** Calls `sim` and `replay` as functions to test scenario selection, result formatting and interactive replay. */
+// @module-tag slow
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -179,9 +180,7 @@ describe('the output of sim', () => {
   });
 });
 
-it('a failure that is still being shrunk on Ctrl-C is reported with the shortest scenario so far', {
-  tags: 'slow',
-}, async () => {
+it('a failure that is still being shrunk on Ctrl-C is reported with the shortest scenario so far', async () => {
   const failed = {
     result: await runScenario(parseScenario({ durationMs: 1_000, network: { loss: 1 }, seed: 3 })),
     shortest: parseScenario({ durationMs: 777, seed: 3 }),
@@ -258,7 +257,7 @@ describe('replay', () => {
   };
   const lost = { promise: 'nobody is lost', what: 'somebody is', node: 'device-1', atMs: 100_000 };
 
-  it('steps through a trace on a terminal', { tags: 'slow' }, async () => {
+  it('steps through a trace on a terminal', async () => {
     const file = traceOf([lost]);
     const { context, terminal, stdin, release } = commandContext();
     const ended = replay(context, argumentsOf({ file }));
