@@ -144,7 +144,7 @@ it('kills the leader after confirmation, and shows the new leader and a dismissi
 });
 
 const pidOf = async (server: string): Promise<number | null | undefined> => {
-  const { units } = JSON.parse((await cli.call('ps', '--json')).stdout);
+  const { units } = JSON.parse((await cli.call('ps', '--all', '--json')).stdout);
   return units.find(({ id }: { id: string }) => id === server)?.pid;
 };
 

@@ -8,7 +8,7 @@ import { add } from '../../../cli/commands/membership/membershipChange.ts';
 import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { type Cli, createCli, operatorOf, pidsOf, unitOf } from '../../support/cli.ts';
+import { type Cli, createCli, operatorOf, pidsOf, treeOf, unitOf } from '../../support/cli.ts';
 import { argumentsOf, commandContext, initCluster } from '../../support/commandContext.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
@@ -91,7 +91,9 @@ test('members can be added, joined, removed and revoked while the cluster is run
     return code === 0 || undefined;
   });
   await until('the end of its process', async () => !(await pidsOf(operator)).includes(leaving ?? 0) || undefined);
-  expect(await pidsOf(operator)).toEqual(expect.arrayContaining(before.filter((pid) => pid !== leaving)));
+  const serverLog = readFileSync(join(dir, 'logs', 'nats-server.ndjson'), 'utf8');
+  const exits = `${JSON.stringify(await treeOf(operator))}\n${serverLog}`;
+  expect(await pidsOf(operator), exits).toEqual(expect.arrayContaining(before.filter((pid) => pid !== leaving)));
   await operator.drain();
 });
 
