@@ -8,7 +8,7 @@ import { add } from '../../../cli/commands/membership/membershipChange.ts';
 import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { type Cli, createCli, operatorOf, pidsOf, treeOf, unitOf } from '../../support/cli.ts';
+import { type Cli, createCli, operatorOf, pidsOf, unitOf } from '../../support/cli.ts';
 import { argumentsOf, commandContext, initCluster } from '../../support/commandContext.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
@@ -84,6 +84,9 @@ test('members can be added, joined, removed and revoked while the cluster is run
 
   // A removed validator still has its token key share, so the others get new shares and use them immediately.
   const { pid: leaving } = await unitOf(operator, 'validator-1');
+  // Its server leaves too. Version 2.15.1 can panic before that, if it reloads after losing its JetStream membership.
+  const { pid: leavingServer } = await unitOf(operator, 'nats-server');
+  expect(before).toEqual(expect.arrayContaining([leaving, leavingServer]));
   const { stderr } = await membership('remove', 'validator-1');
   expect(stderr).toContain('~ the key that signs admission tokens');
   await until('a token of the new key', async () => {
@@ -91,9 +94,8 @@ test('members can be added, joined, removed and revoked while the cluster is run
     return code === 0 || undefined;
   });
   await until('the end of its process', async () => !(await pidsOf(operator)).includes(leaving ?? 0) || undefined);
-  const serverLog = readFileSync(join(dir, 'logs', 'nats-server.ndjson'), 'utf8');
-  const exits = `${JSON.stringify(await treeOf(operator))}\n${serverLog}`;
-  expect(await pidsOf(operator), exits).toEqual(expect.arrayContaining(before.filter((pid) => pid !== leaving)));
+  const staying = before.filter((pid) => pid !== leaving && pid !== leavingServer);
+  expect(await pidsOf(operator)).toEqual(expect.arrayContaining(staying));
   await operator.drain();
 });
 
