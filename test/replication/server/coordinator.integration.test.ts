@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { Objm } from '@nats-io/obj';
 import { TimeoutError } from 'nats';
-import { expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { hashOf } from '../../../replication/messages/change.ts';
 import { startRegion } from '../../../replication/program/region.ts';
@@ -14,8 +14,9 @@ import { rethrowWithAdvice } from '../../../replication/server/explain.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
-import type { Running } from '../../support/cli.ts';
-import { replicatedFolders } from '../../support/replication/replicatedFolders.ts';
+import { lastingCli, type Running } from '../../support/cli.ts';
+import { foldersIn } from '../../support/replication/replicatedFolders.ts';
+import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
 import { treeOf } from '../../support/trees.ts';
 import { until } from '../../support/until.ts';
 
@@ -23,7 +24,14 @@ const storeMb = 12;
 const fileBytes = 3_000_000;
 const partBytes = 100_000;
 
-const { cli, server, folderOf } = await replicatedFolders(storeMb);
+const cli = lastingCli();
+const folderOf = foldersIn(cli.root);
+let server: PlainServer;
+// A hook starts the server, so that this file can be skipped on a machine without one.
+beforeAll(async () => {
+  server = await startJetStream(folderOf('nats'), storeMb);
+});
+afterAll(() => server.down());
 
 const start = (region: string, share: string): Running =>
   cli.start(['replicate', folderOf(`${share}/${region}`), '--region', region, '--share', share, '--nats', server.url]);

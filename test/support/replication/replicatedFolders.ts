@@ -5,16 +5,19 @@ import { afterAll } from 'vitest';
 import { lastingCli } from '../cli.ts';
 import { startJetStream } from '../servers/jetStreamServer.ts';
 
+/** Returns a function that gives the path of a folder below `root`, creating it if necessary. */
+export const foldersIn =
+  (root: string) =>
+  (name: string): string => {
+    const folder = join(root, name);
+    mkdirSync(folder, { recursive: true });
+    return folder;
+  };
+
 /** @param storeMb the server's storage limit */
 export const replicatedFolders = async (storeMb?: number) => {
   const cli = lastingCli();
   const server = await startJetStream(join(cli.root, 'nats'), storeMb);
   afterAll(() => server.down());
-  /** Returns the folder with this name, creating it if necessary. */
-  const folderOf = (name: string): string => {
-    const folder = join(cli.root, name);
-    mkdirSync(folder, { recursive: true });
-    return folder;
-  };
-  return { cli, server, folderOf };
+  return { cli, server, folderOf: foldersIn(cli.root) };
 };
