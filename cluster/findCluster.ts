@@ -135,7 +135,8 @@ export class NoClusterError extends UsageError {
 const resolveDirOption = (records: ClusterRecords, dir: string, name: string): string =>
   existsSync(dir)
     ? dir
-    : ([...records.running(), ...records.inMemory()].find((one) => readClusterName(one.dir) === name)?.dir ?? dir);
+    : ([...records.running(), ...records.inMemory()].find((record) => readClusterName(record.dir) === name)?.dir ??
+      dir);
 
 /** @param url one URL, or a comma-separated list */
 const findRunningByUrl = (records: ClusterRecords, url: string): FoundCluster | undefined => {

@@ -62,9 +62,11 @@ const download = async (name: string, { source, ...options }: UnpackOptions): Pr
     settings.push(`Dir::Etc::SourceList=${cwd}/sources.list`, 'Dir::Etc::SourceParts=/dev/null');
   }
   const tryApt = (...args: readonly string[]): Promise<unknown> =>
-    runTool('apt-get', ['-qq', '-c', 'apt.conf', ...settings.flatMap((one) => ['-o', one]), ...args], options).catch(
-      (error: unknown) => error,
-    );
+    runTool(
+      'apt-get',
+      ['-qq', '-c', 'apt.conf', ...settings.flatMap((setting) => ['-o', setting]), ...args],
+      options,
+    ).catch((error: unknown) => error);
   if ((await tryApt('download', name)) === undefined) return;
 
   // The machine's package lists may be empty, or list a version that the mirror has deleted.

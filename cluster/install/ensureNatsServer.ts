@@ -118,7 +118,7 @@ const requireExecutableMount = (directory: string): void => {
 const removeAbandonedDownloads = (newDirectory: string): void => {
   const cache = dirname(newDirectory);
   const cutoffMs = statSync(newDirectory).mtimeMs - abandonedAfterMs;
-  for (const name of readdirSync(cache).filter((one) => one.startsWith(downloadPrefix))) {
+  for (const name of readdirSync(cache).filter((entry) => entry.startsWith(downloadPrefix))) {
     const path = join(cache, name);
     const found = statSync(path, { throwIfNoEntry: false });
     if (found !== undefined && found.mtimeMs < cutoffMs) rmSync(path, { recursive: true, force: true });

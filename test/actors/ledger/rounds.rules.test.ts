@@ -102,7 +102,7 @@ test.each<[string, RoundRequest[], RoundRequest, string]>([
     'wrong_view',
   ],
   ['a block of a later view', [], prepare(5, { view: 6 }), 'wrong_view'],
-])('a voter refuses %s, also after a restart that discards its blocks', (_, history, request, refused) => {
+])('a voter refuses %s, even after a restart that discards its blocks', (_, history, request, refused) => {
   const { node, context, voter, accept } = createVoter();
   accept(...history);
   expect(voter.answer('leader', request)).toEqual({ height: 0, refused });

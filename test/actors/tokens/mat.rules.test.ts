@@ -93,7 +93,7 @@ describe('verification', () => {
   test.each([
     [12, 'ok'],
     [13, 'bad_signature'],
-  ])('in epoch %i, a key replaced in epoch 10 gives %s, also after a restart', (now, reason) => {
+  ])('in epoch %i, a key replaced in epoch 10 gives %s, even after a restart', (now, reason) => {
     const node = createValidator();
     updateGroupKeys(node.world);
     node.setMembers({ groupKey: nextGroupKey });

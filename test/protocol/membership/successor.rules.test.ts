@@ -29,7 +29,7 @@ test.each<[string, Partial<SnapshotFields>, string]>([
   ['reuses the sequence number', { seq: current.seq }, 'MEMBERSHIP_FORKED'],
   ['has no validator', { members: [device] }, 'MEMBERSHIP_NO_VALIDATOR'],
   ['changes the epoch duration', { deltaTMs: 1 }, 'MEMBERSHIP_WRONG_CLUSTER'],
-])('a pushed membership that %s is rejected, also after a restart', (_, change, code) => {
+])('a pushed membership that %s is rejected, even after a restart', (_, change, code) => {
   const node = holder();
   node.take(envelope, 'admin');
   for (const { take } of [node, holder(envelopeOf(), node.store)])

@@ -71,7 +71,7 @@ test('a closed outbox sends nothing, and leaves its events to the next owner', a
 test.each([
   ['NOT_FOUND', true],
   ['UNAVAILABLE', false],
-])('after 20 s of %s, an event is given up as a dead letter: %s', async (code, isGivenUp) => {
+])('after 20 s of %s, an event becomes a dead letter: %s', async (code, isDeadLetter) => {
   const { clock, outbox, sent, commit } = setUp({
     bring: () => Promise.reject(new IsochronError(code, 500, 'failed')),
   });
@@ -79,7 +79,7 @@ test.each([
   await clock.advance(19_999);
   expect(outbox.isEmpty).toBe(false);
   await clock.advance(1);
-  expect([outbox.isEmpty, sent]).toEqual([isGivenUp, isGivenUp ? ['first directly'] : []]);
+  expect([outbox.isEmpty, sent]).toEqual([isDeadLetter, isDeadLetter ? ['first directly'] : []]);
 });
 
 test('each receiver gets only its own events, and an event is settled once its delivery is committed', async () => {
