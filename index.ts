@@ -16,6 +16,7 @@ export type { EngineKeys, EngineLink, KeyEngine } from './protocol/identity/keyE
 export { createClock } from './runtime/clock/clock.ts';
 export { DeadlineError, deadline, delay, every } from './runtime/clock/timing.ts';
 export { now } from './runtime/core/attribution.ts';
+export type { KeptLetter, LettersAsked, LettersPage } from './runtime/core/deadLetterQueue.ts';
 export {
   type ActorDefinition,
   type ActorWorld,
@@ -38,6 +39,7 @@ export {
   UnitStateError,
 } from './runtime/core/errors.ts';
 export { type Fact, fact } from './runtime/core/facts.ts';
+export type { HistoryWanted, KeyFound, KeysFound, KeysWanted } from './runtime/core/keyedActors.ts';
 export { defaultMailbox, type MailboxOptions, type Overflow, type Sent } from './runtime/core/mailbox.ts';
 export { action, activity, task } from './runtime/core/placeholder.ts';
 export type { Recipient } from './runtime/core/recipient.ts';
@@ -52,10 +54,7 @@ export type {
   RequestOutcome,
 } from './runtime/core/replies.ts';
 export type { View } from './runtime/core/view.ts';
-export type { KeptLetter, LettersAsked, LettersPage } from './runtime/durable/activation/deadLetters.ts';
 export { type KeyedOptions, keyed } from './runtime/durable/keyed/keyed.ts';
-export type { KeyFound, KeysFound, KeysWanted } from './runtime/durable/keyed/keyIndex.ts';
-export type { HistoryWanted } from './runtime/durable/keyed/storedActorReader.ts';
 export type {
   KeptLetters,
   ResendAllOptions,

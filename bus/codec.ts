@@ -225,15 +225,28 @@ export const encodeCborArray = (values: readonly Uint8Array[]): Uint8Array => {
  * @throws `PAYLOAD_MALFORMED` with the offset of the first invalid byte
  */
 export const decodeCbor = (bytes: Uint8Array): unknown => {
+  const value = decodeValidated(bytes, false);
+  return hasLongIntegers ? bigintsToNumbers(value) : value;
+};
+
+/**
+ * Like `decodeCbor`, for data that Isochron has encoded itself. Its encoders use 8-byte integers and bignums only for
+ * bigints, so every bigint keeps its type.
+ */
+export const decodeCborExactly = (bytes: Uint8Array): unknown => decodeValidated(bytes, true);
+
+const decodeValidated = (bytes: Uint8Array, allowsBignums: boolean): unknown => {
   // Use a plain view, because cbor-x returns byte strings in its input's class, and a Buffer does not equal a
   // Uint8Array.
   const plain = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   hasLongIntegers = false;
+  firstBignumAt = undefined;
   const end = skipItem(plain, 0, 0);
+  if (firstBignumAt !== undefined && !allowsBignums)
+    throw unsupportedTag((plain[firstBignumAt] ?? 0) & 0x1f, firstBignumAt);
   if (end !== plain.length) throw invalidCbor('unexpected bytes after the value', end);
   try {
-    const value: unknown = decoder.decode(plain);
-    return hasLongIntegers ? bigintsToNumbers(value) : value;
+    return decoder.decode(plain);
   } catch (cause) {
     throw malformedError('cbor', errorText(cause), { cause });
   }
@@ -244,6 +257,8 @@ export const decodeCbor = (bytes: Uint8Array): unknown => {
  * decodes these to bigints, and its `int64AsNumber` option gives wrong results for negative values.
  */
 let hasLongIntegers = false;
+/** Set by `skipItem` to the offset of the first integer beyond 64 bits. */
+let firstBignumAt: number | undefined;
 
 /** Converts safe bigints to numbers. Maps are changed in place, because they were just created. */
 const bigintsToNumbers = (value: unknown): unknown => {
@@ -261,6 +276,9 @@ const dateHint = ': send a date as Unix milliseconds';
 const integerHint = ': integers must fit in 64 bits';
 /** Hints for tags that encoders of other languages write by default. */
 const tagHints: Readonly<Record<number, string>> = { 0: dateHint, 1: dateHint, 2: integerHint, 3: integerHint };
+
+const unsupportedTag = (tag: number, at: number): IsochronError =>
+  invalidCbor(`tag ${tag} is not supported${tagHints[tag] ?? ''}`, at);
 
 const breakByte = 0xff;
 const indefiniteLength = 31;
@@ -285,7 +303,12 @@ export const skipItem = (bytes: Uint8Array, at: number, depth = 0): number => {
   }
   if (major === 7) return next;
   const count = readArgument(bytes, at + 1, info, width);
-  if (major === 6) throw invalidCbor(`tag ${count} is not supported${tagHints[count] ?? ''}`, at);
+  if (major === 6) {
+    const isBignum = (info === 2 || info === 3) && (bytes[next] ?? 0) >> 5 === 2;
+    if (!isBignum) throw unsupportedTag(count, at);
+    firstBignumAt ??= at;
+    return skipItem(bytes, next, depth);
+  }
   if (count > bytes.length - next) throw invalidCbor('declared length exceeds the remaining data', at);
   if (major === 2 || major === 3) return next + count;
   return skipItems(bytes, next, major, count, depth);

@@ -4,7 +4,7 @@
  */
 
 import { errorText, IsochronError } from '../protocol/errors.ts';
-import { toSingleLine } from '../protocol/text.ts';
+import { editDistance, toSingleLine } from '../protocol/text.ts';
 import { commandText, type ServiceAction, serviceCommand } from './commandText.ts';
 
 /** The command line is invalid. Exit code 2. */
@@ -89,20 +89,6 @@ const closestKnownId = (id: string, known: readonly string[]): string | undefine
     .filter(({ errors }) => errors <= Math.ceil(name.length / charsPerTypo))
     .sort((a, b) => a.errors - b.errors);
   return best?.one;
-};
-
-/** Computes the Levenshtein distance. */
-const editDistance = (a: string, b: string): number => {
-  let row = Array.from({ length: b.length + 1 }, (_, i) => i);
-  for (let i = 0; i < a.length; i++) {
-    const next = [i + 1];
-    for (let j = 0; j < b.length; j++) {
-      const replaced = (row[j] ?? 0) + Number(a[i] !== b[j]);
-      next.push(Math.min(replaced, (row[j + 1] ?? 0) + 1, (next[j] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row[b.length] ?? 0;
 };
 
 /** An actor is not running because its node or supervisor is down. Exit code 3. */

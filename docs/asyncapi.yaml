@@ -773,7 +773,7 @@ channels:
         $ref: "#/components/messages/error"
   ask.actor.snapshot:
     address: iso.v1.{cluster}.ask.{to}.{from}.actor.snapshot
-    summary: Returns an actor's state, tags and context. By default, a passivated actor is activated.
+    summary: Returns an actor's state, tags and context. By default, it neither creates nor activates a keyed actor.
     parameters:
       cluster:
         $ref: "#/components/parameters/cluster"
@@ -3019,7 +3019,7 @@ operations:
     x-audited: true
   actor.snapshot:
     action: receive
-    summary: Returns an actor's state, tags and context. By default, a passivated actor is activated.
+    summary: Returns an actor's state, tags and context. By default, it neither creates nor activates a keyed actor.
     channel:
       $ref: "#/channels/ask.actor.snapshot"
     messages:
@@ -5561,8 +5561,8 @@ components:
           minLength: 1
           maxLength: 128
         wakes:
-          description: "For a keyed actor, `false` reads the stored state without activating it, and fails with `NO_STATE` if
-            there is none. Default: true."
+          description: For a keyed actor, `true` activates it. Otherwise its stored state is read. If there is none, `false` fails
+            with `NO_STATE`, and the default returns the state in which the actor would start.
           type: boolean
       required:
         - id
@@ -5586,7 +5586,7 @@ components:
             type: string
           description: Events that `actor.send` accepts in any state.
         status:
-          description: "Present only with `wakes: false`. `done` means that the actor has reached a final state."
+          description: Present only for the stored state of a keyed actor. `done` means that the actor has reached a final state.
           type: string
           enum:
             - active

@@ -178,3 +178,17 @@ export const plain = (text: string): string =>
 
 /** Joins the lines of a message with spaces. */
 export const toSingleLine = (text: string): string => text.replace(/\s*\n\s*/g, ' ');
+
+/** Computes the Levenshtein distance. */
+export const editDistance = (a: string, b: string): number => {
+  let row = Array.from({ length: b.length + 1 }, (_, i) => i);
+  for (let i = 0; i < a.length; i++) {
+    const next = [i + 1];
+    for (let j = 0; j < b.length; j++) {
+      const replaced = (row[j] ?? 0) + Number(a[i] !== b[j]);
+      next.push(Math.min(replaced, (row[j + 1] ?? 0) + 1, (next[j] ?? 0) + 1));
+    }
+    row = next;
+  }
+  return row[b.length] ?? 0;
+};

@@ -3,7 +3,7 @@
  * values.
  */
 
-import { argumentWidth, decodeCbor, readArgument, skipItem } from '../bus/codec.ts';
+import { argumentWidth, decodeCborExactly, readArgument, skipItem } from '../bus/codec.ts';
 import { utf8 } from '../protocol/bytes.ts';
 
 const [numberMajor, bytesMajor, textMajor, mapMajor] = [0, 2, 3, 5];
@@ -71,7 +71,7 @@ export class CborItem {
       for (let i = 0; i < floatBytes; i++) scratch[i] = bytes[at + 1 + i] ?? 0;
       return scratchView.getFloat64(0);
     }
-    return this.#decodeShortText() ?? decodeCbor(bytes.subarray(at, skipItem(bytes, at)));
+    return this.#decodeShortText() ?? decodeCborExactly(bytes.subarray(at, skipItem(bytes, at)));
   }
 
   #hasMajorType(major: number): boolean {

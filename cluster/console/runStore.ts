@@ -8,7 +8,7 @@ import { z } from 'zod';
 import { toHex, utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { programEnvelopeSchema, programExitSchema, programSchema } from '../../protocol/programs/reports.ts';
-import { isSecretName, withoutSecrets } from '../../runtime/observability/log/redact.ts';
+import { definitionDepthMax, toPlainData } from '../../runtime/observability/plain.ts';
 
 /** The number of runs stored per application. */
 export const runsMax = 10;
@@ -124,7 +124,7 @@ const redactRun = ({ actors, definitions, end, steps, ...run }: StoredRun): Stor
   return {
     ...run,
     end: redact(end) as StoredRun['end'],
-    definitions: redact(definitions, () => false) as StoredRun['definitions'],
+    definitions: redact(definitions, true) as StoredRun['definitions'],
     actors: actors.map(redactEnvelope),
     steps: newest.reverse(),
   };
@@ -144,13 +144,5 @@ const redactEnvelope = ({ event, snapshot, ...envelope }: Envelope): Envelope =>
   };
 };
 
-/** The fields of a machine definition that hold data. */
-const definitionDataFields = ['context', 'input', 'params'];
-
-const redact = (value: unknown, isSecret = isSecretName, name = ''): unknown => {
-  if (typeof value === 'string') return isSecret(name) ? '[redacted]' : withoutSecrets(value);
-  if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map((one) => redact(one, isSecret, name));
-  const ruleFor = (key: string): typeof isSecret => (definitionDataFields.includes(key) ? isSecretName : isSecret);
-  return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, redact(one, ruleFor(key), key)]));
-};
+const redact = (value: unknown, isDefinition = false): unknown =>
+  toPlainData(value, { depthMax: definitionDepthMax, isDefinition });

@@ -7,7 +7,7 @@ import { createMachine } from 'xstate';
 const machine = createMachine({ initial: 'off', states: { off: { on: { press: 'on' } }, on: {} } });
 const lamp = defineActor({ name: 'lamp', machine, durable: { version: 1 }, operable: ['press'] });
 const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [keyed(lamp)] });
-const system = await createSystem({ tree });
+const system = await createSystem({ tree, store: ':memory:' });
 const handler = httpHandler(system, { lamp }, { authorize: () => true });
 
 // ── connect

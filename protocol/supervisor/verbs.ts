@@ -81,7 +81,9 @@ const actorSnapshotSchema = z.object({
   status: z
     .enum(['active', 'done'])
     .optional()
-    .describe('Present only with `wakes: false`. `done` means that the actor has reached a final state.'),
+    .describe(
+      'Present only for the stored state of a keyed actor. `done` means that the actor has reached a final state.',
+    ),
 });
 
 const listedActorSchema = z.object({
@@ -307,7 +309,7 @@ export const supervisorVerbs = {
     request: z.object({ id, key, event: eventSchema, by: callerSchema }),
   },
   'actor.snapshot': {
-    summary: "Returns an actor's state, tags and context. By default, a passivated actor is activated.",
+    summary: "Returns an actor's state, tags and context. By default, it neither creates nor activates a keyed actor.",
     request: z.object({
       id,
       key,
@@ -315,7 +317,7 @@ export const supervisorVerbs = {
         .boolean()
         .optional()
         .describe(
-          'For a keyed actor, `false` reads the stored state without activating it, and fails with `NO_STATE` if there is none. Default: true.',
+          'For a keyed actor, `true` activates it. Otherwise its stored state is read. If there is none, `false` fails with `NO_STATE`, and the default returns the state in which the actor would start.',
         ),
     }),
     reply: actorSnapshotSchema,

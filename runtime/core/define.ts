@@ -19,13 +19,15 @@ import type { Topic } from '../../protocol/topics.ts';
 import type { GivenReply, Verb, VerbRequest } from '../../protocol/verbs.ts';
 import { type CalendarTime, checkSchedules, type Times, type TimesIn } from '../durable/schedules.ts';
 import {
-  checkDurableOptions,
+  checkMisplacedOptions,
   checkRestoreOptions,
   type DurableOptions,
   type RestoreOptions,
   type RestorePolicy,
 } from '../durable/state/restore.ts';
 import { registerDefinition } from '../isolation/builtModule.ts';
+import { checkOptions } from '../options/check.ts';
+import { optionTable } from '../options/table.ts';
 import type { Notice } from '../system/notices.ts';
 import type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder, Schema } from '../system/userVerbs.ts';
 import type { MemoStore } from '../world/memory.ts';
@@ -44,6 +46,7 @@ import {
 import { type Placeholder, type PlaceholderKind, placeholderKind } from './placeholder.ts';
 import type { PoolFinder, Recipient } from './recipient.ts';
 import type { AnyErrors, AnyReplies, DeclaredError, ReplyFunctions, Replying, Requestable } from './replies.ts';
+import { supportedXState } from './xstate.ts';
 
 /**
  * The sending half of the bus, which effects may use. Subscriptions are declared in the actor's definition instead
@@ -404,18 +407,15 @@ const findPlaceholders = (machine: AnyStateMachine): Placeholders => {
   };
 };
 
-/** Maximum length of a name. Names are restricted because they become parts of ids and NATS subjects. */
-export const nameLengthMax = 128;
-const namePattern = new RegExp(`^[\\w:-]{1,${nameLengthMax}}$`);
-export const invalidNameMessage = `must be 1 to ${nameLengthMax} letters, digits or - _ :`;
-export const isActorName = (name: unknown): boolean => typeof name === 'string' && namePattern.test(name);
-
 /** Returns why `machine` cannot be run, or undefined if it can. */
 export const machineProblem = (machine: unknown): string | undefined => {
-  const { provide, implementations, withConfig } = (machine ?? {}) as Readonly<Record<string, unknown>>;
-  if (typeof withConfig === 'function') return 'was made by XState 4; this needs XState 5';
+  const { provide, implementations, options, withConfig } = (machine ?? {}) as Readonly<Record<string, unknown>>;
+  if (typeof withConfig === 'function') return `was made by XState 4; this needs ${supportedXState}`;
   if (typeof provide !== 'function') return 'is missing: setup(…).createMachine(…)';
-  return implementations === undefined ? 'was made by XState 6 or later; this needs XState 5' : undefined;
+  if (implementations === undefined) return `was made by XState 6 or later; this needs ${supportedXState}`;
+  return options === undefined
+    ? `was made by an unsupported version of XState; this needs ${supportedXState}`
+    : undefined;
 };
 
 /**
@@ -429,7 +429,8 @@ export const defineActor: DefineActor<ActorWorld> = (definition) => {
 };
 
 const checkDefinition = (definition: AnyDefinition): void => {
-  if (!isActorName(definition.name)) throw new DefinitionError(definition.name, 'name', invalidNameMessage);
+  checkMisplacedOptions(definition.name, definition.durable);
+  checkOptions(definition.name, definition, optionTable.defineActor);
   const fault = machineProblem(definition.machine);
   if (fault !== undefined) throw new DefinitionError(definition.name, 'machine', fault);
   const known = new Set(eventTypesOf(definition.machine));
@@ -453,7 +454,7 @@ const checkDefinition = (definition: AnyDefinition): void => {
       'needs `durable`, because missed schedule times are tracked in the store',
     );
   checkSchedules(definition.name, definition.every as Times | undefined, [...known]);
-  checkDurableOptions(definition.name, definition.durable);
+
   checkRestoreOptions(definition.name, definition.machine, definition.restore as RestoreOptions);
   registerDefinition(definition);
 };

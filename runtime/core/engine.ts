@@ -8,19 +8,17 @@
  * Trade-off: which actions are placeholders is known only at run time, so `checkEffects` checks them instead of the
  * compiler.
  */
-import {
-  type ActorScope,
-  type AnyActor,
-  type AnyActorRef,
-  type AnyEventObject,
-  type AnyStateMachine,
-  createActor,
-  type Snapshot,
-  type Subscription,
+import type {
+  ActorScope,
+  AnyActor,
+  AnyActorRef,
+  AnyEventObject,
+  AnyStateMachine,
+  Snapshot,
+  Subscription,
 } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { isPromiseLike } from '../clock/timing.ts';
-import { originalMachines } from '../durable/state/actorSources.ts';
 import type { DispatchCause } from '../durable/state/crashRecovery.ts';
 import { MachineState } from '../durable/state/machineState.ts';
 import { Restoration, rootSnapshotOf, type StateToRestore } from '../durable/state/restoration.ts';
@@ -28,11 +26,13 @@ import { UnrestorableError } from '../durable/state/restore.ts';
 import { type EventPreview, previewEvent } from '../observability/preview.ts';
 import { board } from '../watchdog/activityBoard.ts';
 import type { Clock } from '../world/world.ts';
-import { placeholdersOf } from './define.ts';
+import { type AnyDefinition, placeholdersOf } from './define.ts';
+import { guardedCopyOf } from './guardedMachine.ts';
 import { isMachine } from './machineNames.ts';
 import { brandPlaceholder, placeholderKind } from './placeholder.ts';
 import type { Scope } from './scope.ts';
 import type { MachineView } from './view.ts';
+import { createActor } from './xstate.ts';
 import {
   collectMicrosteps,
   delayedSendsOf,
@@ -103,12 +103,12 @@ export class Engine {
 
   /**
    * Creates the actor without starting it. An error from the machine's context factory surfaces in `start()`.
+   * @param provided the result of `withBoundEffects`
    * @throws UnrestorableError if the machine does not have the state to be restored
    */
-  constructor(machine: AnyStateMachine, input: unknown, clock: Scope, host: EngineHost, restoring?: StateToRestore) {
+  constructor(provided: AnyStateMachine, input: unknown, clock: Scope, host: EngineHost, restoring?: StateToRestore) {
     this.#host = host;
     this.#clock = clock;
-    const provided = withBoundEffects(machine);
     this.#actor = createActor(provided, {
       clock,
       // Omit unused options. XState copies them, and each extra field costs one V8 hidden class per actor.
@@ -290,17 +290,21 @@ const hostOf = (system: HostedSystem): EngineHost => {
   return host;
 };
 
-const boundMachineCache = new WeakMap<AnyStateMachine, AnyStateMachine>();
+/** The copies of each machine, by the names of their unstored fields. */
+const boundMachineCache = new WeakMap<AnyStateMachine, Map<string | undefined, AnyStateMachine>>();
 
 /**
- * Returns the machine with its placeholders bound. Effects are looked up per instance, so all definitions share one
+ * Returns the machine with its placeholders bound. Effects are looked up per instance, so all instances share one
  * copy.
  */
-const withBoundEffects = (machine: AnyStateMachine): AnyStateMachine => {
-  const known = boundMachineCache.get(machine);
+export const withBoundEffects = ({ machine, durable }: AnyDefinition): AnyStateMachine => {
+  const unstored = durable && (durable.except ?? []);
+  const variant = unstored?.join();
+  const copies = boundMachineCache.get(machine) ?? new Map<string | undefined, AnyStateMachine>();
+  const known = copies.get(variant);
   if (known !== undefined) return known;
   const { actions, actors, tasks } = placeholdersOf(machine);
-  const withEffects = withIterationLimit(machine, {
+  const withEffects = guardedCopyOf(machine, unstored, {
     actions: Object.fromEntries(
       actions.map((name) => [
         name,
@@ -315,30 +319,8 @@ const withBoundEffects = (machine: AnyStateMachine): AnyStateMachine => {
     ),
   });
   const fresh = withEventReporting(withEffects);
-  boundMachineCache.set(machine, fresh);
+  boundMachineCache.set(machine, copies.set(variant, fresh));
   return fresh;
-};
-
-/**
- * Maximum number of microsteps per event. Exceeding it indicates an infinite `always` or `raise` loop. Real statecharts
- * need only a few microsteps, and reaching this limit takes tens of milliseconds.
- */
-const microstepsMax = 1_000;
-
-type MachineImplementations = { readonly actions: object; readonly actors: object };
-
-/** Returns a copy that aborts infinite transition loops, including those in machines that it invokes by name. */
-const withIterationLimit = (machine: AnyStateMachine, parts: MachineImplementations): AnyStateMachine => {
-  const inner = Object.entries(machine.implementations.actors as Record<string, unknown>)
-    .filter((entry): entry is [string, AnyStateMachine] => isMachine(entry[1]))
-    .map(([name, one]) => [name, withIterationLimit(one, { actions: {}, actors: {} })]);
-  const copy = machine.provide({ actions: parts.actions, actors: { ...Object.fromEntries(inner), ...parts.actors } });
-  copy.options = {
-    ...copy.options,
-    maxIterations: Math.min(copy.options.maxIterations ?? microstepsMax, microstepsMax),
-  };
-  originalMachines.set(copy, machine);
-  return copy;
 };
 
 type AnySystem = AnyActorRef['system'];

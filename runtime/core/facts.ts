@@ -3,6 +3,8 @@
  * Because the last value is retained, the start order does not matter. Facts do not use NATS, so they work without a
  * server.
  */
+import { checkOptions } from '../options/check.ts';
+import { optionTable } from '../options/table.ts';
 
 /**
  * A fact is a named, typed value that one actor publishes (`states`) and other actors on the same node subscribe to
@@ -27,11 +29,11 @@ export interface FactOptions<T> {
  * Declares a fact: a retained value that one actor publishes and other actors on the same node subscribe to. Name it
  * `<concern>.<fact>`. Its values must be plain data.
  */
-export const fact = <T>(name: string, { same = shallowEqual, orphaned }: FactOptions<T> = {}): Fact<T> => ({
-  name,
-  same,
-  orphaned,
-});
+export const fact = <T>(name: string, options: FactOptions<T> = {}): Fact<T> => {
+  checkOptions(name, options, optionTable.fact);
+  const { same = shallowEqual, orphaned } = options;
+  return { name, same, orphaned };
+};
 
 const shallowEqual = (a: unknown, b: unknown): boolean => {
   if (Object.is(a, b)) return true;

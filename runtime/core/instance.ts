@@ -9,12 +9,13 @@ import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
 import { ScheduleRunner, type Times } from '../durable/schedules.ts';
 import { finalStateOf, lostOutputEvent, storeFirstStorable, withoutOutput } from '../durable/state/finished.ts';
 import type { StateToRestore } from '../durable/state/restoration.ts';
-import { type PersistedState, UnrestorableError } from '../durable/state/restore.ts';
+import { UnrestorableError } from '../durable/state/restore.ts';
 import type { StateSaver } from '../durable/state/stateSaver.ts';
 import { redactedErrorText } from '../observability/log/redact.ts';
 import type { EventPreview } from '../observability/preview.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import type { Unit, UnitHooks, UnitView } from '../supervisor/tree.ts';
+import type { DeadReason } from '../system/deadLetters.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Clock } from '../world/world.ts';
 import { ActorStatus } from './actorStatus.ts';
@@ -31,6 +32,7 @@ import {
   type InstanceParts,
   type StartOptions,
 } from './instanceParts.ts';
+import type { PersistedState } from './persistedState.ts';
 import type { HeldResources, Scope, ScopeOwner } from './scope.ts';
 import { type Subscriber, Subscriptions } from './subscriptions.ts';
 import { validateEvent } from './validateEvent.ts';
@@ -101,11 +103,11 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     this.id = id;
     this.definition = definition;
     const log = world.log.child({ actor: id.slice(id.indexOf('/') + 1) });
-    const { inbox, key, keyFor, reach, storesResult } = options;
-    this.#environment = { world, log, inbox, key, keyFor, reach, storesResult };
+    const { inbox, key, keyFor, reach, storesResult, isTransactional = false } = options;
+    this.#environment = { world, log, inbox, key, keyFor, reach, storesResult, isTransactional };
     this.#hooks = hooks;
     this.#saver = createSaver(this, this.#environment, hooks, options);
-    this.#deferred = definition.defers && new DeferredEvents(definition.defers);
+    if (key === undefined) this.#deferred = DeferredEvents.open(definition, this.#saver?.durable, isTransactional);
     this.#status = new ActorStatus(definition, id, world, log, hooks);
     this.#observer = world.observerOf(id);
     try {
@@ -119,10 +121,12 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   }
 
   start(): void {
+    for (const event of this.#deferred?.takePoisonMessages() ?? []) this.#reportDeadLetter(event, 'deadly');
     this.#startMachine();
     // Each iteration drops or postpones one task, so the loop terminates.
     while (this.#phase === 'amended') this.#restartMachine(() => this.#saver?.first(this.persist()));
     if (this.#phase === 'unrestorable') this.#restartMachine(() => void this.#saver?.reject(this.#restoreError));
+    this.#replayDeferred();
     if (!this.#isOpen) return;
     const { world } = this.#parts;
     if (world !== undefined && hasSubscriptions(this.definition))
@@ -199,6 +203,10 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     if (!this.#isOpen) return this.#reportDeadLetter(given, 'stopped');
     const event = validateEvent(this.definition, given, this.#environment.log, listener);
     if (event === undefined) return this.#reportDeadLetter(given, 'invalid');
+    return this.#dispatch(event, activity, listener);
+  }
+
+  #dispatch(event: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
     this.#lastUnhandled = undefined;
     this.#beginDispatch();
     try {
@@ -221,7 +229,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   }
 
   /** Reports a dead letter to the supervisor. Without a supervisor, dead letters are only counted. */
-  #reportDeadLetter(event: AnyEventObject, reason: 'stopped' | 'invalid' | 'crashed', cause?: string): false {
+  #reportDeadLetter(event: AnyEventObject, reason: DeadReason, cause?: string): false {
     if (this.#hooks.undelivered !== undefined) this.#hooks.undelivered(event, reason, cause);
     else this.#environment.world.metrics.count('dead_letters_total', { actor: this.definition.name, reason });
     return false;
@@ -426,7 +434,10 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
 
   /** Defers or counts an unhandled event. This is not an error, because a statechart may ignore events. */
   unhandled(event: AnyEventObject): void {
-    if (this.#deferred?.add(event)) return;
+    if (this.#deferred?.defers(event)) {
+      if (this.#deferred.add(event)) return;
+      this.#reportDeadLetter(event, 'overflow');
+    }
     this.#lastUnhandled = event;
     this.#environment.world.metrics.count('events_unhandled_total', { actor: this.definition.name });
     this.#environment.log.debug('event_unhandled', { event: event.type, state: this.#status.state });
@@ -502,10 +513,6 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     return this.#parts.engine.isResuming;
   }
 
-  handles(type: string): boolean {
-    return this.#isOpen && this.#parts.engine.handles(type);
-  }
-
   // ── Dispatch and exit ─────────────────────────────────────────────────────
 
   #beginDispatch(): void {
@@ -523,7 +530,27 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     if (this.#isHealthy) this.#hooks.dispatched?.();
     this.#parts.engine.cause = undefined;
     this.handling = undefined;
-    this.#deferred?.deliverTo(this);
+    if (this.#deferred !== undefined) this.#replayDeferred();
+  }
+
+  /** The events have already passed `accepts`, whose output may not be valid input. */
+  #replayDeferred(): void {
+    this.#deferred?.replay(
+      (type) => this.#phase === 'running' && this.#parts.engine.handles(type),
+      (event) => {
+        this.#hooks.applied?.();
+        this.#dispatch(event);
+      },
+    );
+  }
+
+  #closeDeferred(deferred: DeferredEvents, reason: ExitReason): void {
+    const { isTransactional, storesResult } = this.#environment;
+    if (reason.type === 'error' && deferred.replaying !== undefined)
+      this.#reportDeadLetter(deferred.replaying, 'crashed', reason.message);
+    // After a final state, the mailbox decides what happens to the events, unless a singleton is about to start over.
+    const returned = deferred.close(reason.type !== 'normal' || (isTransactional === true && !storesResult));
+    if (returned.length > 0) this.#hooks.returned?.(returned);
   }
 
   #save(saver: StateSaver): void {
@@ -566,7 +593,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
       this.#saver?.durable?.forget();
       this.#scheduleRunner?.forget();
     }
-    if (this.#deferred !== undefined && this.#deferred.size > 0) this.#hooks.returned?.(this.#deferred.takeAll());
+    if (this.#deferred !== undefined) this.#closeDeferred(this.#deferred, reason);
     this.#hooks.exited(reason);
   }
 }

@@ -1,15 +1,15 @@
 /** The parts of one incarnation: its scope, World, effects and engine. */
 import type { AnyEventObject } from 'xstate';
 import { type StateToRestore, withRenewedContext } from '../durable/state/restoration.ts';
-import type { PersistedState } from '../durable/state/restore.ts';
 import { StateSaver } from '../durable/state/stateSaver.ts';
 import type { UnitHooks } from '../supervisor/tree.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Log } from '../world/world.ts';
 import { runAttributedTo } from './attribution.ts';
 import { type AnyDefinition, checkEffects } from './define.ts';
-import { type Effects, Engine, type EngineHost } from './engine.ts';
+import { type Effects, Engine, type EngineHost, withBoundEffects } from './engine.ts';
 import { UnitStateError } from './errors.ts';
+import type { PersistedState } from './persistedState.ts';
 import { type ActorRouter, createRecipients, nullRouter } from './recipient.ts';
 import { Scope, type ScopeOwner } from './scope.ts';
 import type { Subscriber, SubscriberParts } from './subscriptions.ts';
@@ -38,6 +38,11 @@ export interface StartOptions {
   readonly inbox?: { post(event: AnyEventObject): unknown } | undefined;
   /** Routes events to the other actors in the tree. Without it, all sends fail. */
   readonly reach?: ActorRouter | undefined;
+  /**
+   * Whether the store commits whole dispatches and the owner quarantines poison messages, as for a singleton. A deferred
+   * event then stays stored until it has been handled.
+   */
+  readonly isTransactional?: boolean | undefined;
   /** The key of a keyed actor. */
   readonly key?: string | undefined;
   /**
@@ -48,7 +53,8 @@ export interface StartOptions {
 }
 
 /** The environment in which an incarnation runs. */
-export interface InstanceEnvironment extends Pick<StartOptions, 'inbox' | 'key' | 'keyFor' | 'reach' | 'storesResult'> {
+export interface InstanceEnvironment
+  extends Pick<StartOptions, 'inbox' | 'key' | 'keyFor' | 'reach' | 'storesResult' | 'isTransactional'> {
   readonly world: RuntimeWorld;
   readonly log: Log;
 }
@@ -92,8 +98,9 @@ export const createParts = (
         (world && (definition.effects?.(world, environment.key ?? '') as unknown as Effects)) ?? noEffects;
       checkEffects(definition, effects);
       const input = world && definition.input?.(world, environment.key ?? '');
-      const from = restoring && withRenewedContext(definition, restoring, input);
-      const engine = new Engine(definition.machine, input, scope, owner, from);
+      const machine = withBoundEffects(definition);
+      const from = restoring && withRenewedContext({ ...definition, machine }, restoring, input);
+      const engine = new Engine(machine, input, scope, owner, from);
       if (owner.wantsEmitted) engine.listen(true);
       return { scope, world, effects, engine };
     });

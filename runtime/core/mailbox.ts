@@ -118,6 +118,10 @@ export class Mailbox {
     return (this.#queue?.size ?? 0) + (this.#blockedSenders?.size ?? 0);
   }
 
+  get isClosed(): boolean {
+    return this.#closedReason !== undefined;
+  }
+
   /** The age of the oldest queued message in milliseconds, or 0 if the mailbox is empty. */
   get oldestMs(): number {
     const oldest = this.#queue?.first;
@@ -157,6 +161,11 @@ export class Mailbox {
     const inProgress = this.#handling;
     this.#handling = undefined;
     if (crashed && inProgress !== undefined) this.#host.undelivered(inProgress, 'crashed');
+  }
+
+  /** Records that the message being handled has taken effect, so that a later crash does not make it a dead letter. */
+  applied(): void {
+    this.#handling = undefined;
   }
 
   /** Requeues, at the front, messages that an incarnation received but did not start to handle. */

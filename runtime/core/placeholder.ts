@@ -2,7 +2,8 @@
  * Placeholders are effects that a statechart names and `defineActor` implements. An unimplemented placeholder throws a
  * specific error, because `onError` would otherwise make it look like an ordinary failure.
  */
-import { type CallbackActorLogic, type EventObject, fromCallback, fromPromise, type PromiseActorLogic } from 'xstate';
+import type { CallbackActorLogic, EventObject, PromiseActorLogic } from 'xstate';
+import { fromCallback, fromPromise } from './xstate.ts';
 
 /**
  * An `action` is fire-and-forget, a `task` completes with a result, and an `activity` runs as long as its state is

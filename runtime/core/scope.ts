@@ -65,6 +65,11 @@ export class Scope implements Clock {
     this.#cleanups.add(release);
   }
 
+  /** Undoes `hold`, without calling `release`. */
+  drop(release: () => void): void {
+    this.#cleanups?.delete(release);
+  }
+
   /** Registers a running effect. It is aborted by `end` or when the scope closes. */
   begin(controller: AbortController): void {
     if (!this.#open) {

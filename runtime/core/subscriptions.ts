@@ -18,6 +18,7 @@ import {
   validateBySchema,
 } from '../system/userVerbs.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
+import type { Clock, Timer } from '../world/world.ts';
 import { type AttributionTarget, runAttributedTo, runUnattributed } from './attribution.ts';
 import { type ActorWorld, type AnyDefinition, type HearsEntry, type Refusal, refuse } from './define.ts';
 import type { Engine } from './engine.ts';
@@ -38,7 +39,7 @@ type ReceiverResult = AnyEventObject | Refusal | undefined;
 /** The parts of a running incarnation. */
 export interface SubscriberParts {
   readonly scope: Scope;
-  readonly world: ActorWorld & Pick<RuntimeWorld, 'bus' | 'facts' | 'notices'>;
+  readonly world: ActorWorld & Pick<RuntimeWorld, 'bus' | 'facts' | 'notices' | 'isStopping'>;
   readonly engine: Engine;
 }
 
@@ -52,6 +53,8 @@ export interface Subscriber extends AttributionTarget {
   stateMs(): number;
   /** Whether the incarnation has crashed, in which case its latest state may not have been stored. */
   readonly hasCrashed: boolean;
+  /** The system's clock, which outlives the incarnation. */
+  readonly clock: Clock;
 }
 
 /**
@@ -59,6 +62,9 @@ export interface Subscriber extends AttributionTarget {
  * several beacon intervals.
  */
 const rejectionBurstMs = 10_000;
+
+/** When the whole system stops, the bus stays open for five seconds, so running handlers may still reply. */
+const shutdownGraceMs = 4_500;
 
 const nameOf = (which: string | { readonly name: string }): string => (typeof which === 'string' ? which : which.name);
 
@@ -194,9 +200,36 @@ export class Subscriptions {
       if (!isPromiseLike(payload)) return handle({ ...request, payload });
       return payload.then((later) => handle({ ...request, payload: later }));
     };
+    const ownedHandler = (request: BusRequest): unknown => {
+      const reply = handler(request);
+      return isPromiseLike(reply) ? this.#untilExit(reply) : reply;
+    };
     const { subject, summary } = own;
-    const subscribe = () => this.#parts.world.bus.answer(verb, handler, { subject, summary });
+    const subscribe = () => this.#parts.world.bus.answer(verb, ownedHandler, { subject, summary });
     this.#parts.scope.hold(runUnattributed(subscribe));
+  }
+
+  /** Ties an asynchronous reply to the incarnation, whose exit cancels what the handler may be waiting for. */
+  #untilExit(reply: PromiseLike<unknown>): Promise<unknown> {
+    const { scope, world } = this.#parts;
+    const { id, clock } = this.#subscriber;
+    return new Promise((resolve, reject) => {
+      let timer: Timer | undefined;
+      const onExit = (): void => {
+        // Even without a grace period, a reply that is ready, such as one from the final state, is sent first.
+        const graceMs = world.isStopping?.() && !this.#subscriber.hasCrashed ? shutdownGraceMs : 0;
+        timer = runUnattributed(() =>
+          clock.after(graceMs, () => reject(new UnitStateError(id, 'exited before it could reply'))),
+        );
+      };
+      scope.hold(onExit);
+      void Promise.resolve(reply)
+        .then(resolve, reject)
+        .then(() => {
+          scope.drop(onExit);
+          if (timer !== undefined) clock.cancel(timer);
+        });
+    });
   }
 
   /** Sends the request through the mailbox as an event, and waits for a state that provides the reply. */

@@ -1,6 +1,7 @@
 /** The state of an actor as callers see it, whether it comes from a running machine, another thread or a store. */
-import { type AnyStateMachine, matchesState, type OutputFrom, type SnapshotFrom, type StateValue } from 'xstate';
+import type { AnyStateMachine, OutputFrom, SnapshotFrom, StateValue } from 'xstate';
 import type { AnyNameIfGeneric, CheckedName, StatePathOf, TagOf } from './machineNames.ts';
+import { matchesState } from './xstate.ts';
 
 /** The public part of a machine snapshot, without its generics. */
 export interface MachineView {

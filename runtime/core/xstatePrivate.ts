@@ -16,6 +16,36 @@ import type {
   Snapshot,
 } from 'xstate';
 
+// ── Compatibility ───────────────────────────────────────────────────────────
+
+/** The internals that the runtime uses, as paths from the actor of a machine. */
+const internalPaths = [
+  '_parent',
+  '_processingStatus',
+  '_snapshot._nodes',
+  '_stop',
+  '_syncSnapshot',
+  'logic.getTransitionData',
+  'logic.idMap',
+  'logic.options.maxIterations',
+  'logic.root.transitions',
+  'system._bookId',
+  'system._register',
+  'system._relay',
+  'system._sendInspectionEvent',
+  'system._snapshot._scheduledEvents',
+  'system._unregister',
+  'system.getSnapshot',
+  'system.scheduler.schedule',
+];
+
+const hasPath = (value: unknown, [name, ...rest]: readonly string[]): boolean =>
+  name === undefined || (name in Object(value) && hasPath(Reflect.get(Object(value), name), rest));
+
+/** Returns the internals that the actor of a machine lacks. */
+export const missingInternalsOf = (actor: object): readonly string[] =>
+  internalPaths.filter((path) => !hasPath(actor, path.split('.')));
+
 // ── Transitions ─────────────────────────────────────────────────────────────
 
 /** A transition that was taken. States are given as dotted paths, such as `paying.card`; the root's path is ''. */
@@ -156,6 +186,22 @@ export const sendLater = (
   delayMs: number,
   id: string,
 ): void => source.system.scheduler.schedule(source, target, event, delayMs, id);
+
+/** Replaces the inline actions and the inline `invoke` logic of a state, which must belong to a copy from `provide`. */
+export const replaceInlineParts = (
+  node: AnyStateMachine['root'],
+  mapAction: <T>(action: T) => T,
+  mapLogic: <T>(logic: T) => T,
+): void => {
+  node.entry = node.entry.map(mapAction);
+  node.exit = node.exit.map(mapAction);
+  for (const transition of [...node.transitions.values(), node.always ?? []].flat())
+    transition.actions = transition.actions.map(mapAction);
+  const { invoke } = node.config;
+  // The copy shares its `config` with the original machine, so that object is replaced instead of changed.
+  if (invoke !== undefined)
+    node.config = { ...node.config, invoke: [invoke].flat().map((one) => ({ ...one, src: mapLogic(one.src) })) };
+};
 
 // ── Child actors ────────────────────────────────────────────────────────────
 

@@ -3,7 +3,7 @@
  * escaped, or a hash if that is too long. `storage/README.md` describes the stored format.
  */
 import { z } from 'zod';
-import { decodeCbor, encodeCbor } from '../../bus/codec.ts';
+import { decodeCborExactly, encodeCbor } from '../../bus/codec.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -18,6 +18,8 @@ export const keyLengthMax = 128;
 const tokenLengthMax = 118;
 const tokenPattern = /^(?:[\w:@+~!-]|=[0-9A-F]{2})+$/;
 const hashPrefix = '==';
+/** In an id, this marks a long key that would otherwise be read as a token. No token begins with it. */
+const literalPrefix = '==#';
 const safePattern = /^[\w:@+~!-]+$/;
 
 /** Most keys need no escaping. */
@@ -32,10 +34,32 @@ export const tokenOf = (actor: string, key: string): string => {
   if (isTokenSafe(key)) return key;
   if (typeof key !== 'string' || key.length < 1 || key.length > keyLengthMax || /[\ud800-\udfff]/u.test(key))
     throw new DefinitionError(actor, 'key', `must be a string of 1 to ${keyLengthMax} characters`);
-  const token = key.replace(/[^\w:@+~!-]/gu, (character) =>
+  const token = escapeKey(key);
+  if (token.length <= tokenLengthMax) return token;
+  return isOwnToken(key) ? key : hashPrefix + Buffer.from(sha256(utf8(key))).toString('base64url');
+};
+
+const escapeKey = (key: string): string =>
+  key.replace(/[^\w:@+~!-]/gu, (character) =>
     Array.from(utf8(character), (byte) => `=${byte.toString(16).toUpperCase().padStart(2, '0')}`).join(''),
   );
-  return token.length <= tokenLengthMax ? token : hashPrefix + Buffer.from(sha256(utf8(key))).toString('base64url');
+
+const unescapeToken = (token: string): string =>
+  Buffer.from(
+    token.replace(/=(..)|./gs, (one, hex) => hex ?? one.charCodeAt(0).toString(16)),
+    'hex',
+  ).toString();
+
+const looksLikeToken = (text: string): boolean =>
+  text.startsWith(hashPrefix) || (text.length <= tokenLengthMax && tokenPattern.test(text));
+
+/**
+ * Releases up to 0.5 mistook some long keys for tokens, and stored their actors under the key itself. Those actors stay
+ * where they are, unless that token belongs to another key.
+ */
+const isOwnToken = (key: string): boolean => {
+  if (!looksLikeToken(key) || escapeKey(key).length <= tokenLengthMax) return false;
+  return key.startsWith(hashPrefix) ? /^[\w:@+~!=/-]+$/.test(key) : escapeKey(unescapeToken(key)) !== key;
 };
 
 /**
@@ -44,27 +68,25 @@ export const tokenOf = (actor: string, key: string): string => {
  */
 export const idPartOf = (actor: string, key: string): string => {
   const token = tokenOf(actor, key);
-  return token.startsWith(hashPrefix) ? key : token;
+  if (token === key || !token.startsWith(hashPrefix)) return token;
+  return looksLikeToken(key) ? literalPrefix + key : key;
 };
 
 /**
- * Resolves the last part of an id, which may be a token or a key that a user typed.
+ * The inverse of `idPartOf`. It also accepts a hashed token, and an unescaped key that a user typed into an id.
  * @throws DefinitionError if the key is invalid
  */
 export const resolveIdPart = (actor: string, part: string): { readonly token: string; readonly key: string } => {
   if (isTokenSafe(part)) return { token: part, key: part };
-  const isName = part.startsWith(hashPrefix) || (part.length <= tokenLengthMax && tokenPattern.test(part));
-  return isName ? { token: part, key: keyOf(part) } : { token: tokenOf(actor, part), key: part };
+  const isLiteral = part.startsWith(literalPrefix);
+  if (!isLiteral && looksLikeToken(part)) return { token: part, key: keyOf(part) };
+  const key = isLiteral ? part.slice(literalPrefix.length) : part;
+  return { token: tokenOf(actor, key), key };
 };
 
 /** The inverse of `tokenOf`. A hashed token is returned unchanged, because only the record holds its key. */
 export const keyOf = (token: string): string =>
-  token.startsWith(hashPrefix) || !token.includes('=')
-    ? token
-    : Buffer.from(
-        token.replace(/=(..)|./gs, (one, hex) => hex ?? one.charCodeAt(0).toString(16)),
-        'hex',
-      ).toString();
+  token.startsWith(hashPrefix) || !token.includes('=') || isOwnToken(token) ? token : unescapeToken(token);
 
 /** The stored form of one actor. */
 export interface KeyedRecord {
@@ -111,7 +133,8 @@ const recordSchema = z.object({
       value: z.unknown(),
       context: z.unknown(),
       output: z.unknown().optional(),
-      untilMs: z.number().optional(),
+      // Releases up to 0.5 stored whatever an invalid `keepMs` produced. Such a state never expires.
+      untilMs: z.number().optional().catch(undefined),
     })
     .optional(),
 });
@@ -159,7 +182,8 @@ export const encodeRecord = (record: KeyedRecord, limit = recordBytesMax): Uint8
 };
 
 /** @throws if the bytes are not a record */
-export const decodeRecord = (bytes: Uint8Array): KeyedRecord => recordSchema.parse(decodeCbor(bytes)) as KeyedRecord;
+export const decodeRecord = (bytes: Uint8Array): KeyedRecord =>
+  recordSchema.parse(decodeCborExactly(bytes)) as KeyedRecord;
 
 /** The state that the supervised child shows while it cannot read some stored states. `unreadableStatusPattern` parses it. */
 export const unreadableStatusText = (count: number, why: string): string => `events for ${count} wait: ${why}`;

@@ -1,19 +1,19 @@
 /** The public API for requests, whose sender learns the outcome, and for listing and resending stored dead letters. */
 
 import type { AnyEventObject } from 'xstate';
-import { decodeCbor } from '../../bus/codec.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import type { DeadLetterSource, EventOutcome, KeptLetter, LettersAsked, LettersPage } from '../core/deadLetterQueue.ts';
+import type { ActorsByKey, CallResult, KeyedActorTarget } from '../core/keyedActors.ts';
 import { checkEvent } from '../core/mailbox.ts';
 import type { RequestError, RequestOptions, RequestOutcome } from '../core/replies.ts';
 import { type MachineView, publicView } from '../core/view.ts';
-import type { KeyedActorTarget } from '../supervisor/directory.ts';
-import type { ActorsByKey, CallResult } from '../supervisor/tree.ts';
+import { checkOptions, findOptionFaults } from '../options/check.ts';
+import { optionTable } from '../options/table.ts';
 import type { DeadReason } from '../system/deadLetters.ts';
-import type { DeadLetterSource, KeptLetter, LettersAsked, LettersPage } from './activation/deadLetters.ts';
-import { type EventOutcome, syntheticSenderId } from './activation/outcomes.ts';
+import { syntheticSenderId } from './activation/outcomes.ts';
 import { decodeView } from './keyed/remoteViews.ts';
 import { tokenOf } from './record.ts';
-import { decodeValue } from './state/values.ts';
+import { valueFromBytes } from './state/valueBytes.ts';
 
 /** The outcome of a resent dead letter, which has no view and no reply. See `RequestOutcome`. */
 export type ResendOutcome =
@@ -26,8 +26,6 @@ const outcomeOf = (answer: EventOutcome): ResendOutcome => {
   return answer === 'away' ? { outcome: 'unknown' } : { outcome: 'failed', reason: answer };
 };
 
-const idLengthMax = 1_000;
-
 const requestIdReusedError: RequestError = {
   code: 'REQUEST_ID_REUSED',
   status: 422,
@@ -35,13 +33,10 @@ const requestIdReusedError: RequestError = {
 };
 
 /** @throws TypeError if the event or an option is invalid */
-export const checkRequest = (event: AnyEventObject, { id, until }: RequestOptions): void => {
+export const checkRequest = (event: AnyEventObject, options: RequestOptions): void => {
   checkEvent(event);
-  // An empty id is most likely a missing value, and would make different requests look like retries.
-  if (id !== undefined && !(typeof id === 'string' && id.length > 0 && id.length <= idLengthMax))
-    throw new TypeError(`the id of a request must be a string of 1 to ${idLengthMax} characters`);
-  if (until !== undefined && typeof until !== 'string' && typeof until !== 'function')
-    throw new TypeError('`until` must be the name of a state, or a function of the view');
+  const [fault] = findOptionFaults('request', options, optionTable.request);
+  if (fault !== undefined) throw new TypeError(`the ${fault.path} of a request ${fault.message}`);
 };
 
 /**
@@ -73,7 +68,7 @@ export const requestKeyedActor = async (
 
 /** Returns the reply to a handled event, or the error of any other. */
 export const decodeCallReply = ({ reply }: CallResult): unknown =>
-  reply === undefined || reply.length === 0 ? undefined : decodeValue(decodeCbor(reply));
+  reply === undefined || reply.length === 0 ? undefined : valueFromBytes(reply);
 
 /** Reads the state for a retry, whose own resulting state is no longer known. Returns undefined if that fails. */
 const readCurrentView = async (
@@ -131,6 +126,7 @@ export class KeptLetters {
 
   /** Lists dead letters, oldest first. To get the next page, pass the last number as `after`. */
   async list(query: LettersAsked = {}): Promise<LettersPage> {
+    checkOptions('list', query, optionTable.listDeadLetters);
     const { letters, definition } = this.#find();
     return letters.list(query.key === undefined ? undefined : tokenOf(definition.name, query.key), query);
   }
@@ -159,10 +155,12 @@ export class KeptLetters {
   }
 
   /** Resends all dead letters in order. It stops early if an outcome is `unknown`. */
-  async resendAll({ key, mend = identityTransform }: ResendAllOptions = {}): Promise<{
+  async resendAll(options: ResendAllOptions = {}): Promise<{
     readonly handled: number;
     readonly left: number;
   }> {
+    checkOptions('resendAll', options, optionTable.resendAll);
+    const { key, mend = identityTransform } = options;
     let handled = 0;
     for (let after = 0; ; ) {
       const { letters } = await this.list({ key, after });

@@ -9,6 +9,8 @@ import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { WireOutcome } from '../../protocol/keyed/messages.ts';
 import type { AnyDefinition } from '../core/define.ts';
 import { DefinitionError, NoStateError } from '../core/errors.ts';
+import { checkOptions } from '../options/check.ts';
+import { optionTable } from '../options/table.ts';
 import type { ActorSystem } from '../system/createSystem.ts';
 import { openEventStream } from './eventStream.ts';
 import { checkExternalEvent, checkKey, toWireOutcome } from './externalRequest.ts';
@@ -68,12 +70,9 @@ class HttpHandler {
   readonly #authorize: HttpHandlerOptions['authorize'];
   readonly #bodyBytesMax: number;
 
-  constructor(system: ActorSystem, actors: ExposedActors, options: HttpHandlerOptions | undefined) {
-    const { authorize, bodyBytesMax = defaultBodyBytesMax } = options ?? {};
-    if (typeof authorize !== 'function')
-      throw new DefinitionError('httpHandler', 'authorize', 'is missing: return true for each access that you allow');
-    if (!(Number.isInteger(bodyBytesMax) && bodyBytesMax > 0))
-      throw new DefinitionError('httpHandler', 'bodyBytesMax', 'must be a positive number of bytes');
+  constructor(system: ActorSystem, actors: ExposedActors, options: HttpHandlerOptions) {
+    checkOptions('httpHandler', options, optionTable.httpHandler);
+    const { authorize, bodyBytesMax = defaultBodyBytesMax } = options;
     for (const [actor, { name }] of Object.entries(actors))
       if (!system.internals.isKeyed(name))
         throw new DefinitionError(

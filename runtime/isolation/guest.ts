@@ -10,8 +10,9 @@ import { every } from '../clock/timing.ts';
 import type { AnyDefinition } from '../core/define.ts';
 import { DefinitionError, StartDeclinedError, toExitReason, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance.ts';
+import type { PersistedState } from '../core/persistedState.ts';
 import type { ActorRouter } from '../core/recipient.ts';
-import type { PersistedState } from '../durable/state/restore.ts';
+import { isStorable } from '../durable/state/values.ts';
 import { StepCopier } from '../observability/inspect/flightRecorder.ts';
 import { toPlainData } from '../observability/plain.ts';
 import type { ExitReason } from '../supervisor/model.ts';
@@ -20,7 +21,7 @@ import { installCrashHandlers } from '../system/strayErrors.ts';
 import { startHeartbeat, startWatchdog } from '../watchdog/watchdog.ts';
 import type { Clock } from '../world/world.ts';
 import { guestArgument, registeredDefinitions, withLoadingFlag } from './builtModule.ts';
-import { createGuestWorld, type GuestWorld } from './guestWorld.ts';
+import { callHost, createGuestWorld, type GuestWorld } from './guestWorld.ts';
 import { type GuestPort, type GuestSpec, guestWatchFd, type ToGuest } from './messages.ts';
 import { captureResult, deserializeError, PendingCalls, serializeView } from './serialization.ts';
 
@@ -69,7 +70,7 @@ class Guest {
   // ── Startup ───────────────────────────────────────────────────────────────
 
   async run(): Promise<void> {
-    const { id, module, name, restore, keep, storesResult, input } = this.#spec;
+    const { id, module, name, restore, keep, storesResult, isTransactional, input } = this.#spec;
     try {
       // The watchdog must start before any of the actor's code, which may hang immediately.
       this.#startWatchdog();
@@ -77,7 +78,7 @@ class Guest {
       const definition = input === undefined ? found : { ...found, input: () => input.value };
       if (this.#isStopping) return this.#onInstanceExited({ type: 'shutdown' });
       if (this.#hasExited) return;
-      const options = { restore, keep, storesResult, reach: this.#createRouter() };
+      const options = { restore, keep, storesResult, isTransactional, reach: this.#createRouter() };
       const instance = new Instance(definition, id, this.#guestWorld.world, this.#createHooks(), options);
       this.#instance = instance;
       // An observer may have been added or removed since the start message was sent.
@@ -110,7 +111,8 @@ class Guest {
     const prefix = id.slice(0, id.indexOf('/') + 1);
     return {
       idOf: (name) => prefix + name,
-      idOfOwn: (_, name) => prefix + name,
+      // Only the host knows whether the second argument is a key or the name of a child.
+      idOfOwn: (...args) => callHost(this.#port, { port: 'router', method: 'idOfOwn', args }) as string,
       send: (to, event) =>
         this.#calls.make((call) => this.#port.send({ type: 'send', call, id: to, event })) as Promise<boolean>,
       post: (to, event) => {
@@ -129,6 +131,9 @@ class Guest {
       exited: (reason) => this.#onInstanceExited(reason),
       ignored: () => this.#exit(() => port.send({ type: 'ignored' })),
       undelivered: (event, reason, cause) => this.#sendUndelivered(event, reason, cause),
+      applied: () => {
+        if (this.#isHandling) port.send({ type: 'applied' });
+      },
       returned: (events) => port.send({ type: 'returned', events }),
       transitioned: (state, event, view) =>
         port.send({ type: 'state', state, step: copier.copy(this.#guestWorld.world.clock.now(), state, event, view) }),
@@ -137,11 +142,11 @@ class Guest {
   }
 
   /**
-   * Reports a dead letter to the host. The result of a failed task may not be cloneable, so it is converted to plain
-   * data.
+   * Reports a dead letter to the host. The result of a failed task may not be cloneable, in which case it is converted
+   * to plain data.
    */
   #sendUndelivered(event: AnyEventObject, reason: string, cause: string | undefined): void {
-    const cloneableEvent = cause === undefined ? event : (toPlainData(event) as AnyEventObject);
+    const cloneableEvent = cause === undefined || isStorable(event) ? event : (toPlainData(event) as AnyEventObject);
     this.#port.send({ type: 'undelivered', event: cloneableEvent, reason, cause });
   }
 

@@ -82,7 +82,7 @@ export const createGuestWorld = (order: GuestSpec, port: GuestPort): GuestWorld 
  * Blocks until the host replies, and tells the watchdog that the wait is not a hang.
  * @throws the host's error
  */
-const callHost = (port: GuestPort, call: SyncCall): unknown => {
+export const callHost = (port: GuestPort, call: SyncCall): unknown => {
   board.waits(true);
   try {
     return unwrapResult(port.call(call));

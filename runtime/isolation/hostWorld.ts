@@ -4,6 +4,7 @@ import type { AskOptions, Unsubscribe } from '../../bus/bus.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { runUnattributed } from '../core/attribution.ts';
 import { errorCode, UnitStateError } from '../core/errors.ts';
+import type { ActorRouter } from '../core/recipient.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import {
   type CallResult,
@@ -55,8 +56,9 @@ export class HostWorld {
   }
 
   /** Performs one of the guest's blocking calls. */
-  call({ port, method, args }: SyncCall): CallResult {
-    return captureResult(() => (this.#world[port] as unknown as Methods)[method]?.(...args));
+  call({ port, method, args }: SyncCall, router: ActorRouter): CallResult {
+    const target = port === 'router' ? router : this.#world[port];
+    return captureResult(() => (target as unknown as Methods)[method]?.(...args));
   }
 
   /** Cancels the guest's subscriptions and requests after it has exited. */

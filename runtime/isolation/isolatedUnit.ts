@@ -20,10 +20,11 @@ import { clockOriginOf } from '../clock/clock.ts';
 import { type AnyDefinition, factsPublishedBy } from '../core/define.ts';
 import { DefinitionError, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance.ts';
+import type { StartOptions } from '../core/instanceParts.ts';
+import type { PersistedState } from '../core/persistedState.ts';
 import { type ActorRouter, nullRouter, recordEventSource } from '../core/recipient.ts';
 import type { MachineView } from '../core/view.ts';
 import { applyCompletionPolicy } from '../durable/state/finished.ts';
-import type { PersistedState } from '../durable/state/restore.ts';
 import type { EventPreview } from '../observability/preview.ts';
 import { type ExitReason, type Isolation, isAbnormal } from '../supervisor/model.ts';
 import type { ProgramContext, Unit, UnitHooks, UnitView } from '../supervisor/tree.ts';
@@ -46,7 +47,7 @@ const killGraceMs = 5_000;
 /** How long a responsive thread gets to reap its killed subprocesses. */
 const reapGraceMs = 500;
 
-export interface IsolatedUnitOptions {
+export interface IsolatedUnitOptions extends Pick<StartOptions, 'isTransactional'> {
   /** The child's id, `<node>/<name>`. */
   readonly id: string;
   /** The incarnation number. A guest ignores messages for other incarnations. */
@@ -97,24 +98,28 @@ const exitIfRecursive = (): void => {
   process.exit(1);
 };
 
-export interface CreateUnitOptions extends Pick<IsolatedUnitOptions, 'id' | 'incarnation' | 'hungAfterMs' | 'hooks'> {
+export interface CreateUnitOptions
+  extends Pick<IsolatedUnitOptions, 'id' | 'incarnation' | 'hungAfterMs' | 'hooks' | 'input'>,
+    Pick<StartOptions, 'restore' | 'keep' | 'inbox' | 'isTransactional'> {
   readonly isolation: Isolation;
   readonly heapMb?: number | undefined;
   readonly site: Pick<ProgramContext, 'world' | 'reach' | 'completion'>;
 }
 
 /**
- * Creates one incarnation with any isolation, for children that host their own actors.
+ * Creates one incarnation of an actor with any isolation.
  * @throws the errors of `createIsolatedUnit`; any error thrown by the definition's code
  */
 export const createUnit = (definition: AnyDefinition, options: CreateUnitOptions): Unit => {
-  const { id, isolation, site, hooks, heapMb: heap, ...rest } = options;
+  const { id, isolation, site, hooks, heapMb: heap, input, restore, keep = false, inbox, isTransactional } = options;
   const { world, reach, completion = 'repeat' } = site;
   const finished = applyCompletionPolicy(definition, { id, store: world.store, completion }, hooks);
   if (finished !== undefined) return finished;
   const storesResult = completion !== 'repeat';
-  if (isolation === 'inline') return new Instance(definition, id, world, hooks, { reach, storesResult });
-  return createIsolatedUnit(definition, { ...rest, world, reach, storesResult, id, isolation, hooks, heap });
+  if (isolation !== 'inline')
+    return createIsolatedUnit(definition, { ...options, world, reach, storesResult, isolation, heap });
+  const withInput = input === undefined ? definition : { ...definition, input: () => input };
+  return new Instance(withInput, id, world, hooks, { reach, storesResult, restore, keep, inbox, isTransactional });
 };
 
 const buildGuestSpec = (definition: AnyDefinition, module: string, options: IsolatedUnitOptions): GuestSpec => {
@@ -137,6 +142,7 @@ const buildGuestSpec = (definition: AnyDefinition, module: string, options: Isol
     input: input === undefined ? undefined : { value: input },
     keep,
     storesResult: options.storesResult === true,
+    isTransactional: options.isTransactional === true,
   };
 };
 
@@ -180,6 +186,8 @@ export class IsolatedUnit implements Unit {
   #phaseTimer: Timer | undefined;
   /** The events that the guest had deferred. They are older than those in flight. */
   #deferredEvents: readonly AnyEventObject[] = [];
+  /** Whether the oldest event in flight has taken effect. */
+  #isApplied = false;
 
   // ── Startup ───────────────────────────────────────────────────────────────
 
@@ -191,7 +199,12 @@ export class IsolatedUnit implements Unit {
     this.#observer = world.observerOf(id);
     this.#processes = new HostProcesses((pid) => world.log.warn('process_reaped', { unit: id, pid }));
     const order = buildGuestSpec(definition, module, options);
-    const linkOptions = { id, clock: world.clock, heap, hungAfterMs };
+    const linkOptions = {
+      id,
+      clock: world.clock,
+      heap: Math.floor(Number(heap)) || undefined,
+      hungAfterMs: Number(hungAfterMs),
+    };
     this.#link = new (isolation === 'thread' ? ThreadLink : ProcessLink)(linkOptions, this.#linkHooks());
     this.#host = new HostWorld(id, world, (message) => this.#send(message));
     try {
@@ -207,7 +220,7 @@ export class IsolatedUnit implements Unit {
   #linkHooks(): LinkHooks {
     return {
       message: (message) => this.#receive(message),
-      call: (call) => this.#host.call(call),
+      call: (call) => this.#host.call(call, this.#options.reach ?? nullRouter),
       hung: (activity, heldMs) => this.#onHung(activity, heldMs),
       unsent: () => this.#inFlight.unsent(),
       gone: () => this.#options.hooks.ending?.(),
@@ -318,6 +331,7 @@ export class IsolatedUnit implements Unit {
   }
 
   #onHandled(): void {
+    this.#isApplied = false;
     this.#inFlight.handled();
     if (!this.#isExiting) this.#options.hooks.handled?.();
   }
@@ -338,6 +352,10 @@ export class IsolatedUnit implements Unit {
       case 'leaves':
         this.#inFlight.ends(message.began);
         hooks.ending?.();
+        break;
+      case 'applied':
+        this.#isApplied = true;
+        hooks.applied?.();
         break;
       case 'returned':
         this.#deferredEvents = message.events;
@@ -475,7 +493,8 @@ export class IsolatedUnit implements Unit {
   #returnEvents(crashed: boolean): void {
     const { hooks, isolation } = this.#options;
     const { begun, rest } = this.#inFlight.takeAll(isolation);
-    for (const event of begun) hooks.undelivered?.(event, crashed ? 'crashed' : 'stopped');
+    for (const event of begun.slice(this.#isApplied ? 1 : 0))
+      hooks.undelivered?.(event, crashed ? 'crashed' : 'stopped');
     const unprocessed = [...this.#deferredEvents, ...rest];
     if (hooks.returned !== undefined) hooks.returned(unprocessed);
     else for (const event of unprocessed) hooks.undelivered?.(event, 'stopped');

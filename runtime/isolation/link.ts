@@ -197,7 +197,7 @@ export class ProcessLink implements GuestLink {
       detached: process.platform !== 'win32',
       stdio: ['ignore', 'inherit', 'pipe', 'ipc', 'pipe', 'pipe'],
     });
-    const timeoutMs = startTimeoutMs + hungAfterMs;
+    const timeoutMs = startTimeoutMs + (Number.isFinite(hungAfterMs) ? hungAfterMs : 0);
     this.#startupTimer = clock.after(timeoutMs, () => hooks.hung(undefined, timeoutMs));
     this.#listen();
   }

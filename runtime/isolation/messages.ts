@@ -8,8 +8,8 @@ import { serialize } from 'node:v8';
 import type { MessagePort } from 'node:worker_threads';
 import type { AnyEventObject } from 'xstate';
 import type { BusStatus } from '../../bus/bus.ts';
+import type { PersistedState } from '../core/persistedState.ts';
 import type { TakenTransition } from '../core/xstatePrivate.ts';
-import type { PersistedState } from '../durable/state/restore.ts';
 import type { RecordedStep } from '../observability/inspect/flightRecorder.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 
@@ -58,6 +58,7 @@ export interface GuestSpec {
   /** Whether to send the state after every successful dispatch. */
   readonly keep: boolean;
   readonly storesResult: boolean;
+  readonly isTransactional: boolean;
 }
 
 export type ToGuest =
@@ -105,6 +106,8 @@ export type ToHost =
   | { readonly type: 'leaves'; readonly began: boolean }
   /** Acknowledges the oldest delivered event. */
   | { readonly type: 'handled' }
+  /** See `UnitHooks.applied`. */
+  | { readonly type: 'applied' }
   /** The events that were still deferred when the actor exited. */
   | { readonly type: 'returned'; readonly events: readonly AnyEventObject[] }
   | {
@@ -156,9 +159,9 @@ export interface SerializedView {
   readonly rests?: boolean;
 }
 
-/** A blocking call from the guest. It is needed because a World's store and identity are synchronous. */
+/** A blocking call from the guest. It is needed because a World's store, identity and addresses are synchronous. */
 export interface SyncCall {
-  readonly port: 'store' | 'identity';
+  readonly port: 'store' | 'identity' | 'router';
   readonly method: string;
   readonly args: readonly unknown[];
 }

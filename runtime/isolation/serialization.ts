@@ -10,6 +10,7 @@ import { StoreError, type StoreErrorCode, storeErrorCodes } from '../../storage/
 import type { MachineView } from '../core/view.ts';
 import { withoutLiveRefs } from '../durable/state/actorRefs.ts';
 import { toPlainData } from '../observability/plain.ts';
+import { noteTypes, restoreTypes, type TypeNote } from './clonedTypes.ts';
 import type { CallResult, SerializedError, SerializedView, ToGuest, ToHost } from './messages.ts';
 import { markedBuffersOf } from './transfer.ts';
 
@@ -110,7 +111,16 @@ const intactMessageTypes: ReadonlySet<string> = new Set<(ToGuest | ToHost)['type
 /** Message types that end up as text, where a function can be replaced by its name. */
 const textMessageTypes: ReadonlySet<string> = new Set<(ToGuest | ToHost)['type']>(['log', 'metrics']);
 
-type Incomplete<T> = T & { readonly missing?: readonly MissingPart[] };
+/** Message types that carry the application's events, inputs or states. */
+const valueMessageTypes: ReadonlySet<string> = new Set([
+  ...intactMessageTypes,
+  'inspected',
+  'observed',
+  'returned',
+  'undelivered',
+]);
+
+type Incomplete<T> = T & { readonly missing?: readonly MissingPart[]; readonly types?: readonly TypeNote[] };
 
 /**
  * Sends a message. If structured clone cannot copy a part of it, the rest is sent, and reading that part throws.
@@ -118,7 +128,8 @@ type Incomplete<T> = T & { readonly missing?: readonly MissingPart[] };
  */
 export const sendMessage = <T extends ToGuest | ToHost>(message: T, send: (message: T) => void): void => {
   try {
-    send(message);
+    const types = valueMessageTypes.has(message.type) ? noteTypes(message) : [];
+    send(types.length === 0 ? message : { ...message, types });
   } catch (error) {
     const { copy, missing } = copyCloneable(message);
     const [first] = missing;
@@ -139,8 +150,9 @@ export const sendMessage = <T extends ToGuest | ToHost>(message: T, send: (messa
 const mayBePartial = ({ type }: ToGuest | ToHost, missing: readonly MissingPart[]): boolean =>
   !intactMessageTypes.has(type) || (type === 'start' && missing.every(({ path }) => path[1] === 'facts'));
 
-/** Prepares a received message by installing a throwing getter for each missing part. */
+/** Prepares a received message by restoring its types, and installing a throwing getter for each missing part. */
 export const guardMissingParts = <T extends ToGuest | ToHost>(message: Incomplete<T>): T => {
+  if (message.types !== undefined) restoreTypes(message.types);
   for (const part of message.missing ?? []) installThrowingGetter(message, part);
   return message;
 };

@@ -13,10 +13,10 @@
 import type { Liveness } from '../../storage/actorStorage.ts';
 import { deferred, sleepUnlessAborted } from '../clock/timing.ts';
 import type { ActorWorld } from '../core/define.ts';
+import type { ActorsByKey } from '../core/keyedActors.ts';
 import { isAbortedByActorExit } from '../core/scope.ts';
 import { crashesMax } from '../durable/activation/quarantine.ts';
 import { tokenOf, triedByKey } from '../durable/record.ts';
-import type { ActorsByKey } from '../supervisor/tree.ts';
 import { ProgramDiedError } from './task.ts';
 
 /**

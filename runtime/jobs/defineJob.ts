@@ -1,13 +1,14 @@
 /** Defines a job: a function that the workers of a pool run. To the runtime, a worker is an ordinary actor. */
-import { setup } from 'xstate';
 import { isPromiseLike } from '../clock/timing.ts';
 import { type ActorDefinition, type ActorWorld, anyDefinition, defineActor } from '../core/define.ts';
-import { DefinitionError } from '../core/errors.ts';
 import { action } from '../core/placeholder.ts';
 import { post } from '../core/recipient.ts';
+import { setup } from '../core/xstate.ts';
 import type { SerializedError } from '../isolation/messages.ts';
 import { deserializeError, serializeError } from '../isolation/serialization.ts';
 import { markedBuffersOf, transfer } from '../isolation/transfer.ts';
+import { checkOptions } from '../options/check.ts';
+import { optionTable } from '../options/table.ts';
 import type { JobDefinition } from './job.ts';
 
 /** A message from a pool to a worker. */
@@ -58,9 +59,7 @@ const workerMachine = setup({
 /** Defines a job. @throws DefinitionError */
 export const defineJob = <Input, Output>(options: JobOptions<Input, Output>): JobDefinition<Input, Output> => {
   const { name, module, run, retries = 0, retriesErrors = false } = options;
-  if (typeof run !== 'function') throw new DefinitionError(name, 'run', 'must be a function');
-  if (!Number.isSafeInteger(retries) || retries < 0)
-    throw new DefinitionError(name, 'retries', 'must be a whole number, 0 or more');
+  checkOptions(name, options, optionTable.defineJob);
   const effects = (world: ActorWorld) => createWorkerEffects(run as JobRun<unknown, unknown>, world);
   return {
     ...defineActor({ name, machine: workerMachine, effects, ...(module === undefined ? {} : { module }) }),

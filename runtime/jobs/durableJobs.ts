@@ -3,17 +3,18 @@
  * resumes in another process if its own dies.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { assign, setup } from 'xstate';
 import { randomId } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { DeadlineError, deadline } from '../clock/timing.ts';
 import { anyDefinition, defineActor } from '../core/define.ts';
+import type { ActorsByKey } from '../core/keyedActors.ts';
 import { action, task } from '../core/placeholder.ts';
 import type { View } from '../core/view.ts';
+import { assign, setup } from '../core/xstate.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
 import { keyed } from '../durable/keyed/keyed.ts';
 import { encodeWithin, recordBytesMax, tokenOf } from '../durable/record.ts';
-import type { ActorsByKey, ChildDefinition } from '../supervisor/tree.ts';
+import type { ChildDefinition } from '../supervisor/tree.ts';
 import type { ActorRef } from '../system/ref.ts';
 import type { Clock } from '../world/world.ts';
 import { type AttemptCounts, type AttemptEvent, JobAttempts, type RunningJobs } from './attempts.ts';

@@ -1,8 +1,10 @@
 /** `jobs` adds a worker pool to a supervision tree, and `createPoolHandle` creates the handle for submitting jobs to it. */
 import { availableParallelism } from 'node:os';
-import { DefinitionError, type DefinitionFault, UnitStateError } from '../core/errors.ts';
-import { defaultMailbox, type MailboxOptions, overflowPolicies } from '../core/mailbox.ts';
+import { DefinitionError, UnitStateError } from '../core/errors.ts';
+import { type MailboxOptions, resolveMailboxOptions } from '../core/mailbox.ts';
 import { tokenOf } from '../durable/record.ts';
+import { checkOptions, findOptionFaults } from '../options/check.ts';
+import { optionTable } from '../options/table.ts';
 import { type Isolation, withBackoffDefaults } from '../supervisor/model.ts';
 import {
   type ChildDefinition,
@@ -13,6 +15,7 @@ import {
   type UnitHooks,
 } from '../supervisor/tree.ts';
 import type { ActorRef } from '../system/ref.ts';
+import { workerDefinition } from './defineJob.ts';
 import { cancelDurable, type DurableJobMachine, runDurable } from './durableJobs.ts';
 import type { JobDefinition, Pool } from './job.ts';
 import { JobPool } from './pool.ts';
@@ -27,8 +30,8 @@ export interface JobsOptions
   /** The capacity and overflow policy of the queue, as for a mailbox. The defaults are 1,024 and `reject`. */
   readonly queue?: Partial<MailboxOptions>;
   /**
-   * Makes jobs with an `id` durable, and retains their results for this many milliseconds. By default, jobs exist only
-   * in memory.
+   * Makes jobs with an `id` durable, and retains their results for this many milliseconds, or forever with
+   * `Infinity`. By default, jobs exist only in memory.
    */
   readonly keepMs?: number;
 }
@@ -38,6 +41,10 @@ export interface JobsOptions
  * @throws DefinitionError
  */
 export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: JobsOptions = {}): ChildDefinition => {
+  const faults = findOptionFaults(job.name, options, optionTable.jobs);
+  if (options.isolation !== 'inline' && workerDefinition(job as JobDefinition).module === undefined)
+    faults.push({ path: 'module', message: 'is missing: a worker needs it to load the job (module: import.meta.url)' });
+  if (faults.length > 0) throw DefinitionError.of(job.name, faults);
   const {
     workers = availableParallelism(),
     isolation = 'thread',
@@ -48,13 +55,11 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     keepMs,
     ...rest
   } = options;
-  const { capacity = defaultMailbox.capacity, overflow = defaultMailbox.overflow } = queue;
-  checkPoolOptions(job as JobDefinition, { workers, capacity, overflow, isolation });
   const poolOptions = {
     job: job as JobDefinition,
     workers,
     isolation,
-    queue: { capacity, overflow },
+    queue: resolveMailboxOptions(queue),
     backoff: withBackoffDefaults(backoff),
     heapMb,
     hungAfterMs,
@@ -66,28 +71,6 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     { name: job.name, start, hasKeys: keepMs !== undefined },
     backoff === undefined ? rest : { ...rest, backoff },
   );
-};
-
-const isPositiveInteger = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 1;
-
-const checkPoolOptions = (
-  job: JobDefinition & { readonly module?: unknown },
-  { workers, capacity, overflow, isolation }: { workers: number; isolation: Isolation } & MailboxOptions,
-): void => {
-  const whole = 'must be a whole number, 1 or more';
-  const rules: readonly (readonly [holds: boolean, path: string, message: string])[] = [
-    [isPositiveInteger(workers), 'workers', whole],
-    [isPositiveInteger(capacity), 'queue.capacity', whole],
-    [overflowPolicies.includes(overflow), 'queue.overflow', `must be one of ${overflowPolicies.join(', ')}`],
-    [['inline', 'thread', 'process'].includes(isolation), 'isolation', 'must be one of inline, thread, process'],
-    [
-      isolation === 'inline' || job.module !== undefined,
-      'module',
-      'is missing: a worker needs it to load the job (module: import.meta.url)',
-    ],
-  ];
-  const faults: DefinitionFault[] = rules.filter(([holds]) => !holds).map(([, path, message]) => ({ path, message }));
-  if (faults.length > 0) throw DefinitionError.of(job.name, faults);
 };
 
 /** @param durableJob returns the actor of the durable job with that id */
@@ -104,6 +87,7 @@ export const createPoolHandle = <Input, Output>(
   return {
     id,
     run: async (input, options = {}) => {
+      checkOptions('run', options, optionTable.run);
       const pool = running();
       if (options.id === undefined) return (await pool.run(input, options)) as Output;
       if (pool.byKey === undefined)

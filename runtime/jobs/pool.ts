@@ -7,18 +7,12 @@
 
 import { DeadlineError } from '../clock/timing.ts';
 import { runUnattributed } from '../core/attribution.ts';
+import type { ActorsByKey } from '../core/keyedActors.ts';
 import type { MailboxOptions } from '../core/mailbox.ts';
 import { isInWatchedDispatch } from '../core/watchedDispatch.ts';
 import { markedBuffersOf, transfer } from '../isolation/transfer.ts';
 import { type Backoff, backoffDelayMs, describeExit, type ExitReason } from '../supervisor/model.ts';
-import {
-  type ActorsByKey,
-  type ProgramContext,
-  startProgram,
-  type Unit,
-  type UnitHooks,
-  type UnitView,
-} from '../supervisor/tree.ts';
+import { type ProgramContext, startProgram, type Unit, type UnitHooks, type UnitView } from '../supervisor/tree.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Clock, Counter, Histogram, Timer } from '../world/world.ts';
 import { RunningJobs } from './attempts.ts';

@@ -8,6 +8,8 @@ import type { Bus } from '../../bus/bus.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { type LoopLagMeter, measureLoopLag } from '../clock/clockLag.ts';
+import { checkOptions } from '../options/check.ts';
+import { optionTable } from '../options/table.ts';
 import type { Clock, Labels, MetricFamily, Metrics } from '../world/world.ts';
 import {
   addressText,
@@ -69,6 +71,7 @@ export class HealthPortError extends IsochronError {
  * @throws HealthPortError if it cannot listen on the address
  */
 export const serveHealth = async (options: HealthOptions): Promise<HealthServer> => {
+  checkOptions('serveHealth', options, optionTable.serveHealth);
   // The HTTP module is loaded lazily.
   const { createServer } = await import('node:http');
   const { clock, metrics, host = hostDefault, port } = options;

@@ -9,7 +9,8 @@ import { errorText } from '../../protocol/errors.ts';
 import { eventSourceOf } from '../core/recipient.ts';
 import type { MachineView } from '../core/view.ts';
 import type { TakenTransition } from '../core/xstatePrivate.ts';
-import { tokenOf } from '../durable/record.ts';
+import { idPartOf } from '../durable/record.ts';
+import type { Destination } from '../supervisor/destination.ts';
 import type { Directory } from '../supervisor/directory.ts';
 import { describeExit, type ExitReason } from '../supervisor/model.ts';
 import type { Unit } from '../supervisor/tree.ts';
@@ -35,14 +36,14 @@ interface WatchRequest {
 export class Observers {
   readonly #world: World;
   readonly #directory: Directory;
-  readonly #readView: (id: string) => MachineView | Promise<MachineView>;
+  readonly #readView: (id: string) => ReturnType<Destination['peek']>;
   readonly #watchers = new Map<string, Set<Observer>>();
   /** The observers in `#watchers` that want emitted events. */
   readonly #emittedListeners = new WeakSet<Observer>();
   readonly #leases = new Map<string, WatchLease>();
 
-  /** @param look returns a child's current state */
-  constructor(world: World, directory: Directory, look: (id: string) => MachineView | Promise<MachineView>) {
+  /** @param look returns an actor's state without activating it */
+  constructor(world: World, directory: Directory, look: (id: string) => ReturnType<Destination['peek']>) {
     this.#world = world;
     this.#directory = directory;
     this.#readView = look;
@@ -94,7 +95,7 @@ export class Observers {
   async lease({ actor, key, ttlMs, joins = false }: WatchRequest): Promise<{ subject: string; ttlMs: number }> {
     const { bus, clock } = this.#world;
     const child = this.#directory.idOf(actor);
-    const id = key === undefined ? child : `${child}/${tokenOf(actor, key)}`;
+    const id = key === undefined ? child : `${child}/${idPartOf(actor, key)}`;
     const isNew = !this.#leases.has(id) || this.#runningUnit(id) === undefined;
     const current = isNew || joins ? await this.#readView(id) : undefined;
     const lease = this.#leases.get(id) ?? this.#newLease(id, actor, key);
@@ -129,7 +130,8 @@ export class Observers {
   /** Publishes the state of a restarted actor, which differs from the last one that viewers saw. */
   async #publishCurrent(id: string, publisher: LivePublisher): Promise<void> {
     try {
-      publisher.present(await this.#readView(id));
+      const view = await this.#readView(id);
+      if (view !== undefined) publisher.present(view);
     } catch (error) {
       // The actor has already exited again. The next incarnation is published instead.
       this.#world.log.debug('actor_not_shown', { unit: id, error: errorText(error) });
@@ -145,10 +147,8 @@ export class Observers {
   }
 
   #updateObservers(id: string): void {
-    const keyed = this.#directory.byKey(id);
     const wantsEmitted = [...(this.#watchers.get(id) ?? [])].some((observer) => this.#emittedListeners.has(observer));
-    keyed?.actors.watchKey(keyed.token, this.observerOf(id), wantsEmitted);
-    this.#runningUnit(id)?.watch?.(this.observerOf(id));
+    this.#directory.resolve(id)?.watch(this.observerOf(id), wantsEmitted);
   }
 
   #runningUnit(id: string): Unit | undefined {

@@ -1,57 +1,39 @@
 /**
  * Converts an actor's data to plain data for display, because JSON and CBOR have no bigints, functions, maps or cycles.
- * Secrets are redacted from every string, because many actors store error messages. This file also runs in the browser.
+ * This is the only copier for what operators see. It redacts the credentials in every string, and the text or bytes in
+ * fields with names such as `password`. This file also runs in the browser.
  */
 
 import { toHex } from '../../protocol/bytes.ts';
 import { functionText } from '../../protocol/supervisor/withoutSchemas.ts';
-import { withoutSecrets } from './log/redact.ts';
+import { isSecretName, withoutSecrets } from './log/redact.ts';
 
 /** Maximum depth of a displayed value. The limit also terminates cycles. */
 const depthMax = 12;
 
-/**
- * Returns plain data of the same shape. Bigints become strings, functions become `{type: name}`, maps and sets become
- * arrays, and values beyond the depth limit become `'…'`. Bytes are unchanged, because the codec writes them as hex.
- */
-export const toPlainData = (value: unknown, depth = 0): unknown => {
-  if (typeof value === 'string') return withoutSecrets(value);
-  if (typeof value === 'bigint') return value.toString();
-  const inner = (one: unknown): unknown => toPlainData(one, depth + 1);
-  if (typeof value === 'function') {
-    // XState's `and`, `or` and `not` hold the guards that they combine.
-    const guards = 'guards' in value && Array.isArray(value.guards) && depth < depthMax ? value.guards : undefined;
-    return { type: functionText(value), ...(guards === undefined ? {} : { guards: guards.map(inner) }) };
-  }
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
-  if (depth === depthMax) return '…';
-  // An invoked machine is shown by its id only.
-  if ('__xstatenode' in value && 'id' in value) return { type: value.id };
-  if (value instanceof Error) return { name: value.name, message: withoutSecrets(value.message) };
-  if (value instanceof Date) return value.toJSON();
-  if (Array.isArray(value)) return Array.from(value.keys(), (index) => inner(readField(value, String(index))));
-  if (value instanceof Map || value instanceof Set) return [...value].map(inner);
-  return Object.fromEntries(Object.keys(value).map((key) => [key, inner(readField(value, key))]));
-};
+interface CopyOptions {
+  readonly depthMax?: number;
+  /** How byte arrays are shown. Default: `hex`. */
+  readonly bytes?: 'hex' | 'length' | 'unchanged';
+  /** Whether an error has only its name and message, as two fields or as one text. Default: `full`. */
+  readonly errors?: 'full' | 'brief' | 'text';
+  /** Whether the value is a machine definition, where `password` may be the name of a state or an event. */
+  readonly isDefinition?: boolean;
+}
 
-/**
- * Reads a field, or returns the error if its getter throws, as it does for a part that could not be copied from a
- * thread.
- */
-const readField = (value: object, key: string): unknown => {
-  try {
-    return (value as Readonly<Record<string, unknown>>)[key];
-  } catch (error) {
-    return error;
-  }
-};
+/** The fields of a machine definition that hold data. */
+const definitionDataFields = ['context', 'input', 'params'];
 
-// ── Size-limited copies ────────────────────────────────────────────────────────
+/** Like `toBoundedPlainData`, without a size limit. Bytes are unchanged, because the codec writes them as hex. */
+export const toPlainData = (value: unknown, options: CopyOptions = {}): unknown =>
+  toBoundedPlainData(value, Number.MAX_SAFE_INTEGER, { bytes: 'unchanged', errors: 'brief', ...options }).value;
 
+const redacted = '[redacted]';
 /** Marks omitted content. */
 const ellipsis = '…';
 const unreadable = '(unreadable)';
 const credentialsLengthMax = 1_024;
+const shortNameLengthMax = 48;
 /** The approximate JSON size of a number, a boolean or a container's brackets. */
 const smallValueBytes = 8;
 
@@ -66,21 +48,22 @@ interface BoundedCopy {
 /** Maximum size of a machine definition. It must fit into a NATS message, even with some multi-byte characters. */
 const definitionBytesMax = 700_000;
 /** Maximum depth of a machine definition. Each level of nested states counts as two levels. */
-const definitionDepthMax = 100;
+export const definitionDepthMax = 100;
 
 /** Converts a machine's `config` to plain data, replacing functions and invoked actors with their names. */
 export const toPlainDefinition = (config: unknown): unknown =>
-  toBoundedPlainData(config, definitionBytesMax, definitionDepthMax).value;
+  toBoundedPlainData(config, definitionBytesMax, { depthMax: definitionDepthMax, isDefinition: true }).value;
 
 /**
- * Like `plainData`, but replaces cycles and anything beyond `bytesMax` with `'…'`. Bytes become hex, DOM elements
- * become their tag, and `toJSON` methods are called. It never throws, even if a getter or proxy does.
+ * Returns plain data of the same shape, with `'…'` for cycles and anything beyond `bytesMax`. Bigints become strings,
+ * functions become `{type: name}`, maps and sets become arrays, DOM elements become their tag, and `toJSON` methods are
+ * called. It never throws, even if a getter or proxy does.
  */
-export const toBoundedPlainData = (value: unknown, bytesMax: number, depthLimit = depthMax): BoundedCopy => {
-  const whole = new BoundedCopier(bytesMax, depthLimit, false);
+export const toBoundedPlainData = (value: unknown, bytesMax: number, options: CopyOptions = {}): BoundedCopy => {
+  const whole = new BoundedCopier(bytesMax, options, false);
   const found = whole.of(value, 0);
   if (!whole.isCut) return { value: found, bytes: bytesMax - whole.left, isCut: false };
-  const shared = new BoundedCopier(bytesMax, depthLimit, true);
+  const shared = new BoundedCopier(bytesMax, options, true);
   return { value: shared.of(value, 0), bytes: bytesMax - shared.left, isCut: true };
 };
 
@@ -88,14 +71,19 @@ class BoundedCopier {
   left: number;
   isCut = false;
   readonly #depthMax: number;
+  readonly #options: CopyOptions;
+  /** What the current field holds. */
+  #position: 'definition' | 'data' | 'secret';
   /** If set, no field takes more than half of the remaining budget, so that later fields are visible too. */
   readonly #splitsBudget: boolean;
   /** The containers that enclose the current value. */
   readonly #ancestors: object[] = [];
 
-  constructor(bytesMax: number, depthMax: number, isShared: boolean) {
+  constructor(bytesMax: number, options: CopyOptions, isShared: boolean) {
     this.left = bytesMax;
-    this.#depthMax = depthMax;
+    this.#options = options;
+    this.#depthMax = options.depthMax ?? depthMax;
+    this.#position = options.isDefinition ? 'definition' : 'data';
     this.#splitsBudget = isShared;
   }
 
@@ -111,6 +99,8 @@ class BoundedCopier {
   }
 
   #copyValue(value: unknown, floor: number): unknown {
+    const isSecret = this.#position === 'secret' && (typeof value === 'string' || value instanceof Uint8Array);
+    if (isSecret) return this.#copyText(redacted, floor);
     if (typeof value === 'string') return this.#copyText(value, floor);
     this.left -= smallValueBytes;
     if (typeof value === 'function') {
@@ -121,7 +111,8 @@ class BoundedCopier {
     if (typeof value === 'bigint' || typeof value === 'symbol' || value instanceof RegExp) return String(value);
     if (typeof value === 'number') return Number.isFinite(value) ? value : String(value);
     if (typeof value !== 'object' || value === null) return value;
-    if (value instanceof Uint8Array) return this.#copyAsHex(value, floor);
+    if (this.#options.bytes === 'length' && ArrayBuffer.isView(value)) return `${value.byteLength} bytes`;
+    if (value instanceof Uint8Array) return this.#copyBytes(value, floor);
     if (value instanceof Error) return this.#copyError(value, floor);
     return elementText(value) ?? this.#copyContainer(value, floor);
   }
@@ -130,7 +121,9 @@ class BoundedCopier {
   #copyError(error: Error, floor: number): unknown {
     if (this.#ancestors.length === this.#depthMax || this.#ancestors.includes(error)) return ellipsis;
     const { name, cause, stack } = error;
+    if (this.#options.errors === 'text') return this.#copyText(`${name}: ${error.message}`, floor);
     const message = this.#copyText(error.message, floor);
+    if (this.#options.errors === 'brief') return { name, message };
     this.#ancestors.push(error);
     const causeField = cause === undefined ? {} : { cause: this.of(cause, floor) };
     this.#ancestors.pop();
@@ -154,11 +147,19 @@ class BoundedCopier {
 
   #copyList(source: Iterable<unknown>, floor: number): unknown[] {
     const copy: unknown[] = [];
-    for (const one of source) {
+    // An item of an array is read by its index, because it may have a getter that throws.
+    for (const one of Array.isArray(source) ? source.keys() : source) {
       if (this.#isFull(floor)) return [...copy, ellipsis];
-      copy.push(this.of(one, floor));
+      if (Array.isArray(source)) copy.push(this.#copyPart(source, one as number, floor));
+      else if (source instanceof Map) copy.push(this.#copyEntry(one as [unknown, unknown], floor));
+      else copy.push(this.of(one, floor));
     }
     return copy;
+  }
+
+  #copyEntry([key, value]: readonly [unknown, unknown], floor: number): unknown[] {
+    const name = typeof key === 'string' ? key : '';
+    return [this.of(key, floor), this.#copyField({ [name]: value }, name, floor)];
   }
 
   #copyRecord(source: Readonly<Record<string, unknown>>, floor: number): Record<string, unknown> {
@@ -166,22 +167,39 @@ class BoundedCopier {
     const keys = Object.keys(source);
     for (const [at, key] of keys.entries()) {
       if (this.#isFull(floor)) return { ...copy, [ellipsis]: ellipsis };
-      this.left -= key.length;
+      const name = this.#copyName(key, floor);
       const reserve = this.#splitsBudget && at + 1 < keys.length ? (this.left - floor) / 2 : 0;
       const value = this.#copyField(source, key, floor + reserve);
       // An assignment to `__proto__` would change the prototype.
       if (key === '__proto__') Object.defineProperty(copy, key, { value, enumerable: true });
-      else copy[key] = value;
+      else copy[name] = value;
     }
     return copy;
   }
 
-  /** Copies one field. If its getter throws, only this field is marked as unreadable. */
+  /** A name may be a URL with credentials, or be long enough to use up the budget. */
+  #copyName(key: string, floor: number): string {
+    if (key.length > shortNameLengthMax || key.includes('@')) return this.#copyText(key, floor);
+    this.left -= key.length;
+    return key;
+  }
+
   #copyField(source: Readonly<Record<string, unknown>>, key: string, floor: number): unknown {
+    const outer = this.#position;
+    if (outer !== 'definition' || definitionDataFields.includes(key))
+      this.#position = isSecretName(key) ? 'secret' : 'data';
+    const copy = this.#copyPart(source, key, floor);
+    this.#position = outer;
+    return copy;
+  }
+
+  /** Copies one field or item. If its getter throws, only this part is marked as unreadable. */
+  #copyPart(source: object, key: string | number, floor: number): unknown {
     try {
-      return this.of(source[key], floor);
-    } catch {
-      return unreadable;
+      return this.of(Reflect.get(source, key), floor);
+    } catch (error) {
+      // For a part that could not be copied from a thread, the error says why.
+      return this.#options.errors === 'brief' ? this.of(error, floor) : unreadable;
     }
   }
 
@@ -206,7 +224,8 @@ class BoundedCopier {
     return text.slice(0, available) + ellipsis;
   }
 
-  #copyAsHex(bytes: Uint8Array, floor: number): string {
+  #copyBytes(bytes: Uint8Array, floor: number): unknown {
+    if (this.#options.bytes === 'unchanged') return bytes;
     const available = Math.max((this.left - floor) >> 1, 0);
     if (bytes.length <= available) return this.#copyText(toHex(bytes), floor);
     this.isCut = true;

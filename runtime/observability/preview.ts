@@ -2,6 +2,7 @@
  * A dry run of an event. Guards and `assign` really run, on a copy of the context, but other actions are only listed.
  */
 import type { AnyActorRef, AnyEventObject, AnyStateMachine, SnapshotStatus } from 'xstate';
+import { deepCopy } from '../core/deepCopy.ts';
 import { collectMicrosteps, createSandboxScope, type TakenTransition } from '../core/xstatePrivate.ts';
 import { toBoundedPlainData } from './plain.ts';
 
@@ -58,48 +59,3 @@ const isPending = ({ type, params }: ListedAction): boolean =>
 
 const describeAction = ({ type, params }: ListedAction): EventPreview['actions'][number] =>
   params === undefined ? { type } : { type, params: toBoundedPlainData(params, paramsBytesMax).value };
-
-/**
- * Deep-copies everything that an `assign` could mutate by mistake. Class instances are not copied, because a copy would
- * lack their private fields.
- */
-const deepCopy = (value: unknown, copies = new Map<unknown, unknown>()): unknown => {
-  if (copies.has(value)) return copies.get(value);
-  const remember = <T>(copy: T): T => {
-    copies.set(value, copy);
-    return copy;
-  };
-  if (Array.isArray(value)) {
-    const copy: unknown[] = remember([]);
-    for (const one of value) copy.push(deepCopy(one, copies));
-    return copy;
-  }
-  if (value instanceof Map) {
-    const copy = remember(new Map<unknown, unknown>());
-    for (const [key, one] of value) copy.set(key, deepCopy(one, copies));
-    return copy;
-  }
-  if (value instanceof Set) return remember(new Set(value));
-  if (value instanceof Date) return remember(new Date(value));
-  if (ArrayBuffer.isView(value) && !(value instanceof DataView)) return remember(copyTypedArray(value));
-  if (!isPlainObject(value)) return value;
-  const copy: object = remember(Object.create(Object.getPrototypeOf(value) as object | null));
-  for (const [key, one] of Object.entries(value)) {
-    Object.defineProperty(copy, key, {
-      value: deepCopy(one, copies),
-      enumerable: true,
-      writable: true,
-      configurable: true,
-    });
-  }
-  return copy;
-};
-
-/** Copies any typed array. `Buffer` overrides `slice` with a version that does not copy. */
-const copyTypedArray = (bytes: ArrayBufferView): unknown => Uint8Array.prototype.slice.call(bytes);
-
-const isPlainObject = (value: unknown): value is object => {
-  if (typeof value !== 'object' || value === null) return false;
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === null || prototype === Object.prototype;
-};

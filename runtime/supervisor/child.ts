@@ -8,15 +8,12 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { type AttributionTarget, runAttributedTo } from '../core/attribution.ts';
-import type { AnyDefinition } from '../core/define.ts';
 import { StartDeclinedError, toExitReason } from '../core/errors.ts';
 import { Instance } from '../core/instance.ts';
-import type { StartOptions } from '../core/instanceParts.ts';
 import { defaultMailbox, Mailbox, type MailboxHost, resolveMailboxOptions, type Scheduler } from '../core/mailbox.ts';
+import type { CompletionPolicy, PersistedState } from '../core/persistedState.ts';
 import type { MachineView } from '../core/view.ts';
-import { applyCompletionPolicy, type CompletionPolicy, readFinalView } from '../durable/state/finished.ts';
-import type { PersistedState } from '../durable/state/restore.ts';
-import { createIsolatedUnit } from '../isolation/isolatedUnit.ts';
+import { createUnit } from '../isolation/isolatedUnit.ts';
 import {
   FlightRecorder,
   type RecordedStep,
@@ -26,6 +23,7 @@ import {
 import { type ActorMeters, actorMeters } from '../observability/metrics/metricsActor.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Clock, Timer, Tracing } from '../world/world.ts';
+import { ChildDestination, type Destination } from './destination.ts';
 import type { Directory, DirectoryEntry } from './directory.ts';
 import type { ExitPrediction } from './explain.ts';
 import {
@@ -109,6 +107,7 @@ export class Child implements MailboxHost, DirectoryEntry {
   killedBy: string | undefined;
   readonly recorder = new FlightRecorder();
   #copier: StepCopier | undefined;
+  #singletonDestination: Destination | undefined;
   /** The timer for the shutdown timeout or the restart backoff. The two never run at the same time. */
   #timer: Timer | undefined;
   #timerDueMs = 0;
@@ -135,6 +134,14 @@ export class Child implements MailboxHost, DirectoryEntry {
     return kind === 'program' && definition.hasKeys === true;
   }
 
+  /** Only the destination of a singleton has state, so the others are not retained. */
+  get destination(): Destination {
+    const { kind, definition } = this.base;
+    if (kind !== 'program' || !definition.isSingleton) return new ChildDestination(this);
+    this.#singletonDestination ??= this.directory.durable?.singletonDestination(this);
+    return this.#singletonDestination ?? new ChildDestination(this);
+  }
+
   get directory(): Directory<Child> {
     return this.supervisor.directory;
   }
@@ -150,6 +157,8 @@ export class Child implements MailboxHost, DirectoryEntry {
    */
   start(action: StartAction): void {
     this.disarm();
+    // `changeChildren` may have replaced the definition.
+    if (this.ownOptions === undefined) this.directory.declare(this.base);
     const incarnation = new Incarnation(this, action.incarnation);
     this.current = incarnation;
     this.incarnation = action.incarnation;
@@ -174,25 +183,20 @@ export class Child implements MailboxHost, DirectoryEntry {
     const completion = this.#takeCompletion();
     switch (definition.kind) {
       case 'actor': {
-        const { heapMb: heap, hungAfterMs, input } = definition.options;
-        const finished = applyCompletionPolicy(
-          definition.definition,
-          { id, store: world.store, completion },
-          incarnation,
-        );
-        if (finished !== undefined) return finished;
-        const startOptions = {
+        const { heapMb, hungAfterMs, input } = definition.options;
+        return createUnit(definition.definition, {
+          id,
+          incarnation: number,
+          isolation,
+          heapMb,
+          hungAfterMs,
+          input,
+          site: { world, reach: directory, completion },
+          hooks: incarnation,
           restore: resume ? this.lastState : undefined,
           keep: this.mayResume,
-          storesResult: completion !== 'repeat',
           inbox: this.mailbox,
-          reach: directory,
-        } satisfies StartOptions;
-        const actor: AnyDefinition =
-          input === undefined ? definition.definition : { ...definition.definition, input: () => input };
-        if (isolation === 'inline') return new Instance(actor, id, world, incarnation, startOptions);
-        const options = { ...startOptions, id, isolation, heap, hungAfterMs, input };
-        return createIsolatedUnit(actor, { ...options, incarnation: number, world, hooks: incarnation });
+        });
       }
       case 'supervisor':
         return this.supervisor.nest(definition.definition, id, incarnation);
@@ -216,10 +220,10 @@ export class Child implements MailboxHost, DirectoryEntry {
 
   /** Records that the child's machine has reached a final state. */
   finished(unit: Unit | undefined): void {
-    const { kind, definition, options } = this.base;
-    const actor = kind === 'actor' ? definition : kind === 'program' ? definition.actor : undefined;
+    const { options } = this.base;
+    const actor = this.destination.definition;
     if (actor?.durable === undefined) return;
-    this.finalView = unit?.finalView ?? readFinalView(this.#world.store, this.id, actor);
+    this.finalView = unit?.finalView ?? this.directory.durable?.finalViewOf(this.id, actor);
     if (options.restart === undefined) this.#world.log.warn('workflow_repeats', { unit: this.id });
   }
 
@@ -473,6 +477,10 @@ export class Incarnation implements UnitHooks, AttributionTarget {
 
   undelivered(event: AnyEventObject, reason: string): void {
     this.child.undelivered(event, reason, this.number);
+  }
+
+  applied(): void {
+    if (this.#isCurrent) this.child.mailbox.applied();
   }
 
   handled(): void {

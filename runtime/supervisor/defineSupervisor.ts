@@ -4,13 +4,14 @@
  * JavaScript.
  */
 import type { AnyStateMachine } from 'xstate';
-import { invalidNameMessage, isActorName, machineProblem } from '../core/define.ts';
+import { machineProblem } from '../core/define.ts';
 import { DefinitionError, type DefinitionFault } from '../core/errors.ts';
 import { eventTypesOf } from '../core/machineNames.ts';
-import { overflowPolicies } from '../core/mailbox.ts';
 import { invalidModuleMessage, isModuleUrl } from '../isolation/builtModule.ts';
-import { busyAfterMs } from '../watchdog/activityBoard.ts';
-import { type AutoShutdown, type FailureRule, type Strategy, withBackoffDefaults } from './model.ts';
+import { findOptionFaults } from '../options/check.ts';
+import { oneOf } from '../options/rules.ts';
+import { invalidNameMessage, isActorName, optionTable } from '../options/table.ts';
+import type { AutoShutdown, FailureRule, Strategy } from './model.ts';
 import type { ActorChild, ChildDefinition, ChildOptions, PoolDefinition, SupervisorDefinition } from './tree.ts';
 
 /**
@@ -70,15 +71,7 @@ export const defineSupervisor = ((options: SupervisorOptions): SupervisorDefinit
 
 // ── A whole tree ────────────────────────────────────────────────────────────
 
-const allowedValues = {
-  strategy: ['one_for_one', 'one_for_all', 'rest_for_one', 'dynamic'],
-  autoShutdown: ['never', 'any', 'all'],
-  restart: ['permanent', 'transient', 'temporary'],
-  isolation: ['inline', 'thread', 'process'],
-  overflow: overflowPolicies,
-  remedy: ['restart', 'resume', 'stop', 'escalate'],
-  reason: ['normal', 'shutdown', 'killed', 'error', 'timeout', 'hung', 'outOfMemory'],
-} as const;
+const exitReason = oneOf('normal', 'shutdown', 'killed', 'error', 'timeout', 'hung', 'outOfMemory');
 
 /**
  * Maximum nesting depth of supervisors. Each one starts inside its parent's start call, so the call stack limits the
@@ -133,27 +126,17 @@ export const checkChildName = (supervisor: string, name: string): void => {
 const faultUnless = (holds: boolean, path: string, message: string): DefinitionFault[] =>
   holds ? [] : [{ path, message }];
 
-const validateOneOf = (value: unknown, known: readonly string[], path: string): DefinitionFault[] =>
-  faultUnless(value === undefined || known.includes(value as string), path, `must be one of ${known.join(', ')}`);
-
-const isIntegerAtLeast = (value: unknown, min: number): boolean =>
-  Number.isSafeInteger(value) && (value as number) >= min;
-
-const isDuration = (value: unknown): value is number => typeof value === 'number' && value >= 0 && value < Infinity;
+const withPathPrefix = (prefix: string, faults: readonly DefinitionFault[]): DefinitionFault[] =>
+  faults.map(({ path, message }) => ({ path: prefix + path, message }));
 
 // ── A supervisor ────────────────────────────────────────────────────────────
 
 /** Validates a supervisor and its descendants. `path` is either empty or ends in a dot. */
 const validateSupervisor = (definition: SupervisorDefinition, path: string): DefinitionFault[] => {
-  const { name, strategy, intensity, periodMs, autoShutdown, children, template } = definition;
+  const { name, strategy, autoShutdown, children, template } = definition;
   const isDynamic = strategy === 'dynamic';
-  const known = allowedValues.strategy as readonly string[];
   return [
-    ...faultUnless(isActorName(name), `${path}name`, invalidNameMessage),
-    ...faultUnless(known.includes(strategy), `${path}strategy`, `must be one of ${known.join(', ')}`),
-    ...faultUnless(isIntegerAtLeast(intensity, 0), `${path}intensity`, 'must be a whole number, 0 or more'),
-    ...faultUnless(isDuration(periodMs) && periodMs > 0, `${path}periodMs`, 'must be positive'),
-    ...validateOneOf(autoShutdown, allowedValues.autoShutdown, `${path}autoShutdown`),
+    ...withPathPrefix(path, findOptionFaults(name, definition, optionTable.defineSupervisor)),
     ...faultUnless(
       !isDynamic || children.length === 0,
       `${path}children`,
@@ -196,11 +179,11 @@ const validateChild = (supervisor: SupervisorDefinition, child: ChildDefinition,
     return [{ path, message: 'must be created with actor(), keyed(), supervisor() or a similar function' }];
   if (machineProblem(definition) === undefined)
     return [{ path, message: 'contains a bare machine: wrap it in defineActor({ name, machine })' }];
-  const name = options.name ?? definition.name;
+  const named = { ...options, name: options.name ?? definition.name ?? '' };
+  const rules = child.kind === 'actor' ? optionTable.actor : optionTable.child;
   return [
-    ...faultUnless(isActorName(name), `${path}.name`, invalidNameMessage),
     ...validateChildKind(child, path),
-    ...validateChildOptions(options, path),
+    ...withPathPrefix(`${path}.`, findOptionFaults<ChildOptions>(definition.name, named, rules)),
     ...validateFailureRules(child, path),
     ...validateSignificance(supervisor, options, path),
   ];
@@ -220,6 +203,8 @@ const validateChildKind = (child: ChildDefinition, path: string): DefinitionFaul
         ),
       ];
     case 'program':
+      if (promoteAfter !== undefined)
+        return [{ path: `${path}.promoteAfter`, message: 'is only for children created with actor()' }];
       return faultUnless(
         !isIsolated,
         `${path}.isolation`,
@@ -249,56 +234,13 @@ const validateMachine = (machine: unknown, path: string): DefinitionFault[] => {
   return message === undefined ? [] : [{ path: `${path}.machine`, message }];
 };
 
-const validateChildOptions = (options: ChildOptions, path: string): DefinitionFault[] => {
-  const { restart, shutdown, isolation, promoteAfter, mailbox = {}, heapMb, hungAfterMs } = options;
-  const isValidShutdown =
-    shutdown === undefined || shutdown === 'kill' || shutdown === 'infinity' || isDuration(shutdown);
-  const { capacity, overflow } = mailbox;
-  return [
-    ...validateOneOf(restart, allowedValues.restart, `${path}.restart`),
-    ...faultUnless(isValidShutdown, `${path}.shutdown`, "must be 'kill', 'infinity' or milliseconds ≥ 0"),
-    ...validateBackoff(options, path),
-    ...validateOneOf(isolation, allowedValues.isolation, `${path}.isolation`),
-    ...faultUnless(
-      promoteAfter === undefined || isIntegerAtLeast(promoteAfter, 1),
-      `${path}.promoteAfter`,
-      positiveIntegerMessage,
-    ),
-    ...faultUnless(
-      capacity === undefined || isIntegerAtLeast(capacity, 1),
-      `${path}.mailbox.capacity`,
-      positiveIntegerMessage,
-    ),
-    ...validateOneOf(overflow, allowedValues.overflow, `${path}.mailbox.overflow`),
-    ...faultUnless(heapMb === undefined || isIntegerAtLeast(heapMb, 1), `${path}.heapMb`, positiveIntegerMessage),
-    ...faultUnless(
-      hungAfterMs === undefined || (isDuration(hungAfterMs) && hungAfterMs > busyAfterMs),
-      `${path}.hungAfterMs`,
-      `must be above ${busyAfterMs}: a shorter delay only means a busy event loop`,
-    ),
-  ];
-};
-
-const positiveIntegerMessage = 'must be a whole number, 1 or more';
-
-const validateBackoff = ({ backoff }: ChildOptions, path: string): DefinitionFault[] => {
-  const { minMs, maxMs, jitter, resetAfterMs } = withBackoffDefaults(backoff);
-  const ordered = isDuration(minMs) && isDuration(maxMs) && maxMs >= minMs;
-  return [
-    ...faultUnless(ordered, `${path}.backoff`, 'needs 0 ≤ minMs ≤ maxMs'),
-    ...faultUnless(jitter >= 0 && jitter <= 1, `${path}.backoff.jitter`, 'must be between 0 and 1'),
-    ...faultUnless(resetAfterMs >= 0, `${path}.backoff.resetAfterMs`, 'must be 0 or more'),
-  ];
-};
-
 /** OTP: a significant child must not be permanent or dynamic, and its supervisor needs `autoShutdown`. */
 const validateSignificance = (
   supervisor: SupervisorDefinition,
   { significant, restart }: ChildOptions,
   path: string,
 ): DefinitionFault[] => {
-  if (significant !== true)
-    return faultUnless(typeof (significant ?? false) === 'boolean', `${path}.significant`, 'must be true or false');
+  if (significant !== true) return [];
   const { autoShutdown = 'never', strategy } = supervisor;
   return [
     ...faultUnless(
@@ -323,40 +265,29 @@ const validateSignificance = (
 
 const validateFailureRules = (child: ChildDefinition, path: string): DefinitionFault[] => {
   const { failures = [] } = child.options;
-  if (!Array.isArray(failures)) return [{ path: `${path}.failures`, message: 'must be a list of rules' }];
+  if (!Array.isArray(failures)) return [];
   return failures.flatMap((rule: FailureRule, index) => validateFailureRule(child, rule, `${path}.failures[${index}]`));
 };
 
 const validateFailureRule = (child: ChildDefinition, rule: FailureRule, path: string): DefinitionFault[] => {
-  const lists = (['states', 'events', 'codes', 'reasons'] as const).flatMap((field) =>
-    faultUnless(
-      rule[field] === undefined || isStringList(rule[field]),
-      `${path}.${field}`,
-      'must be a list of strings',
-    ),
-  );
-  if (lists.length > 0) return lists;
+  const faults = findOptionFaults(child.definition.name, rule, optionTable.failureRule);
+  if (faults.length > 0) return withPathPrefix(`${path}.`, faults);
   const machine =
     child.kind === 'actor' && machineProblem(child.definition.machine) === undefined
       ? child.definition.machine
       : undefined;
   return [
     ...faultUnless(
-      (allowedValues.remedy as readonly string[]).includes(rule.remedy),
-      `${path}.remedy`,
-      `must be one of ${allowedValues.remedy.join(', ')}`,
-    ),
-    ...faultUnless(
       rule.remedy !== 'resume' || child.kind === 'actor',
       `${path}.remedy`,
       'must not be resume: only actors have a state to resume',
     ),
-    ...(rule.reasons ?? []).flatMap((reason) => validateOneOf(reason, allowedValues.reason, `${path}.reasons`)),
+    ...(rule.reasons ?? []).flatMap((reason) =>
+      faultUnless(exitReason.isValid(reason), `${path}.reasons`, exitReason.expected),
+    ),
     ...(machine === undefined ? [] : validateRuleNames(machine, rule, path)),
   ];
 };
-
-const isStringList = (list: unknown): boolean => Array.isArray(list) && list.every((item) => typeof item === 'string');
 
 /**
  * Reports states and events that the machine does not have, because such a rule never matches. XState's internal events

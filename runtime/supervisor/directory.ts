@@ -1,22 +1,17 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { UnitNotFoundError } from '../core/errors.ts';
-import { type Mailbox, Scheduler, type Sent } from '../core/mailbox.ts';
+import { Scheduler, type Sent } from '../core/mailbox.ts';
 import { type ActorRouter, type PoolFinder, type StoredEvent, throwRequestUnavailable } from '../core/recipient.ts';
-import { idPartOf, resolveIdPart } from '../durable/record.ts';
 import { type Addressee, DeadLetters } from '../system/deadLetters.ts';
 import { Notices } from '../system/notices.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
-import type { ExitReason } from './model.ts';
-import type { ActorsByKey, ChildDefinition, Unit } from './tree.ts';
+import type { AddressedChild, Destination, DurableExtension } from './destination.ts';
+import { type ChildDefinition, leavesOf, nameOf } from './tree.ts';
 
 /** What the directory needs from a child in order to route messages to it. */
-export interface DirectoryEntry {
-  readonly definition: ChildDefinition;
-  readonly hasKeys: boolean;
-  readonly mailbox: Mailbox;
-  readonly current: { readonly unit: Unit | undefined } | undefined;
-  readonly lastExit: ExitReason | undefined;
+export interface DirectoryEntry extends AddressedChild {
+  readonly destination: Destination;
 }
 
 /** The registry that all supervisors of a system share. It finds children by id and routes messages to them. */
@@ -31,6 +26,10 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   readonly unresponsive = new Set<string>();
   /** Whether dispatches and mailboxes are measured, which adds about 10 % to a small dispatch. */
   readonly metered: boolean;
+  /** Without it, the tree has only children with mailboxes. */
+  readonly durable: DurableExtension | undefined;
+  /** The ids of keyed hosts and singletons. They are known even while the child's supervisor is not running. */
+  readonly #durableKinds = new Map<string, 'keyed' | 'singleton'>();
   /** Returns the pool that runs a job. */
   pool: PoolFinder = () => {
     throw new TypeError('pools are only available in a running system');
@@ -42,7 +41,13 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   /** Called when a supervisor has exited and will not be restarted. */
   gone: () => void = () => {};
 
-  constructor({ clock, log, metrics }: RuntimeWorld, idOf: (name: string) => string, metered = true) {
+  constructor(
+    { clock, log, metrics }: RuntimeWorld,
+    idOf: (name: string) => string,
+    metered = true,
+    durable?: DurableExtension,
+  ) {
+    this.durable = durable;
     this.idOf = idOf;
     this.metered = metered;
     this.scheduler = new Scheduler(clock);
@@ -50,64 +55,55 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     this.notices = new Notices((unit, error) => log.warn('observer_failed', { unit, error: errorText(error) }));
   }
 
-  idOfOwn(definition: string, own: string): string {
-    const id = this.idOf(definition);
-    return this.children.get(id)?.hasKeys ? `${id}/${idPartOf(definition, own)}` : this.idOf(own);
+  /** Records which children of a subtree are keyed or singletons, so that an address means the same before they start. */
+  declare(subtree: ChildDefinition): void {
+    for (const child of leavesOf(subtree)) {
+      const id = this.idOf(nameOf(child));
+      if (child.kind === 'program' && child.definition.hasKeys) this.#durableKinds.set(id, 'keyed');
+      else if (child.kind === 'program' && child.definition.isSingleton) this.#durableKinds.set(id, 'singleton');
+      else this.#durableKinds.delete(id);
+    }
   }
 
-  /** Resolves the id `<node>/<name>/<key>` to a keyed actor. */
-  byKey(id: string): KeyedActorTarget | undefined {
-    const keyAt = keyOffsetIn(id);
-    const actors = keyAt === 0 ? undefined : this.#findKeyedHost(id)?.current?.unit?.byKey;
-    if (actors === undefined) return undefined;
-    const { token, key } = resolveIdPart(actors.definition.name, id.slice(keyAt));
-    return { actors, token, key };
+  idOfOwn(definition: string, own: string): string {
+    const id = this.idOf(definition);
+    const part = this.#durableKinds.get(id) === 'keyed' ? this.durable?.idPartOf(definition, own) : undefined;
+    return part === undefined ? this.idOf(own) : `${id}/${part}`;
+  }
+
+  /** Resolves `<node>/<name>` or `<node>/<name>/<key>`. Returns undefined if there is currently no such actor. */
+  resolve(id: string): Destination | undefined {
+    const child = this.children.get(id);
+    if (child !== undefined) return child.destination;
+    const host = this.#findKeyedHost(id);
+    return host && this.durable?.keyedDestination(host, id.slice(keyOffsetIn(id)));
   }
 
   /** Keyed actors are shared by all processes, so the id may contain the name of another node. */
   #findKeyedHost(id: string): Entry | undefined {
     const keyAt = keyOffsetIn(id);
-    const child =
-      this.children.get(keyAt === 0 ? id : id.slice(0, keyAt - 1)) ??
-      this.children.get(this.idOf(parseActorId(id).name));
+    if (keyAt === 0) return undefined;
+    const child = this.children.get(id.slice(0, keyAt - 1)) ?? this.children.get(this.idOf(parseActorId(id).name));
     return child?.hasKeys === true ? child : undefined;
   }
 
   lastingPlace(id: string): string | undefined {
     const { name, key } = parseActorId(id);
-    if (key !== undefined) return this.#findKeyedHost(id) && `${name}/${key}`;
-    const child = this.children.get(id)?.definition;
-    return child?.kind === 'program' && child.definition.isSingleton ? name : undefined;
+    if (key === undefined) return this.#durableKinds.get(id) === 'singleton' ? name : undefined;
+    return this.#durableKinds.get(this.idOf(name)) === 'keyed' ? `${name}/${key}` : undefined;
   }
 
   async bring(place: string, events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]> {
     const id = this.idOf(place);
-    const keyed = this.byKey(id);
-    if (keyed !== undefined) return Promise.all(events.map((one) => keyed.actors.bring(keyed.token, keyed.key, one)));
-    const child = this.#findKeyedHost(id) ?? this.children.get(id);
-    // An actor that failed or was stopped may start again, so its events must be retried. An actor that has reached its
-    // final state does not start again.
-    if (child !== undefined && child.current === undefined && child.lastExit?.type !== 'normal') return [];
-    const unit = child?.current?.unit;
-    if (unit?.receive === undefined) throw new UnitNotFoundError(id);
-    const answers: (boolean | undefined)[] = [];
-    for (const one of events) {
-      const answer = one.mayLeave ? await unit.receive(one) : undefined;
-      // This event must be retried, and later events must not overtake it.
-      if (answer === undefined) break;
-      answers.push(answer);
-    }
-    return answers;
+    const destination = this.resolve(id) ?? this.#findKeyedHost(id)?.destination;
+    if (destination === undefined) throw new UnitNotFoundError(id);
+    return destination.sendFromOutbox(events);
   }
 
   /** Sends an event to a child or keyed actor. If there is no such actor, the event becomes a dead letter. */
   send(id: string, event: AnyEventObject): Sent {
-    const child = this.children.get(id);
-    const keyed = child === undefined ? this.byKey(id) : undefined;
-    if (keyed !== undefined) return keyed.actors.send(keyed.token, keyed.key, event);
-    const unit = child?.current?.unit;
-    if (unit?.entrust !== undefined) return unit.entrust(event);
-    if (child !== undefined) return child.mailbox.post(event);
+    const destination = this.resolve(id);
+    if (destination !== undefined) return destination.send(event);
     this.undelivered({ id, actor: 'none', incarnation: 0 }, event, 'stopped');
     return false;
   }
@@ -128,10 +124,3 @@ const parseActorId = (id: string) => {
   const [node = '', name = '', ...key] = id.split('/');
   return { node, name, key: key.length === 0 ? undefined : key.join('/') };
 };
-
-/** A keyed actor and the collection that it belongs to. */
-export interface KeyedActorTarget {
-  readonly actors: ActorsByKey;
-  readonly token: string;
-  readonly key: string;
-}

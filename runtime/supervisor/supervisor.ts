@@ -220,6 +220,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     const child = new Child(this, definition, own);
     this.#children.set(child.name, child);
     this.directory.children.set(child.id, child);
+    this.directory.declare(child.definition);
     return child;
   }
 

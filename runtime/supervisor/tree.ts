@@ -4,17 +4,13 @@
  */
 
 import type { AnyEventObject, AnyStateMachine, InputFrom } from 'xstate';
-import type { Liveness } from '../../storage/actorStorage.ts';
+import type { DeadLetterSource } from '../core/deadLetterQueue.ts';
 import { type ActorDefinition, type AnyDefinition, anyDefinition } from '../core/define.ts';
+import type { ActorsByKey } from '../core/keyedActors.ts';
 import type { MailboxOptions } from '../core/mailbox.ts';
+import type { CompletionPolicy, PersistedState } from '../core/persistedState.ts';
 import type { ActorRouter, StoredEvent } from '../core/recipient.ts';
 import type { MachineView } from '../core/view.ts';
-import type { EventResult } from '../durable/activation/actorRecord.ts';
-import type { DeadLetterSource, DeadLetterStore } from '../durable/activation/deadLetters.ts';
-import type { EventOutcome } from '../durable/activation/outcomes.ts';
-import type { StoredActorReader } from '../durable/keyed/storedActorReader.ts';
-import type { CompletionPolicy } from '../durable/state/finished.ts';
-import type { PersistedState } from '../durable/state/restore.ts';
 import type { RecordedStep } from '../observability/inspect/flightRecorder.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import {
@@ -41,8 +37,8 @@ export interface ChildOptions {
   /** When the child is restarted after it exits. Default: `permanent`. */
   readonly restart?: Restart;
   /**
-   * The graceful shutdown timeout in milliseconds, or `kill` or `infinity`. Default: `infinity` for supervisors, and 5
-   * 000 for other children.
+   * The graceful shutdown timeout in milliseconds, or `kill` or `infinity`. Default: `infinity` for supervisors, and
+   * 5 000 for other children.
    */
   readonly shutdown?: Shutdown;
   /** The exponential backoff between restarts. Omitted fields come from `defaultBackoff`. */
@@ -71,7 +67,7 @@ export interface ChildOptions {
   readonly heapMb?: number;
   /**
    * The thread or process is killed if its event loop is blocked for this many milliseconds. Must be above 200.
-   * Default: 10 000.
+   * `Infinity` disables this. Default: 10 000.
    */
   readonly hungAfterMs?: number;
 }
@@ -193,6 +189,13 @@ export const fromTemplate = (template: ChildDefinition, own: { readonly name: st
 export const subtreeNamesOf = (child: ChildDefinition): readonly string[] =>
   child.kind === 'supervisor' ? [nameOf(child), ...child.definition.children.flatMap(subtreeNamesOf)] : [nameOf(child)];
 
+/** Returns the actors and programs in a child's subtree, including the templates of dynamic supervisors. */
+export const leavesOf = (child: ChildDefinition): readonly ChildDefinition[] => {
+  if (child.kind !== 'supervisor') return [child];
+  const { children, template } = child.definition;
+  return [...children, ...(template === undefined ? [] : [template])].flatMap(leavesOf);
+};
+
 /** Converts a child's options to rules for `decide`. As in OTP, a supervisor has no shutdown timeout by default. */
 export const rulesOf = (child: ChildDefinition): ChildRules => {
   const { kind, options } = child;
@@ -222,67 +225,6 @@ export interface UnitView {
   readonly mailbox: number;
   readonly isolation: 'inline' | 'thread' | 'process';
   readonly pid: number | null;
-}
-
-/**
- * The keyed (virtual) actors of one definition, wherever they run. `token` is a key's encoded form, used in ids and
- * subjects.
- */
-export interface ActorsByKey {
-  readonly definition: AnyDefinition;
-  /** Sends an event. Resolves with true once the resulting state is stored. */
-  send(token: string, key: string, event: AnyEventObject): Promise<boolean>;
-  /**
-   * Sends an event and resolves with its outcome.
-   * @param request the request id, for deduplicating retries
-   */
-  request(token: string, key: string, event: AnyEventObject, request?: string): Promise<EventOutcome>;
-  /** Like `request`, but also resolves with the reply and the resulting state. */
-  call(token: string, key: string, event: AnyEventObject, options?: CallOptions): Promise<CallResult>;
-  /**
-   * The stored dead letters.
-   * @throws UnitStateError before the child has started
-   */
-  readonly letters: DeadLetterStore;
-  /** Like `send`, for an outbox event. Resolves with undefined if it is unknown whether the event arrived. */
-  bring(token: string, key: string, stored: StoredEvent): Promise<boolean | undefined>;
-  /** Returns an actor's current state, activating the actor if necessary. */
-  lookAt(token: string, key: string): Promise<MachineView>;
-  /** Deletes an actor's state. Resolves with false if it had none. */
-  forget(token: string, key: string): Promise<boolean>;
-  /** Makes a graceful stop wait for a request that is waiting for a state. */
-  finishBeforeStop(wait: Promise<unknown>): void;
-  /** Sets the observer of an actor's state changes and, optionally, of its emitted events. */
-  watchKey(token: string, observer: Observer | undefined, wantsEmitted?: boolean): void;
-  /**
-   * Provides read access to stored states without activating any actor.
-   * @throws UnitStateError before the child has started
-   */
-  readonly reading: StoredActorReader;
-  /** The processes that host these actors. Undefined before the child has started. */
-  readonly lives: (Liveness & LivenessAliases) | undefined;
-}
-
-interface LivenessAliases {
-  /** @deprecated Use `processId`. */
-  readonly holder: string;
-  /** @deprecated Use `hasDied`. */
-  isLiving(holder: string): boolean;
-}
-
-export interface CallOptions {
-  /** The sender id of a request with an id. */
-  readonly sender?: string | undefined;
-  readonly input?: unknown;
-}
-
-/** It has only an outcome if the actor's process is running release 0.4 or earlier. */
-export interface CallResult extends EventResult {
-  readonly outcome: EventOutcome;
-  /** Whether the request's id was first used for another event. */
-  readonly isReused?: boolean | undefined;
-  /** Whether the owner no longer knows the state that the event produced. */
-  readonly isViewLost?: boolean | undefined;
 }
 
 /** The error text for a child that has no `look` method. */
@@ -360,6 +302,8 @@ export interface UnitHooks {
   kept?(state: PersistedState): void;
   /** Reports that the machine has successfully handled an event, a delay or a task result. */
   dispatched?(): void;
+  /** @internal The current event has taken effect, and is not to blame if a deferred event now fails. */
+  applied?(): void;
   /**
    * @internal Reports that the last dispatch failed and that the machine is being replaced, without the child exiting.
    */

@@ -1,7 +1,7 @@
 /** Read-only views of a supervisor: its phase, its children, and the blast radius of a child's failure. */
-import { createMachine } from 'xstate';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { MachineView } from '../core/view.ts';
+import { createMachine } from '../core/xstate.ts';
 import type { TakenTransition } from '../core/xstatePrivate.ts';
 import type { Child, ParentSupervisor } from './child.ts';
 import type { ExitPrediction } from './explain.ts';

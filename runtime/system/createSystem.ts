@@ -6,16 +6,19 @@ import type { AnyStateMachine, ContextFrom, InputFrom } from 'xstate';
 import type { PastStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { createClock } from '../clock/clock.ts';
 import { runDueWork } from '../clock/virtualClock.ts';
-import { type ActorDefinition, type ActorWorld, nameLengthMax, type SendingBus } from '../core/define.ts';
+import type { ActorDefinition, ActorWorld, SendingBus } from '../core/define.ts';
 import { ChildStartError, DefinitionError, UnitNotFoundError } from '../core/errors.ts';
+import type { HistoryWanted, KeysFound, KeysWanted } from '../core/keyedActors.ts';
 import type { AnyNameIfGeneric, CheckedKeys, CheckedName, StatePathOf } from '../core/machineNames.ts';
 import type { AnyErrors, AnyReplies } from '../core/replies.ts';
 import { publicView, type View } from '../core/view.ts';
-import type { KeysFound, KeysWanted } from '../durable/keyed/keyIndex.ts';
-import type { HistoryWanted } from '../durable/keyed/storedActorReader.ts';
+import { createActor, createMachine, requireXStateParts } from '../core/xstate.ts';
+import { missingInternalsOf } from '../core/xstatePrivate.ts';
 import { KeptLetters } from '../durable/requests.ts';
 import { isModuleLoading } from '../isolation/builtModule.ts';
 import type { JobDefinition, Pool } from '../jobs/job.ts';
+import { checkOptions } from '../options/check.ts';
+import { nameLengthMax, optionTable } from '../options/table.ts';
 import type { ChildOutcome } from '../supervisor/child.ts';
 import { checkNesting, checkSupervisor } from '../supervisor/defineSupervisor.ts';
 import { type ExitReason, isAbnormal } from '../supervisor/model.ts';
@@ -26,6 +29,7 @@ import {
   nameOf,
   type PoolDefinition,
   type SupervisorDefinition,
+  supervisor as supervisorChild,
 } from '../supervisor/tree.ts';
 import {
   type BlastRadius,
@@ -37,6 +41,7 @@ import {
 import { type LibraryWorldOptions, type OpenWorld, openWorld } from '../world/libraryWorld.ts';
 import type { ProgramWorld } from '../world/programWorld.ts';
 import type { DeadLetterQuery, LettersFound } from './deadLetters.ts';
+import { type StorageChoice, warnIfStoreMissing } from './missingStore.ts';
 import type { Notice } from './notices.ts';
 import {
   forceExitSoon,
@@ -99,8 +104,11 @@ type SupervisorSelector = string | SupervisorDefinition;
  */
 export const createSystem = async (options: CreateSystemOptions): Promise<ActorSystem> => {
   if (isModuleLoading()) throw new DefinitionError(options.tree.name, 'module', startedOnImportMessage);
+  checkOptions(options.tree?.name ?? 'createSystem', options, optionTable.createSystem);
+  requireXStateParts(missingInternalsOf(createActor(createMachine({}))));
   checkSupervisor(options.tree);
   checkNesting(options.tree);
+  warnIfStoreMissing(supervisorChild(options.tree), options);
   const { world, close } = await resolveWorld(options);
   runDueWork(world.clock);
   const uninstall = options.attributeErrors === false ? doNothing : attributeStrayErrors();
@@ -130,15 +138,11 @@ const isFailure = (reason: ExitReason): boolean =>
 /** Opens a World, unless the caller supplied one. A supplied World is closed by the caller. */
 const resolveWorld = async (options: CreateSystemOptions): Promise<OpenWorld> => {
   const { tree, namespace, world: own } = options;
-  if (namespace !== undefined && !namespacePattern.test(namespace))
-    throw new DefinitionError(tree.name, 'namespace', 'must be at most 32 letters, digits or - _');
   // A supplied World keeps its own service identity, unless a namespace is given.
   if (own !== undefined && namespace === undefined) return { world: own, close: doNothing };
   const { world, close } = own === undefined ? await openWorld(options) : { world: own, close: doNothing };
   return { world: { ...world, service: { tree: tree.name, namespace } }, close };
 };
-
-const namespacePattern = /^[\w-]{0,32}$/;
 
 /**
  * Runs a command that starts a child, and waits for the outcome.
@@ -161,6 +165,7 @@ const startAndWait = (id: () => string, command: (settled: (outcome: ChildOutcom
 export class ActorSystem {
   readonly #world: ProgramWorld;
   readonly #system: System;
+  readonly #storageChoice: StorageChoice;
   readonly #exited: Promise<ExitReason>;
   readonly #lifetime: ProcessLifetime;
   readonly #stopping = new AbortController();
@@ -174,11 +179,12 @@ export class ActorSystem {
   /** @internal Use `createSystem`. */
   constructor(
     world: ProgramWorld,
-    { tree, world: own, log, metered = true, staysUp = false }: CreateSystemOptions,
+    { tree, world: own, store, nats, log, metered = true, staysUp = false }: CreateSystemOptions,
     cleanUp: () => Promise<void>,
   ) {
     this.#lifetime = new ProcessLifetime(own === undefined ? tree.name : undefined, staysUp);
     this.#world = world;
+    this.#storageChoice = { store, nats, world: own };
     const system = new System({ world, tree, metered, onExit: doNothing, namesHolders: log !== undefined });
     const cleanupSkipped = new Promise<void>((resolve) => {
       this.#skipCleanup = resolve;
@@ -211,7 +217,9 @@ export class ActorSystem {
    * `shutdown` timeout. After `withinMs`, any remaining children are killed. If you call this from a `process.once`
    * signal handler, repeated signals are ignored until the shutdown is complete.
    */
-  stop({ withinMs }: StopOptions = {}): Promise<ExitReason> {
+  stop(options: StopOptions = {}): Promise<ExitReason> {
+    checkOptions('stop', options, optionTable.stop);
+    const { withinMs } = options;
     if (withinMs !== undefined) this.#stopWithin(withinMs);
     this.#stopping.abort();
     this.#stoppedBySignal ||= isHandlingSignal();
@@ -286,6 +294,7 @@ export class ActorSystem {
     key: string,
     query: HistoryWanted = {},
   ): Promise<readonly PastStep[]> {
+    checkOptions('history', query, optionTable.history);
     const { actors, token } = this.#byKey(definition, key);
     return (await actors.reading.history(token, query)) ?? [];
   }
@@ -302,6 +311,7 @@ export class ActorSystem {
       readonly where?: CheckedKeys<Field, keyof ContextFrom<NoInfer<M>>, unknown> | undefined;
     } = {},
   ): Promise<KeysFound> {
+    checkOptions('keys', query, optionTable.keys);
     return this.#byKey(definition, 'any').actors.reading.keys(query);
   }
 
@@ -370,8 +380,10 @@ export class ActorSystem {
       // A malformed child may have no name, so the name is read only after `add` has checked it.
       const id = (): string => this.#idOf(nameOf(child));
       await startAndWait(id, (settled) => supervisor.add(child, settled));
+      warnIfStoreMissing(child, this.#storageChoice);
       return createActorRef(this.#system, id());
     }
+    checkOptions('startChild', child, optionTable.startChild);
     const { name = this.#nextName(supervisor.definition), ...input } = child;
     const id = this.#idOf(name);
     await startAndWait(
@@ -414,6 +426,7 @@ export class ActorSystem {
    */
   changeChildren(parent: SupervisorSelector, definition: SupervisorDefinition): void {
     this.#supervisor(parent).change(definition);
+    warnIfStoreMissing(supervisorChild(definition), this.#storageChoice);
   }
 
   /** Lists a supervisor's children in reverse start order (OTP `which_children`). `parent` defaults to the root. */
@@ -447,7 +460,9 @@ export class ActorSystem {
   }
 
   /** Lists the most recent dead letters: messages that were not handled, and why. */
-  deadLetters({ id, limit }: DeadLetterQuery = {}): LettersFound {
+  deadLetters(query: DeadLetterQuery = {}): LettersFound {
+    checkOptions('deadLetters', query, optionTable.deadLetters);
+    const { id, limit } = query;
     return this.#system.deadLetters({ limit, id: id === undefined ? undefined : this.#idOf(id) });
   }
 

@@ -1,9 +1,10 @@
 /**
  * Dead letters are messages that no actor handled (Akka `DeadLetter`). Only the most recent ones are retained, as
- * truncated plain data, so a flood can neither exhaust memory nor keep the events' objects alive.
+ * truncated and redacted copies, so a flood can neither exhaust memory nor keep the events' objects alive.
  */
 import type { AnyEventObject } from 'xstate';
 import type { DeadLetter } from '../../protocol/supervisor/verbs.ts';
+import { toBoundedPlainData } from '../observability/plain.ts';
 import type { Clock, Metrics } from '../world/world.ts';
 
 /**
@@ -11,7 +12,7 @@ import type { Clock, Metrics } from '../world/world.ts';
  *
  * - `stopped`: no actor with that id is running or will restart, the actor has finished, or the thread or process that
  * had received the message exited.
- * - `overflow`: the mailbox was full.
+ * - `overflow`: the mailbox, or the buffer of deferred events, was full.
  * - `crashed`: the actor crashed or was killed while handling the message, or its task failed.
  * - `unsendable`: the message cannot be stored, exceeds 1 MB or cannot be copied to the actor's thread or process, or
  * the child accepts no messages.
@@ -86,7 +87,7 @@ export class DeadLetters {
   }
 
   add({ id, actor, incarnation }: Addressee, event: AnyEventObject, reason: string): void {
-    const letter = { atMs: this.#clock.now(), to: id, incarnation, event: truncateEvent(event), reason };
+    const letter = { atMs: this.#clock.now(), to: id, incarnation, event: summaryOf(event), reason };
     this.#retained[this.#total % deadLettersMax] = letter;
     this.#total++;
     this.#metrics.count('dead_letters_total', { actor, reason });
@@ -102,62 +103,8 @@ export class DeadLetters {
   }
 }
 
-// ── Truncating events ───────────────────────────────────────────────────────
-
-interface Budget {
-  left: number;
-}
-
-/** Longer field names are truncated, so that one name cannot use up the whole budget. */
-const nameCharactersMax = 64;
-
-/** Converts an event to truncated plain data. `…` marks omissions. */
-const truncateEvent = (event: AnyEventObject): unknown => {
-  try {
-    return truncateValue(event, { left: eventCharactersMax }, 0);
-  } catch {
-    // One of the event's getters threw, which must not affect the sender.
-    return { type: event.type };
-  }
-};
-
-const truncateValue = (value: unknown, budget: Budget, depth: number): unknown => {
-  // Every value costs at least one character, so that a long list of empty values is truncated too.
-  budget.left--;
-  if (typeof value !== 'object' || value === null) return truncateText(value, budget);
-  if (value instanceof Error) return truncateText(`${value.name}: ${value.message}`, budget);
-  if (ArrayBuffer.isView(value)) return truncateText(`${value.byteLength} bytes`, budget);
-  if (depth === depthMax) return '…';
-  if (value instanceof Map || value instanceof Set || Array.isArray(value))
-    return truncateList(value, budget, depth + 1);
-  return truncateFields(value, budget, depth + 1);
-};
-
-const truncateText = (value: unknown, budget: Budget): unknown => {
-  if (typeof value === 'number' || typeof value === 'boolean' || value === null) return value;
-  const text = typeof value === 'string' ? value : String(value);
-  const truncatedText = text.length > budget.left ? `${text.slice(0, Math.max(0, budget.left))}…` : text;
-  budget.left -= text.length;
-  return truncatedText;
-};
-
-const truncateList = (list: Iterable<unknown>, budget: Budget, depth: number): unknown[] => {
-  const truncated: unknown[] = [];
-  for (const item of list) {
-    if (budget.left <= 0) return [...truncated, '…'];
-    truncated.push(truncateValue(item, budget, depth));
-  }
-  return truncated;
-};
-
-const truncateFields = (value: object, budget: Budget, depth: number): Record<string, unknown> => {
-  const truncated: Record<string, unknown> = {};
-  for (const field of Object.keys(value)) {
-    if (budget.left <= 0) return { ...truncated, '…': '…' };
-    const part: unknown = (value as Readonly<Record<string, unknown>>)[field];
-    const name = field.slice(0, nameCharactersMax);
-    budget.left -= name.length;
-    if (part !== undefined) truncated[name] = truncateValue(part, budget, depth);
-  }
-  return truncated;
+/** The type is added separately, because earlier fields may use up the size limit. */
+const summaryOf = (event: AnyEventObject): unknown => {
+  const { value } = toBoundedPlainData(event, eventCharactersMax, { depthMax, bytes: 'length', errors: 'text' });
+  return { type: String(event.type).slice(0, eventCharactersMax), ...(typeof value === 'object' && value) };
 };

@@ -2,11 +2,11 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
 import { DeadlineError } from '../clock/timing.ts';
+import type { KeyedActorTarget } from '../core/keyedActors.ts';
 import { stateNodesOf } from '../core/machineNames.ts';
 import type { RequestOptions, RequestOutcome } from '../core/replies.ts';
 import { type MachineView, publicView, type View } from '../core/view.ts';
 import { checkRequest, requestKeyedActor, withView } from '../durable/requests.ts';
-import type { KeyedActorTarget } from '../supervisor/directory.ts';
 import type { RunningTree } from './runningTree.ts';
 import { StalledClockError, waitFor, withTimeout } from './waits.ts';
 

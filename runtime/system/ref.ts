@@ -6,6 +6,8 @@ import type { Recipient } from '../core/recipient.ts';
 import type { AnyErrors, AnyReplies, Requestable } from '../core/replies.ts';
 import { type MachineView, publicView, type View } from '../core/view.ts';
 import { checkComplete } from '../isolation/serialization.ts';
+import { checkOptions } from '../options/check.ts';
+import { optionTable } from '../options/table.ts';
 import { request } from './keyedRequest.ts';
 import type { Notice, NoticeListener } from './notices.ts';
 import type { RunningTree } from './runningTree.ts';
@@ -100,6 +102,7 @@ class Ref<M extends AnyStateMachine> implements ActorRef<M> {
   }
 
   waitFor(predicate: (view: View<M>) => boolean, options?: WaitOptions): Promise<View<M>> {
+    checkOptions('waitFor', options, optionTable.wait);
     const found = (view: MachineView) => (predicate(publicView(view)) ? publicView<M>(view) : undefined);
     return withTimeout(this.#tree.clock, `waiting for '${this.id}'`, options, found, (check, signal) =>
       waitFor(this.#tree, this.id, check, signal),
@@ -107,6 +110,7 @@ class Ref<M extends AnyStateMachine> implements ActorRef<M> {
   }
 
   ask<T>(event: EventFromLogic<M>, reply: (view: View<M>) => T | undefined, options?: WaitOptions): Promise<T> {
+    checkOptions('ask', options, optionTable.wait);
     const found = (view: MachineView) => reply(publicView(view));
     return withTimeout(this.#tree.clock, `the reply from '${this.id}'`, options, found, (check, signal) =>
       ask(this.#tree, this.id, event as AnyEventObject, check, signal),

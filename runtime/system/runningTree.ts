@@ -3,19 +3,22 @@
 import type { AnyEventObject } from 'xstate';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { SlowDispatchMonitor } from '../clock/clockLag.ts';
+import type { DeadLetterSource } from '../core/deadLetterQueue.ts';
 import { UnitNotFoundError, UnitStateError, WrongNodeError } from '../core/errors.ts';
 import { FactBoard } from '../core/facts.ts';
 import { Instance } from '../core/instance.ts';
+import type { ActorsByKey, KeyedActorTarget } from '../core/keyedActors.ts';
 import { checkEvent, type Sent } from '../core/mailbox.ts';
 import type { MachineView } from '../core/view.ts';
-import type { DeadLetterSource } from '../durable/activation/deadLetters.ts';
+import { createDurableExtension } from '../durable/destinations.ts';
 import { IsolatedUnit } from '../isolation/isolatedUnit.ts';
 import { Observers } from '../observability/observers.ts';
 import type { Child } from '../supervisor/child.ts';
-import { Directory, type KeyedActorTarget } from '../supervisor/directory.ts';
-import { describeExit, type ExitReason } from '../supervisor/model.ts';
+import type { Destination } from '../supervisor/destination.ts';
+import { Directory } from '../supervisor/directory.ts';
+import type { ExitReason } from '../supervisor/model.ts';
 import { SupervisorUnit } from '../supervisor/supervisor.ts';
-import { type ActorsByKey, noMachineMessage, type SupervisorDefinition, type UnitHooks } from '../supervisor/tree.ts';
+import type { SupervisorDefinition, UnitHooks } from '../supervisor/tree.ts';
 import { type BlastRadius, blastRadius } from '../supervisor/views.ts';
 import { MemoStore } from '../world/memory.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
@@ -40,6 +43,7 @@ export class RunningTree {
   readonly watching: Observers;
   protected readonly directory: Directory<Child>;
   protected readonly root: SupervisorUnit;
+  protected isStopping = false;
   readonly #world: World;
   readonly #startedAtMs: number;
   readonly #subtreeExitListeners = new Set<() => void>();
@@ -55,13 +59,19 @@ export class RunningTree {
       observerOf: (id) => this.watching.observerOf(id),
       notices: { hear: (id, listener) => this.notices.hear(id, listener) },
       holders: namesHolders ? new SlowDispatchMonitor(world.clock, world.log) : undefined,
+      isStopping: () => this.isStopping,
       self: undefined,
       actor: undefined,
       pool: undefined,
       idempotencyKey: undefined,
     };
-    this.directory = new Directory(runtime, idOf ?? ((child) => `${name}/${child}`), metered);
-    this.watching = new Observers(world, this.directory, (id) => this.look(id));
+    this.directory = new Directory(
+      runtime,
+      idOf ?? ((child) => `${name}/${child}`),
+      metered,
+      createDurableExtension(world),
+    );
+    this.watching = new Observers(world, this.directory, (id) => this.destination(id).peek());
     this.directory.gone = () => {
       for (const listener of [...this.#subtreeExitListeners]) listener();
     };
@@ -86,9 +96,18 @@ export class RunningTree {
     return own === undefined ? this.idOf(definition) : this.directory.idOfOwn(definition, own);
   }
 
+  resolve(id: string): Destination | undefined {
+    return this.directory.resolve(id);
+  }
+
   /** Resolves an id to a keyed actor. */
   byKey(id: string): KeyedActorTarget | undefined {
-    return this.directory.byKey(id);
+    return this.resolve(id)?.keyed;
+  }
+
+  /** @throws the errors of `child` */
+  destination(id: string): Destination {
+    return this.resolve(id) ?? this.child(id).destination;
   }
 
   /**
@@ -103,7 +122,7 @@ export class RunningTree {
 
   /** Returns the stored dead letters of a singleton, or of a child with keyed actors. @throws as `actorsOf` does */
   deadLettersOf(id: string): DeadLetterSource {
-    return this.child(id).current?.unit?.deadLetters ?? this.actorsOf(id);
+    return this.child(id).destination.deadLetters ?? this.actorsOf(id);
   }
 
   /** Whether there is a child with that id. */
@@ -150,26 +169,12 @@ export class RunningTree {
    * @throws the errors of `child`; UnitStateError if there is no machine
    */
   look(id: string): MachineView | Promise<MachineView> {
-    const keyed = this.byKey(id);
-    if (keyed !== undefined) return keyed.actors.lookAt(keyed.token, keyed.key);
-    const { current, finalView } = this.child(id);
-    const unit = current?.unit;
-    if (unit?.look !== undefined) return unit.look();
-    if (finalView !== undefined) return finalView;
-    if (unit === undefined) throw new UnitStateError(id, this.#notRunningMessage(id));
-    throw new UnitStateError(id, unit.byKey ? 'hosts keyed actors: specify a key' : noMachineMessage);
+    return this.destination(id).snapshot();
   }
 
   /** Returns the final state of a durable actor that stays finished. */
   finalViewOf(id: string): MachineView | undefined {
     return this.directory.children.get(id)?.finalView;
-  }
-
-  #notRunningMessage(id: string): string {
-    const { startsInMs, lastExit } = this.child(id);
-    if (startsInMs === undefined) return 'is not running';
-    const why = lastExit === undefined ? '' : `, after ${describeExit(lastExit)}`;
-    return `is not running: it starts again in ${startsInMs} ms${why}`;
   }
 
   /** Observes a child's dispatches, or its emitted events, across restarts. Returns a function that unsubscribes. */

@@ -68,6 +68,7 @@ export class System extends RunningTree {
 
   /** Stops the children in reverse order, and then calls `onExit`. */
   stop(): void {
+    this.isStopping = true;
     if (this.#phase === 'new') this.#onTreeExited({ type: 'shutdown' });
     else this.root.stop();
   }

@@ -2,6 +2,8 @@
  * The RPC methods with which operators inspect and control a supervision tree over the bus (`supervisor.*`, `actor.*`,
  * `live.watch`). Every requested change is written to the audit log.
  */
+
+import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { BusRequest, RequestHandler } from '../../bus/bus.ts';
 import type { VerbSpec } from '../../protocol/declaration.ts';
@@ -9,15 +11,19 @@ import type { PastStep } from '../../protocol/supervisor/verbs.ts';
 import { type GivenReply, type Verb, type VerbRequest, verbs } from '../../protocol/verbs.ts';
 import { NoStateError, NotOperableError, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance.ts';
+import type { KeyFound } from '../core/keyedActors.ts';
 import type { MachineView } from '../core/view.ts';
-import type { KeyFound } from '../durable/keyed/keyIndex.ts';
-import { tokenOf } from '../durable/record.ts';
+import { initialViewOf } from '../durable/keyed/initialView.ts';
+import { idPartOf, tokenOf } from '../durable/record.ts';
 import { KeptLetters, LetterNotFoundError } from '../durable/requests.ts';
+import { isPlainObject } from '../durable/state/values.ts';
 import { IsolatedUnit } from '../isolation/isolatedUnit.ts';
 import { audit } from '../observability/audit.ts';
 import type { Check } from '../observability/health.ts';
+import { withoutSecrets } from '../observability/log/redact.ts';
 import { toBoundedPlainData, toPlainData, toPlainDefinition } from '../observability/plain.ts';
 import type { ChildCommand } from '../supervisor/child.ts';
+import type { Destination } from '../supervisor/destination.ts';
 import { SupervisorUnit } from '../supervisor/supervisor.ts';
 import { noMachineMessage } from '../supervisor/tree.ts';
 import { supervisorMachine } from '../supervisor/views.ts';
@@ -42,9 +48,10 @@ export interface ProcessInfo {
 /** Serves the verbs until the returned functions are called. */
 export const serveSystemMethods = (
   tree: RunningTree,
-  { bus, clock, log }: World,
+  world: World,
   { checks, loopLagMs }: ProcessInfo = {},
 ): readonly (() => void)[] => {
+  const { bus, clock, log } = world;
   const handlers: Handlers = {
     'supervisor.tree': () => {
       const lagMs = loopLagMs?.();
@@ -58,7 +65,7 @@ export const serveSystemMethods = (
     'supervisor.deadLetters': ({ payload }) => tree.deadLetters(payload),
     'supervisor.explain': ({ payload }) => tree.explain(payload.id),
     'actor.send': ({ payload }) => handleSend(tree, payload),
-    'actor.snapshot': ({ payload }) => handleSnapshot(tree, payload),
+    'actor.snapshot': ({ payload }) => handleSnapshot(tree, world, payload),
     'actor.keys': async ({ payload: { id, details = false, ...wanted } }) => {
       const { total, actors } = await tree.actorsOf(id).reading.keys(wanted);
       const keys = actors.map(({ key }) => key);
@@ -66,19 +73,24 @@ export const serveSystemMethods = (
       return {
         total,
         keys,
-        actors: toPlainData(actors) as readonly KeyFound[],
+        actors: actors.map((actor) => ({ ...actor, fields: toPlainData(actor.fields) as KeyFound['fields'] })),
         states: tree.actorsOf(id).reading.states,
       };
     },
     'actor.history': async ({ payload: { id, key, ...wanted } }) => {
       if (key === undefined) return { isKept: true, steps: tree.child(id).recorder.history(wanted) };
-      const steps = await tree.actorsOf(id).reading.history(tokenAndKey(tree, id, key)[0], wanted);
-      return { isKept: steps !== undefined, steps: newestStepsThatFit(steps ?? [], historyBytesMax) };
+      const { reading, definition } = tree.actorsOf(id);
+      const steps = await reading.history(tokenOf(definition.name, key), wanted);
+      return { isKept: steps !== undefined, steps: newestStepsThatFit(steps?.map(toShownStep) ?? [], historyBytesMax) };
     },
     'actor.letters': ({ payload }) => listDeadLetters(tree, payload),
     'actor.resend': async ({ payload: { id, letter, event = {} } }) => {
       const queue = new KeptLetters(() => tree.deadLettersOf(id));
-      return queue.resend(letter, (before) => ({ ...before, ...event, type: before.type }));
+      return queue.resend(letter, (before) => ({
+        ...before,
+        ...(withEdits(before, event) as object),
+        type: before.type,
+      }));
     },
     'actor.discard': async ({ payload: { id, letter } }) => {
       if (await new KeptLetters(() => tree.deadLettersOf(id)).remove(letter)) return { done: true };
@@ -135,15 +147,19 @@ const handleSend = async (
   const { operable } = machineOf(tree, id);
   if (!operable.includes(event.type)) throw new NotOperableError(id, event.type, operable);
   if (tree.child(id).current === undefined) throw new UnitStateError(id, 'is not running');
-  if (key === undefined) void tree.send(id, event);
-  else if (!(await tree.actorsOf(id).send(...tokenAndKey(tree, id, key), event)))
+  const sent = destinationOf(tree, id, key).send(event);
+  if (key !== undefined && !(await sent))
     throw new UnitStateError(id, `did not accept the event ${event.type} for the key '${key}'`);
+  // The reply must not overtake the write to a singleton's inbox.
+  if (tree.child(id).current?.unit?.entrust !== undefined && !(await sent))
+    throw new UnitStateError(id, `did not accept the event ${event.type}`);
   return { done: true };
 };
 
 const handleSnapshot = async (
   tree: RunningTree,
-  { id, key, wakes = true }: VerbRequest<'actor.snapshot'>,
+  world: World,
+  { id, key, wakes }: VerbRequest<'actor.snapshot'>,
 ): Promise<GivenReply<'actor.snapshot'>> => {
   const { name, operable } = machineOf(tree, id);
   const shown = ({ value, tags, context }: MachineView) => ({
@@ -154,14 +170,33 @@ const handleSnapshot = async (
     context: toPlainData(context),
     operable: [...operable],
   });
-  if (key === undefined) return shown(await tree.look(id));
-  const [token] = tokenAndKey(tree, id, key);
-  const actors = tree.actorsOf(id);
-  if (wakes) return shown(await actors.lookAt(token, key));
-  const view = await actors.reading.peek(token);
-  if (view === undefined) throw new NoStateError(id, key);
-  return { ...shown(view), status: view.status === 'done' ? 'done' : 'active' };
+  const destination = destinationOf(tree, id, key);
+  if (key === undefined || wakes === true) return shown(await destination.snapshot());
+  const stored = await destination.peek();
+  if (stored !== undefined) return { ...shown(stored), status: stored.status === 'done' ? 'done' : 'active' };
+  const initial = wakes === undefined ? initialViewOf(tree.actorsOf(id).definition, key, world) : undefined;
+  if (initial === undefined) throw new NoStateError(id, key);
+  return shown(initial);
 };
+
+const toShown = <T>(value: T): T => toBoundedPlainData(value, historyBytesMax).value as T;
+
+const toShownStep = ({ event, snapshot, ...step }: PastStep): PastStep => ({
+  ...step,
+  event: toShown(event),
+  snapshot: { ...snapshot, context: toShown(snapshot.context) },
+});
+
+/** An operator edits the redacted copy of an event. The parts that still equal that copy keep their original values. */
+const withEdits = (original: unknown, edited: unknown, shown: unknown = toShown(original)): unknown => {
+  if (isDeepStrictEqual(edited, shown)) return original;
+  if (!isContainer(original) || !isContainer(edited) || !isContainer(shown)) return edited;
+  const fields = Object.entries(edited).map(([name, part]) => [name, withEdits(original[name], part, shown[name])]);
+  return Array.isArray(edited) ? fields.map(([, part]) => part) : Object.fromEntries(fields);
+};
+
+const isContainer = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null && (Array.isArray(value) || isPlainObject(value));
 
 /** Returns the newest steps that fit into `bytesMax`. */
 const newestStepsThatFit = (steps: readonly PastStep[], bytesMax: number): PastStep[] => {
@@ -181,15 +216,18 @@ const listDeadLetters = async (tree: RunningTree, { id, ...query }: VerbRequest<
   const bytesPerEvent = deadLetterEventsBytesMax / Math.max(1, found.letters.length);
   const shown = found.letters.map(({ event, error, ...letter }) => {
     const { value, isCut } = toBoundedPlainData(event, bytesPerEvent);
-    return { ...letter, event: value, ...(isCut && { cut: true as const }), ...(error && { error }) };
+    return {
+      ...letter,
+      event: value,
+      ...(isCut && { cut: true as const }),
+      ...(error && { error: withoutSecrets(error) }),
+    };
   });
   return { total: found.total, letters: shown };
 };
 
-const tokenAndKey = (tree: RunningTree, id: string, key: string): readonly [token: string, key: string] => [
-  tokenOf(tree.actorsOf(id).definition.name, key),
-  key,
-];
+const destinationOf = (tree: RunningTree, id: string, key: string | undefined): Destination =>
+  tree.destination(key === undefined ? id : `${id}/${idPartOf(tree.actorsOf(id).definition.name, key)}`);
 
 /** @throws UnitStateError if the child currently has no machine */
 const machineOf = (
@@ -199,7 +237,9 @@ const machineOf = (
   const unit = machineUnitOf(tree, id);
   if (unit instanceof SupervisorUnit) return { name: 'supervisor', machine: supervisorMachine, operable: [] };
   const definition =
-    unit instanceof Instance || unit instanceof IsolatedUnit ? unit.definition : unit?.byKey?.definition;
+    unit instanceof Instance || unit instanceof IsolatedUnit
+      ? unit.definition
+      : unit && tree.destination(id).definition;
   if (definition === undefined) throw new UnitStateError(id, unit === undefined ? 'is not running' : noMachineMessage);
   const { name, machine, operable = [] } = definition;
   return { name, machine, operable };

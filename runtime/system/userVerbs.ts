@@ -6,6 +6,8 @@ import type { AnyStateMachine, EventFromLogic, SnapshotFrom } from 'xstate';
 import type { AskOptions, Bus, BusMessage, BusRequest, CustomSubject, SendOptions } from '../../bus/bus.ts';
 import { BadRequestError, BusOptionError, ReplyInvalidError } from '../../bus/errors.ts';
 import { isPromiseLike } from '../clock/timing.ts';
+import { checkOptions } from '../options/check.ts';
+import { optionTable } from '../options/table.ts';
 
 /**
  * A verb is an RPC method: a named request with a reply, declared with `defineVerb`. `Question` and `Answer` are the
@@ -32,13 +34,19 @@ export interface OwnMessage<Payload = unknown, Given = Payload> extends CustomSu
 export const defineVerb = <Request = unknown, Reply = unknown, Question = Request, Answer = Reply>(
   name: string,
   options: Omit<OwnVerb<Request, Reply, Question, Answer>, 'name'> = {},
-): OwnVerb<Request, Reply, Question, Answer> => ({ ...options, name });
+): OwnVerb<Request, Reply, Question, Answer> => {
+  checkOptions(name, options, optionTable.defineVerb);
+  return { ...options, name };
+};
 
 /** Declares a one-way message type. Actors handle it in `serves`, and senders publish it with `say`. */
 export const defineMessage = <Payload = unknown, Given = Payload>(
   name: string,
   options: Omit<OwnMessage<Payload, Given>, 'name'> = {},
-): OwnMessage<Payload, Given> => ({ ...options, name });
+): OwnMessage<Payload, Given> => {
+  checkOptions(name, options, optionTable.defineMessage);
+  return { ...options, name };
+};
 
 // ── Sending ─────────────────────────────────────────────────────────────────
 
@@ -58,6 +66,7 @@ export const ask = async <Reply, Question>(
   request: Question,
   { to = '', ...options }: OwnAskOptions = {},
 ): Promise<Reply> => {
+  checkOptions(verb.name, options, optionTable.ask);
   const { name, subject, reply } = verb;
   if (to === '' && subject === undefined) throw new BusOptionError('to', `the name of a node that serves ${name}`);
   const answer = await bus.ask(to, name, request, to === '' ? { ...options, subject } : options);
@@ -83,6 +92,7 @@ export const say = <Given>(
   payload: Given,
   { to, ...options }: OwnSayOptions = {},
 ): void => {
+  checkOptions(name, options, optionTable.say);
   if (to !== undefined) bus.tell(to, name, payload, options);
   else bus.say(name, payload, subject === undefined ? options : { ...options, subject });
 };

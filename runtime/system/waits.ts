@@ -6,11 +6,7 @@ import { DeadlineError, rejectOnAbort } from '../clock/timing.ts';
 import { whenStalled } from '../clock/virtualClock.ts';
 import { ActorEndedError, MachineStartError, UnitStateError } from '../core/errors.ts';
 import { checkEvent } from '../core/mailbox.ts';
-import type { RequestError } from '../core/replies.ts';
 import type { MachineView } from '../core/view.ts';
-import { decodeView } from '../durable/keyed/remoteViews.ts';
-import { decodeCallReply } from '../durable/requests.ts';
-import type { KeyedActorTarget } from '../supervisor/directory.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import type { Clock, Timer } from '../world/world.ts';
 import type { Notice } from './notices.ts';
@@ -204,7 +200,7 @@ export const ask = <T>(
 ): Promise<T> =>
   new Promise((resolve, reject) => {
     const wait = new PendingWait(resolve, reject, abortSignal);
-    const keyed = tree.byKey(id);
+    const destination = tree.resolve(id);
     let isReceived = false;
     const listen = (notice: Notice): void => {
       if (notice.type === 'deadLetter' && notice.event === event) {
@@ -216,31 +212,24 @@ export const ask = <T>(
         wait.fail(new ActorEndedError(id, notice.reason));
     };
     const check = ({ type }: AnyEventObject, view: MachineView): void => {
-      isReceived ||= keyed === undefined && type === event.type;
+      isReceived ||= destination?.sendAndRead === undefined && type === event.type;
       if (isReceived) wait.try(() => reply(view));
     };
     wait.hold(tree.watch(id, check), tree.notices.hear(id, listen));
-    /**
-     * Sends the event to a keyed actor. The state that this event produced is checked first, because other callers may
-     * have changed it by the time the acknowledgement arrives.
-     */
-    const askKeyed = async ({ actors, token, key }: KeyedActorTarget): Promise<void> => {
-      checkEvent(event);
-      const result = await actors.call(token, key, event);
-      const { outcome, view, isViewLost } = result;
-      if (outcome !== true) {
-        const why = (decodeCallReply(result) as RequestError | undefined)?.code ?? outcome;
-        throw new UnitStateError(id, `did not take the event${why ? `: ${why}` : ''}`);
-      }
-      if (isViewLost === true)
-        throw new UnitStateError(id, 'handled the event, but the resulting state was lost in a failover');
+    /** The state that the event produced comes first, because other callers may have changed it since. */
+    const checkResult = async (view: MachineView | undefined): Promise<void> => {
       isReceived = true;
-      if (view !== undefined) check(event, decodeView(view));
+      if (view !== undefined) check(event, view);
       if (!wait.isOver) check(event, await tree.look(id));
     };
     try {
-      if (keyed === undefined) void tree.send(id, event);
-      else askKeyed(keyed).catch((error: unknown) => wait.fail(error));
+      checkEvent(event);
+      if (destination?.sendAndRead === undefined) void tree.send(id, event);
+      else
+        destination
+          .sendAndRead(event)
+          .then(checkResult)
+          .catch((error: unknown) => wait.fail(error));
     } catch (error) {
       wait.fail(error);
     }

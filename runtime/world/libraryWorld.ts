@@ -15,6 +15,8 @@ import { logBusStatus } from '../observability/log/busStatus.ts';
 import { createFailureLog, silentLog } from '../observability/log/log.ts';
 import { createMetrics } from '../observability/metrics/metrics.ts';
 import { openTracing, withUntracedTimers } from '../observability/trace.ts';
+import { checkOptions } from '../options/check.ts';
+import { optionTable } from '../options/table.ts';
 import { version } from '../version.ts';
 import { createIdentity } from './identity.ts';
 import { withLegacyFields } from './legacyFields.ts';
@@ -55,7 +57,10 @@ export interface LibraryWorldOptions {
    * `local`.
    */
   readonly name?: string;
-  /** The path of a SQLite file for the state of durable actors. Default: state is kept in memory. */
+  /**
+   * The path of a SQLite file for the state of durable actors, or `':memory:'` to keep that state in memory. Default:
+   * memory, with a warning if an actor is durable.
+   */
   readonly store?: string;
   /** Connects the bus to a NATS server. Default: an in-memory bus with only this node. */
   readonly nats?: Omit<ServerLogin, 'onClockBehind'> & Pick<NatsOptions, 'whenAway'> & StreamOptions;
@@ -86,7 +91,9 @@ export const openWorld = async (options: LibraryWorldOptions): Promise<OpenWorld
   // SQLite and NATS are loaded only if the application uses them.
   const jetStream = nats && (await createJetStream({ ...nats, node: name }, clock, ownLog));
   const openedStore =
-    store === undefined ? createMemoryStore() : (await import('../../storage/sqlite/store.ts')).openStore(store);
+    store === undefined || store === ':memory:'
+      ? createMemoryStore()
+      : (await import('../../storage/sqlite/store.ts')).openStore(store);
   const connect = async (): Promise<Bus> =>
     nats === undefined
       ? new MemoryHub({ clock }).connect(busOptions)
@@ -164,6 +171,7 @@ export interface VirtualWorld {
  * Pass its `world` to `createSystem`. Tests never wait for real time, and the same seed reproduces a run exactly.
  */
 export const createVirtualWorld = (options: VirtualWorldOptions = {}): VirtualWorld => {
+  checkOptions('createVirtualWorld', options, optionTable.createVirtualWorld);
   const { name = 'node-1', seed = 1, startMs = 0, log } = options;
   const clock = options.clock ?? createVirtualClock({ startMs });
   const hub = options.hub ?? new MemoryHub({ clock });

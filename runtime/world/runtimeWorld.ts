@@ -23,6 +23,8 @@ export interface RuntimeWorld extends World {
   readonly observerOf: (id: string) => Observer | undefined;
   /** The lifecycle events of the other actors. Absent outside a system. */
   readonly notices?: Pick<Notices, 'hear'>;
+  /** Whether the whole system has been asked to stop. */
+  readonly isStopping?: () => boolean;
   /**
    * Times each dispatch, to identify actors that block the event loop. Absent if the watchdog does this, or if it is
    * disabled.

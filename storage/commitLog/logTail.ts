@@ -8,6 +8,9 @@ import { BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from
 import { encodePlain } from '../cborWriter.ts';
 import type { Timestamp } from '../shared/recordTime.ts';
 
+/** Release 0.5 could write a due time that is not finite, which counts as none. */
+const dueTimeSchema = z.number().nullable().catch(null);
+
 const entrySchema = z.object({
   /** The entries of a shard are numbered from 1, so that a reader notices a missing one. */
   index: z.number(),
@@ -21,7 +24,7 @@ const entrySchema = z.object({
   deletedIndex: z.number(),
   /** Each change is the token, the record (null if it is deleted) and its due time. */
   changes: z.array(
-    z.tuple([z.string(), z.custom<Uint8Array>((data) => data instanceof Uint8Array).nullable(), z.number().nullable()]),
+    z.tuple([z.string(), z.custom<Uint8Array>((data) => data instanceof Uint8Array).nullable(), dueTimeSchema]),
   ),
 });
 export type LogEntry = z.infer<typeof entrySchema>;

@@ -218,7 +218,7 @@ describe('an inspected application', () => {
     const { snapshot } = await page.find(({ name }) => name === 'heavy');
     expect(snapshot).toMatchObject({
       cut: true,
-      context: { meter: { volts: '(unreadable)' }, card: '***' },
+      context: { meter: { volts: '(unreadable)' }, card: '***', password: '[redacted]' },
     });
     expect(JSON.stringify(snapshot).length).toBeLessThan(200_000);
   });

@@ -2,10 +2,11 @@
 import { resolve } from 'node:path';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { importFile } from '../../../cluster/machineFile.ts';
-import { type AnyDefinition, isActorName } from '../../../runtime/core/define.ts';
+import type { AnyDefinition } from '../../../runtime/core/define.ts';
 import { type CheckResult, checkStoredActors } from '../../../runtime/durable/admin/checkStored.ts';
 import { openItemSource } from '../../../runtime/durable/admin/stores.ts';
 import { withLoadingFlag } from '../../../runtime/isolation/builtModule.ts';
+import { isActorName } from '../../../runtime/options/table.ts';
 import type { Arguments, Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { count, plain } from '../../render/text.ts';

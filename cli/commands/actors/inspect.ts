@@ -14,7 +14,6 @@ import {
   unknownIdError,
 } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';
-import { IsochronError } from '../../../protocol/errors.ts';
 import type { PastStep, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { toSingleLine } from '../../../protocol/text.ts';
@@ -147,18 +146,15 @@ const inspectActor = async (
   );
 };
 
-/**
- * Reads the stored state without activating the actor. For a key with no stored state, it returns the initial state.
- */
-const fetchSnapshot = async (connection: Connection, address: ActorAddress, key: string | undefined) => {
-  const ask = (extraFields: object) =>
-    requestForActor(connection, address, 'actor.snapshot', { id: address.id, key, ...extraFields }, interactiveTimeout);
-  if (key === undefined) return ask({});
-  return ask({ wakes: false }).catch((error: unknown) => {
-    if (error instanceof IsochronError && error.code === 'NO_STATE') return ask({});
-    throw error;
-  });
-};
+/** Reads the state without activating a keyed actor. @throws `NO_STATE` for a key without a stored state */
+const fetchSnapshot = (connection: Connection, address: ActorAddress, key: string | undefined) =>
+  requestForActor(
+    connection,
+    address,
+    'actor.snapshot',
+    { id: address.id, ...(key !== undefined && { key, wakes: false }) },
+    interactiveTimeout,
+  );
 
 /** A long history is stored in many segments, so reading it gets a longer timeout. */
 const historyTimeout = { timeoutMs: 10_000 };

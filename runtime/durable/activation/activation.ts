@@ -10,16 +10,18 @@ import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Ownership } from '../../../storage/actorStorage.ts';
 import { type Deferred, deferred } from '../../clock/timing.ts';
+import type { EventOutcome, FailedEvent } from '../../core/deadLetterQueue.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';
+import type { EventResult } from '../../core/keyedActors.ts';
 import type { ActorRouter } from '../../core/recipient.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
 import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
-import type { ActorRecord, EventResult, PendingRecord, RecordOptions } from './actorRecord.ts';
+import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts';
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
 import { type Batch, eventIdOf } from './batch.ts';
-import type { DeadLetterStore, FailedEvent } from './deadLetters.ts';
-import { type EventOutcome, encodeOutcomes, isResentDeadLetter } from './outcomes.ts';
+import type { DeadLetterStore } from './deadLetters.ts';
+import { encodeOutcomes, isResentDeadLetter } from './outcomes.ts';
 import { markedCrashesMax, type Probation } from './quarantine.ts';
 import type { TimeSlices } from './timeSlices.ts';
 
@@ -88,7 +90,7 @@ interface Task<R> {
 
 export interface HandleOptions<R, T> {
   /** Computes the reply from the outcomes, before any later event can change the state. */
-  readonly reply: (outcomes: readonly EventOutcome[], runner: R | undefined) => T;
+  readonly reply: (outcomes: readonly EventOutcome[], runner: R | undefined, error?: RecordTooLargeError) => T;
   readonly waiter?: ((reply: T) => CommitWaiter) | undefined;
 }
 
@@ -161,7 +163,7 @@ export class Activation<R extends Runner> {
       );
     } catch (error) {
       if (!(error instanceof RecordTooLargeError) || batch.isDivisible === true) throw error;
-      return reply(await this.#rejectOversized(batch, error), undefined);
+      return reply(await this.#rejectOversized(batch, error), undefined, error);
     }
   }
 

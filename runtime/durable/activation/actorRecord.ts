@@ -6,13 +6,15 @@ import type { AnyEventObject } from 'xstate';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import type { EventOutcome } from '../../core/deadLetterQueue.ts';
+import type { EventResult } from '../../core/keyedActors.ts';
 import type { HandledBatch, KeyedRecord } from '../record.ts';
 import { ActorStore, recordKeyOf } from './actorStore.ts';
 import { DeduplicationTable } from './deduplication.ts';
 import { EmittedLog, emittedSuffix } from './emittedEvents.ts';
 import { type ActorHistory, historySuffix } from './history.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
-import { decodeOutcomes, type EventOutcome, expiredReply, isRequest, RequestTable } from './outcomes.ts';
+import { decodeOutcomes, expiredReply, isRequest, RequestTable } from './outcomes.ts';
 import { CrashMarks, marksSuffix } from './quarantine.ts';
 
 export interface RecordOptions {
@@ -35,14 +37,6 @@ export interface RecordOptions {
 export interface PendingRecord {
   readonly record: KeyedRecord | undefined;
   readonly erases: boolean;
-}
-
-/** What the sender of a request receives besides the outcome. */
-export interface EventResult {
-  /** The encoded reply if the event was handled, and otherwise the encoded error. */
-  readonly reply?: Uint8Array | undefined;
-  /** The encoded state that the event produced. It is not stored, so a retry may not get it. */
-  readonly view?: unknown;
 }
 
 export const outboxSuffix = '.outbox';

@@ -10,63 +10,28 @@
 
 import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
-import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
+import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { DeadLetterLog } from '../../../storage/actorStorage.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
 import { retry } from '../../../storage/retry.ts';
+import type {
+  FailedEvent,
+  KeptLetter,
+  LettersAsked,
+  LettersPage,
+  StoredDeadLetters,
+} from '../../core/deadLetterQueue.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
 import { recordLimitOf } from '../record.ts';
 import { decodeValue, encodeValue, isStorable } from '../state/values.ts';
-import type { EventOutcome } from './outcomes.ts';
-
-/** A stored dead letter. */
-export interface KeptLetter {
-  /** Identifies the dead letter within its definition. Later dead letters have higher numbers. */
-  readonly number: number;
-  readonly atMs: number;
-  /** The actor's key, the job's id, or the singleton's name. */
-  readonly key: string;
-  readonly event: AnyEventObject;
-  readonly reason: DeadReason;
-  /** The message of the error that the actor or the job threw. */
-  readonly error?: string | undefined;
-}
-
-export interface LettersPage {
-  /** The number of dead letters for the requested key, or for all keys. */
-  readonly total: number;
-  /** The dead letters on this page, oldest first. */
-  readonly letters: readonly KeptLetter[];
-}
-
-export interface LettersAsked {
-  /** Lists only the dead letters of the actor with this key. */
-  readonly key?: string | undefined;
-  /** Lists only dead letters with a higher number. */
-  readonly after?: number | undefined;
-  /** The maximum number of dead letters. The default is 100. */
-  readonly limit?: number | undefined;
-}
-
-export interface FailedEvent extends Pick<KeptLetter, 'event' | 'reason' | 'error'> {
-  /** Deduplicates the dead letter if its event is retried. */
-  readonly id: string;
-}
-
-/** The dead letters of one definition, and the way to resend one to its actor. */
-export interface DeadLetterSource {
-  readonly definition: { readonly name: string };
-  readonly letters: DeadLetterStore;
-  request(token: string, key: string, event: AnyEventObject, sender?: string): Promise<EventOutcome>;
-}
 
 /** Tags a final state from which a resent dead letter restarts the actor, as it does for a failed job. */
 export const restartableTag = 'mayBeginAnew';
 
-const storedReasons: ReadonlySet<DeadReason> = new Set(['crashed', 'hung', 'deadly', 'invalid', 'failed']);
+const storedReasons: ReadonlySet<DeadReason> = new Set(['crashed', 'hung', 'deadly', 'invalid', 'failed', 'overflow']);
 const defaultLimit = 100;
 /** A page must fit into one message. */
 const pageBytesMax = 900_000;
@@ -86,7 +51,7 @@ const deadLetterSchema = z.object({
 /** A full store stays full for longer than an actor should wait. */
 const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable', 'missing');
 
-export class DeadLetterStore {
+export class DeadLetterStore implements StoredDeadLetters {
   readonly #storage: DeadLetterLog;
   readonly #world: Pick<World, 'clock' | 'jetStream' | 'log' | 'metrics'>;
   readonly #actor: string;
@@ -167,6 +132,6 @@ const encodedEvent = (event: AnyEventObject, limit: number): unknown => {
 };
 
 const decodeDeadLetter = ({ number, data }: { readonly number: number; readonly data: Uint8Array }): KeptLetter => {
-  const { event, ...letter } = deadLetterSchema.parse(decodeCbor(data)) as Omit<KeptLetter, 'number'>;
+  const { event, ...letter } = deadLetterSchema.parse(decodeCborExactly(data)) as Omit<KeptLetter, 'number'>;
   return { number, ...letter, event: decodeValue(event) as AnyEventObject };
 };

@@ -4,11 +4,9 @@
  * versions of a record, so each event stays in it for a while. A listener that falls further behind misses events.
  */
 import type { AnyEventObject } from 'xstate';
-import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { Clock } from '../../world/world.ts';
-import { RecordTooLargeError } from '../record.ts';
-import { decodeValue, encodeValue } from '../state/values.ts';
+import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
 
 export const emittedSuffix = '.emitted';
 
@@ -50,8 +48,7 @@ export class EmittedLog {
 
   /** @throws if the event is not plain data, or is too large */
   add(event: AnyEventObject): void {
-    const data = encodeCbor(encodeValue(event, 'event'));
-    if (data.length > bytesMax) throw new RecordTooLargeError('event', data.length, bytesMax);
+    const data = valueToBytes(event, 'event', bytesMax);
     this.#uncommitted.push([Math.round(this.#clock.now()), data]);
   }
 
@@ -103,7 +100,7 @@ export class EmittedCursor {
     this.#count = seen + unseen;
     const found = events.slice(Math.max(0, events.length - unseen));
     return {
-      events: found.map(([, data]) => decodeValue(decodeCbor(data)) as AnyEventObject),
+      events: found.map(([, data]) => valueFromBytes(data) as AnyEventObject),
       missed: unseen - found.length,
     };
   }

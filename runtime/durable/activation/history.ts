@@ -10,6 +10,7 @@
  * unreadable, even on replicas and in backups.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
 import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
@@ -21,8 +22,11 @@ import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { MachineView } from '../../core/view.ts';
 import type { TakenTransition } from '../../core/xstatePrivate.ts';
+import { redactedErrorText, withoutSecrets } from '../../observability/log/redact.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import type { Clock, Random } from '../../world/world.ts';
+import { valueFromBytes } from '../state/valueBytes.ts';
+import { encodeValue, isStorable } from '../state/values.ts';
 
 /** Transforms an event or a context before it enters the history, for example to remove secrets. */
 export type SanitizeHistory = (value: unknown, kind: 'event' | 'context') => unknown;
@@ -61,6 +65,9 @@ interface Step extends Omit<PastStep, 'snapshot' | 'type' | 'taken'> {
   readonly isWhole?: boolean;
   readonly gone?: readonly string[];
   readonly isCut?: boolean;
+  /** The fields of the event and of the context that differ from their copies for display, in CBOR. */
+  readonly exactEvent?: Uint8Array | undefined;
+  readonly exactFields?: Uint8Array | undefined;
   readonly error?: string | undefined;
 }
 
@@ -123,14 +130,13 @@ export class ActorHistory {
 
   /** Adds the transitions of a dispatch that succeeded. */
   recordSuccess(): void {
-    for (const [event, view, taken] of this.#uncommitted.splice(0))
-      this.#add({ event: this.#sanitized(event), taken }, view);
+    for (const [event, view, taken] of this.#uncommitted.splice(0)) this.#add({ ...this.#eventOf(event), taken }, view);
   }
 
   /** Discards the transitions of a dispatch that failed, and records its event and error. */
   recordFailure(event?: AnyEventObject, error?: string): void {
     this.#uncommitted = [];
-    if (event !== undefined) this.#add({ event: this.#sanitized(event), taken: [], error });
+    if (event !== undefined) this.#add({ ...this.#eventOf(event), taken: [], error });
   }
 
   /**
@@ -166,42 +172,91 @@ export class ActorHistory {
     void this.#options.segments.removeAll(this.#token).catch(() => undefined);
   }
 
-  #sanitized(event: AnyEventObject): AnyEventObject {
+  #eventOf(event: AnyEventObject): Pick<Step, 'event' | 'exactEvent'> {
+    const { plain, exact, isCut } = copyFields(this.#sanitize(event, 'event'), eventBytesMax);
+    return { event: { ...plain, type: event.type, ...(isCut && { cut: true }) }, exactEvent: exact };
+  }
+
+  /** The event has already taken effect, so a `sanitize` that fails must not fail it. The step shows the error instead. */
+  #sanitize(value: Fields, kind: 'event' | 'context'): Fields {
     const { sanitize = noSanitize } = this.#options;
-    const { value, isCut } = toBoundedPlainData(sanitize(event, 'event'), eventBytesMax);
-    return { ...(value as object), type: event.type, ...(isCut && { cut: true }) };
+    try {
+      return (sanitize(value, kind) ?? {}) as Fields;
+    } catch (error) {
+      return { sanitizeError: redactedErrorText(error) };
+    }
   }
 
   #add(step: Omit<Step, 'number' | 'atMs'>, view?: MachineView): void {
     const number = this.#nextStepNumber++;
-    const about = { ...step, number, atMs: Math.round(this.#options.clock.now()), ...(view && this.#stateOf(view)) };
-    this.#steps = [...this.#steps, encodeCbor(JSON.parse(JSON.stringify(about)))];
+    const { exactEvent, exactFields, ...about } = {
+      ...step,
+      number,
+      atMs: Math.round(this.#options.clock.now()),
+      ...(view && this.#stateOf(view)),
+    };
+    const exact = { ...(exactEvent && { exactEvent }), ...(exactFields && { exactFields }) };
+    this.#steps = [...this.#steps, encodeCbor({ ...JSON.parse(JSON.stringify(about)), ...exact })];
     while (sizeOf(this.#steps) > backlogBytesMax && this.#steps.length > 1) this.#steps = this.#steps.slice(1);
     this.isChanged = true;
   }
 
   #stateOf({ context, status, tags, value }: MachineView): Partial<Step> {
-    const { definition, sanitize = noSanitize } = this.#options;
+    const { definition } = this.#options;
     const { except = [] } = definition.durable ?? {};
     const now = (context ?? {}) as Fields;
     const before = this.#lastContext;
     this.#lastContext = now;
-    const shown = sanitize(now, 'context') as Fields;
+    const shown = this.#sanitize(now, 'context');
     const changed = Object.keys(shown).filter(
-      (field) => !except.includes(field) && (before === undefined || now[field] !== before[field]),
+      (field) =>
+        !except.includes(field) &&
+        (before === undefined || !Object.is(now[field], before[field]) || !Object.hasOwn(before, field)),
     );
     const gone = Object.keys(before ?? {}).filter((field) => !Object.hasOwn(now, field));
     const fields = Object.fromEntries(changed.map((field) => [field, shown[field]]));
-    const { value: plainFields, isCut } = toBoundedPlainData(fields, contextBytesMax);
+    const { plain, exact, isCut } = copyFields(fields, contextBytesMax);
     return {
       state: { value, tags: [...tags], status },
-      fields: plainFields as Fields,
+      fields: plain,
+      exactFields: exact,
       ...(before === undefined && { isWhole: true }),
       ...(gone.length > 0 && { gone }),
       ...(isCut && { isCut }),
     };
   }
 }
+
+/** Copies an event or a context. A value that is too large or cannot be stored has only its copy for display. */
+const copyFields = (fields: Fields, limit: number): { plain: Fields; exact?: Uint8Array; isCut: boolean } => {
+  const { value, isCut } = toBoundedPlainData(fields, limit);
+  const plain = value as Fields;
+  if (isCut) return { plain, isCut };
+  const exactFields = Object.keys(plain ?? {}).flatMap((name) => {
+    // Most fields are short texts and counters, which need no second look.
+    if (plain[name] === fields[name] && isSimple(fields[name])) return [];
+    const entry = { [name]: fields[name] };
+    if (!isStorable(entry) || !Object.hasOwn(fields, name)) return [];
+    const encoded = withoutCredentials(encodeValue(entry, name));
+    return isDeepStrictEqual(encoded, JSON.parse(JSON.stringify({ [name]: plain[name] }))) ? [] : [encoded];
+  });
+  if (exactFields.length === 0) return { plain, isCut };
+  const exact = encodeCbor(exactFields);
+  return exact.length > limit ? { plain, isCut: true } : { plain, exact, isCut };
+};
+
+const isSimple = (value: unknown): boolean => value !== undefined && encodeValue(value, '') === value;
+
+/** A history outlives the state, so it never stores the credentials that can be recognised in a text. */
+const withoutCredentials = (encoded: unknown): unknown => {
+  if (typeof encoded === 'string') return withoutSecrets(encoded);
+  if (typeof encoded !== 'object' || encoded === null || encoded instanceof Uint8Array) return encoded;
+  if (Array.isArray(encoded)) return encoded.map(withoutCredentials);
+  return Object.fromEntries(Object.entries(encoded).map(([name, part]) => [name, withoutCredentials(part)]));
+};
+
+const withExactFields = <T extends object>(plain: T, exact: Uint8Array | undefined): T =>
+  exact === undefined ? plain : Object.assign({ ...plain }, ...(valueFromBytes(exact) as readonly Fields[]));
 
 const noSanitize: SanitizeHistory = (value) => value;
 const sizeOf = (steps: readonly Uint8Array[]): number => steps.reduce((sum, { length }) => sum + length, 0);
@@ -237,7 +292,9 @@ const decrypt = (key: Uint8Array, part: Uint8Array): readonly Uint8Array[] => {
 };
 
 const expandStep = (before: PastStep | undefined, step: Step): PastStep => {
-  const { number, atMs, event, taken, state, fields = {}, gone = [], isWhole = false, isCut = false, error } = step;
+  const event = step.event && withExactFields(step.event, step.exactEvent);
+  const fields = withExactFields(step.fields ?? {}, step.exactFields);
+  const { number, atMs, taken, state, gone = [], isWhole = false, isCut = false, error } = step;
   const last = before?.snapshot;
   const known = isWhole ? {} : ((last?.context ?? {}) as Fields);
   const context = Object.fromEntries(

@@ -12,7 +12,6 @@
  */
 
 import type { AnyEventObject } from 'xstate';
-import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
 import { sleep } from '../../../bus/waiting.ts';
 import { randomId } from '../../../protocol/bytes.ts';
 import type { FencingToken } from '../../../storage/actorStorage.ts';
@@ -28,7 +27,7 @@ import {
 import { submitEvent } from '../../jobs/task.ts';
 import type { World } from '../../world/world.ts';
 import { idPartOf } from '../record.ts';
-import { decodeValue, encodeValue } from '../state/values.ts';
+import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
 
 export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing'> {
   readonly reach: ActorRouter;
@@ -249,7 +248,7 @@ class OutboxEntry implements StoredEvent {
   }
 
   get event(): AnyEventObject {
-    return decodeValue(decodeCbor(this.stored[3])) as AnyEventObject;
+    return valueFromBytes(this.stored[3]) as AnyEventObject;
   }
 
   get traceparent(): string | undefined {
@@ -272,8 +271,7 @@ class OutboxEntry implements StoredEvent {
 
 const tryEncodeEvent = (event: AnyEventObject): Uint8Array | undefined => {
   try {
-    const data = encodeCbor(encodeValue(event, 'event'));
-    return data.length > eventBytesMax ? undefined : data;
+    return valueToBytes(event, 'event', eventBytesMax);
   } catch {
     return undefined;
   }

@@ -7,13 +7,9 @@
 import { toHex } from '../../../protocol/bytes.ts';
 import { sha256Hex } from '../../../protocol/crypto.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
-
-/**
- * True if the event was handled, false if the current state ignores it, and otherwise the reason why it is a dead
- * letter.
- */
-export type EventOutcome = boolean | DeadReason;
+import { decodeValue, isRefinement } from '../state/values.ts';
 
 /** The stored form of a batch's outcomes. `why` holds the reasons by event index, and older releases omit it. */
 export interface EncodedOutcomes {
@@ -88,6 +84,8 @@ const hashValue = (value: unknown): number => {
   if (typeof value !== 'object' || value === null) return hashText(typeof value === 'string' ? 1 : 2, String(value));
   if (value instanceof Uint8Array) return value.reduce(mix, 3);
   if (Array.isArray(value)) return value.map(hashValue).reduce(mix, 4);
+  // Release 0.5 has stored the fingerprints of these values without their tags.
+  if (isRefinement(value)) return hashValue(decodeValue(value));
   let sum = 5;
   for (const [name, field] of Object.entries(value))
     if (field !== undefined) sum = (sum + mix(hashText(6, name), hashValue(field))) | 0;

@@ -25,7 +25,11 @@ const itemSchema = z.object({
   actor: z.string(),
   name: z.string(),
   data: z.string(),
-  dueMs: z.number().optional(),
+  // Releases up to 0.5 could store a due time that is not finite, which JSON turns into null.
+  dueMs: z
+    .number()
+    .nullish()
+    .transform((dueMs) => dueMs ?? undefined),
 });
 const trailerSchema = z.object({ end: z.int() });
 

@@ -6,43 +6,12 @@
  * Trade-off: it takes about 300 bytes for each actor, and the first query waits until all records have been read.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { matchesState } from 'xstate';
 import type { RecordVisitor } from '../../../storage/actorStorage.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { DefinitionError } from '../../core/errors.ts';
+import type { KeyFound, KeysFound, KeysWanted } from '../../core/keyedActors.ts';
+import { matchesState } from '../../core/xstate.ts';
 import { createListReader } from './storedActor.ts';
-
-/** A query for keyed actors. An actor must match all given conditions. */
-export interface KeysWanted {
-  /** A state such as `paying`. Its substates match too. */
-  readonly state?: string | undefined;
-  /** Values of context fields. The definition must list these fields in `durable.index`. */
-  readonly where?: Readonly<Record<string, unknown>> | undefined;
-  /** Text that the key must contain, ignoring case. */
-  readonly search?: string | undefined;
-  /** Sorts by the time of the last event. By default, actors are sorted by key. */
-  readonly order?: 'oldest' | 'newest' | undefined;
-  /** Starts the page after the actor with this key. */
-  readonly after?: string | undefined;
-  /** The maximum number of actors. The default is 1,000. */
-  readonly limit?: number | undefined;
-}
-
-export interface KeyFound {
-  readonly key: string;
-  /** The actor's state value. */
-  readonly value: unknown;
-  /** The context fields that are listed in `durable.index`. */
-  readonly fields: Readonly<Record<string, unknown>>;
-  /** When the actor last received an external event, in Unix milliseconds. */
-  readonly atMs?: number | undefined;
-}
-
-export interface KeysFound {
-  /** The number of matching actors on all pages. */
-  readonly total: number;
-  readonly actors: readonly KeyFound[];
-}
 
 const defaultLimit = 1_000;
 

@@ -10,6 +10,8 @@ import type { AnyStateMachine } from 'xstate';
 import { checkCustomSubject } from '../../../bus/subjects.ts';
 import { type ActorDefinition, anyDefinition } from '../../core/define.ts';
 import { DefinitionError } from '../../core/errors.ts';
+import { checkOptions } from '../../options/check.ts';
+import { optionTable } from '../../options/table.ts';
 import { type Shutdown, withBackoffDefaults } from '../../supervisor/model.ts';
 import {
   type ChildDefinition,
@@ -20,7 +22,6 @@ import {
   type Unit,
   type UnitHooks,
 } from '../../supervisor/tree.ts';
-import { busyAfterMs } from '../../watchdog/activityBoard.ts';
 import type { SanitizeHistory } from '../activation/history.ts';
 import { tasksMsOf } from './draining.ts';
 import { KeyedUnit } from './keyedUnit.ts';
@@ -34,7 +35,10 @@ export interface KeyedOptions extends Pick<ChildOptions, 'backoff'> {
   readonly shutdown?: Shutdown;
   /** An actor is passivated after this many milliseconds without an event. The default is 30,000. */
   readonly idleMs?: number;
-  /** How long a finished actor's final state is retained, in milliseconds. By default it stays until `system.forget`. */
+  /**
+   * How long a finished actor's final state is retained, in milliseconds. By default, and with `Infinity`, it stays until
+   * `system.forget`.
+   */
   readonly keepMs?: number;
   /**
    * How long each event and its resulting state are retained for `system.history`, in milliseconds. By default there is no
@@ -68,8 +72,6 @@ export interface KeyedOptions extends Pick<ChildOptions, 'backoff'> {
 const defaultIdleMs = 30_000;
 /** Senders to the other keys of a hung process wait for 20 seconds, which leaves time for the takeover and a retry. */
 const defaultHungAfterMs = 8_000;
-/** The server does not accept a shorter retention. */
-const historyMsMin = 1_000;
 /** The name is part of the keys in the store, whose length is limited. */
 const nameLengthMax = 64;
 /** These fields need a running actor. */
@@ -83,6 +85,7 @@ export const keyed = <M extends AnyStateMachine>(
   definition: ActorDefinition<M>,
   options: KeyedOptions = {},
 ): ChildDefinition => {
+  checkOptions(definition.name, options, optionTable.keyed);
   const { name, durable, restore } = definition;
   const { idleMs = defaultIdleMs, hungAfterMs = defaultHungAfterMs, runsHere = true } = options;
   const { historyMs, keepMs, sanitize, backoff, shutdown, subject, capacity } = options;
@@ -90,13 +93,8 @@ export const keyed = <M extends AnyStateMachine>(
   if (durable === undefined) throw invalid('durable', 'is missing: a passivated actor resumes from its stored state');
   if (name.length > nameLengthMax)
     throw invalid('name', `must have at most ${nameLengthMax} characters for keyed actors`);
-  if (!(Number.isFinite(idleMs) && idleMs > 0)) throw invalid('idleMs', 'must be a positive number of milliseconds');
-  if (!(hungAfterMs > busyAfterMs))
-    throw invalid('hungAfterMs', `must be a number of milliseconds above ${busyAfterMs}`);
-  if (capacity !== undefined && !(Number.isSafeInteger(capacity) && capacity >= 1))
-    throw invalid('capacity', 'must be a whole number, 1 or more');
-  if (historyMs !== undefined && !(historyMs >= historyMsMin))
-    throw invalid('historyMs', `must be a number of milliseconds, at least ${historyMsMin}`);
+  if (historyMs !== undefined && sanitize !== undefined && typeof sanitize !== 'function')
+    throw invalid('sanitize', optionTable.keyed.sanitize.expected);
   if (subject !== undefined) checkCustomSubject(`${subject}.send`);
   const unsupported = unsupportedFields.find((field) => definition[field] !== undefined);
   if (unsupported !== undefined)
@@ -112,11 +110,11 @@ export const keyed = <M extends AnyStateMachine>(
     definition: actor,
     idleMs,
     keepMs,
-    historyMs,
+    historyMs: historyMs && Number(historyMs),
     sanitize,
     subject,
     runsHere,
-    hungAfterMs,
+    hungAfterMs: Number(hungAfterMs),
     capacity,
     backoff: withBackoffDefaults(backoff),
   };

@@ -2,19 +2,22 @@
 import type { AnyEventObject } from 'xstate';
 import type { CommitWaiter, Partition } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import { UnitStateError } from '../../core/errors.ts';
+import type { EventResult } from '../../core/keyedActors.ts';
 import type { Timer } from '../../world/world.ts';
 import { Activation, type CommitDetails, effectiveDueMs } from '../activation/activation.ts';
-import { ActorRecord, type EventResult, type PendingRecord } from '../activation/actorRecord.ts';
+import { ActorRecord, type PendingRecord } from '../activation/actorRecord.ts';
 import { andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { ActorHistory } from '../activation/history.ts';
-import { type EventOutcome, isRequest } from '../activation/outcomes.ts';
+import { isRequest } from '../activation/outcomes.ts';
 import { decodeRecord, encodeRecord, type KeyedRecord, recordLimitOf } from '../record.ts';
 import { decodeValue } from '../state/values.ts';
 import type { DrainableActor } from './draining.ts';
 import { preloadMs } from './dueTimes.ts';
 import { KeyedMachine, type MachineHost } from './keyedMachine.ts';
+import { encodeError } from './pendingReply.ts';
 import type { RecordLoader } from './recordLoader.ts';
 import type { BatchResult } from './rpc.ts';
 
@@ -38,6 +41,8 @@ export interface KeyedHost extends MachineHost {
 
 /** After a failed load or commit, an actor that is due is activated again after this delay. */
 const retryMs = 5_000;
+/** A final state expires only after its actor is passivated, so a longer `idleMs` does not apply to it. */
+const expiringIdleMaxMs = 30_000;
 
 const noTraces: readonly string[] = [];
 
@@ -106,10 +111,11 @@ export class KeyedActor implements DrainableActor {
     const events = encoded.events.map((event) => decodeValue(event) as AnyEventObject);
     // On Node.js 20, a field that is added after a spread costs a hidden class for each object.
     const batch = Object.assign({}, encoded, { traces, events });
-    const reply = (answers: readonly EventOutcome[], machine: KeyedMachine | undefined): BatchResult => {
+    const reply = (answers: readonly EventOutcome[], machine: KeyedMachine | undefined, error?: Error): BatchResult => {
       // A duplicate batch activates the actor without starting its machine, and has taken the place of its wake-up.
       if (this.#startTimer === undefined && machine?.needsStart) this.#scheduleStart(0);
-      if (wantsResults !== true || machine === undefined) return { answers };
+      if (wantsResults !== true) return { answers };
+      if (machine === undefined) return { answers, results: answers.map(() => ({ reply: encodeError(error) })) };
       if (fingerprint !== undefined && machine.record.isReused(sender, fingerprint)) return { answers, isReused: true };
       return { answers, results: resultsOf(machine, sender) };
     };
@@ -217,12 +223,14 @@ export class KeyedActor implements DrainableActor {
   }
 
   #checkIdleAfter(delayMs: number): void {
-    this.#idleTimer = this.partition.clock.after(delayMs, () => this.#checkIdle());
+    const intervalMaxMs = this.#host.keepMs === undefined ? delayMs : expiringIdleMaxMs;
+    this.#idleTimer = this.partition.clock.after(Math.min(delayMs, intervalMaxMs), () => this.#checkIdle());
   }
 
   #checkIdle(): void {
-    const { idleMs } = this.#host;
     const { runner: machine, isSettled } = this.activation;
+    const expires = machine?.record.done?.untilMs !== undefined;
+    const idleMs = expires ? Math.min(this.#host.idleMs, expiringIdleMaxMs) : this.#host.idleMs;
     const { clock } = this.partition;
     const remainingMs = this.#lastUsedMs + idleMs - clock.elapsed();
     const timerMs = machine?.record.done === undefined ? machine?.dueMs : undefined;

@@ -24,7 +24,7 @@ import { restartableTag } from '../activation/deadLetters.ts';
 import { isResentDeadLetter } from '../activation/outcomes.ts';
 import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
 import { finalStateOf, lostOutputEvent, storeFirstStorable, withoutOutput } from '../state/finished.ts';
-import { decodeValue, encodeValue } from '../state/values.ts';
+import { decodeValue, encodeValue, stateDepth } from '../state/values.ts';
 import type { HangWatchdog } from './hangWatch.ts';
 import { PendingReply } from './pendingReply.ts';
 import { planRecovery, type Recovery } from './recovery.ts';
@@ -343,10 +343,12 @@ export class KeyedMachine implements Runner, UnitHooks {
   #storeResult(view: MachineView): void {
     const { host, id, partition } = this.#options;
     this.#reply?.after(view, true);
-    const expiry = host.keepMs === undefined ? {} : { untilMs: partition.clock.now() + host.keepMs };
+    const { keepMs = Number.POSITIVE_INFINITY } = host;
+    const untilMs = partition.clock.now() + keepMs;
+    const expiry = Number.isFinite(untilMs) ? { untilMs } : {};
     const state = finalStateOf(host.definition, view);
     const error = storeFirstStorable([state, withoutOutput(state)], (candidate) => {
-      const encoded = encodeValue(candidate, '') as VisibleState;
+      const encoded = encodeValue(candidate, '', stateDepth) as VisibleState;
       const { length } = encodeCbor(encoded);
       const limit = recordLimitOf(host.world);
       if (length > limit) throw new RecordTooLargeError(this.record.key, length, limit);

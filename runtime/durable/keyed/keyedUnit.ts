@@ -6,29 +6,23 @@ import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import type { ActorStorage, Placement } from '../../../storage/actorStorage.ts';
 import { deferred } from '../../clock/timing.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';
+import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
+import type { ActorsByKey, CallOptions, CallResult } from '../../core/keyedActors.ts';
 import type { StoredEvent } from '../../core/recipient.ts';
 import type { MachineView } from '../../core/view.ts';
 import { isInWatchedDispatch } from '../../core/watchedDispatch.ts';
 import { createChangePublisher, serveKeyed } from '../../gateway/nats.ts';
 import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
 import type { Backoff, ExitReason } from '../../supervisor/model.ts';
-import type {
-  ActorsByKey,
-  CallOptions,
-  CallResult,
-  ProgramContext,
-  Unit,
-  UnitHooks,
-  UnitView,
-} from '../../supervisor/tree.ts';
+import type { ProgramContext, Unit, UnitHooks, UnitView } from '../../supervisor/tree.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { missedReason } from '../activation/emittedEvents.ts';
 import { ActorHistory, type SanitizeHistory } from '../activation/history.ts';
-import { type EventOutcome, fingerprintOf } from '../activation/outcomes.ts';
+import { fingerprintOf } from '../activation/outcomes.ts';
 import { Probation } from '../activation/quarantine.ts';
 import { TimeSlices } from '../activation/timeSlices.ts';
 import { hasBroker, StorageMonitor } from '../openStorage.ts';

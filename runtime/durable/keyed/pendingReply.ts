@@ -3,7 +3,6 @@
  * reply that throws or cannot be stored rolls the event back, like an action that throws.
  */
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
-import { encodeCbor } from '../../../bus/codec.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import { isPromiseLike } from '../../clock/timing.ts';
 import type { AnyDefinition } from '../../core/define.ts';
@@ -11,8 +10,7 @@ import type { DeliveryListener } from '../../core/instance.ts';
 import type { Replying, RequestError } from '../../core/replies.ts';
 import type { MachineView } from '../../core/view.ts';
 import { repliesBytesMax } from '../activation/outcomes.ts';
-import { RecordTooLargeError } from '../record.ts';
-import { encodeValue } from '../state/values.ts';
+import { valueToBytes } from '../state/valueBytes.ts';
 
 const messageLengthMax = 1_000;
 
@@ -72,14 +70,10 @@ const isBusinessError = (error: unknown): boolean =>
     (error.constructor === IsochronError && error.status >= 400 && error.status < 500));
 
 /** @throws if the value is not plain data, or is too large */
-const encodeReply = (value: unknown): Uint8Array => {
-  const data = encodeCbor(encodeValue(value, 'reply'));
-  if (data.length > repliesBytesMax) throw new RecordTooLargeError('reply', data.length, repliesBytesMax);
-  return data;
-};
+const encodeReply = (value: unknown): Uint8Array => valueToBytes(value, 'reply', repliesBytesMax);
 
 /** The text of other errors is meant for operators, who find it in the dead letter. */
-const encodeError = (error: unknown): Uint8Array | undefined => {
+export const encodeError = (error: unknown): Uint8Array | undefined => {
   if (!(error instanceof IsochronError)) return undefined;
   const { code, status, details } = error;
   const summary: RequestError = { code, status, message: errorText(error).slice(0, messageLengthMax) };
@@ -87,6 +81,6 @@ const encodeError = (error: unknown): Uint8Array | undefined => {
     return encodeReply({ ...summary, details });
   } catch {
     // The caller still learns the code if the details cannot be stored.
-    return encodeCbor(summary);
+    return encodeReply(summary);
   }
 };

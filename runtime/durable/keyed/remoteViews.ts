@@ -1,19 +1,19 @@
 /** The state of a keyed actor on its way to a caller, who may be in another process. */
-import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
+import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { MachineView } from '../../core/view.ts';
 import { recordBytesMax } from '../record.ts';
 import { withoutLiveRefs } from '../state/actorRefs.ts';
-import { decodeValue, encodeValue, isStorable } from '../state/values.ts';
+import { decodeValue, encodeValue, isStorable, stateDepth } from '../state/values.ts';
 
 const encodeViewFields = ({ status, value, context, tags, output }: MachineView, version: number): unknown => {
   const state = { status, value, context, tags: [...tags], version };
   const view = output === undefined ? state : { ...state, output };
   try {
-    return encodeValue(view, 'state');
+    return encodeValue(view, 'state', stateDepth);
   } catch {
     // Few states contain refs, and searching for them takes longer than the copy.
-    return encodeValue(withoutLiveRefs(view), 'state');
+    return encodeValue(withoutLiveRefs(view), 'state', stateDepth);
   }
 };
 
@@ -21,7 +21,7 @@ const encodeViewFields = ({ status, value, context, tags, output }: MachineView,
 export const encodeView = (view: MachineView, { durable }: AnyDefinition, version: number): unknown => {
   const { except = [] } = durable ?? {};
   if (except.length === 0) return encodeViewFields(view, version);
-  const whole = isStorable(withoutLiveRefs(view.context), 1) ? encodeViewFields(view, version) : undefined;
+  const whole = isStorable(withoutLiveRefs(view.context)) ? encodeViewFields(view, version) : undefined;
   if (whole !== undefined && encodeCbor(whole).length <= recordBytesMax) return whole;
   const fields = Object.entries(view.context as object).filter(([field]) => !except.includes(field));
   return encodeViewFields({ ...view, context: Object.fromEntries(fields) }, version);
@@ -29,6 +29,6 @@ export const encodeView = (view: MachineView, { durable }: AnyDefinition, versio
 
 /** @param encoded the result of `encodeView`, or its CBOR bytes */
 export const decodeView = (encoded: unknown): MachineView => {
-  const view = decodeValue(encoded instanceof Uint8Array ? decodeCbor(encoded) : encoded) as MachineView;
+  const view = decodeValue(encoded instanceof Uint8Array ? decodeCborExactly(encoded) : encoded) as MachineView;
   return { ...view, tags: new Set(view.tags), error: undefined };
 };

@@ -1,14 +1,15 @@
 /** The wire format of the requests that one process forwards to the owner of a keyed actor, and of their replies. */
 import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
-import { decodeCbor } from '../../../bus/codec.ts';
+import { decodeCborExactly } from '../../../bus/codec.ts';
 import type { CommitWaiter, Placement } from '../../../storage/actorStorage.ts';
 import { encodePlain } from '../../../storage/cborWriter.ts';
+import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import { MachineStartError } from '../../core/errors.ts';
-import type { EventResult } from '../activation/actorRecord.ts';
+import type { EventResult } from '../../core/keyedActors.ts';
 import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
-import { decodeOutcomes, type EncodedOutcomes, type EventOutcome, encodeOutcomes } from '../activation/outcomes.ts';
+import { decodeOutcomes, type EncodedOutcomes, encodeOutcomes } from '../activation/outcomes.ts';
 import { RecordTooLargeError, recordBytesMax, UnreadableRecordError } from '../record.ts';
 import type { Forwarder, Queueing } from './forwarder.ts';
 
@@ -93,7 +94,7 @@ export const forwardRequest = async (
   queueing?: Queueing,
 ): Promise<unknown> => {
   const received = encodePlain({ takesReasons: true, hearer: placement.processId, ...request });
-  const reply = decodeCbor(await forwarder.forward(request.token, received, queueing)) as Reply;
+  const reply = decodeCborExactly(await forwarder.forward(request.token, received, queueing)) as Reply;
   if ('waits' in reply) throw new UnreadableRecordError(id, reply.waits, true);
   if ('startFailure' in reply) throw new MachineStartError(id, reply.startFailure);
   if ('bytes' in reply) throw new RecordTooLargeError(request.key, reply.bytes);
@@ -122,7 +123,7 @@ export const serveForwarded = async (
   let received: (Request & CallerCapabilities) | undefined;
   let hasReplied = false;
   try {
-    received = decodeCbor(data) as Request & CallerCapabilities;
+    received = decodeCborExactly(data) as Request & CallerCapabilities;
     const { hearer: processId } = received;
     const waiter: WaiterFactory = (handled) => ({
       processId: processId ?? '',

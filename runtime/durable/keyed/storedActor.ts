@@ -1,16 +1,16 @@
 /** Reads the state of a keyed actor from its record, without running its machine. */
-import { createActor, getStateNodes } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import { CborItem, toByteString } from '../../../storage/cborItem.ts';
 import { checksumBytes, decodeEntry } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/define.ts';
+import type { PersistedState } from '../../core/persistedState.ts';
 import { type MachineView, type VisibleState, viewOfStored } from '../../core/view.ts';
+import { createActor, getStateNodes } from '../../core/xstate.ts';
 import { decodeRecord, type KeyedRecord } from '../record.ts';
 import { validateAndMigrate } from '../state/durable.ts';
 import { Restoration, rootSnapshotOf } from '../state/restoration.ts';
-import type { PersistedState } from '../state/restore.ts';
-import { decodeState, decodeValue } from '../state/values.ts';
+import { decodeState, decodeValue, undefinedField } from '../state/values.ts';
 
 export interface StoredActor extends VisibleState {
   readonly key: string;
@@ -97,9 +97,17 @@ export const createListReader = (
       return { key, value, fields, atMs };
     }
     const context = state.field('context');
-    for (const [field, inRecord] of names) fields[field] = decodeValue(context?.field(inRecord)?.decode());
+    for (const [field, inRecord] of names)
+      fields[field] = decodeContextField(state, field, context?.field(inRecord)?.decode());
     return { key, value: state.field('value')?.decode(), fields, atMs };
   };
+};
+
+/** The `undefined` fields inside an object are listed at the top of its state. */
+const decodeContextField = (state: CborItem, field: string, stored: unknown): unknown => {
+  if (typeof stored !== 'object') return stored;
+  const paths = state.field(undefinedField)?.decode() ?? [];
+  return decodeState({ context: { [field]: stored }, [undefinedField]: paths }).context[field];
 };
 
 const lastEventTimeMs = (record: CborItem): number | undefined => {

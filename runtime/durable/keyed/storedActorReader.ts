@@ -4,23 +4,16 @@ import { coalesced } from '../../../bus/waiting.ts';
 import type { PastStep } from '../../../protocol/supervisor/verbs.ts';
 import type { HistoryLog, RecordSource } from '../../../storage/actorStorage.ts';
 import type { AnyDefinition } from '../../core/define.ts';
+import type { HistoryWanted, KeysFound, KeysWanted, StoredActors } from '../../core/keyedActors.ts';
 import type { MachineView } from '../../core/view.ts';
 import { decodeSteps, historySuffix } from '../activation/history.ts';
 import { decodeRecord } from '../record.ts';
-import { KeyIndex, type KeysFound, type KeysWanted } from './keyIndex.ts';
+import { KeyIndex } from './keyIndex.ts';
 import { entryOf, storedView } from './storedActor.ts';
-
-/** Selects the newest steps of a history. */
-export interface HistoryWanted {
-  /** Returns only the steps before the one with this number. */
-  readonly before?: number | undefined;
-  /** The maximum number of steps. The default is 200. */
-  readonly limit?: number | undefined;
-}
 
 const defaultLimit = 200;
 
-export class StoredActorReader {
+export class StoredActorReader implements StoredActors {
   readonly #definition: AnyDefinition;
   readonly #records: RecordSource;
   readonly #history: HistoryLog;

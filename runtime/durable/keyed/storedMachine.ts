@@ -3,15 +3,15 @@
  * when it is due, and which tasks were running. It also corrects the stored timers when the clock has jumped.
  */
 import type { AnyEventObject } from 'xstate';
-import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
+import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/define.ts';
+import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
 import type { Clock } from '../../world/world.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import { triedByKey } from '../record.ts';
 import { dueScheduledEvent, nextScheduledMs, skipScheduledEvent, type Times } from '../schedules.ts';
 import type { StagingStore } from '../state/durable.ts';
-import type { InvokedWork, PersistedState } from '../state/restore.ts';
 import { collectTimers, mapTimers, runningTasksOf, withTasksMarkedFailed } from '../state/storedTree.ts';
 import { decodeState, decodeValue, encodeState } from '../state/values.ts';
 
@@ -158,7 +158,7 @@ export class StoredMachine {
   /** The encoded input of the request that created the actor. */
   get input(): unknown {
     const data = this.store.get(this.#record.stateKey + inputSuffix);
-    return data && decodeCbor(data as Uint8Array);
+    return data && decodeCborExactly(data as Uint8Array);
   }
 
   /** The input is stored only if the definition needs it again when the actor is restored. */

@@ -3,16 +3,17 @@
  * that holds the lease activates the actor, and feeds it the inbox one event at a time.
  */
 import type { AnyEventObject } from 'xstate';
-import { encodeCbor } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Broker } from '../../../storage/broker.ts';
-import { decodeEntry, encodeEntry, entryFromCbor } from '../../../storage/entries.ts';
+import { checksumBytes, decodeEntry, encodeEntry, entryFromCbor } from '../../../storage/entries.ts';
 import { singletonNameOf } from '../../../storage/local/singletonStore.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import type { SingletonRecord } from '../../../storage/shared/singletonRecord.ts';
 import type { InboxEvent, SingletonClaim, SingletonStore } from '../../../storage/shared/singletonStore.ts';
 import { deadline, deferred } from '../../clock/timing.ts';
+import type { DeadLetterSource, EventOutcome } from '../../core/deadLetterQueue.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
+import type { PersistedState } from '../../core/persistedState.ts';
 import type { EventOrigin, StoredEvent } from '../../core/recipient.ts';
 import { type MachineView, viewOfStored } from '../../core/view.ts';
 import type { ExitReason } from '../../supervisor/model.ts';
@@ -20,15 +21,14 @@ import type { ProgramContext, Unit, UnitView } from '../../supervisor/tree.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { originsSuffix } from '../activation/actorRecord.ts';
-import { type DeadLetterSource, DeadLetterStore } from '../activation/deadLetters.ts';
+import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { EmittedCursor, emittedSuffix, missedReason } from '../activation/emittedEvents.ts';
-import type { EventOutcome } from '../activation/outcomes.ts';
 import { HangWatchdog } from '../keyed/hangWatch.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
 import { type KeyedRecord, RecordTooLargeError, recordLimitOf } from '../record.ts';
 import { readFinalView } from '../state/finished.ts';
-import type { PersistedState } from '../state/restore.ts';
-import { decodeState, decodeValue, encodeValue } from '../state/values.ts';
+import { valueToBytes } from '../state/valueBytes.ts';
+import { decodeState, decodeValue } from '../state/values.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
 /** An inbox event is encoded like a store entry with this key. */
@@ -258,7 +258,7 @@ export class SharedSingleton implements Unit {
     this.#settings.hooks.exited(reason);
   }
 
-  /** Takes the events that waited in the supervisor's mailbox during a restart. */
+  /** Takes the events that an earlier incarnation has returned to the supervisor's mailbox. */
   deliver(event: AnyEventObject): void {
     void this.entrust(event);
   }
@@ -306,9 +306,7 @@ export class SharedSingleton implements Unit {
 
   #encode(event: AnyEventObject, bytesMax: number): Uint8Array | undefined {
     try {
-      const data = entryFromCbor(eventKey, encodeCbor(encodeValue(event, 'event')));
-      if (data.length > bytesMax) throw new RecordTooLargeError('event', data.length, bytesMax);
-      return data;
+      return entryFromCbor(eventKey, valueToBytes(event, 'event', bytesMax - checksumBytes));
     } catch (error) {
       this.#site.world.log.warn('event_unsendable', { unit: this.id, error: errorText(error) });
       return undefined;

@@ -7,6 +7,8 @@ import type { AnyStateMachine } from 'xstate';
 import { type ActorDefinition, anyDefinition } from '../../core/define.ts';
 import { DefinitionError } from '../../core/errors.ts';
 import { defaultMailbox } from '../../core/mailbox.ts';
+import { checkOptions } from '../../options/check.ts';
+import { optionTable } from '../../options/table.ts';
 import {
   type ActorOptions,
   type ChildDefinition,
@@ -40,18 +42,17 @@ export const singleton = <M extends AnyStateMachine>(
   definition: ActorDefinition<M>,
   options: SingletonOptions<NoInfer<M>> = {},
 ): ChildDefinition => {
+  checkOptions(definition.name, options, optionTable.singleton);
   const { isolation = 'inline', heapMb, hungAfterMs, input, capacity = defaultMailbox.capacity, ...rest } = options;
   const { durable, module, name } = definition;
   if (durable === undefined)
     throw new DefinitionError(name, 'durable', 'is missing: the next process resumes from the stored state');
   if (isolation !== 'inline' && module === undefined)
     throw new DefinitionError(name, 'module', 'is missing: a thread or process needs it to load the actor');
-  if (!Number.isSafeInteger(capacity) || capacity < 1)
-    throw new DefinitionError(name, 'capacity', 'must be a whole number, 1 or more');
-  const actor = anyDefinition(input === undefined ? definition : { ...definition, input: () => input });
+  const actor = anyDefinition(definition);
   const start = (hooks: UnitHooks, incarnation: number, given?: ProgramContext): Unit => {
     const site = given as ProgramContext;
-    const limits = { isolation, heapMb, hungAfterMs };
+    const limits = { isolation, heapMb, hungAfterMs, input };
     const tasksMs = tasksMsOf(rulesOf(child).shutdown);
     const settings = { definition: actor, limits, incarnation, site, hooks, tasksMs };
     return hasBroker(site.world) ? new SharedSingleton(settings, capacity) : new LocalSingleton(settings);

@@ -11,6 +11,7 @@ import { singletonNameOf } from '../../../storage/local/singletonStore.ts';
 import type { Store } from '../../../storage/store.ts';
 import { type Deferred, deferred } from '../../clock/timing.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';
+import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../../core/errors.ts';
 import { Instance } from '../../core/instance.ts';
@@ -24,7 +25,6 @@ import { ActorRecord, type RecordOptions } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
-import type { EventOutcome } from '../activation/outcomes.ts';
 import { Probation } from '../activation/quarantine.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
@@ -32,7 +32,7 @@ import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
 
 export interface SingletonSettings {
   readonly definition: AnyDefinition;
-  readonly limits: Pick<CreateUnitOptions, 'isolation' | 'heapMb' | 'hungAfterMs'>;
+  readonly limits: Pick<CreateUnitOptions, 'isolation' | 'heapMb' | 'hungAfterMs' | 'input'>;
   readonly incarnation: number;
   readonly site: ProgramContext;
   /** The hooks of the supervisor. */
@@ -63,6 +63,8 @@ interface CurrentDispatch {
   finish?: () => void;
   /** Whether that thread or process ended before it began the event. */
   isReturned?: true;
+  /** Whether the event has taken effect, even if a deferred event has failed since. */
+  isApplied?: true;
 }
 
 const outboxPollMs = 50;
@@ -137,6 +139,7 @@ export class SingletonActor implements Runner, UnitHooks {
           incarnation,
           site: { ...site, world, reach },
           hooks: this,
+          isTransactional: true,
         });
         this.unit.start?.();
       } catch (error) {
@@ -221,7 +224,8 @@ export class SingletonActor implements Runner, UnitHooks {
       const exit = this.#exitReason;
       this.#currentDispatch = undefined;
       if (current.isReturned) throw this.#eventNotStartedError;
-      this.lastOutcome = exit !== undefined && isAbnormal(exit) ? 'crashed' : (current.refusal ?? isTaken);
+      const hasCrashed = exit !== undefined && isAbnormal(exit) && !current.isApplied;
+      this.lastOutcome = hasCrashed ? 'crashed' : (current.refusal ?? isTaken);
       return { outcome: this.lastOutcome, error: exit?.type === 'error' ? exit.message : undefined };
     };
     try {
@@ -276,6 +280,11 @@ export class SingletonActor implements Runner, UnitHooks {
     this.record.dispatched();
     this.#activation.flush();
     if (this.#tasksFinished !== undefined && !this.#isRunningTask) this.#tasksFinished.resolve();
+  }
+
+  applied(): void {
+    this.record.dispatched();
+    if (this.#currentDispatch !== undefined) this.#currentDispatch.isApplied = true;
   }
 
   discarded(): void {

@@ -26,15 +26,21 @@ export const toStoredRef = ({ id }: AnyActorRef, about: Pick<StoredRef, 'path' |
 
 const isStoredRef = (value: object): value is StoredRef => (value as Partial<StoredRef>).xstate$$type === 1;
 
+/** Deeper values cannot be stored. They are left for the encoder to report, before they overflow the stack. */
+const searchDepthMax = 200;
+
 /** Replaces the objects for which `replace` returns something. Only the containers around them are copied. */
 const deepReplace = <T>(root: T, replace: (value: object) => object | undefined): T => {
   const visited = new Map<object, unknown>();
+  let depth = 0;
   const visit = (value: unknown): unknown => {
-    if (typeof value !== 'object' || value === null) return value;
+    if (typeof value !== 'object' || value === null || depth > searchDepthMax) return value;
     if (!visited.has(value)) {
       // A cycle ends at the original object.
       visited.set(value, value);
+      depth++;
       visited.set(value, replace(value) ?? visitParts(value));
+      depth--;
     }
     return visited.get(value);
   };

@@ -6,16 +6,18 @@
  * Format: the entry `actor.<id>` holds `{version, state}`. `version` is that of the definition, and `state` is a
  * `PersistedState` (restore.ts), encoded as values.ts describes. Earlier releases wrote only its fields `value`,
  * `context`, `history`, `delayed` and `invoked`. `actor.<id>.v<version>` holds the state of a later version after a
- * rollback, and `actor.<id>.rejected` holds the last state that was set aside.
+ * rollback, and `actor.<id>.rejected` holds the last state that was set aside. `actor.<id>.deferred` lists the deferred
+ * events, each as `{event, attempts}` and encoded like a state.
  */
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import type { Store, StoreValue } from '../../../storage/store.ts';
 import { DefinitionError } from '../../core/errors.ts';
+import type { PersistedState } from '../../core/persistedState.ts';
 import type { VisibleState } from '../../core/view.ts';
 import type { World } from '../../world/world.ts';
 import { finishedKey } from './finished.ts';
-import { type DurableOptions, findInvalidStateField, type PersistedState } from './restore.ts';
+import { type DurableOptions, findInvalidStateField } from './restore.ts';
 import { copyState, decodeState, type StateCopy, UnstorableError } from './values.ts';
 
 /** An actor's stored state is unusable, and its definition forbids starting from scratch. */
@@ -64,6 +66,8 @@ export class DurableState {
   readonly #options: DurableOptions;
   readonly #world: DurableWorld;
   #isStoreFailing = false;
+  /** The deferred events to write together with the next state. */
+  #stagedDeferred: readonly StoreValue[] | undefined;
 
   constructor(actor: string, id: string, options: DurableOptions, world: DurableWorld) {
     this.#actor = actor;
@@ -127,12 +131,51 @@ export class DurableState {
     this.#put(finishedKey(this.#key.slice(keyPrefix.length)), this.#copy(state).value);
   }
 
+  get #deferredKey(): string {
+    return `${this.#key}.deferred`;
+  }
+
+  loadDeferred(): readonly StoreValue[] {
+    return (this.#world.store.get(this.#deferredKey) ?? []) as readonly StoreValue[];
+  }
+
+  /** Returns false, and stores nothing, if the events are too large. */
+  saveDeferred(events: readonly StoreValue[]): boolean {
+    const staged = this.#stagedDeferred;
+    try {
+      this.stageDeferred(events);
+      this.flushDeferred();
+      return true;
+    } catch (error) {
+      if (!(error instanceof DefinitionError)) throw error;
+      this.#stagedDeferred = staged;
+      return false;
+    }
+  }
+
+  /** Makes the next write include these events, so that an event's removal and its effect are stored atomically. */
+  stageDeferred(events: readonly StoreValue[]): void {
+    this.#stagedDeferred = events;
+  }
+
+  /** Writes the staged events, unless a state has already included them. */
+  flushDeferred(): void {
+    if (this.#stagedDeferred !== undefined) this.#put(this.#deferredKey, this.#stagedDeferred);
+  }
+
+  forgetDeferred(): void {
+    this.#stagedDeferred = undefined;
+    this.#tryWrite(() => this.#world.store.delete(this.#deferredKey));
+  }
+
   /** If the disk is full or fails, only the newest state is lost, and the next change retries. */
   #put(key: string, entry: StoreValue, bytesMax = Number.POSITIVE_INFINITY): void {
     const { store } = this.#world;
     try {
-      if (isStaging(store)) store.stage(key, entry, bytesMax);
+      if (this.#stagedDeferred !== undefined) store.putAll({ [this.#deferredKey]: this.#stagedDeferred, [key]: entry });
+      else if (isStaging(store)) store.stage(key, entry, bytesMax);
       else store.put(key, entry);
+      this.#stagedDeferred = undefined;
     } catch (error) {
       if (error instanceof StoreError && error.code === 'STORE_INVALID')
         throw this.#unstorableError(error.message.split(`${key}: `).at(-1));

@@ -7,18 +7,11 @@
 
 import type { Store } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/define.ts';
+import type { CompletionPolicy } from '../../core/persistedState.ts';
 import { type MachineView, type VisibleState, viewOfStored } from '../../core/view.ts';
 import type { Unit, UnitHooks } from '../../supervisor/tree.ts';
 import { withoutLiveRefs } from './actorRefs.ts';
 import { decodeState } from './values.ts';
-
-/**
- * What a start does with a finished actor.
- * - `keep`: the actor stays finished.
- * - `reset`: it runs once more, and then stays finished.
- * - `repeat`: it runs again at every start, and no result is stored.
- */
-export type CompletionPolicy = 'keep' | 'reset' | 'repeat';
 
 export const finishedKey = (id: string): string => `actor.${id}.done`;
 

@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot, Snapshot } from 'xstate';
 import { hasEventlessTransitions, isMachine } from '../../core/machineNames.ts';
+import type { DelayedEvent, InvokedWork, PersistedState, RetryState } from '../../core/persistedState.ts';
 import {
   type DelayedSend,
   delayedSendsOf,
@@ -20,7 +21,7 @@ import {
 import type { Clock } from '../../world/world.ts';
 import { type ActorPath, type StoredRef, serializeRefs, toStoredRef } from './actorRefs.ts';
 import { sourceOfChild, unnamedSource } from './actorSources.ts';
-import type { DelayedEvent, IdempotentTasks, InvokedWork, PersistedState, RetryState } from './restore.ts';
+import type { IdempotentTasks } from './restore.ts';
 import { hasFinished, machineSnapshotOf, nestChildren } from './storedTree.ts';
 
 /**

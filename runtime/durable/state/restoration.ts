@@ -5,21 +5,21 @@
  * The children are created here instead of by XState's `restoreSnapshot`, which would start all work at once, including
  * work that must not run twice, and which restores only refs to a machine's own children.
  */
-import {
-  type AnyActor,
-  type AnyActorLogic,
-  type AnyActorRef,
-  type AnyEventObject,
-  type AnyMachineSnapshot,
-  type AnyStateMachine,
-  createActor,
-  getInitialSnapshot,
-  type Snapshot,
+import type {
+  AnyActor,
+  AnyActorLogic,
+  AnyActorRef,
+  AnyEventObject,
+  AnyMachineSnapshot,
+  AnyStateMachine,
+  Snapshot,
 } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { InterruptedError } from '../../core/errors.ts';
 import { isMachine } from '../../core/machineNames.ts';
+import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
+import { createActor, getInitialSnapshot } from '../../core/xstate.ts';
 import {
   errorEventOf,
   handlesErrorIn,
@@ -40,8 +40,6 @@ import type { DispatchCause } from './crashRecovery.ts';
 import type { MachineState } from './machineState.ts';
 import {
   type IdempotentTasks,
-  type InvokedWork,
-  type PersistedState,
   type RestorePolicies,
   restoredDelayMs,
   retryDelayMs,

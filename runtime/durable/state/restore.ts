@@ -1,10 +1,11 @@
 /**
- * The types of a machine's persisted state, and the pure functions that decide when its timers fire after a restore.
+ * The options for storing and restoring a machine, and the pure functions that decide when its timers fire after a restore.
  * XState itself loses `after` timers on a restore.
  */
-import type { AnyEventObject, AnyStateMachine, MachineContext } from 'xstate';
+import type { AnyStateMachine, MachineContext } from 'xstate';
 import { DefinitionError } from '../../core/errors.ts';
 import { eventTypesOf, stateNodesOf, withChildMachines } from '../../core/machineNames.ts';
+import type { DelayedEvent, PersistedState, RetryState } from '../../core/persistedState.ts';
 
 /**
  * When a delayed event fires after a restore.
@@ -14,68 +15,6 @@ import { eventTypesOf, stateNodesOf, withChildMachines } from '../../core/machin
  */
 export type RestorePolicy = 'deadline' | 'remaining' | 'restart';
 export const restorePolicies: readonly string[] = ['deadline', 'remaining', 'restart'] satisfies RestorePolicy[];
-
-/** The backoff of a task or a timer that has crashed its actor. */
-export interface RetryState {
-  /** The number of consecutive failures. */
-  readonly failures: number;
-  /** The earliest time for the next attempt, in Unix milliseconds. */
-  readonly atMs: number;
-}
-
-/** A delayed event that has not fired yet. */
-export interface DelayedEvent {
-  /** The id that cancels the event when its state is exited. */
-  readonly id: string;
-  readonly event: AnyEventObject;
-  /** The full delay in milliseconds. */
-  readonly delayMs: number;
-  /** When the event would have fired, in Unix milliseconds. */
-  readonly dueMs: number;
-  /** The remaining delay when the state was saved, in milliseconds. */
-  readonly leftMs: number;
-  /** Among timers with the same deadline, the one with the lower number fires first. */
-  readonly order?: number;
-  readonly retry?: RetryState;
-}
-
-/** A child actor, invoked or spawned: a machine, a promise, a task, an activity or any other logic. */
-export interface InvokedWork {
-  /** The id of the child, as in `xstate.error.actor.<id>`. */
-  readonly id: string;
-  /** The name of its logic. */
-  readonly source: string;
-  /** Its snapshot in XState's persisted format. It is missing for work that does not run again. */
-  readonly snapshot?: unknown;
-  /** The delayed events that a child machine sends to itself. */
-  readonly delayed?: readonly DelayedEvent[];
-  readonly systemId?: string;
-  /** Whether it reports its snapshots to its parent. */
-  readonly syncSnapshot?: boolean;
-  /** Whether it only holds state and runs nothing, as a `fromTransition` actor does. */
-  readonly isPassive?: boolean;
-  /** Whether it has crashed its actor or its process. It does not run again. */
-  readonly hasFailed?: boolean;
-  readonly retry?: RetryState;
-}
-
-/** The saved state of a machine, from which another incarnation or process can resume. */
-export interface PersistedState {
-  /** The state value, such as `'idle'` or `{ leading: 'announcing' }`. */
-  readonly value: unknown;
-  readonly context: unknown;
-  /** The states that each history state remembers, by id. */
-  readonly history: Readonly<Record<string, readonly string[]>>;
-  readonly delayed: readonly DelayedEvent[];
-  /** The ids of the active states in the order of their entry, if `always` transitions in parallel regions depend on it. */
-  readonly entryOrder?: readonly string[];
-  /** The children that were running. */
-  readonly invoked: readonly InvokedWork[];
-  /** The children that have finished and that the machine can still address. */
-  readonly finished?: readonly InvokedWork[];
-  /** Delayed events between actors and in nested children. `from` and `to` are paths of child ids; the root's is empty. */
-  readonly timers?: readonly (DelayedEvent & { readonly from: readonly string[]; readonly to: readonly string[] })[];
-}
 
 /** How an actor's state is stored. */
 export interface DurableOptions {
@@ -149,7 +88,6 @@ export const checkRestoreOptions = (
     if (!restorePolicies.includes(policy)) throw bad('delays', `${name} must be one of ${restorePolicies.join(', ')}`);
   }
   if (idempotent === true) return;
-  if (!Array.isArray(idempotent)) throw bad('idempotent', 'must be true or a list of actor names');
   const isKnown = (name: string): boolean => machines.some((one) => Object.hasOwn(one.implementations.actors, name));
   const unknown = idempotent.find((name) => !isKnown(name));
   if (unknown !== undefined) throw bad('idempotent', `'${unknown}' is not invoked by its machine`);
@@ -249,15 +187,9 @@ export const findInvalidStateField = (state: unknown): string | undefined => {
   return undefined;
 };
 
-/** @throws DefinitionError on a bad version, or on options that belong in `restore` */
-export const checkDurableOptions = (actor: string, durable: DurableOptions | undefined): void => {
-  if (durable === undefined) return;
-  const { version } = durable;
-  const bad = (field: string, message: string) => new DefinitionError(actor, `durable.${field}`, message);
-  if (!(Number.isSafeInteger(version) && version >= 1)) throw bad('version', 'must be a whole number, 1 or more');
-  const { unreadable = 'restart' } = durable;
-  if (!['restart', 'refuse'].includes(unreadable)) throw bad('unreadable', 'must be one of restart, refuse');
-  // JavaScript callers get no type error, and these options would be ignored here.
-  const misplaced = ['delays', 'idempotent'].find((field) => field in durable);
-  if (misplaced !== undefined) throw bad(misplaced, `belongs in \`restore\`, next to \`durable\``);
+/** @throws DefinitionError on options that belong in `restore`, and would be ignored in `durable` */
+export const checkMisplacedOptions = (actor: string, durable: DurableOptions | undefined): void => {
+  const misplaced = ['delays', 'idempotent'].find((field) => field in Object(durable));
+  if (misplaced !== undefined)
+    throw new DefinitionError(actor, `durable.${misplaced}`, 'belongs in `restore`, next to `durable`');
 };

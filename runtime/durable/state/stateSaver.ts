@@ -7,12 +7,13 @@ import { errorText } from '../../../protocol/errors.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { Engine } from '../../core/engine.ts';
 import { DefinitionError } from '../../core/errors.ts';
+import type { PersistedState } from '../../core/persistedState.ts';
 import type { ActorPath } from './actorRefs.ts';
 import { assignBlame, type CrashVerdict } from './crashRecovery.ts';
 import { DurableState, type DurableWorld } from './durable.ts';
 import { type CapturedState, differOnlyIn, type PersistOptions } from './machineState.ts';
 import type { StateToRestore } from './restoration.ts';
-import { type IdempotentTasks, type PersistedState, policiesOf, usesRemainingPolicy } from './restore.ts';
+import { type IdempotentTasks, policiesOf, usesRemainingPolicy } from './restore.ts';
 import { isStorable } from './values.ts';
 
 /** In a stored state, each level of children nests a snapshot this many levels deeper. */

@@ -5,6 +5,9 @@
  * in a list, becomes an object whose field `$isochron` names its type. Earlier releases dropped fields whose value is
  * `undefined`, and would take such an object for a value. A stored state therefore lists the paths of those fields in its
  * top-level field `$undefined`, and an event uses CBOR's own `undefined`.
+ *
+ * CBOR alone would change a `Buffer`, a negative zero and text with a lone surrogate. Each becomes a *refinement*: the tag
+ * `Object` with the nearest plain `value`, which is what release 0.5 reads, and a field `as` that names the exact type.
  */
 import { types } from 'node:util';
 import { IsochronError } from '../../../protocol/errors.ts';
@@ -19,9 +22,11 @@ type Fields = Record<string, unknown>;
 type Path = readonly (string | number)[];
 
 const typeField = '$isochron';
-const undefinedField = '$undefined';
+export const undefinedField = '$undefined';
 /** The store's own limit is slightly higher. The limit also ends cycles. */
 const depthMax = 28;
+/** A context or an output is a field of its state, and that level does not count towards the limit. */
+export const stateDepth = -1;
 /** Further `undefined` fields are left out, which reads the same and keeps the list of paths small. */
 const undefinedPathsMax = 1_000;
 const encodedUndefined = { [typeField]: 'undefined' };
@@ -53,14 +58,27 @@ const codeUnitBytesMax = 3;
 /** The fields that mark the type of a `Date`, `Map` or `Set` need at most this many bytes. */
 const tagBytesMax = 40;
 
+const loneSurrogatePattern = /[\ud800-\udfff]/gu;
+
+/** Node.js 20 has this method, which is much faster than a pattern, but the ES2023 types do not. */
+const isWellFormed = (text: string): boolean => (text as string & { isWellFormed(): boolean }).isWellFormed();
+
+const withoutLoneSurrogates = (text: string): string => text.replace(loneSurrogatePattern, '\ufffd');
+
+const refinement = (as: string, value: unknown): Fields => ({ [typeField]: 'Object', as, value });
+
+export const isRefinement = (value: object): boolean => (value as Fields)[typeField] === 'Object' && 'as' in value;
+
 class Encoder {
-  /** An upper bound of the copy's size in CBOR. It is infinite if the size is unknown, or the copy shares memory. */
+  /** An upper bound of the copy's size in CBOR. It is infinite if the size is unknown. */
   bytesMax = 0;
   readonly #path: (string | number)[];
   /** Collects the paths of `undefined` fields. Without it, they stay in the copy. */
   readonly #undefinedPaths: Path[] | undefined;
   /** Whether the value is inside a tagged object, which no earlier release reads. */
   #isTagged = false;
+  /** The errors that enclose the current value. */
+  #errors: readonly Error[] | undefined;
 
   constructor(root: Path, undefinedPaths?: Path[]) {
     this.#path = [...root];
@@ -70,21 +88,39 @@ class Encoder {
   encode(value: unknown, depth: number): unknown {
     if (depth > depthMax) throw this.#unstorableError(`is circular or nested more than ${depthMax} levels deep`);
     this.bytesMax += typeof value === 'string' ? itemBytesMax + codeUnitBytesMax * value.length : itemBytesMax;
-    if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' || value === null)
+    if (typeof value === 'string') return isWellFormed(value) ? value : this.#encodeIllFormedText(value);
+    if ((typeof value === 'number' && !Object.is(value, -0)) || typeof value === 'boolean' || value === null)
       return value;
     if (Array.isArray(value)) return this.#encodeList(value, depth);
-    if (typeof value === 'object' && isPlainObject(value) && !Object.hasOwn(value, typeField))
-      return this.#encodeFields(value, depth);
+    if (typeof value === 'object' && isPlainObject(value)) {
+      const names = Object.keys(value);
+      if (!needsTag(value as Fields, names)) return this.#encodeFields(value, names, depth);
+    }
     return this.#encodeSpecial(value, depth);
+  }
+
+  #encodeIllFormedText(text: string): Fields {
+    this.bytesMax = Number.POSITIVE_INFINITY;
+    const units = [...text.matchAll(loneSurrogatePattern)].flatMap(({ index }) => [index, text.charCodeAt(index)]);
+    return { ...refinement('String', withoutLoneSurrogates(text)), units };
+  }
+
+  /** The bytes are copied, so that a sender and its receivers never share them. */
+  #encodeBytes(bytes: Uint8Array): unknown {
+    this.bytesMax += bytes.length;
+    const copy = new Uint8Array(bytes);
+    return Buffer.isBuffer(bytes) ? refinement('Buffer', copy) : copy;
   }
 
   #encodeSpecial(value: unknown, depth: number): unknown {
     this.bytesMax += tagBytesMax;
     if (value === undefined) return encodedUndefined;
     if (typeof value === 'function' || typeof value === 'symbol') throw this.#unstorableError(`is a ${typeof value}`);
-    // Bytes are not copied, and a bigint can have any size.
-    if (typeof value === 'bigint' || value instanceof Uint8Array) this.bytesMax = Number.POSITIVE_INFINITY;
-    if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
+    if (Object.is(value, -0)) return refinement('-0', 0);
+    if (value instanceof Uint8Array) return this.#encodeBytes(value);
+    // A bigint can have any size.
+    if (typeof value === 'bigint') this.bytesMax = Number.POSITIVE_INFINITY;
+    if (typeof value !== 'object' || value === null) return value;
     const wasTagged = this.#isTagged;
     this.#isTagged = true;
     const tagged = this.#encodeTagged(value, depth + 1);
@@ -105,9 +141,9 @@ class Encoder {
     return copy;
   }
 
-  #encodeFields(object: object, depth: number): Fields {
+  #encodeFields(object: object, names: readonly string[], depth: number): Fields {
     const copy: Fields = {};
-    for (const name of Object.keys(object)) {
+    for (const name of names) {
       if (name === '__proto__') throw this.#unstorableError('has a field named __proto__');
       const value = (object as Fields)[name];
       this.bytesMax += itemBytesMax + codeUnitBytesMax * name.length;
@@ -120,8 +156,7 @@ class Encoder {
 
   #encodeTagged(value: object, depth: number): Fields {
     if (value instanceof Error || types.isNativeError(value)) return this.#encodeError(value, depth);
-    // The user's own object has a field named like the tag.
-    if (isPlainObject(value)) return { [typeField]: 'Object', value: this.#encodeFields(value, depth) };
+    if (isPlainObject(value)) return this.#encodeTaggedObject(value as Fields, depth);
     switch (Object.getPrototypeOf(value)) {
       case Date.prototype:
         return { [typeField]: 'Date', value: (value as Date).getTime() };
@@ -136,7 +171,25 @@ class Encoder {
     }
   }
 
+  #encodeTaggedObject(object: Fields, depth: number): Fields {
+    this.bytesMax = Number.POSITIVE_INFINITY;
+    const names = Object.keys(object);
+    const tagged: Fields = {
+      [typeField]: 'Object',
+      value: this.#encodeFields(object, names.filter(isWellFormed), depth),
+    };
+    // Events are validated and routed by their type before they are decoded.
+    if (typeof object.type === 'string') tagged.type = withoutLoneSurrogates(object.type);
+    const entries = Object.entries(object).filter(([name]) => !isWellFormed(name));
+    if (entries.length > 0) tagged.entries = this.#encodeList(entries, depth);
+    return tagged;
+  }
+
   #encodeError(error: Error, depth: number): Fields {
+    const enclosing = this.#errors ?? [];
+    // The depth limit would end this cycle too, but only after a time that grows exponentially with the fields.
+    if (enclosing.includes(error)) throw this.#unstorableError('is circular');
+    this.#errors = [...enclosing, error];
     const [type = 'Error'] = Object.entries(errorClasses).find(([, known]) => error instanceof known) ?? [];
     this.bytesMax = Number.POSITIVE_INFINITY;
     const fields: Fields = {};
@@ -146,7 +199,10 @@ class Encoder {
       const group = Object.prototype.propertyIsEnumerable.call(error, name) ? fields : hidden;
       if (value !== undefined) group[name] = value;
     }
-    return { [typeField]: 'Error', type, name: String(error.name), message: String(error.message), fields, hidden };
+    this.#errors = enclosing;
+    const message = String(error.message);
+    if (!isWellFormed(message)) hidden.message = this.#encodeChild('message', message, depth);
+    return { [typeField]: 'Error', type, name: String(error.name), message, fields, hidden };
   }
 
   /** Errors of client libraries refer to sockets and requests. Such a field is left out, so that every error can be stored. */
@@ -166,6 +222,10 @@ class Encoder {
   }
 }
 
+/** Whether a plain object could be mistaken for a tag, or has a field name or an event type that CBOR would change. */
+const needsTag = ({ type }: Fields, names: readonly string[]): boolean =>
+  names.some((name) => name === typeField || !isWellFormed(name)) || (typeof type === 'string' && !isWellFormed(type));
+
 const unknownActorMessage =
   'is an actor that cannot be restored; register its logic in `setup({ actors })` and spawn it by that name';
 
@@ -173,12 +233,13 @@ const unknownActorMessage =
  * Returns a copy that CBOR can encode. `name` begins the path in an error message.
  * @throws UnstorableError
  */
-export const encodeValue = (value: unknown, name: string): unknown => new Encoder([name]).encode(value, 0);
+export const encodeValue = (value: unknown, name: string, depth = 0): unknown =>
+  new Encoder([name]).encode(value, depth);
 
 /** A validated copy of a state. */
 export interface StateCopy {
   readonly value: StoreValue;
-  /** An upper bound of its size in CBOR. If it is infinite, the copy may share memory with the original. */
+  /** An upper bound of its size in CBOR. It is infinite if the size is unknown. */
   readonly bytesMax: number;
 }
 
@@ -198,7 +259,7 @@ export const encodeMeasured = (
 export const copyState = (state: object): StateCopy => {
   const paths: Path[] = [];
   const encoder = new Encoder([], paths);
-  const value = encoder.encode(state, 0) as Record<string, StoreValue>;
+  const value = encoder.encode(state, stateDepth) as Record<string, StoreValue>;
   if (paths.length > 0) value[undefinedField] = encoder.encode(paths, 0) as StoreValue;
   return { value, bytesMax: encoder.bytesMax + tagBytesMax };
 };
@@ -210,9 +271,9 @@ export const isStorable = (value: unknown, depth = 0): boolean => {
   try {
     new Encoder([]).encode(value, depth);
     return true;
-  } catch (error) {
-    if (error instanceof UnstorableError) return false;
-    throw error;
+  } catch {
+    // Any other error comes from a getter, which makes the value unstorable too.
+    return false;
   }
 };
 
@@ -242,7 +303,7 @@ const decodeTagged = (tagged: Fields): unknown => {
     case 'undefined':
       return undefined;
     case 'Object':
-      return mapChildren(tagged.value as object, decodeValue);
+      return decodeTaggedObject(tagged);
     case 'Date':
       return new Date(tagged.value as number);
     case 'Map':
@@ -255,6 +316,23 @@ const decodeTagged = (tagged: Fields): unknown => {
       // An earlier release stored the user's own object with such a field.
       return mapChildren(tagged, decodeValue);
   }
+};
+
+const decodeTaggedObject = ({ as, value, units, entries }: Fields): unknown => {
+  if (as === 'Buffer') return Buffer.from(value as Uint8Array);
+  if (as === '-0') return -0;
+  if (as === 'String') return withCodeUnits(value as string, units as readonly number[]);
+  const fields = mapChildren(value as object, decodeValue);
+  return entries === undefined
+    ? fields
+    : { ...fields, ...Object.fromEntries(decodeValue(entries) as [string, unknown][]) };
+};
+
+/** @param units each index in the text, followed by the code unit that belongs there */
+const withCodeUnits = (text: string, units: readonly number[]): string => {
+  const characters = text.split('');
+  for (let i = 0; i < units.length; i += 2) characters[units[i] ?? 0] = String.fromCharCode(units[i + 1] ?? 0);
+  return characters.join('');
 };
 
 interface EncodedError {

@@ -8,6 +8,8 @@ import { closeSync, existsSync, mkdirSync, openSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import pino from 'pino';
 import { plain, toSingleLine } from '../../../protocol/text.ts';
+import { checkOptions } from '../../options/check.ts';
+import { optionTable } from '../../options/table.ts';
 import type { Clock, Log, LogFields } from '../../world/world.ts';
 import { toLogField, withoutSecrets } from './redact.ts';
 
@@ -89,6 +91,7 @@ class PinoLog implements Log {
  * @throws RangeError for an unknown level; the system error if the file cannot be opened
  */
 export const createLog = (options: LogOptions): NodeLog => {
+  checkOptions('createLog', options, optionTable.createLog);
   const { node, clock, level = 'info', destination = process.stdout, onError = noop, onLine = noop } = options;
   if (!logThresholds.includes(level))
     throw new RangeError(`log level must be one of ${logThresholds.join(', ')}; got ${String(level)}`);

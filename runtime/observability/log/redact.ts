@@ -35,7 +35,7 @@ const secretsPattern = new RegExp(
 
 export const withoutSecrets = (text: string): string => text.replace(secretsPattern, '$1$2$3$4$5$6[redacted]');
 
-const secretNamePattern = new RegExp(`(?:[sS]eed|${secretSuffixSource})$`);
+const secretNamePattern = new RegExp(`(?:seed|passwd|authorization|api[_-]?key|${secretSuffixSource})$`, 'i');
 
 /** Returns whether a field with this name holds a secret. */
 export const isSecretName = (field: string): boolean => secretNamePattern.test(field);

@@ -286,7 +286,7 @@ describe('dead letters', () => {
     const [first, second] = system.deadLetters().letters;
     expect(JSON.stringify(first?.event).length).toBeLessThan(2_000);
     expect(first?.event).toMatchObject({ type: 'do', bytes: '1000000 bytes' });
-    expect(second?.event).toEqual({ type: 'do' });
+    expect(second?.event).toEqual({ type: 'do', secret: '(unreadable)' });
   });
 });
 

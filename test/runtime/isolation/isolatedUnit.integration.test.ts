@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { AnyDefinition } from '../../../runtime/core/define.ts';
 import { fact } from '../../../runtime/core/facts.ts';
-import type { PersistedState } from '../../../runtime/durable/state/restore.ts';
+import type { PersistedState } from '../../../runtime/core/persistedState.ts';
 import type { ExitReason } from '../../../runtime/supervisor/model.ts';
 import { definitions, type Isolated, isAlive, isolations, realWorld, start } from '../../support/runtime/isolated.ts';
 import { lastingDirectory, temporaryDirectory } from '../../support/temporary.ts';

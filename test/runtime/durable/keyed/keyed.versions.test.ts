@@ -1,7 +1,7 @@
 /** Keyed actors whose processes run different versions of their definition, in virtual time. */
 import { expect, test } from 'vitest';
+import type { PersistedState } from '../../../../runtime/core/persistedState.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import type { PersistedState } from '../../../../runtime/durable/state/restore.ts';
 import { counter } from '../../../support/durable/counter.ts';
 import { createDeployment, takeoverMs } from '../../../support/durable/deployment.ts';
 

@@ -2,8 +2,9 @@
 import { expect, test, vi } from 'vitest';
 import { type AnyStateMachine, assign, sendParent, sendTo, setup, spawnChild } from 'xstate';
 import { anyDefinition, defineActor } from '../../../../runtime/core/define.ts';
+import type { PersistedState } from '../../../../runtime/core/persistedState.ts';
 import { task } from '../../../../runtime/core/placeholder.ts';
-import type { DurableOptions, PersistedState } from '../../../../runtime/durable/state/restore.ts';
+import type { DurableOptions } from '../../../../runtime/durable/state/restore.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../../../runtime/system/createSystem.ts';

@@ -9,7 +9,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '../../../../bus/waiting.ts';
-import type { PersistedState } from '../../../../runtime/durable/state/restore.ts';
+import type { PersistedState } from '../../../../runtime/core/persistedState.ts';
 import { decodeState } from '../../../../runtime/durable/state/values.ts';
 import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
 import { decodeEntry as decodeLogEntry } from '../../../../storage/commitLog/logTail.ts';

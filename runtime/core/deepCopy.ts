@@ -1,0 +1,50 @@
+/** Copies a context, so that changing the copy leaves the original as it is. This file also runs in the browser. */
+
+/**
+ * Deep-copies everything that an `assign` could mutate by mistake. Class instances are not copied, because a copy would
+ * lack their private fields.
+ */
+export const deepCopy = (value: unknown, copies = new Map<unknown, unknown>()): unknown => {
+  if (copies.has(value)) return copies.get(value);
+  const remember = <T>(copy: T): T => {
+    copies.set(value, copy);
+    return copy;
+  };
+  if (Array.isArray(value)) {
+    const copy: unknown[] = remember([]);
+    for (const one of value) copy.push(deepCopy(one, copies));
+    return copy;
+  }
+  if (value instanceof Map) {
+    const copy = remember(new Map<unknown, unknown>());
+    for (const [key, one] of value) copy.set(deepCopy(key, copies), deepCopy(one, copies));
+    return copy;
+  }
+  if (value instanceof Set) {
+    const copy = remember(new Set<unknown>());
+    for (const one of value) copy.add(deepCopy(one, copies));
+    return copy;
+  }
+  if (value instanceof Date) return remember(new Date(value));
+  if (ArrayBuffer.isView(value) && !(value instanceof DataView)) return remember(copyTypedArray(value));
+  if (!isPlainObject(value)) return value;
+  const copy: object = remember(Object.create(Object.getPrototypeOf(value) as object | null));
+  for (const [key, one] of Object.entries(value)) {
+    Object.defineProperty(copy, key, {
+      value: deepCopy(one, copies),
+      enumerable: true,
+      writable: true,
+      configurable: true,
+    });
+  }
+  return copy;
+};
+
+/** Copies any typed array. `Buffer` overrides `slice` with a version that does not copy. */
+const copyTypedArray = (bytes: ArrayBufferView): unknown => Uint8Array.prototype.slice.call(bytes);
+
+const isPlainObject = (value: unknown): value is object => {
+  if (typeof value !== 'object' || value === null) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === null || prototype === Object.prototype;
+};

@@ -1,0 +1,72 @@
+/** The saved state of a machine, which a supervisor or a store passes from one incarnation to the next. */
+import type { AnyEventObject } from 'xstate';
+
+/** The backoff of a task or a timer that has crashed its actor. */
+export interface RetryState {
+  /** The number of consecutive failures. */
+  readonly failures: number;
+  /** The earliest time for the next attempt, in Unix milliseconds. */
+  readonly atMs: number;
+}
+
+/** A delayed event that has not fired yet. */
+export interface DelayedEvent {
+  /** The id that cancels the event when its state is exited. */
+  readonly id: string;
+  readonly event: AnyEventObject;
+  /** The full delay in milliseconds. */
+  readonly delayMs: number;
+  /** When the event would have fired, in Unix milliseconds. */
+  readonly dueMs: number;
+  /** The remaining delay when the state was saved, in milliseconds. */
+  readonly leftMs: number;
+  /** Among timers with the same deadline, the one with the lower number fires first. */
+  readonly order?: number;
+  readonly retry?: RetryState;
+}
+
+/** A child actor, invoked or spawned: a machine, a promise, a task, an activity or any other logic. */
+export interface InvokedWork {
+  /** The id of the child, as in `xstate.error.actor.<id>`. */
+  readonly id: string;
+  /** The name of its logic. */
+  readonly source: string;
+  /** Its snapshot in XState's persisted format. It is missing for work that does not run again. */
+  readonly snapshot?: unknown;
+  /** The delayed events that a child machine sends to itself. */
+  readonly delayed?: readonly DelayedEvent[];
+  readonly systemId?: string;
+  /** Whether it reports its snapshots to its parent. */
+  readonly syncSnapshot?: boolean;
+  /** Whether it only holds state and runs nothing, as a `fromTransition` actor does. */
+  readonly isPassive?: boolean;
+  /** Whether it has crashed its actor or its process. It does not run again. */
+  readonly hasFailed?: boolean;
+  readonly retry?: RetryState;
+}
+
+/** The saved state of a machine, from which another incarnation or process can resume. */
+export interface PersistedState {
+  /** The state value, such as `'idle'` or `{ leading: 'announcing' }`. */
+  readonly value: unknown;
+  readonly context: unknown;
+  /** The states that each history state remembers, by id. */
+  readonly history: Readonly<Record<string, readonly string[]>>;
+  readonly delayed: readonly DelayedEvent[];
+  /** The ids of the active states in the order of their entry, if `always` transitions in parallel regions depend on it. */
+  readonly entryOrder?: readonly string[];
+  /** The children that were running. */
+  readonly invoked: readonly InvokedWork[];
+  /** The children that have finished and that the machine can still address. */
+  readonly finished?: readonly InvokedWork[];
+  /** Delayed events between actors and in nested children. `from` and `to` are paths of child ids; the root's is empty. */
+  readonly timers?: readonly (DelayedEvent & { readonly from: readonly string[]; readonly to: readonly string[] })[];
+}
+
+/**
+ * What a start does with a finished actor.
+ * - `keep`: the actor stays finished.
+ * - `reset`: it runs once more, and then stays finished.
+ * - `repeat`: it runs again at every start, and no result is stored.
+ */
+export type CompletionPolicy = 'keep' | 'reset' | 'repeat';

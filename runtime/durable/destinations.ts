@@ -1,0 +1,110 @@
+/** The destinations of keyed actors and singletons, which a system plugs into its supervision tree. */
+import type { AnyEventObject } from 'xstate';
+import type { DeadLetterSource } from '../core/deadLetterQueue.ts';
+import type { AnyDefinition } from '../core/define.ts';
+import { UnitStateError } from '../core/errors.ts';
+import type { KeyedActorTarget } from '../core/keyedActors.ts';
+import { defaultMailbox, type Sent } from '../core/mailbox.ts';
+import type { StoredEvent } from '../core/recipient.ts';
+import type { RequestError } from '../core/replies.ts';
+import type { MachineView } from '../core/view.ts';
+import { ChildDestination, type Destination, type DurableExtension } from '../supervisor/destination.ts';
+import type { Observer } from '../world/runtimeWorld.ts';
+import type { World } from '../world/world.ts';
+import { decodeView } from './keyed/remoteViews.ts';
+import { hasBroker } from './openStorage.ts';
+import { idPartOf, resolveIdPart } from './record.ts';
+import { decodeCallReply } from './requests.ts';
+import { readFinalView } from './state/finished.ts';
+
+export const createDurableExtension = (world: World): DurableExtension => ({
+  idPartOf,
+  keyedDestination: ({ id, current }, idPart) => {
+    const actors = current?.unit?.byKey;
+    if (actors === undefined) return undefined;
+    const { token, key } = resolveIdPart(actors.definition.name, idPart);
+    return new KeyedDestination(`${id}/${idPart}`, { actors, token, key });
+  },
+  singletonDestination: (child) => (hasBroker(world) ? new InboxDestination(child) : new ChildDestination(child)),
+  finalViewOf: (id, definition) => readFinalView(world.store, id, definition),
+});
+
+class KeyedDestination implements Destination {
+  readonly keyed: KeyedActorTarget;
+  readonly #id: string;
+
+  constructor(id: string, keyed: KeyedActorTarget) {
+    this.#id = id;
+    this.keyed = keyed;
+  }
+
+  get definition(): AnyDefinition {
+    return this.keyed.actors.definition;
+  }
+
+  get deadLetters(): DeadLetterSource {
+    return this.keyed.actors;
+  }
+
+  send(event: AnyEventObject): Sent {
+    const { actors, token, key } = this.keyed;
+    return actors.send(token, key, event);
+  }
+
+  async sendAndRead(event: AnyEventObject): Promise<MachineView | undefined> {
+    const { actors, token, key } = this.keyed;
+    const result = await actors.call(token, key, event);
+    const { outcome, view, isViewLost } = result;
+    if (outcome !== true) {
+      const why = (decodeCallReply(result) as RequestError | undefined)?.code ?? outcome;
+      throw new UnitStateError(this.#id, `did not take the event${why ? `: ${why}` : ''}`);
+    }
+    if (isViewLost === true)
+      throw new UnitStateError(this.#id, 'handled the event, but the resulting state was lost in a failover');
+    return view === undefined ? undefined : decodeView(view);
+  }
+
+  sendFromOutbox(events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]> {
+    const { actors, token, key } = this.keyed;
+    return Promise.all(events.map((one) => actors.bring(token, key, one)));
+  }
+
+  snapshot(): Promise<MachineView> {
+    const { actors, token, key } = this.keyed;
+    return actors.lookAt(token, key);
+  }
+
+  peek(): Promise<MachineView | undefined> {
+    return this.keyed.actors.reading.peek(this.keyed.token);
+  }
+
+  watch(observer: Observer | undefined, wantsEmitted: boolean): void {
+    this.keyed.actors.watchKey(this.keyed.token, observer, wantsEmitted);
+  }
+}
+
+/**
+ * A singleton on a broker. It acknowledges an event only once that is in its durable inbox. During a restart, senders
+ * therefore wait for the next incarnation, because the mailbox would acknowledge their events from memory.
+ */
+class InboxDestination extends ChildDestination {
+  #waitingCount = 0;
+
+  override send(event: AnyEventObject): Sent {
+    const { child } = this;
+    if (child.mailbox.isClosed || (this.unit !== undefined && this.#waitingCount === 0)) return super.send(event);
+    if (this.#waitingCount >= defaultMailbox.capacity) return this.#refuse(event, 'overflow');
+    this.#waitingCount++;
+    return new Promise((resolve) =>
+      child.wait(() => {
+        this.#waitingCount--;
+        resolve(this.unit?.entrust?.(event) ?? this.#refuse(event, 'stopped'));
+      }),
+    );
+  }
+
+  #refuse(event: AnyEventObject, reason: 'overflow' | 'stopped'): false {
+    this.child.undelivered(event, reason);
+    return false;
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * Structured clone turns a `Buffer` into a `Uint8Array`, and drops the name and the fields of an error. It preserves the
+ * identity of the objects in one message, so the sender lists such objects next to the message, and the receiver repairs
+ * them in place.
+ */
+import { decodeValue, encodeValue } from '../durable/state/values.ts';
+
+/** A `Buffer`, or an error with its encoded form. */
+export type TypeNote = readonly [value: object, encodedError?: unknown];
+
+export const noteTypes = (message: object): readonly TypeNote[] => {
+  const notes: TypeNote[] = [];
+  // Iterating over a set also visits what is added meanwhile, and ends cycles.
+  const objects = new Set<object>([message]);
+  for (const value of objects) {
+    if (Buffer.isBuffer(value)) notes.push([value]);
+    else if (value instanceof Error) notes.push([value, encodeValue(value, 'error')]);
+    else for (const part of partsOf(value)) if (typeof part === 'object' && part !== null) objects.add(part);
+  }
+  return notes;
+};
+
+const partsOf = (value: object): Iterable<unknown> => {
+  if (Array.isArray(value) || value instanceof Set || value instanceof Map) return value;
+  return ArrayBuffer.isView(value) ? [] : Object.values(value);
+};
+
+export const restoreTypes = (notes: readonly TypeNote[]): void => {
+  for (const [value, encodedError] of notes) {
+    if (encodedError === undefined) Object.setPrototypeOf(value, Buffer.prototype);
+    else repairError(value, decodeValue(encodedError) as Error);
+  }
+};
+
+const repairError = (clone: object, original: Error): void => {
+  // The accessors of a `DOMException`, and that of a stack in newer versions of Node.js, work only on their own object.
+  Object.setPrototypeOf(clone, original instanceof DOMException ? Error.prototype : Object.getPrototypeOf(original));
+  for (const name of ['name', 'message', ...Object.getOwnPropertyNames(original)]) {
+    const enumerable = Object.prototype.propertyIsEnumerable.call(original, name);
+    Object.defineProperty(clone, name, {
+      value: Reflect.get(original, name),
+      enumerable,
+      writable: true,
+      configurable: true,
+    });
+  }
+};

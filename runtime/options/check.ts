@@ -1,0 +1,86 @@
+/**
+ * Checks the options of a call against their rules in table.ts. An invalid value is an error, unless a release ran
+ * with it unharmed. Such a value gets a warning, and so does an unknown name.
+ */
+import { editDistance } from '../../protocol/text.ts';
+import { DefinitionError, type DefinitionFault } from '../core/errors.ts';
+import { warnOnce } from './warnings.ts';
+
+export interface OptionRule {
+  readonly isValid: (value: unknown) => boolean;
+  /** Follows the option's name in a message, as in `must be a function`. */
+  readonly expected: string;
+  /** Whether an invalid value gets only a warning. */
+  readonly isTolerated?: (value: unknown) => boolean;
+  /** Whether `undefined` is checked like any other value. */
+  readonly isRequired?: boolean;
+  /** The rules for the fields of an option that is an object. */
+  readonly fields?: OptionRules;
+  /** What other libraries call this option, for suggestions. */
+  readonly synonyms?: readonly string[];
+}
+
+export type OptionRules = Readonly<Record<string, OptionRule>>;
+
+/** The compiler rejects a call whose options have a field without a rule. */
+type RulesFor<Options> = OptionRules & Readonly<Record<keyof NoInfer<Options> & string, OptionRule>>;
+
+/**
+ * Emits the warnings, and returns the errors.
+ * @param owner the name of the definition or the function, for messages
+ */
+export const findOptionFaults = <Options extends object>(
+  owner: string,
+  options: Options | undefined,
+  rules: RulesFor<Options>,
+): DefinitionFault[] => faultsIn(owner, options ?? {}, rules, '');
+
+/** @throws DefinitionError listing every invalid option */
+export const checkOptions = <Options extends object>(
+  owner: string,
+  options: Options | undefined,
+  rules: RulesFor<Options>,
+): void => {
+  const faults = findOptionFaults(owner, options, rules);
+  if (faults.length > 0) throw DefinitionError.of(owner, faults);
+};
+
+const faultsIn = (owner: string, options: object, rules: OptionRules, prefix: string): DefinitionFault[] => {
+  const values = options as Readonly<Record<string, unknown>>;
+  const faults: DefinitionFault[] = [];
+  for (const name in rules) {
+    const rule = rules[name] as OptionRule;
+    const value = values[name];
+    if (value === undefined && rule.isRequired !== true) continue;
+    const path = prefix + name;
+    if (rule.fields !== undefined && typeof value === 'object' && value !== null)
+      faults.push(...faultsIn(owner, value, rule.fields, `${path}.`));
+    if (rule.isValid(value)) continue;
+    if (rule.isTolerated?.(value)) warnOnce('ISOCHRON_INVALID_OPTION', `${owner}: ${path}`, rule.expected);
+    else faults.push({ path, message: rule.expected });
+  }
+  if (typeof options !== 'object') warnOnce('ISOCHRON_INVALID_OPTION', `${owner}: the options`, 'must be an object');
+  else
+    for (const name of Object.keys(options))
+      if (!Object.hasOwn(rules, name))
+        warnOnce(
+          'ISOCHRON_UNKNOWN_OPTION',
+          `${owner}: ${prefix}${name}`,
+          `is not an option and is ignored; the nearest option is ${prefix}${nearestName(name, rules)}`,
+        );
+  return faults;
+};
+
+/** A longer name is no misspelling, and comparing all of it would be slow. */
+const comparedLengthMax = 40;
+
+const nearestName = (unknown: string, rules: OptionRules): string | undefined => {
+  const wanted = unknown.slice(0, comparedLengthMax).toLowerCase();
+  const distanceTo = (name: string): number =>
+    editDistance(wanted, name.toLowerCase()) / Math.max(wanted.length, name.length);
+  const ranked = Object.entries(rules).map(([name, { synonyms = [] }]) => ({
+    name,
+    distance: Math.min(...[name, ...synonyms].map(distanceTo)),
+  }));
+  return ranked.sort((a, b) => a.distance - b.distance)[0]?.name;
+};

@@ -1,0 +1,46 @@
+/** The kinds of rules from which table.ts is built. */
+import type { OptionRule, OptionRules } from './check.ts';
+
+export const rule = (expected: string, isValid: OptionRule['isValid']): OptionRule => ({ expected, isValid });
+
+export const required = (base: OptionRule): OptionRule => ({ ...base, isRequired: true });
+
+/** Turns the error into a warning, for all invalid values or for some. */
+export const lenient = (base: OptionRule, isTolerated: OptionRule['isValid'] = () => true): OptionRule => ({
+  ...base,
+  isTolerated,
+});
+
+export const alsoCalled = (base: OptionRule, ...synonyms: readonly string[]): OptionRule => ({ ...base, synonyms });
+
+export const numberWhere = (expected: string, holds: (value: number) => boolean): OptionRule =>
+  rule(expected, (value) => typeof value === 'number' && holds(value));
+
+/** Tolerates a valid number that is given as text, as it comes from an environment variable, and `null` for 0. */
+export const orNumericText = (base: OptionRule): OptionRule =>
+  lenient(base, (value) => (typeof value === 'string' || value === null) && base.isValid(Number(value)));
+
+export const integerFrom = (min: number): OptionRule =>
+  numberWhere(`must be a whole number, ${min} or more`, (value) => Number.isSafeInteger(value) && value >= min);
+
+export const oneOf = (...known: readonly string[]): OptionRule =>
+  rule(`must be one of ${known.join(', ')}`, (value) => known.includes(value as string));
+
+export const duration = numberWhere(
+  'must be a finite number of milliseconds, 0 or more',
+  (ms) => Number.isFinite(ms) && ms >= 0,
+);
+export const flag = rule('must be true or false', (value) => typeof value === 'boolean');
+export const text = rule('must be a string', (value) => typeof value === 'string');
+export const callback = rule('must be a function', (value) => typeof value === 'function');
+export const object = rule('must be an object', (value) => typeof value === 'object' && value !== null);
+export const textList = rule('must be a list of strings', (value) => Array.isArray(value) && value.every(text.isValid));
+export const schema = rule('must be a Standard Schema, such as one from Zod', (value) => '~standard' in Object(value));
+
+/** For the application's own values, and for options whose consumer rejects them with an error of its own. */
+export const anything = rule('may be any value', () => true);
+
+export const group = <Fields extends OptionRules>(fields: Fields): OptionRule & { readonly fields: Fields } => ({
+  ...lenient(object, (value) => value !== null),
+  fields,
+});

@@ -1,0 +1,296 @@
+/**
+ * The options of the runtime's public functions, each with one rule. A rule that involves the machine or a second option
+ * belongs to the function itself. `lenient` marks the values that a release accepted and that do no harm.
+ */
+import { overflowPolicies } from '../core/mailbox.ts';
+import { type Backoff, withBackoffDefaults } from '../supervisor/model.ts';
+import { busyAfterMs } from '../watchdog/activityBoard.ts';
+import type { OptionRule, OptionRules } from './check.ts';
+import {
+  alsoCalled,
+  anything,
+  callback,
+  duration,
+  flag,
+  group,
+  integerFrom,
+  lenient,
+  numberWhere,
+  object,
+  oneOf,
+  orNumericText,
+  required,
+  rule,
+  schema,
+  text,
+  textList,
+} from './rules.ts';
+
+/** Maximum length of a name. Names are restricted because they become parts of ids and NATS subjects. */
+export const nameLengthMax = 128;
+const namePattern = new RegExp(`^[\\w:-]{1,${nameLengthMax}}$`);
+export const invalidNameMessage = `must be 1 to ${nameLengthMax} letters, digits or - _ :`;
+export const isActorName = (name: unknown): boolean => typeof name === 'string' && namePattern.test(name);
+
+/** The server does not accept a shorter retention. */
+const historyMsMin = 1_000;
+const requestIdLengthMax = 1_000;
+
+const name = rule(invalidNameMessage, isActorName);
+const count = integerFrom(1);
+const isolation = oneOf('inline', 'thread', 'process');
+const mailbox = group({ capacity: count, overflow: oneOf(...overflowPolicies) });
+const shutdown = rule(
+  "must be 'kill', 'infinity' or milliseconds ≥ 0",
+  (value) => value === 'kill' || value === 'infinity' || duration.isValid(value),
+);
+const hungAfterMs = orNumericText(
+  numberWhere(`must be above ${busyAfterMs}: a shorter delay only means a busy event loop`, (ms) => ms > busyAfterMs),
+);
+const withinMs = alsoCalled(lenient(duration), 'timeout', 'timeoutMs');
+const signal = lenient(object);
+const limit = lenient(numberWhere('must be a number, 0 or more', (value) => value >= 0));
+
+/** A negative time or `null` expires a result at once. Text and `NaN` would be stored as its expiry. */
+const keepMs = lenient(
+  alsoCalled(
+    numberWhere('must be a number of milliseconds, 0 or more, or Infinity', (ms) => ms >= 0),
+    'ttl',
+    'retentionMs',
+  ),
+  (value) => value === null || typeof value === 'boolean' || Number.isFinite(value),
+);
+
+const backoffWhere =
+  (holds: (backoff: Backoff) => boolean) =>
+  (value: unknown): boolean =>
+    value !== null && holds(withBackoffDefaults(value as Partial<Backoff>));
+
+const jitter = orNumericText(numberWhere('must be between 0 and 1', (share) => share >= 0 && share <= 1));
+const resetAfterMs = orNumericText(numberWhere('must be 0 or more', (ms) => ms >= 0));
+
+const backoff = {
+  ...rule(
+    'needs 0 ≤ minMs ≤ maxMs',
+    backoffWhere(({ minMs, maxMs }) => duration.isValid(minMs) && duration.isValid(maxMs) && minMs <= maxMs),
+  ),
+  fields: { minMs: anything, maxMs: anything, jitter, resetAfterMs },
+};
+
+/** Releases up to 0.5 did not check the backoff of keyed actors, so it is an error only if it yields no valid delay. */
+const keyedBackoff: OptionRule = {
+  ...lenient(
+    backoff,
+    backoffWhere(({ minMs, maxMs }) => duration.isValid(Math.min(minMs, maxMs))),
+  ),
+  fields: { ...backoff.fields, resetAfterMs: lenient(resetAfterMs) },
+};
+
+const child = {
+  name,
+  restart: oneOf('permanent', 'transient', 'temporary'),
+  shutdown,
+  backoff,
+  significant: lenient(flag, (value) => value === null),
+  failures: rule('must be a list of rules', Array.isArray),
+  isolation,
+  promoteAfter: count,
+  mailbox,
+  heapMb: lenient(count, (value) => value === null || Number.isNaN(value) || Number(value) >= 1),
+  hungAfterMs,
+};
+
+/** A function that may be switched off with `null`. */
+const hook = lenient(callback, (value) => value === null);
+const eventTypes = lenient(textList, (value) => value === null);
+
+const durable = {
+  ...object,
+  fields: {
+    version: required(count),
+    migrate: lenient(callback),
+    except: lenient(textList, Array.isArray),
+    index: lenient(textList),
+    unreadable: oneOf('restart', 'refuse'),
+    recover: lenient(callback),
+  },
+};
+
+const restore = group({
+  delays: lenient(object),
+  idempotent: rule('must be true or a list of actor names', (value) => value === true || Array.isArray(value)),
+  renew: callback,
+});
+
+/** The bus and the JetStream client check these values, because cluster nodes configure them too. */
+const nats: OptionRule = {
+  ...anything,
+  fields: {
+    servers: alsoCalled(anything, 'url'),
+    seed: anything,
+    creds: anything,
+    user: anything,
+    pass: alsoCalled(anything, 'password'),
+    token: anything,
+    tls: anything,
+    insecure: anything,
+    inboxPrefix: anything,
+    whenAway: lenient(oneOf('wait', 'fail')),
+    replicas: anything,
+    maxBytes: anything,
+    domain: anything,
+  },
+};
+
+const customSubject = { subject: lenient(text), summary: lenient(text) };
+const sending = { to: lenient(text), format: lenient(oneOf('json', 'cbor')), traceparent: lenient(text) };
+
+export const optionTable = {
+  // ── Definitions ──
+  defineActor: {
+    name: required(name),
+    machine: anything,
+    input: lenient(callback),
+    effects: hook,
+    receives: hook,
+    hears: hook,
+    states: hook,
+    answers: hook,
+    serves: hook,
+    defers: eventTypes,
+    accepts: schema,
+    operable: eventTypes,
+    module: lenient(text),
+    durable,
+    every: lenient(object),
+    restore,
+    replies: lenient(object),
+    errors: lenient(object),
+  },
+  defineJob: {
+    name: required(name),
+    module: lenient(text),
+    run: required(callback),
+    retries: integerFrom(0),
+    retriesErrors: lenient(flag),
+  },
+  defineSupervisor: {
+    name: required(name),
+    strategy: required(oneOf('one_for_one', 'one_for_all', 'rest_for_one', 'dynamic')),
+    intensity: required(integerFrom(0)),
+    periodMs: required(numberWhere('must be positive', (ms) => Number.isFinite(ms) && ms > 0)),
+    autoShutdown: oneOf('never', 'any', 'all'),
+    children: anything,
+    template: anything,
+  },
+  defineVerb: { ...customSubject, request: lenient(schema), reply: lenient(schema) },
+  defineMessage: { ...customSubject, payload: lenient(schema) },
+  fact: { same: lenient(callback), orphaned: anything },
+
+  // ── Children ──
+  child,
+  actor: { ...child, input: anything },
+  singleton: { ...child, input: anything, capacity: count },
+  jobs: { ...child, workers: alsoCalled(count, 'concurrency'), queue: mailbox, keepMs },
+  keyed: {
+    shutdown,
+    backoff: keyedBackoff,
+    idleMs: numberWhere('must be a positive number of milliseconds', (ms) => Number.isFinite(ms) && ms > 0),
+    keepMs,
+    historyMs: orNumericText(
+      numberWhere(`must be a number of milliseconds, at least ${historyMsMin}`, (ms) => ms >= historyMsMin),
+    ),
+    sanitize: lenient(callback),
+    subject: lenient(text),
+    runsHere: lenient(flag),
+    hungAfterMs,
+    capacity: count,
+  },
+  failureRule: {
+    states: textList,
+    events: textList,
+    codes: textList,
+    reasons: textList,
+    remedy: required(oneOf('restart', 'resume', 'stop', 'escalate')),
+  },
+
+  // ── Systems ──
+  createSystem: {
+    tree: anything,
+    world: object,
+    name: anything,
+    store: alsoCalled(anything, 'storage', 'database', 'db'),
+    nats,
+    namespace: rule('must be at most 32 letters, digits or - _', (value) => /^[\w-]{0,32}$/.test(String(value))),
+    log: lenient(object),
+    metrics: lenient(object),
+    metered: lenient(flag),
+    attributeErrors: lenient(flag),
+    staysUp: lenient(flag),
+  },
+  createVirtualWorld: {
+    name: anything,
+    seed: anything,
+    startMs: lenient(duration),
+    log: lenient(object),
+    clock: lenient(object),
+    hub: lenient(object),
+  },
+  createLog: {
+    node: lenient(text),
+    clock: lenient(object),
+    level: anything,
+    destination: anything,
+    onError: lenient(callback),
+    onLine: lenient(callback),
+  },
+  serveHealth: {
+    host: lenient(text),
+    port: anything,
+    clock: lenient(object),
+    metrics: lenient(object),
+    checks: lenient(callback),
+    about: lenient(object),
+  },
+  httpHandler: {
+    authorize: required(rule('is missing: return true for each access that you allow', callback.isValid)),
+    bodyBytesMax: numberWhere('must be a positive number of bytes', (bytes) => Number.isInteger(bytes) && bytes > 0),
+  },
+
+  // ── Calls ──
+  request: {
+    // An empty id is most likely a missing value, and would make different requests look like retries.
+    id: alsoCalled(
+      rule(
+        `must be a string of 1 to ${requestIdLengthMax} characters`,
+        (id) => typeof id === 'string' && id.length > 0 && id.length <= requestIdLengthMax,
+      ),
+      'idempotencyKey',
+      'requestId',
+    ),
+    withinMs,
+    input: anything,
+    until: rule(
+      'must be the name of a state, or a function of the view',
+      (value) => text.isValid(value) || callback.isValid(value),
+    ),
+  },
+  wait: { withinMs, signal },
+  run: { withinMs, signal, onProgress: lenient(callback), id: alsoCalled(anything, 'idempotencyKey', 'jobId') },
+  ask: { ...sending, timeoutMs: alsoCalled(anything, 'withinMs'), signal, also: lenient(callback) },
+  say: { ...sending, offline: lenient(oneOf('drop', 'keep')) },
+  startChild: { name: anything, input: anything },
+  stop: { withinMs },
+  keys: {
+    state: anything,
+    where: lenient(object),
+    search: lenient(text),
+    order: lenient(oneOf('oldest', 'newest')),
+    after: lenient(text),
+    limit,
+  },
+  history: { before: limit, limit },
+  deadLetters: { id: lenient(text), limit },
+  listDeadLetters: { key: anything, after: limit, limit },
+  resendAll: { key: anything, mend: lenient(callback) },
+} as const satisfies Readonly<Record<string, OptionRules>>;

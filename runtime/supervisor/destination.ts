@@ -1,0 +1,136 @@
+/**
+ * A destination is what an id resolves to: a child with a mailbox, a singleton or one keyed actor. Callers send, read and
+ * watch through this interface, whatever the kind of actor. `durable/destinations.ts` implements the last two kinds.
+ */
+import type { AnyEventObject } from 'xstate';
+import type { DeadLetterSource } from '../core/deadLetterQueue.ts';
+import type { AnyDefinition } from '../core/define.ts';
+import { UnitNotFoundError, UnitStateError } from '../core/errors.ts';
+import type { KeyedActorTarget } from '../core/keyedActors.ts';
+import type { Mailbox, Sent } from '../core/mailbox.ts';
+import type { StoredEvent } from '../core/recipient.ts';
+import type { MachineView } from '../core/view.ts';
+import { warnOnce } from '../options/warnings.ts';
+import type { Observer } from '../world/runtimeWorld.ts';
+import { describeExit, type ExitReason } from './model.ts';
+import { type ChildDefinition, noMachineMessage, type Unit } from './tree.ts';
+
+export interface Destination {
+  /** The definition of the actor, or of the keyed actors that a child hosts. */
+  readonly definition: AnyDefinition | undefined;
+  readonly deadLetters: DeadLetterSource | undefined;
+  /** The target for requests, which only keyed actors accept. */
+  readonly keyed?: KeyedActorTarget;
+  send(event: AnyEventObject): Sent;
+  /**
+   * Sends an event and resolves with the state that it produced, if that is known. It exists where observers see only stored
+   * states, and not their events.
+   * @throws UnitStateError if the event was not handled
+   */
+  sendAndRead?(event: AnyEventObject): Promise<MachineView | undefined>;
+  /** See `ActorRouter.bring`. */
+  sendFromOutbox(events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]>;
+  /** Returns the current state, and activates a keyed actor for that. @throws UnitStateError if there is no machine */
+  snapshot(): MachineView | Promise<MachineView>;
+  /** Like `snapshot`, but starts nothing. The result is undefined for a key without a stored state. */
+  peek(): MachineView | Promise<MachineView | undefined>;
+  watch(observer: Observer | undefined, wantsEmitted: boolean): void;
+}
+
+/** What a destination needs from a supervised child. */
+export interface AddressedChild {
+  readonly id: string;
+  readonly base: ChildDefinition;
+  readonly hasKeys: boolean;
+  readonly mailbox: Mailbox;
+  readonly current: { readonly unit: Unit | undefined } | undefined;
+  readonly lastExit: ExitReason | undefined;
+  readonly finalView: MachineView | undefined;
+  readonly startsInMs: number | undefined;
+  /** Calls `settled` once the child is up, or will not start. */
+  wait(settled: () => void): void;
+  undelivered(event: AnyEventObject, reason: string): void;
+}
+
+/** What `durable/` adds to a supervision tree. */
+export interface DurableExtension {
+  /** Returns the form of a key in an id. Different keys have different forms. */
+  idPartOf(actor: string, key: string): string;
+  /** Returns undefined while the host is not running. */
+  keyedDestination(host: AddressedChild, idPart: string): Destination | undefined;
+  singletonDestination(child: AddressedChild): Destination;
+  /** Reads the stored result of a durable actor that has finished. */
+  finalViewOf(id: string, definition: AnyDefinition): MachineView | undefined;
+}
+
+/** Adapts a supervised child, and the optional members of its `Unit`, to a destination. */
+export class ChildDestination implements Destination {
+  protected readonly child: AddressedChild;
+
+  constructor(child: AddressedChild) {
+    this.child = child;
+  }
+
+  protected get unit(): Unit | undefined {
+    return this.child.current?.unit;
+  }
+
+  get definition(): AnyDefinition | undefined {
+    const { kind, definition } = this.child.base;
+    if (kind === 'program') return definition.actor ?? this.unit?.byKey?.definition;
+    return kind === 'actor' ? definition : undefined;
+  }
+
+  get deadLetters(): DeadLetterSource | undefined {
+    return this.unit?.deadLetters ?? this.unit?.byKey;
+  }
+
+  send(event: AnyEventObject): Sent {
+    const { child } = this;
+    if (child.hasKeys)
+      warnOnce(
+        'ISOCHRON_MISSING_KEY',
+        child.id,
+        "has keyed actors, but an event was sent without a key and is a dead letter. Pass the key, as in actor(order, 'A 7')",
+      );
+    return this.unit?.entrust?.(event) ?? child.mailbox.post(event);
+  }
+
+  async sendFromOutbox(events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]> {
+    const { child, unit } = this;
+    // An actor that failed or was stopped may start again, so its events must be retried. An actor that has reached its
+    // final state does not start again.
+    if (child.current === undefined && child.lastExit?.type !== 'normal') return [];
+    if (unit?.receive === undefined) throw new UnitNotFoundError(child.id);
+    const answers: (boolean | undefined)[] = [];
+    for (const one of events) {
+      const answer = one.mayLeave ? await unit.receive(one) : undefined;
+      // This event must be retried, and later events must not overtake it.
+      if (answer === undefined) break;
+      answers.push(answer);
+    }
+    return answers;
+  }
+
+  snapshot(): MachineView | Promise<MachineView> {
+    const { child, unit } = this;
+    if (unit?.look !== undefined) return unit.look();
+    if (child.finalView !== undefined) return child.finalView;
+    if (unit === undefined) throw new UnitStateError(child.id, notRunningMessage(child));
+    throw new UnitStateError(child.id, unit.byKey ? 'hosts keyed actors: specify a key' : noMachineMessage);
+  }
+
+  peek(): MachineView | Promise<MachineView> {
+    return this.snapshot();
+  }
+
+  watch(observer: Observer | undefined): void {
+    this.unit?.watch?.(observer);
+  }
+}
+
+const notRunningMessage = ({ startsInMs, lastExit }: AddressedChild): string => {
+  if (startsInMs === undefined) return 'is not running';
+  const why = lastExit === undefined ? '' : `, after ${describeExit(lastExit)}`;
+  return `is not running: it starts again in ${startsInMs} ms${why}`;
+};

@@ -1,0 +1,20 @@
+/** Warns about durable actors whose state is only in memory, which usually means that a variable is not set. */
+import { warnOnce } from '../options/warnings.ts';
+import { type ChildDefinition, leavesOf } from '../supervisor/tree.ts';
+
+export type StorageChoice = Readonly<Partial<Record<'store' | 'nats' | 'world', unknown>>>;
+
+export const warnIfStoreMissing = (child: ChildDefinition, { store, nats, world }: StorageChoice): void => {
+  if (store !== undefined || world !== undefined) return;
+  const needsStore = ({ kind, definition }: ChildDefinition): boolean => {
+    if (kind === 'actor') return definition.durable !== undefined;
+    return kind === 'program' && nats === undefined && (definition.hasKeys === true || definition.isSingleton === true);
+  };
+  const durable = leavesOf(child).find(needsStore);
+  if (durable === undefined) return;
+  warnOnce(
+    'ISOCHRON_NO_STORE',
+    durable.definition.name,
+    "is durable, but createSystem has no `store`, so its state is lost when the process exits. Pass the path of a SQLite file, or store: ':memory:' if that is intended",
+  );
+};

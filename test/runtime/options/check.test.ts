@@ -1,0 +1,141 @@
+/** Mistakes in options, keys and delays are visible, and do not stop a program that used to run. */
+
+import { expect, test } from 'vitest';
+import { createMachine, raise } from 'xstate';
+import {
+  ask,
+  createLog,
+  createVirtualWorld,
+  defineMessage,
+  defineVerb,
+  fact,
+  httpHandler,
+  say,
+  serveHealth,
+} from '../../../index.ts';
+import { defineActor } from '../../../runtime/core/define.ts';
+import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
+import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
+import { defineJob } from '../../../runtime/jobs/defineJob.ts';
+import { jobs } from '../../../runtime/jobs/jobs.ts';
+import { findOptionFaults } from '../../../runtime/options/check.ts';
+import { optionTable } from '../../../runtime/options/table.ts';
+import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
+import { actor, type ChildDefinition, supervisor } from '../../../runtime/supervisor/tree.ts';
+import { createSystem } from '../../../runtime/system/createSystem.ts';
+import { counter } from '../../support/durable/counter.ts';
+import { createDeployment } from '../../support/durable/deployment.ts';
+import { connectOperator } from '../../support/runtime/operator.ts';
+import { captureWarnings } from '../../support/runtime/warnings.ts';
+
+const machine = createMachine({});
+const treeOf = (...children: ChildDefinition[]) => defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
+const durableNamed = (name: string) => defineActor({ name, machine, durable: { version: 1 } });
+
+test('every function in the table warns once about an unknown option', async () => {
+  const warnings = captureWarnings();
+  const { start, settle, clock } = createDeployment('a local store');
+  const { world } = createVirtualWorld();
+  const job = defineJob({ name: 'job', run: () => 1 });
+  const verb = defineVerb('shop.ping');
+  const server = defineActor({ name: 'server', machine, serves: ({ answer }) => [answer(verb, () => ({}))] });
+  const pool = defineSupervisor({ name: 'pool', strategy: 'dynamic', template: actor(durableNamed('member')) });
+  const { system, hub } = await start([
+    keyed(counter),
+    jobs(job, { isolation: 'inline' }),
+    supervisor(pool),
+    actor(server),
+  ]);
+  const bus = connectOperator(hub, clock);
+  const ref = system.actor(counter, 'a');
+  const calls: Record<keyof typeof optionTable, (extra: object) => unknown> = {
+    defineActor: (extra) => defineActor({ name: 'it', machine, ...extra }),
+    defineJob: (extra) => defineJob({ name: 'it', run: () => 1, ...extra }),
+    defineSupervisor: (extra) => defineSupervisor({ name: 'it', strategy: 'dynamic', ...extra }),
+    defineVerb: (extra) => defineVerb('a.b', extra),
+    defineMessage: (extra) => defineMessage('a.b', extra),
+    fact: (extra) => fact('a.b', extra),
+    child: (extra) => treeOf(supervisor(pool, extra)),
+    actor: (extra) => treeOf(actor(counter, extra)),
+    singleton: (extra) => treeOf(singleton(counter, extra)),
+    jobs: (extra) => treeOf(jobs(job, { isolation: 'inline', ...extra })),
+    keyed: (extra) => treeOf(keyed(counter, extra)),
+    failureRule: (extra) => treeOf(actor(counter, { failures: [{ remedy: 'stop', ...extra }] })),
+    createSystem: async (extra) => (await createSystem({ tree: treeOf(), world, ...extra })).stop(),
+    createVirtualWorld,
+    createLog: (extra) => createLog({ node: 'one', clock: world.clock, ...extra }).close(),
+    serveHealth: async (extra) =>
+      (
+        await serveHealth({
+          port: 0,
+          clock: world.clock,
+          metrics: world.metrics,
+          checks: () => [],
+          about: { cluster: 'a', node: 'b', version: '1' },
+          ...extra,
+        })
+      ).close(),
+    httpHandler: (extra) => httpHandler(system, { counter }, { authorize: () => true, ...extra }),
+    request: (extra) => settle(ref.request({ type: 'reset' }, extra)),
+    wait: (extra) => settle(ref.waitFor(() => true, extra)),
+    run: (extra) => settle(system.pool(job).run(1, extra)),
+    ask: (extra) => settle(ask(bus, verb, {}, { to: 'one', ...extra })),
+    say: (extra) => say(bus, defineMessage('a.b'), {}, extra),
+    startChild: (extra) => system.startChild(pool, extra),
+    keys: (extra) => settle(system.keys(counter, extra)),
+    history: (extra) => system.history(counter, 'a', extra),
+    deadLetters: (extra) => system.deadLetters(extra),
+    listDeadLetters: (extra) => system.deadLettersOf(counter).list(extra),
+    resendAll: (extra) => system.deadLettersOf(counter).resendAll(extra),
+    stop: (extra) => settle(system.stop(extra)),
+  };
+  for (const [name, call] of Object.entries(calls)) {
+    for (const _ of ['first call', 'second call']) await call({ [`${name}Typo`]: 1 });
+    expect(warnings.splice(0)).toEqual([expect.stringContaining(`${name}Typo is not an option`)]);
+  }
+});
+
+test.each([
+  ['keyed', { keepMS: 1 }, 'keepMs'],
+  ['keyed', { backoff: { min: 1 } }, 'backoff.minMs'],
+  ['request', { idempotencyKey: 'a' }, 'id'],
+  ['createSystem', { storage: 'a.db' }, 'store'],
+  ['keys', { status: 'done' }, 'state'],
+] as const)('%s with %o suggests %s', (name, options, nearest) => {
+  const warnings = captureWarnings();
+  expect(findOptionFaults<object>('suggestion', options, optionTable[name])).toEqual([]);
+  expect(warnings.map((text) => text.split(' ').at(-1))).toEqual([nearest]);
+});
+
+test("a durable actor without a store gets a warning, unless the store is ':memory:'", async () => {
+  const warnings = captureWarnings();
+  const nested = supervisor(treeOf(singleton(durableNamed('forgetful'))), { name: 'inner' });
+  await (await createSystem({ tree: treeOf(nested), store: ':memory:' })).stop();
+  await (await createSystem({ tree: treeOf(actor(defineActor({ name: 'plain', machine }))) })).stop();
+  expect(warnings).toEqual([]);
+  await (await createSystem({ tree: treeOf(nested), store: undefined as never })).stop();
+  expect(warnings).toEqual([expect.stringMatching(/^forgetful is durable.*':memory:'/)]);
+});
+
+test('an event without a key gets a warning', async () => {
+  const warnings = captureWarnings();
+  const keyless = durableNamed('keyless');
+  const { system } = await createDeployment('a local store').start([keyed(keyless)]);
+  expect(system.actor(keyless, undefined).send({ type: 'any' })).toBe(false);
+  expect(warnings).toEqual([expect.stringContaining('without a key')]);
+});
+
+test.each([
+  ['named', { after: { computed: 'late' } }],
+  ['unknown', { after: { missing: 'late' } }],
+  ['inline', { entry: raise({ type: 'due' }, { delay: () => '500' as never }), on: { due: 'late' } }],
+])('a delay that is not a number fires at once, as in XState, with a warning: %s', async (id, waiting) => {
+  const warnings = captureWarnings();
+  const timed = createMachine(
+    { id, initial: 'waiting', states: { waiting: waiting as object, late: {} } },
+    { delays: { computed: () => undefined as never } },
+  );
+  const { system } = await createDeployment('a local store').start([actor(defineActor({ name: id, machine: timed }))]);
+  expect((await system.actor(id).snapshot()).value).toBe('late');
+  expect(warnings).toEqual([expect.stringContaining(`${id}: the delay`)]);
+});

@@ -1,0 +1,29 @@
+/** Every boundary value of every option either keeps the guarantees of its kind of actor, or is refused with a reason. */
+
+import { inspect } from 'node:util';
+import { expect, test } from 'vitest';
+import { DefinitionError } from '../../../runtime/core/errors.ts';
+import { combinationsOf, defineSubject, factorsOf, kinds } from '../../support/matrix/matrix.ts';
+import { checkGuarantees, combinationTitle } from '../../support/matrix/scenario.ts';
+import { valuesOf } from '../../support/matrix/subjects.mjs';
+import { captureWarnings } from '../../support/runtime/warnings.ts';
+
+test.each(kinds)('%s: each value is accepted, warned about once, or refused by name', (kind) => {
+  const warnings = captureWarnings();
+  for (const { group, path, row } of factorsOf(kind))
+    for (const [index, value] of valuesOf(row).entries()) {
+      const define = () =>
+        defineSubject({ kind, isolation: 'inline', fields: {}, options: {}, [group]: { [path]: index } });
+      const label = `${path}: ${inspect(value)}`;
+      if (row.refused?.includes(value) || row.refusedBy?.includes(kind)) {
+        expect(define, label).toThrow(DefinitionError);
+        expect(define, label).toThrow(path.split('.')[0]);
+      } else expect(define, label).not.toThrow();
+      expect(warnings.splice(0), label).toEqual(row.warns?.includes(value) ? [expect.stringContaining(path)] : []);
+    }
+});
+
+test.each(kinds.flatMap((kind) => combinationsOf(kind, ['inline'], ['store', 'interruption'])))(
+  combinationTitle,
+  checkGuarantees,
+);

@@ -1,0 +1,91 @@
+/** What operators read contains no secrets, and reading changes nothing. */
+
+import { expect, test } from 'vitest';
+import { type AnyEventObject, assign, createMachine, fromPromise } from 'xstate';
+import { defineActor } from '../../../runtime/core/define.ts';
+import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
+import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
+import { createDeployment } from '../../support/durable/deployment.ts';
+import { connectOperator } from '../../support/runtime/operator.ts';
+
+const login = {
+  url: 'postgres://app:sesame@db.example/shop',
+  password: 'sesame',
+  headers: new Map([['Authorization', 'sesame']]),
+  amount: 10n,
+};
+
+const setUp = async () => {
+  const { start, settle, clock } = createDeployment();
+  let tasks = 0;
+  const tenant = defineActor({
+    name: 'tenant',
+    durable: { version: 1, index: ['login'] },
+    machine: createMachine({
+      invoke: { src: fromPromise(async () => void tasks++) },
+      on: {
+        password: {
+          actions: assign(({ event }) => {
+            if (event.fails) throw new Error(`cannot reach ${event.login.url}`);
+            return { login: event.login };
+          }),
+        },
+      },
+    }),
+  });
+  const { system, hub } = await start([
+    keyed(tenant, { historyMs: 60_000, idleMs: 100 }),
+    singleton(tenant, { name: 'sole' }),
+  ]);
+  const bus = connectOperator(hub, clock);
+  await settle(system.actor('sole').snapshot());
+  tasks = 0;
+  return {
+    system,
+    tenant,
+    settle,
+    clock,
+    tasks: () => tasks,
+    send: (fails: boolean) => settle(system.actor(tenant, 'a').send({ type: 'password', login, fails })),
+    call: (verb: string, request: object = {}) =>
+      settle(bus.ask('one', verb, { id: 'one/tenant', key: 'a', ...request })),
+  };
+};
+
+test('no reply to an operator contains a password', async () => {
+  const { send, call } = await setUp();
+  await send(false);
+  await send(true);
+  for (const verb of ['supervisor.deadLetters', 'actor.letters', 'actor.history', 'actor.snapshot', 'actor.keys']) {
+    const text = JSON.stringify(await call(verb, { details: true }));
+    expect(text, verb).toContain('db.example');
+    expect(text, verb).not.toContain('sesame');
+  }
+});
+
+test('resending an edited copy of a dead letter keeps the values that were redacted in it', async () => {
+  const { send, call, system, tenant, settle } = await setUp();
+  await send(true);
+  const { letters } = (await call('actor.letters')) as { letters: { number: number; event: AnyEventObject }[] };
+  const { number, event } = letters[0]!;
+  await call('actor.resend', { letter: number, event: { fails: false, login: { ...event.login, user: 'ann' } } });
+  expect((await settle(system.peek(tenant, 'a')))?.context.login).toEqual({ ...login, user: 'ann' });
+});
+
+test('reads neither create an actor nor activate a stored one', async () => {
+  const { send, call, system, tenant, settle, clock, tasks } = await setUp();
+  await send(false);
+  await clock.advance(1_000);
+  for (const key of ['a', 'mistyped'])
+    for (const verb of ['actor.snapshot', 'actor.history', 'actor.letters', 'live.watch']) {
+      await call(verb, { key, actor: 'tenant', ttlMs: 1_000 });
+      expect(system.tree().children[0]?.state, verb).toBe('0 awake');
+    }
+  expect(tasks()).toBe(1);
+  expect((await settle(system.keys(tenant))).total).toBe(1);
+});
+
+test('a singleton on a broker can be inspected', async () => {
+  const { call } = await setUp();
+  expect(await call('actor.snapshot', { id: 'one/sole', key: undefined })).toMatchObject({ actor: 'tenant' });
+});
