@@ -26,6 +26,7 @@ import type { System } from '../../runtime/system/system.ts';
 import { version } from '../../runtime/version.ts';
 import type { WatchdogOptions } from '../../runtime/watchdog/watchdog.ts';
 import type { Metrics } from '../../runtime/world/world.ts';
+import { findAnyFileLoss } from '../../storage/sqlite/fileClaim.ts';
 import { UsageError } from '../errors.ts';
 import type { HealthJson } from '../files/clusterFiles.ts';
 import { readDiskSpace } from '../files/diskSpace.ts';
@@ -144,7 +145,7 @@ export const runNodeChecks = (
     checkMember(system, members),
     ...checkDuplicateNames(system),
     ...checkStoppedActors(world, system),
-    checkDisk(world.store.failure, dir),
+    checkDisk(world.store.failure ?? findAnyFileLoss(), dir),
     // The node works without its server, but the cluster can then tolerate one fewer server failure.
     ...(server === undefined
       ? []

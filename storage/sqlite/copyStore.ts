@@ -5,11 +5,23 @@
  * SQLite changes the main file only during a checkpoint. If no checkpoint happens while the file and its write-ahead
  * log are copied, the copies are consistent. SQLite ignores a partly written last entry in the log.
  */
-import { copyFileSync, existsSync, mkdtempSync, readdirSync, rmSync, statSync, truncateSync } from 'node:fs';
+import {
+  closeSync,
+  copyFileSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readSync,
+  rmSync,
+  statSync,
+  truncateSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { StoreError } from '../errors.ts';
 import type { Store } from '../store.ts';
+import { pauseRequestPath } from './checkpointPause.ts';
 import { openStore } from './store.ts';
 
 const attemptsMax = 20;
@@ -53,16 +65,48 @@ const removeCopy = (directory: string): void => {
   }
 };
 
+const logHeaderBytes = 32;
+
+/** The header changes when SQLite starts to overwrite the log, which happens some time after the checkpoint. */
+const logHeaderOf = (file: string): string => {
+  if (!existsSync(`${file}-wal`)) return '';
+  const header = Buffer.alloc(logHeaderBytes);
+  const descriptor = openSync(`${file}-wal`, 'r');
+  try {
+    readSync(descriptor, header);
+    return header.toString('hex');
+  } finally {
+    closeSync(descriptor);
+  }
+};
+
+/** Returns false if the folder is not writable, in which case the copy has to fit between two checkpoints. */
+const requestPause = (file: string): boolean => {
+  try {
+    closeSync(openSync(pauseRequestPath(file), 'a'));
+    return true;
+  } catch {
+    return false;
+  }
+};
+
 const copyConsistently = (file: string, copy: string): void => {
   const fingerprint = (): string => {
     const { mtimeNs, size } = statSync(file, { bigint: true });
-    return `${mtimeNs} ${size}`;
+    return `${mtimeNs} ${size} ${logHeaderOf(file)}`;
   };
-  for (let tries = 0; tries < attemptsMax; tries++) {
-    const before = fingerprint();
-    copyFileSync(file, copy);
-    if (existsSync(`${file}-wal`)) copyFileSync(`${file}-wal`, `${copy}-wal`);
-    if (fingerprint() === before) return;
+  let isRequested = false;
+  try {
+    for (let tries = 0; tries < attemptsMax; tries++) {
+      isRequested = requestPause(file);
+      rmSync(`${copy}-wal`, { force: true });
+      const before = fingerprint();
+      copyFileSync(file, copy);
+      if (existsSync(`${file}-wal`)) copyFileSync(`${file}-wal`, `${copy}-wal`);
+      if (fingerprint() === before) return;
+    }
+  } finally {
+    if (isRequested) rmSync(pauseRequestPath(file), { force: true });
   }
   throw new StoreError('STORE_FAILED', file, 'it changes too often to be copied consistently: try again later');
 };

@@ -5,7 +5,7 @@
  * without its file, therefore indicates data loss and is rejected. Renaming a finished file into place would not be
  * portable: Windows cannot rename a file that SQLite has open.
  * - The operating system locks the open file, so a killed process leaves no stale lock. A POSIX lock is lost when the
- * process closes any descriptor of the file, so nothing else in the process may open it.
+ * process closes any descriptor of the file, so fileClaim.ts adds a claim that survives this.
  * - A write-ahead log belongs to one file, so it is emptied before the file is replaced.
  * - After a failed sync, a successful one proves nothing, because Linux reports the failure only once and then treats
  * the pages as clean.
@@ -34,6 +34,7 @@ import type Database from 'libsql';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { StoreError, type StoreErrorCode } from '../errors.ts';
 import { syncFolder } from './bulkFile.ts';
+import { checkFileClaim, claimFile, hasLiveOwner, releaseFile } from './fileClaim.ts';
 
 /** SQLite's minimum page size. */
 const pageBytesMin = 512;
@@ -178,6 +179,7 @@ const loadSqlite = (): typeof Database => {
  * failed attempt could keep a shared lock, which would block the next attempt and the other process.
  */
 const lock = (file: string): Database.Database => {
+  if (hasLiveOwner(file)) throw new StoreError('STORE_LOCKED', file, reasonByCode.STORE_LOCKED);
   const db = new (loadSqlite())(file, { timeout: lockWaitMs });
   try {
     // Exclusive mode must be set before WAL mode. It avoids a shared memory file and holds the lock permanently.
@@ -217,6 +219,7 @@ const connect = (file: string, journal: 'DELETE' | 'WAL', contents: SchemaHooks)
     // On macOS, only this setting flushes the disk's write cache. It has no effect elsewhere.
     db.pragma('fullfsync = ON');
     contents.complete(db, isNew);
+    if (journal === 'WAL') claimFile(file, db);
     return db;
   } catch (error) {
     closeDatabase(db, false);
@@ -229,6 +232,7 @@ const connect = (file: string, journal: 'DELETE' | 'WAL', contents: SchemaHooks)
  * @throws StoreError
  */
 export const truncateWal = (file: string, db: Database.Database): void => {
+  checkFileClaim(db);
   try {
     const [isBusy] = queryValues(db, 'PRAGMA wal_checkpoint(TRUNCATE)');
     if (isBusy !== 0) throw new StoreError('STORE_FAILED', file, 'its write-ahead log cannot be truncated right now');
@@ -243,6 +247,7 @@ export const truncateWal = (file: string, db: Database.Database): void => {
  * @param isOurs whether the file may be modified to release the lock
  */
 export const closeDatabase = (db: Database.Database, isOurs = true): boolean => {
+  if (!releaseFile(db)) return false;
   try {
     if (isOurs) db.pragma('journal_mode = DELETE');
     db.pragma('locking_mode = NORMAL');
@@ -262,7 +267,7 @@ export const closeDatabase = (db: Database.Database, isOurs = true): boolean => 
 export const tempCopyPath = (file: string): string => `${file}.new`;
 
 export const removeTempCopy = (file: string): void => {
-  for (const end of ['', '-wal', '-journal']) {
+  for (const end of ['', '-wal', '-journal', '-owner']) {
     const part = `${tempCopyPath(file)}${end}`;
     if (!existsSync(part)) continue;
     // Truncate first, because libsql may still have the file open, which would keep its disk space allocated.

@@ -8,6 +8,7 @@ import { type CorruptionHandler, checkKey, decodeEntry, decodeEntryInPlace, enco
 import { StoreError } from '../errors.ts';
 import type { Store, StoreEntry, StoreValue } from '../store.ts';
 import { BulkFile } from './bulkFile.ts';
+import { followPauseRequests } from './checkpointPause.ts';
 import {
   closeDatabase,
   closedError,
@@ -17,6 +18,7 @@ import {
   throwUnusableFile,
   toStoreError,
 } from './database.ts';
+import { checkFileClaim, findFileLoss } from './fileClaim.ts';
 
 /** The schema version. Files with another version are rejected. */
 const schemaVersion = 1;
@@ -79,7 +81,8 @@ class SqliteStore implements Store {
   readonly #statements: Statements;
   readonly #onCorruption: CorruptionHandler;
   readonly bulk: BulkFile;
-  failure: StoreError | undefined;
+  readonly #followPauseRequests: () => void;
+  #writeFailure: StoreError | undefined;
   #isOpen = true;
 
   constructor(file: string, db: Database.Database, onDamage: CorruptionHandler) {
@@ -87,7 +90,12 @@ class SqliteStore implements Store {
     this.#db = db;
     this.#statements = prepareStatements(db);
     this.#onCorruption = onDamage;
+    this.#followPauseRequests = followPauseRequests(file, db);
     this.bulk = new BulkFile(`${file}-bulk`);
+  }
+
+  get failure(): StoreError | undefined {
+    return findFileLoss(this.#db) ?? this.#writeFailure;
   }
 
   get path(): string {
@@ -183,12 +191,15 @@ class SqliteStore implements Store {
   #write(executions: readonly Execution[]): void {
     const run = (): number => executions.reduce((sum, [statement, row]) => sum + statement.run(row).changes, 0);
     try {
+      checkFileClaim(this.#db);
+      this.#withDatabase(this.#followPauseRequests);
       // A single statement is atomic by itself.
       const changes = this.#withDatabase(executions.length > 1 ? () => this.#inTransaction(run) : run);
+      checkFileClaim(this.#db);
       // Only a real write proves that the disk has recovered.
-      if (changes > 0) this.failure = undefined;
+      if (changes > 0) this.#writeFailure = undefined;
     } catch (error) {
-      if (error instanceof StoreError && error.code !== 'STORE_CLOSED') this.failure = error;
+      if (error instanceof StoreError && error.code !== 'STORE_CLOSED') this.#writeFailure = error;
       throw error;
     }
   }

@@ -4,7 +4,9 @@
 import type { BusClock } from '../../bus/bus.ts';
 import { StoreError } from '../errors.ts';
 import type { OpenTables, Row, SqlValue, StorageLog, Tables } from '../store.ts';
+import { checkpointPages } from './checkpointPause.ts';
 import { closeDatabase, closedError, readChunks, replaceFile, toStoreError, truncateWal } from './database.ts';
+import { checkFileClaim, findFileLoss } from './fileClaim.ts';
 import { cachedQuery, cachedStatement, type OpenedTables, openTablesFile, TempCopies } from './tablesFile.ts';
 
 export interface TablesOptions {
@@ -34,9 +36,6 @@ const batchSizeMax = 32;
  */
 const walTruncateDelayMs = 1_000;
 
-/** SQLite's default checkpoint threshold. */
-const checkpointPages = 1_000;
-
 /** A change that is in the write-ahead log. Its caller is notified once the log is synced. */
 interface UnsyncedChange {
   readonly settle: () => void;
@@ -48,6 +47,13 @@ interface UnsyncedChange {
  * the file is being rebuilt, which must finish before the next change.
  */
 type TablesPhase = 'healthy' | 'syncFailed' | 'recovering' | 'closed';
+
+const settleAll = (changes: readonly UnsyncedChange[], loss: StoreError | undefined): void => {
+  for (const { settle, reject } of changes) {
+    if (loss === undefined) settle();
+    else reject(loss);
+  }
+};
 
 class SqliteTables implements Tables {
   readonly #file: string;
@@ -81,6 +87,7 @@ class SqliteTables implements Tables {
 
   change(sql: string, ...cells: readonly SqlValue[]): number {
     this.#isDirty = true;
+    if (this.#opened?.db.inTransaction === false) checkFileClaim(this.#opened.db);
     return this.#withDatabase((opened) => cachedStatement(opened, sql).run(cells).changes);
   }
 
@@ -154,10 +161,11 @@ class SqliteTables implements Tables {
     if (this.#opened === undefined) return;
     const { db, disk } = this.#opened;
     this.#opened = undefined;
-    // `release` flushes the whole write-ahead log to disk, so every change is durable.
+    const loss = findFileLoss(db);
+    // Closing flushes the whole write-ahead log to disk, so every change is durable.
     const isUnlocked = closeDatabase(db);
     disk?.close(isUnlocked);
-    for (const { settle } of this.#unsyncedChanges) settle();
+    settleAll(this.#unsyncedChanges, loss);
     this.#unsyncedChanges = [];
   }
 
@@ -167,6 +175,7 @@ class SqliteTables implements Tables {
     if (this.#queuedWork.length > 0) this.#options.clock.after(0, () => this.#commit());
     if (batch.length === 0) return;
     try {
+      this.#withDatabase(({ db }) => checkFileClaim(db));
       this.#exec('BEGIN IMMEDIATE');
       const written = batch.map((work) => ({ settle: this.#runOne(work), reject: work.reject }));
       this.#exec('COMMIT');
@@ -189,7 +198,7 @@ class SqliteTables implements Tables {
       this.#isDirty = false;
       try {
         if (isChanged) await this.#opened?.disk?.sync();
-        for (const { settle } of written) settle();
+        settleAll(written, this.#opened && findFileLoss(this.#opened.db));
         if (isChanged) this.#scheduleWalTruncation();
       } catch (error) {
         this.#onSyncFailed(toStoreError(this.#file, error), written);

@@ -1,0 +1,148 @@
+/**
+ * A process's claim on an open SQLite file. SQLite's own lock is not enough on POSIX systems: a process loses it when it
+ * closes any descriptor of the file, as it does after copying its data folder. Writes to a deleted file also succeed.
+ *
+ * The owner keeps the file `<store>-owner` open, which holds its process id and that descriptor's number. Where `/proc`
+ * shows the descriptor, a second process is refused. Elsewhere, it replaces the owner file, which fences the first one.
+ */
+import {
+  closeSync,
+  fstatSync,
+  ftruncateSync,
+  openSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from 'node:fs';
+import type Database from 'libsql';
+import { errorText } from '../../protocol/errors.ts';
+import { StoreError } from '../errors.ts';
+
+const claims = new Map<Database.Database, FileClaim>();
+/** Closing or collecting one of these connections would checkpoint its outdated log into another owner's file. */
+const abandoned: Database.Database[] = [];
+
+const ownerPathOf = (file: string): string => `${file}-owner`;
+
+const identityOf = (path: string): string | undefined => {
+  const found = statSync(path, { bigint: true, throwIfNoEntry: false });
+  return found && `${found.dev} ${found.ino}`;
+};
+
+/** Whether a live process is known to own the file. Neither a reused process id nor a copied owner file matches. */
+export const hasLiveOwner = (file: string): boolean => {
+  try {
+    const path = ownerPathOf(realpathSync(file));
+    const [pid, descriptor] = readFileSync(path, 'utf8').split(' ').map(Number);
+    const held = identityOf(`/proc/${pid}/fd/${descriptor}`);
+    return held !== undefined && held === identityOf(path);
+  } catch {
+    // There is no owner file, or its process may not be inspected, so SQLite's lock decides.
+    return false;
+  }
+};
+
+/** A store must open on a full disk, so that it can be emptied. Removing the old owner file fences its process anyway. */
+const createOwnerFile = (path: string): number | undefined => {
+  let descriptor: number | undefined;
+  rmSync(path, { force: true });
+  try {
+    descriptor = openSync(path, 'wx', 0o600);
+    writeSync(descriptor, `${process.pid} ${descriptor}`);
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code !== 'ENOSPC' && code !== 'EDQUOT') throw error;
+  }
+  return descriptor;
+};
+
+class FileClaim {
+  readonly file: string;
+  readonly #db: Database.Database;
+  readonly #ownerDescriptor: number | undefined;
+  readonly #logDescriptor: number;
+  readonly #identities: ReadonlyMap<string, string | undefined>;
+  #loss: StoreError | undefined;
+
+  constructor(file: string, db: Database.Database) {
+    this.file = file;
+    this.#db = db;
+    this.#ownerDescriptor = createOwnerFile(ownerPathOf(file));
+    this.#logDescriptor = openSync(`${file}-wal`, 'r+');
+    this.#identities = new Map([file, `${file}-wal`, ownerPathOf(file)].map((path) => [path, identityOf(path)]));
+  }
+
+  findLoss(): StoreError | undefined {
+    if (this.#loss !== undefined) return this.#loss;
+    try {
+      const path = [...this.#identities.keys()].find((one) => !this.#isInPlace(one));
+      if (path === undefined) return undefined;
+      const reason = `${path} was deleted or replaced while the store was open, so nothing more can be stored`;
+      this.#loss = new StoreError('STORE_FAILED', this.file, `${reason}; restart this process`);
+      // If only the log is gone, its acknowledged writes can still be saved through the open descriptor.
+      if (this.#ownsFile) this.#db.exec('PRAGMA wal_checkpoint(TRUNCATE)');
+      return this.#loss;
+    } catch (error) {
+      return new StoreError('STORE_FAILED', this.file, `its files cannot be accessed (${errorText(error)})`, error);
+    }
+  }
+
+  release(): boolean {
+    const ownsFile = this.#ownsFile;
+    if (!ownsFile) abandoned.push(this.#db);
+    // SQLite would otherwise checkpoint the deleted log when the process exits.
+    if (!ownsFile && fstatSync(this.#logDescriptor).nlink === 0) ftruncateSync(this.#logDescriptor);
+    if (this.#isInPlace(ownerPathOf(this.file))) rmSync(ownerPathOf(this.file), { force: true });
+    return ownsFile;
+  }
+
+  closeDescriptors(): void {
+    closeSync(this.#logDescriptor);
+    if (this.#ownerDescriptor !== undefined) closeSync(this.#ownerDescriptor);
+  }
+
+  get #ownsFile(): boolean {
+    return this.#isInPlace(this.file) && this.#isInPlace(ownerPathOf(this.file));
+  }
+
+  #isInPlace(path: string): boolean {
+    return identityOf(path) === this.#identities.get(path);
+  }
+}
+
+/** Windows needs no claim, because its locks belong to a handle and an open file cannot be deleted. */
+export const claimFile = (file: string, db: Database.Database): void => {
+  if (file === ':memory:' || process.platform === 'win32') return;
+  // The first read creates the write-ahead log.
+  db.exec('SELECT count(*) FROM sqlite_schema');
+  claims.set(db, new FileClaim(realpathSync(file), db));
+};
+
+/** Ends the claim, and returns whether the connection may still touch its files. */
+export const releaseFile = (db: Database.Database): boolean => {
+  const claim = claims.get(db);
+  claims.delete(db);
+  try {
+    return claim?.release() ?? true;
+  } catch {
+    // Closing never fails. On a broken or read-only disk, the next process replaces the owner file.
+    return !abandoned.includes(db);
+  } finally {
+    claim?.closeDescriptors();
+  }
+};
+
+/** Returns why this connection's writes would not survive a restart, if that is so. */
+export const findFileLoss = (db: Database.Database): StoreError | undefined => claims.get(db)?.findLoss();
+
+/** Call it before a write, to protect another owner's data, and again before the acknowledgement. @throws StoreError */
+export const checkFileClaim = (db: Database.Database): void => {
+  const loss = findFileLoss(db);
+  if (loss !== undefined) throw loss;
+};
+
+/** Checks all SQLite files that this process has open. */
+export const findAnyFileLoss = (): StoreError | undefined =>
+  Array.from(claims.values(), (claim) => claim.findLoss()).find((loss) => loss !== undefined);
