@@ -7,9 +7,16 @@ import { decodeCbor } from '../../bus/codec.ts';
 import { BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
 import { encodePlain } from '../cborWriter.ts';
 import type { Timestamp } from '../shared/recordTime.ts';
+import { writeIdHeader } from '../shared/writer.ts';
 
 /** Release 0.5 could write a due time that is not finite, which counts as none. */
 const dueTimeSchema = z.number().nullable().catch(null);
+
+/** A malformed record becomes a byte that is not valid CBOR, so that only its own actor is unreadable. */
+const recordSchema = z
+  .custom<Uint8Array>((data) => data instanceof Uint8Array)
+  .nullable()
+  .catch(Uint8Array.of(0x1c));
 
 const entrySchema = z.object({
   /** The entries of a shard are numbered from 1, so that a reader notices a missing one. */
@@ -23,9 +30,7 @@ const entrySchema = z.object({
   changedIndex: z.number(),
   deletedIndex: z.number(),
   /** Each change is the token, the record (null if it is deleted) and its due time. */
-  changes: z.array(
-    z.tuple([z.string(), z.custom<Uint8Array>((data) => data instanceof Uint8Array).nullable(), dueTimeSchema]),
-  ),
+  changes: z.array(z.tuple([z.string(), recordSchema, dueTimeSchema])),
 });
 export type LogEntry = z.infer<typeof entrySchema>;
 
@@ -38,12 +43,17 @@ export interface StoredEntry extends LogEntry {
   readonly timestamp: Timestamp;
 }
 
-const storedEntryOf = (message: StoredMessage): StoredEntry => ({
-  ...decodeEntry(message.data),
-  seq: message.seq,
-  bytes: message.data.length,
-  timestamp: message,
-});
+/** Returns undefined for a stray message, which another client has published on the log's subject. */
+const storedEntryOf = (message: StoredMessage): StoredEntry | undefined => {
+  const { seq, data, subject } = message;
+  try {
+    return { ...decodeEntry(data), seq, bytes: data.length, timestamp: message };
+  } catch (error) {
+    if (message.header(writeIdHeader) === undefined) return undefined;
+    // Skipping an owner's entry would silently roll back records whose keys are unknown.
+    throw new BrokerError('unavailable', `the entry ${seq} of the commit log ${subject} is damaged`, error);
+  }
+};
 
 /** The head of an empty log. */
 const origin: StoredEntry = {
@@ -53,7 +63,19 @@ const origin: StoredEntry = {
 
 export const readHead = async (stream: Stream, subject: string): Promise<StoredEntry> => {
   const message = await stream.last(subject).catch(undefinedIfMissing);
-  return message === undefined ? origin : storedEntryOf(message);
+  if (message === undefined) return origin;
+  const head = storedEntryOf(message);
+  if (head !== undefined) return head;
+  let last = origin;
+  for (let seq = 0; seq < message.seq; ) {
+    const next = await stream.next(seq, subject);
+    if (next === undefined || next.seq > message.seq)
+      throw new BrokerError('unavailable', `the commit log ${subject} changed while it was read`);
+    last = storedEntryOf(next) ?? last;
+    seq = next.seq;
+  }
+  // The next compare-and-set must name the stray message.
+  return { ...last, seq: message.seq };
 };
 
 export interface LoggedChange {
@@ -153,7 +175,11 @@ export class LogTail {
     };
     if (missing() > fetchedMax) await this.#stream.scan({ from: start.seq + 1, filter: this.#subject }, accept);
     // A lagging replica may have served the scan, so the leader supplies the rest.
-    while (missing() > 0) if (!accept(await this.#stream.next(last().seq, this.#subject))) return undefined;
+    for (let after = last().seq; missing() > 0; ) {
+      const next = await this.#stream.next(after, this.#subject);
+      if (next === undefined || (!accept(next) && storedEntryOf(next) !== undefined)) return undefined;
+      after = next.seq;
+    }
     return entries;
   }
 }

@@ -68,6 +68,7 @@ class ScanAttempt {
   #receivedCount = 0;
   #expectedCount = Number.POSITIVE_INFINITY;
   #hasReceived = false;
+  #failure: { readonly error: unknown } | undefined;
   #finish: (isWhole: boolean) => void = () => {};
 
   constructor(reading: ReadStreamOptions) {
@@ -101,6 +102,7 @@ class ScanAttempt {
       const wanted = delivered.consumer_seq + left;
       const isWhole = this.#receivedCount >= wanted || (await this.#awaitRemaining(wanted));
       void manager.consumers.delete(stream, name).catch(() => undefined);
+      if (this.#failure !== undefined) throw this.#failure.error;
       return isWhole;
     } finally {
       subscription.unsubscribe();
@@ -130,9 +132,18 @@ class ScanAttempt {
     this.#hasReceived = true;
     if (message.subject === this.#inbox) this.#handleControl(message);
     else {
-      this.#options.visit(message);
+      this.#visit(message);
       if (++this.#receivedCount >= this.#expectedCount)
         this.#finish(consumerSequenceOf(message) === this.#receivedCount);
+    }
+  }
+
+  /** An error that escaped from a subscription's callback would stop the reader of the whole connection. */
+  #visit(message: Msg): void {
+    try {
+      if (this.#failure === undefined) this.#options.visit(message);
+    } catch (error) {
+      this.#failure = { error };
     }
   }
 

@@ -31,7 +31,7 @@ export interface FencedWriterOptions {
   readonly mayWrite: () => boolean;
 }
 
-const writeIdHeader = 'Isochron-Write';
+export const writeIdHeader = 'Isochron-Write';
 const ackTimeoutMs = 2_000;
 
 export class FencedWriter {

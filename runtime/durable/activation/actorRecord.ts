@@ -221,6 +221,9 @@ export class ActorRecord {
     this.#isStored = this.exists || !outbox.isEmpty;
     // The outbox of a deleted actor has to be erased too, once it has drained.
     this.#erasesOldVersions &&= this.#isStored && !this.exists;
+    // A poison message may be an actor's first event, and its crashes must still add up.
+    if (!this.#isStored && this.marks.hasSuspects)
+      return { record: this.withMarks({ key: this.key, entries: {}, senders: {} }), erases };
     if (!this.#isStored) return wasStored ? { record: undefined, erases } : undefined;
     const oldestMs = this.#options.ownership.clock.now() - senderLifetimeMs;
     for (const [sender, { atMs }] of senders)

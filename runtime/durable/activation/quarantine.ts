@@ -55,6 +55,12 @@ export class CrashMarks {
     return { crashes: by.filter((processId) => this.#ownership.hasDied(processId)).length, wasAlone: isAlone };
   }
 
+  /** Whether an event is still suspected. */
+  get hasSuspects(): boolean {
+    const oldestMs = this.#ownership.clock.now() - markLifetimeMs;
+    return this.#marks.some(({ by, atMs }) => by.length > 0 && atMs > oldestMs);
+  }
+
   add(event: AnyEventObject, isAlone: boolean): void {
     const { clock, processId } = this.#ownership;
     const [digest, atMs, marks] = [digestOf(event), clock.now(), this.#marks];
@@ -129,3 +135,12 @@ export class Probation {
     this.#isRunning = false;
   }
 }
+
+const probations = new WeakMap<Clock, Probation>();
+
+/** A crash ends the whole process, so all definitions on the process's clock share one probation. */
+export const probationOf = (clock: Clock): Probation => {
+  const probation = probations.get(clock) ?? new Probation(clock);
+  probations.set(clock, probation);
+  return probation;
+};

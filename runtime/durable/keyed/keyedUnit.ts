@@ -23,7 +23,7 @@ import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { missedReason } from '../activation/emittedEvents.ts';
 import { ActorHistory, type SanitizeHistory } from '../activation/history.ts';
 import { fingerprintOf } from '../activation/outcomes.ts';
-import { Probation } from '../activation/quarantine.ts';
+import { probationOf } from '../activation/quarantine.ts';
 import { TimeSlices } from '../activation/timeSlices.ts';
 import { hasBroker, StorageMonitor } from '../openStorage.ts';
 import { encodeWithin, recordBytesMax, unreadableStatusText } from '../record.ts';
@@ -143,7 +143,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
         world,
         reach,
         deadLetters,
-        probation: new Probation(world.clock),
+        probation: probationOf(world.clock),
         slices: new TimeSlices(world.clock),
         hangWatch: this.#hangWatch,
         openHistory:

@@ -25,7 +25,7 @@ import { ActorRecord, type RecordOptions } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
-import { Probation } from '../activation/quarantine.ts';
+import { probationOf } from '../activation/quarantine.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
 import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
@@ -103,7 +103,7 @@ export class SingletonActor implements Runner, UnitHooks {
       deadLetters,
       undelivered,
       name: definition.name,
-      probation: new Probation(world.clock),
+      probation: probationOf(world.clock),
     };
     const onFailure = (error: unknown): void =>
       this.#ended.resolve(error instanceof RecordTooLargeError ? toExitReason(error) : undefined);

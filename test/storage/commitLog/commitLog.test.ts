@@ -287,3 +287,13 @@ it('a log that is rolled back in the middle of a takeover is not claimed', async
   await sleep(clock, 10_000);
   expect([server.log(names.logs.name) === rolledBack, second.placement.owned('a')]).toEqual([true, undefined]);
 });
+
+it('a stray message in a log harms no record', async (network) => {
+  const first = await joinStorage(network);
+  await first.commit('a', 'kept');
+  first.kill();
+  network.server.log(names.logs.name).append({ subject: names.log, data: utf8('stray') });
+  const second = await joinStorage(network);
+  expect(await second.read('a')).toBe('kept');
+  expect(await second.scan()).toEqual({ a: 'kept' });
+});
