@@ -112,6 +112,11 @@ export interface Subscription {
   drain(): Promise<void>;
 }
 
+export interface StorageUsage {
+  readonly bytes: number;
+  readonly maxBytes: number;
+}
+
 export interface Broker {
   /** The size limit of one message, in bytes. */
   readonly maxPayload: number;
@@ -137,6 +142,8 @@ export interface Broker {
   editSubjects(name: string, edit: (subjects: readonly string[]) => readonly string[]): Promise<boolean>;
   /** Deletes a stream if it exists. */
   deleteStream(name: string): Promise<void>;
+  /** Returns the account's used and allowed storage for each replica. The limit is infinite if there is none. */
+  accountUsage(): Promise<StorageUsage>;
   streamNames(): Promise<readonly string[]>;
   /** Publishes at most once. Subscribers in this process receive the message too, by way of the server. */
   publish(subject: string, data: Uint8Array): void;

@@ -309,7 +309,9 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   }
 
   async keys(prefix: string): Promise<readonly string[]> {
-    return this.subjectSuffixes(`KV_${this.stream}`, `$KV.${this.stream}.`, prefix);
+    const keys = await this.subjectSuffixes(`KV_${this.stream}`, `$KV.${this.stream}.`, prefix);
+    const entries = await Promise.all(keys.map((key) => this.entry(key)));
+    return keys.filter((_, index) => entries[index] !== undefined);
   }
 
   async setEntry(key: string, text: string, over?: number): Promise<void> {
@@ -323,9 +325,12 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
 
   async removeEntry(key: string, revision: number): Promise<boolean> {
     if ((await this.entry(key))?.revision !== revision) return false;
-    const { manager } = await this.opened();
+    const { manager, entries } = await this.opened();
     // The server also erases the value on its disk.
-    return manager.streams.deleteMessage(`KV_${this.stream}`, revision).catch(ignoreMissing);
+    const isRemoved = await manager.streams.deleteMessage(`KV_${this.stream}`, revision).catch(ignoreMissing);
+    // Without a tombstone, the value that this one replaced would return after a server crash.
+    if (isRemoved) await entries.delete(key);
+    return isRemoved;
   }
 
   async close(): Promise<void> {

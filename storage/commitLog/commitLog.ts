@@ -4,6 +4,7 @@ import { dueHeader, shardNumbersOf, shardOf } from '../shared/layout.ts';
 import { readAll } from '../shared/readAll.ts';
 import { RecordTime, type Timestamp, timestampOf } from '../shared/recordTime.ts';
 import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from '../shared/shardStore.ts';
+import { tombstoneHeader } from '../shared/tombstones.ts';
 import { PairErasure } from './erasure.ts';
 import { startHistoryExpiry } from './historyExpiry.ts';
 import { LogReader } from './logReader.ts';
@@ -16,18 +17,23 @@ interface Due {
   readonly timestamp: Timestamp;
 }
 
-/** Returns the due times in a record stream, by shard and token. */
+/** Returns the due times in a record stream, by shard and token, and the number of tombstones by shard. */
 const scanDueTimes = async ({ broker, address, clock }: LayoutContext, pair: number) => {
   const shards = new Map<number, Map<string, Due>>();
+  const tombstones = new Map<number, number>();
   const stream = broker.stream(recordsOf(address, pair).config.name);
   await readAll(stream, { clock, from: 1, filter: recordFilter(address, pair), headersOnly: true }, (message) => {
+    if (message.header(tombstoneHeader) !== undefined) {
+      const shard = shardOf(tokenIn(message.subject), address);
+      tombstones.set(shard, (tombstones.get(shard) ?? 0) + 1);
+    }
     const dueMs = message.header(dueHeader);
     if (dueMs === undefined) return;
     const token = tokenIn(message.subject);
     const due = shards.get(shardOf(token, address)) ?? new Map<string, Due>();
     shards.set(shardOf(token, address), due.set(token, { dueMs: Number(dueMs), timestamp: timestampOf(message) }));
   });
-  return shards;
+  return { shards, tombstones };
 };
 
 /** @param historyMs the retention of history segments, or undefined if this process leaves their expiry to others */
@@ -47,7 +53,8 @@ export const commitLog = (context: LayoutContext, historyMs: number | undefined)
     const { number, claimId } = options;
     const pair = pairs.get(pairOf(number)) ?? createPair(pairOf(number));
     pairs.set(pairOf(number), pair);
-    const shard = await LogShard.open(context, options);
+    const onDeleted = (count: number): void => pair.erasure.tombstones.add(count);
+    const shard = await LogShard.open(context, { ...options, onDeleted });
     const { stream, writer, fenceName, previousOwner } = shard;
     return {
       ...{ stream, writer, fenceName, previousOwner },
@@ -67,7 +74,9 @@ export const commitLog = (context: LayoutContext, historyMs: number | undefined)
         const logged = shard.loggedDueTimes();
         const time = new RecordTime(clock, claimId);
         const due = new Map<string, number>();
-        for (const [token, { dueMs, timestamp }] of (await pair.dueTimes()).get(number) ?? [])
+        const { shards, tombstones } = await pair.dueTimes();
+        onDeleted(tombstones.get(number) ?? 0);
+        for (const [token, { dueMs, timestamp }] of shards.get(number) ?? [])
           if (!logged.has(token)) due.set(token, dueMs - time.aheadMsOf(timestamp));
         for (const [token, dueMs] of logged) if (dueMs !== undefined) due.set(token, dueMs);
         return due;

@@ -3,7 +3,7 @@
  * also hold the messages of other definitions, so a run moves those too: it has every older log checkpointed, and copies
  * every older record.
  *
- * Trade-off: a run writes 18 MB and half of the namespace's records.
+ * Trade-off: a run writes 27 MB, and half of the namespace's records twice.
  */
 import { randomId, toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
@@ -11,6 +11,7 @@ import { retry } from '../retry.ts';
 import { inParallel } from '../shared/readAll.ts';
 import { copyOf, Eraser, writeFiller } from '../shared/secureErasure.ts';
 import type { LayoutContext } from '../shared/shardStore.ts';
+import { isTombstone, removeTombstones, TombstoneCounter } from '../shared/tombstones.ts';
 import { Watermarks } from '../shared/watermarks.ts';
 import { LogShard } from './logShard.ts';
 import { checkpointSubject, logsOf, recordsOf, shardNames } from './names.ts';
@@ -24,8 +25,12 @@ const intervalMs = (durationMs: number): number => Math.min(600_000, Math.max(10
 /** A process that stops waits this long for a run, and then leaves it to the next owner. */
 const closeMs = 5_000;
 
+/** @param isInOldFile whether the message precedes all filler, so that its earlier versions are in no new file */
+type MoveMessage = (message: StoredMessage, isInOldFile: boolean) => Promise<unknown>;
+
 /** Erases the deleted records of one pair of streams. */
 export class PairErasure {
+  readonly tombstones: TombstoneCounter;
   readonly #context: LayoutContext;
   readonly #pair: number;
   readonly #logs: Stream;
@@ -42,6 +47,7 @@ export class PairErasure {
     this.#logs = broker.stream(logsOf(address, pair).config.name);
     this.#records = broker.stream(recordsOf(address, pair).config.name);
     this.#eraser = new Eraser({ clock, reporter, intervalMs, erase: () => this.#erase() });
+    this.tombstones = new TombstoneCounter(broker, this.#records, () => this.#eraser.schedule());
   }
 
   /** The marker comes first, so that the next owner finishes the erasure if this process dies after the deletion. */
@@ -82,8 +88,10 @@ export class PairErasure {
     const { address } = this.#context;
     const covered = [...this.#pending];
     // The logs come first, because their checkpoints remove the deleted records from the record stream.
-    await this.#moveAll(this.#logs, logsOf(address, this.#pair).root, (message) => this.#moveLog(message), 1);
-    await this.#moveAll(this.#records, recordsOf(address, this.#pair).root, (one) => this.#moveRecord(one), copyBatch);
+    if (covered.length > 0)
+      await this.#moveAll(this.#logs, logsOf(address, this.#pair).root, (message) => this.#moveLog(message), 1);
+    // The copied tombstones have put the keys of erased actors into the new files.
+    if ((await this.#compact()) > 0 && covered.length > 0) await this.#compact();
     for (const [shard, id] of covered) {
       const marker = await this.#records.last(this.#markerOf(shard));
       // A marker that was set during this run stays, because its record may be in one of the new files.
@@ -93,10 +101,18 @@ export class PairErasure {
   }
 
   /** Fills the stream's current file, and has `move` get rid of every older message. */
-  async #moveAll(stream: Stream, root: string, move: (message: StoredMessage) => Promise<unknown>, batch: number) {
+  async #moveAll(stream: Stream, root: string, move: MoveMessage, batch: number) {
     const { broker, clock } = this.#context;
     const subject = `${root}.filler`;
-    const written = await writeFiller(broker, (data) => stream.append({ subject, data })).finally(async () => {
+    let previous = 0;
+    const write = async (data: Uint8Array): Promise<number> => {
+      const seq = await stream.append({ subject, data });
+      // A record stream replaces the previous message by itself.
+      if (stream === this.#logs && previous > 0) await stream.remove(previous);
+      previous = seq;
+      return seq;
+    };
+    const written = await writeFiller(broker, stream, write).finally(async () => {
       // Filler that reaches a stream's size limit must not keep it full, even if a process that died has written it.
       await stream.purge(subject, (await stream.state()).lastSeq);
     });
@@ -110,19 +126,28 @@ export class PairErasure {
         after = next?.seq ?? fillerSeq;
         if (next !== undefined && next.seq < fillerSeq && next.subject !== subject) older.push(next);
       }
-      await inParallel(older, concurrentCopies, move);
+      await inParallel(older, concurrentCopies, (message) => move(message, message.seq < (written[0] ?? 0)));
     }
+    return fillerSeq;
   }
 
-  async #moveRecord(message: StoredMessage): Promise<void> {
-    // An empty message with the subject of a record is a leftover placeholder or tombstone.
-    if (message.data.length === 0 && message.subject.split('.').at(-2) === 'of')
-      await this.#records.remove(message.seq);
-    else
-      await this.#records.append(copyOf(message), { lastSubjectSeq: message.seq }).catch((error: unknown) => {
+  /** Rewrites the record stream, and returns the number of tombstones that it has removed. */
+  async #compact(): Promise<number> {
+    const copies: number[] = [];
+    const move: MoveMessage = async (message, isInOldFile) => {
+      try {
+        const seq = await this.#records.append(copyOf(message), { lastSubjectSeq: message.seq });
+        if (isInOldFile && isTombstone(message)) copies.push(seq);
+      } catch (error) {
         // A checkpoint has replaced the message in the meantime.
         if (!isBrokerFailure(error, 'conflict')) throw error;
-      });
+      }
+    };
+    const { root } = recordsOf(this.#context.address, this.#pair);
+    const fillerSeq = await this.#moveAll(this.#records, root, move, copyBatch);
+    await removeTombstones(this.#records, copies, fillerSeq);
+    this.tombstones.remeasure();
+    return copies.length;
   }
 
   async #moveLog({ subject, seq }: StoredMessage): Promise<void> {

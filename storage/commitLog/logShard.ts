@@ -33,13 +33,18 @@ const roundRecords = 64;
 /** An idle shard still logs its ownership probes, which are purged in batches of this size. */
 const purgeEntries = 64;
 
+interface LogShardOptions extends ShardStoreOptions {
+  /** Called with the number of deletions that a checkpoint has saved. */
+  readonly onDeleted?: (count: number) => void;
+}
+
 export class LogShard {
   readonly stream: Stream;
   readonly writer: FencedWriter;
   readonly fenceName: string;
   readonly previousOwner: string;
   readonly #context: LayoutContext;
-  readonly #options: ShardStoreOptions;
+  readonly #options: LogShardOptions;
   readonly #names: ShardNames;
   readonly #time: RecordTime;
   readonly #tail: LogTail;
@@ -60,7 +65,7 @@ export class LogShard {
   /** When a replica of the record stream was first seen to be absent. */
   #absentSinceMs: number | undefined;
 
-  private constructor(context: LayoutContext, options: ShardStoreOptions, head: StoredEntry) {
+  private constructor(context: LayoutContext, options: LogShardOptions, head: StoredEntry) {
     const { broker, address, clock, reporter } = context;
     const { number, claimId } = options;
     const names = shardNames(address, number);
@@ -93,7 +98,7 @@ export class LogShard {
   }
 
   /** @throws StorageLostError */
-  static async open(context: LayoutContext, options: ShardStoreOptions): Promise<LogShard> {
+  static async open(context: LayoutContext, options: LogShardOptions): Promise<LogShard> {
     const { broker, address, watermarks } = context;
     const names = shardNames(address, options.number);
     await watermarks.refresh();
@@ -247,6 +252,7 @@ export class LogShard {
     if (round.length > 0) {
       await this.verify();
       await this.#records.save(versions, () => this.#log.update());
+      this.#options.onDeleted?.(versions.filter(({ data }) => data === undefined).length);
       // The next message would hide a rollback that has happened in the meantime.
       await this.verify();
       const savedSeq = await this.#recordStream.append({ subject: this.#names.saved, data: new Uint8Array() });

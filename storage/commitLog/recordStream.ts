@@ -5,13 +5,14 @@
  * therefore a compare-and-set on a message that existed before the writer last proved its ownership. A later owner
  * replaces that message before it trims the log, after which the stale write fails.
  *
- * A compare-and-set on an empty subject would not be safe, because the subject is empty again after a deletion, and a
+ * A compare-and-set on an empty subject would not be safe, because the subject is empty again after a compaction, and a
  * stale write would bring the record back. A new record therefore starts as an empty placeholder, which readers ignore.
  */
 import type { BusClock } from '../../bus/bus.ts';
 import { BrokerError, isBrokerFailure, type MessageHeaders, type StoredMessage, type Stream } from '../broker.ts';
 import { rereadIfOutdated } from '../shared/deposedLeader.ts';
 import { inParallel } from '../shared/readAll.ts';
+import { tombstoneHeaders } from '../shared/tombstones.ts';
 
 export interface RecordVersion {
   readonly token: string;
@@ -97,10 +98,13 @@ export class RecordStream {
 
   async #replace({ token, data, headers }: RecordVersion, base: number): Promise<void> {
     if (base === 0) return;
-    const message = { subject: this.#prefix + token, data: data ?? empty, headers: headers() };
+    const message = {
+      subject: this.#prefix + token,
+      data: data ?? empty,
+      headers: { ...headers(), ...(data === undefined && tombstoneHeaders) },
+    };
     const seq = await this.#stream.append(message, { lastSubjectSeq: base });
-    if (data === undefined) await this.#stream.remove(seq);
-    else this.#remember(token, seq);
+    if (data !== undefined) this.#remember(token, seq);
   }
 
   #remember(token: string, seq: number): void {

@@ -9,7 +9,7 @@ import type { JetStreamManager } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
 import type { BusClock } from '../../bus/bus.ts';
 import { isAtLeast, limitsVersionMin } from '../../bus/nats/versions.ts';
-import { BrokerError } from '../broker.ts';
+import { BrokerError, type StorageUsage } from '../broker.ts';
 
 const reserveFraction = 0.1;
 /** Claims, leases and deletions may use the reserve, so that a full account can still be read and cleaned up. */
@@ -74,13 +74,18 @@ export class AccountSpace {
     return true;
   }
 
+  async fetchUsage(): Promise<StorageUsage> {
+    const account = await (await this.#manager).getAccountInfo();
+    const tiers: Partial<Record<string, Pick<typeof account, 'storage' | 'limits'>>> = account.tiers ?? {};
+    const { storage, limits } = tiers[`R${this.#replicas}`] ?? account;
+    const limit = limits.max_storage > 0 ? limits.max_storage : Number.POSITIVE_INFINITY;
+    return { bytes: storage / this.#replicas, maxBytes: limit / this.#replicas };
+  }
+
   async #measureUsage(): Promise<void> {
     try {
-      const account = await (await this.#manager).getAccountInfo();
-      const tiers: Partial<Record<string, Pick<typeof account, 'storage' | 'limits'>>> = account.tiers ?? {};
-      const { storage, limits } = tiers[`R${this.#replicas}`] ?? account;
-      const usable = limits.max_storage > 0 ? limits.max_storage * (1 - reserveFraction) : Number.POSITIVE_INFINITY;
-      this.#freeBytes = usable - storage;
+      const { bytes, maxBytes } = await this.fetchUsage();
+      this.#freeBytes = (maxBytes * (1 - reserveFraction) - bytes) * this.#replicas;
     } catch {
       // The metadata leader may be unreachable while streams still work. The last measurement then remains in effect.
       if (this.#measuredMs === Number.NEGATIVE_INFINITY) this.#freeBytes = Number.POSITIVE_INFINITY;

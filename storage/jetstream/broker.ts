@@ -147,6 +147,8 @@ export class JetStreamBroker implements Broker, StreamHost {
     await streams.delete(name).catch(throwBrokerError).catch(undefinedIfMissing);
   }
 
+  readonly accountUsage = coalesced(() => this.space.fetchUsage().catch(throwBrokerError));
+
   /** Dozens of streams may be missing at once, so concurrent calls share a listing. */
   readonly streamNames = coalesced(() => this.#listStreams());
 

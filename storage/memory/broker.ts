@@ -15,6 +15,7 @@ import {
   type IncomingMessage,
   type NewMessage,
   type ScanOptions,
+  type StorageUsage,
   type StoredMessage,
   type Stream,
   type StreamConfig,
@@ -203,6 +204,10 @@ export class MemoryBroker implements Broker {
 
   deleteStream(name: string): Promise<void> {
     return this.#manage(() => void this.server.streams.delete(name));
+  }
+
+  accountUsage(): Promise<StorageUsage> {
+    return this.#manage(() => ({ bytes: this.server.usedBytes, maxBytes: this.server.faults.accountBytesMax }));
   }
 
   streamNames(): Promise<readonly string[]> {

@@ -97,6 +97,11 @@ export class MemoryBrokerServer implements ServerTime {
     this.#offsetMs += byMs;
   }
 
+  /** Kills all servers, which recover their streams from disk at once. */
+  crash(): void {
+    for (const log of this.streams.values()) log.recover();
+  }
+
   happens(rate: number): boolean {
     return rate > 0 && this.random.fraction() < rate;
   }

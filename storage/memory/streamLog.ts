@@ -11,6 +11,7 @@ import {
 } from '../broker.ts';
 
 const duplicateWindowMs = 120_000;
+const fileBytes = 8_388_608;
 /** Removed messages are retained for this long, because a lagging follower still has them. */
 const followerLagMaxMs = 60_000;
 
@@ -45,6 +46,8 @@ export class LoggedMessage implements StoredMessage {
   readonly storedMs: number;
   /** When the message was appended and removed, on the monotonic clock. */
   readonly appendedMs: number;
+  /** The number of the server's file that holds the message. */
+  file = 0;
   removedMs = Number.POSITIVE_INFINITY;
   readonly #headers: MessageHeaders;
 
@@ -81,6 +84,9 @@ export class StreamLog {
   readonly #bySubject = new Map<string, LoggedMessage[]>();
   readonly #byId = new Map<string, LoggedMessage>();
   readonly #removed: LoggedMessage[] = [];
+  /** The last message of each subject that a newer one has displaced. The server does not record that on disk. */
+  readonly #displaced = new Map<string, LoggedMessage>();
+  #writtenBytes = 0;
   #lastSeq = 0;
   #bytes = 0;
 
@@ -118,12 +124,32 @@ export class StreamLog {
     this.#bySubject.set(message.subject, ofSubject);
     this.#bytes += message.data.length;
     if (id !== undefined) this.#byId.set(id, logged);
-    if (maxPerSubject !== undefined) for (const { seq } of ofSubject.slice(0, -maxPerSubject)) this.remove(seq);
+    this.#writtenBytes += message.data.length;
+    logged.file = Math.floor(this.#writtenBytes / fileBytes);
+    for (const displaced of maxPerSubject === undefined ? [] : ofSubject.slice(0, -maxPerSubject)) {
+      this.remove(displaced.seq);
+      this.#displaced.set(displaced.subject, displaced);
+    }
     this.#discardWhile(
       () => this.#messages.size > (maxMessages ?? this.#messages.size) || this.#bytes > (maxBytes ?? this.#bytes),
     );
     for (const wake of [...this.waiting]) wake();
     return logged.seq;
+  }
+
+  /** After a crash, a displaced message returns if its successors were removed and its file still exists. */
+  recover(): void {
+    const messages = [...this.#messages.values()];
+    const files = new Set(messages.map(({ file }) => file));
+    for (const [subject, message] of this.#displaced) {
+      if (this.#bySubject.has(subject) || !files.has(message.file)) continue;
+      this.#displaced.delete(subject);
+      this.#bySubject.set(subject, [message]);
+      this.#bytes += message.data.length;
+      messages.push(message);
+    }
+    this.#messages.clear();
+    for (const message of messages.sort((a, b) => a.seq - b.seq)) this.#messages.set(message.seq, message);
   }
 
   expire(): void {

@@ -4,11 +4,11 @@
  * 8 MB of filler and then rewrites every older message, which leaves the old files empty. On a cluster, the filler also
  * makes each server compact its Raft log.
  *
- * Trade-off: each run writes 9 MB. It therefore runs only after `system.forget`, with a pause between runs.
+ * Trade-off: each run writes 9 MB. It therefore runs only after `system.forget` or many deletions, with a pause between runs.
  */
 import type { BusClock } from '../../bus/bus.ts';
 import { settlesWithin } from '../../bus/waiting.ts';
-import type { Broker, NewMessage, StoredMessage } from '../broker.ts';
+import type { Broker, NewMessage, StoredMessage, Stream } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
 
 export interface EraserOptions {
@@ -26,6 +26,8 @@ const originalTimeHeader = 'Isochron-Stored';
 
 const fillerBytes = 9_000_000;
 const messageBytesMax = 1_000_000;
+/** One message of filler takes at most this share of a size limit, so that a nearly full store can be compacted. */
+const fillerShare = 1 / 50;
 const headerBytes = 1_000;
 /** This is shorter than the timeout of a forwarded request. */
 const waitMs = 1_500;
@@ -39,12 +41,20 @@ export const copyOf = (message: StoredMessage): NewMessage => {
   return { subject: message.subject, data: message.data, headers: { ...headers, ...marks } };
 };
 
+/** Returns the lower of a stream's and its account's size limits. */
+export const capacityOf = async (broker: Broker, stream: Stream): Promise<number> => {
+  const [state, account] = await Promise.all([stream.state(), broker.accountUsage()]);
+  return Math.min(state.maxBytes ?? account.maxBytes, account.maxBytes);
+};
+
 /** Returns the sequence numbers of the filler's messages. */
 export const writeFiller = async (
-  { maxPayload }: Pick<Broker, 'maxPayload'>,
+  broker: Broker,
+  stream: Stream,
   write: (data: Uint8Array) => Promise<number>,
 ): Promise<readonly number[]> => {
-  const data = new Uint8Array(Math.min(maxPayload, messageBytesMax) - headerBytes);
+  const fitting = Math.ceil((await capacityOf(broker, stream)) * fillerShare);
+  const data = new Uint8Array(Math.min(fitting, Math.min(broker.maxPayload, messageBytesMax) - headerBytes));
   const written: number[] = [];
   while (written.length * data.length < fillerBytes) written.push(await write(data));
   return written;

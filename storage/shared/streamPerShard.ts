@@ -4,8 +4,7 @@
  */
 import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
-import { BrokerError, type NewMessage, type StoredMessage, type Stream } from '../broker.ts';
-import { retry } from '../retry.ts';
+import { BrokerError, type StoredMessage, type Stream } from '../broker.ts';
 import {
   claimSubject,
   dueHeader,
@@ -23,6 +22,7 @@ import { RecordReader } from './recordReader.ts';
 import { RecordTime } from './recordTime.ts';
 import { copyOf, Eraser, writeFiller } from './secureErasure.ts';
 import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from './shardStore.ts';
+import { isTombstone, removeTombstones, TombstoneCounter, tombstoneHeader, tombstoneHeaders } from './tombstones.ts';
 import { FencedWriter } from './writer.ts';
 
 const erasureIntervalMs = 600_000;
@@ -63,6 +63,8 @@ class StreamShard implements ShardStore {
   readonly #marker: string;
   readonly #time: RecordTime;
   readonly #eraser: Eraser;
+  readonly #tombstones: TombstoneCounter;
+  #erasureCount = 0;
   /** The sequence numbers of the records that were written last, by token and oldest first. */
   readonly #recent = new Map<string, number>();
   #owner = '';
@@ -81,6 +83,7 @@ class StreamShard implements ShardStore {
     this.#marker = `${this.#subject}.forgotten`;
     this.#time = new RecordTime(clock, claimId);
     this.#eraser = new Eraser({ clock, reporter, erase: () => this.#erase(), intervalMs: () => erasureIntervalMs });
+    this.#tombstones = new TombstoneCounter(broker, stream, () => this.#eraser.schedule());
   }
 
   async readHung(): Promise<Uint8Array | undefined> {
@@ -123,13 +126,14 @@ class StreamShard implements ShardStore {
 
   async commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {
     const subject = recordSubject(this.#context.address, token);
-    const headers = this.#time.recordHeaders(dueMs);
+    const headers = data === undefined ? tombstoneHeaders : this.#time.recordHeaders(dueMs);
+    if (erases) this.#erasureCount++;
     // The marker comes first, so that the next owner finishes the erasure if this process dies after the write.
     if (erases) await this.writer.write({ subject: this.#marker, data: new Uint8Array() });
     const seq = await this.writer.write({ subject, data: data ?? new Uint8Array(), headers }, waiter);
     this.#noteStored(seq);
     this.#recent.delete(token);
-    if (data === undefined) await this.#removeTombstone(seq);
+    if (data === undefined) this.#tombstones.add(1);
     else if (this.#recent.set(token, seq).size > recentMax) this.#recent.delete(this.#recent.keys().next().value ?? '');
     if (erases) this.#eraser.schedule();
   }
@@ -140,17 +144,6 @@ class StreamShard implements ShardStore {
     if (!this.writer.hasEnded) watermarks.note(shardStream(address, this.#number), seq);
   }
 
-  /** Readers ignore a tombstone, so only the first attempt to remove it delays the commit. */
-  async #removeTombstone(seq: number): Promise<void> {
-    const { clock, reporter } = this.#context;
-    const remove = () => this.stream.remove(seq);
-    const isWanted = (): boolean => !this.writer.hasEnded;
-    await remove().catch(() => {
-      // The retry loop reports its failures, and a leftover tombstone is harmless.
-      retry(remove, { clock, isWanted, report: [reporter, 'delete'] }).catch(() => undefined);
-    });
-  }
-
   async dueTimes(): Promise<ReadonlyMap<string, number>> {
     const { address, clock } = this.#context;
     const due = new Map<string, number>();
@@ -159,6 +152,7 @@ class StreamShard implements ShardStore {
     await readAll(this.stream, { clock, from: 1, headersOnly: true, lastSeq: this.writer.lastSeq }, (message) => {
       if (!message.subject.startsWith(prefix)) return;
       lastRecordSeq = message.seq;
+      if (message.header(tombstoneHeader) !== undefined) this.#tombstones.add(1);
       const dueMs = message.header(dueHeader);
       if (dueMs !== undefined)
         due.set(message.subject.slice(prefix.length), Number(dueMs) - this.#time.aheadMsOf(message));
@@ -182,20 +176,37 @@ class StreamShard implements ShardStore {
   }
 
   async #erase(): Promise<void> {
+    const erasureCount = this.#erasureCount;
+    const removed = await this.#compact();
+    // The copied tombstones have put the keys of erased actors into the new files.
+    if (removed > 0 && (await this.stream.last(this.#marker)) !== undefined) await this.#compact();
+    const marker = await this.stream.last(this.#marker);
+    // A marker that was set during this run stays, because its record may be in one of the new files.
+    if (marker !== undefined && erasureCount === this.#erasureCount) await this.stream.remove(marker.seq);
+  }
+
+  /** Rewrites the stream, and returns the number of tombstones that it has removed. */
+  async #compact(): Promise<number> {
     const { stream, writer } = this;
     const filler = `${this.#subject}.filler`;
-    const written = await writeFiller(this.#context.broker, (data) => writer.write({ subject: filler, data }));
+    const written = await writeFiller(this.#context.broker, stream, (data) => writer.write({ subject: filler, data }));
     const [first = 0, last = 0] = [written[0], written.at(-1)];
-    const copy = async (subject: string): Promise<NewMessage | undefined> => {
-      const message = await stream.last(subject);
-      return message === undefined || message.seq > last ? undefined : copyOf(message);
+    const tombstones: number[] = [];
+    const move = async (subject: string): Promise<void> => {
+      let isRemovable = false;
+      const seq = await writer.writeComputed(async () => {
+        const message = await stream.last(subject);
+        if (message === undefined || message.seq > last) return undefined;
+        isRemovable = isTombstone(message) && message.seq < first;
+        return copyOf(message);
+      });
+      if (seq !== undefined && isRemovable) tombstones.push(seq);
     };
     const { subjects } = await stream.state(`${this.#subject}.>`);
-    for (const one of Object.keys(subjects))
-      if (one !== filler && one !== this.#marker) await writer.writeComputed(() => copy(one));
-    const marker = await stream.last(this.#marker);
+    for (const one of Object.keys(subjects)) if (one !== filler) await move(one);
     await stream.remove(last);
-    // A marker that was set during this run stays, because its record may be in one of the new files.
-    if (marker !== undefined && marker.seq < first) await stream.remove(marker.seq);
+    await removeTombstones(stream, tombstones, last);
+    this.#tombstones.remeasure();
+    return tombstones.length;
   }
 }

@@ -149,7 +149,8 @@ it("a former owner's late checkpoint neither replaces nor revives a record", asy
   await sleep(clock, checkpointMs);
   for (const deliver of held) deliver();
   expect(await Promise.all(tokens.map(next.read))).toEqual(['current', undefined, 'current', undefined]);
-  expect(server.log(names.records.name).replicated(0, 1, `${names.recordPrefix}>`)).toHaveLength(2);
+  const stored = server.log(names.records.name).replicated(0, 1, `${names.recordPrefix}>`);
+  expect(stored.filter(({ data }) => data.length > 0)).toHaveLength(2);
 });
 
 it('a backup is complete after the registry was deleted', async (network) => {
