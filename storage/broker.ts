@@ -49,6 +49,14 @@ export interface StreamState {
   readonly subjects: Readonly<Record<string, number>>;
 }
 
+/** What one replica held at one moment. */
+export interface ReplicaView {
+  /** The last message of each requested subject that has one. */
+  readonly messages: ReadonlyMap<string, StoredMessage>;
+  /** The replica's position. It is 0 if there are no messages. */
+  readonly lastSeq: number;
+}
+
 export interface ScanOptions {
   readonly from: number;
   readonly filter?: string | undefined;
@@ -65,6 +73,8 @@ export interface Stream {
   appendAndNotify(message: NewMessage, condition: Omit<AppendCondition, 'id'>, ackSubject: string): void;
   get(seq: number): Promise<StoredMessage | undefined>;
   last(subject: string): Promise<StoredMessage | undefined>;
+  /** Reads from any one replica. Returns undefined without `provesReads` or `allowsProvenReads`. */
+  lastOfEach(subjects: readonly string[]): Promise<ReplicaView | undefined>;
   /** Returns the first message after a sequence number whose subject matches the filter. */
   next(after: number, filter: string): Promise<StoredMessage | undefined>;
   state(filter?: string): Promise<StreamState>;
@@ -84,6 +94,8 @@ export interface StreamConfig {
   readonly name: string;
   readonly subject: string;
   readonly maxPerSubject?: number;
+  /** Enables `lastOfEach`, also for an existing stream. */
+  readonly allowsProvenReads?: boolean;
   readonly maxMessages?: number;
   readonly maxBytes?: number;
   /** The fraction of the account's storage to reserve, if the account requires a size for every stream. */
@@ -125,6 +137,10 @@ export interface Broker {
    * of nats-server before 2.10.
    */
   readonly fencesSubjects: boolean;
+  /** Whether the server has `Stream.lastOfEach`, and this user may call it. */
+  readonly provesReads: boolean;
+  /** Whether more than one server may answer a read. */
+  readonly mayBeClustered: boolean;
   /** A simulation uses fewer shards than the stored format has, so that a few actors are enough to share them. */
   readonly shardCount?: number | undefined;
   /** The connection options, as plain data with which another thread can open a connection of its own. */

@@ -12,6 +12,9 @@ export const limitsVersionMin = [2, 10, 14] as const;
 /** Older servers ignore `sync_interval: always` for the Raft log, or do not have that setting. */
 export const fsyncVersionMin = [2, 10, 23] as const;
 
+/** Older servers cannot read several subjects of one replica in isolation from writes. */
+export const provenReadsVersionMin = [2, 12, 0] as const;
+
 export const isAtLeast = (version: string, minimum: readonly number[]): boolean => {
   const parts = version.split('.').map((part) => Number.parseInt(part, 10));
   const firstDifference = minimum.findIndex((part, i) => part !== parts[i]);

@@ -1,6 +1,7 @@
 /** Assembles the commit-log layout, in which all definitions of a namespace share a few streams. */
 import { coalesced } from '../../bus/waiting.ts';
 import { dueHeader, shardNumbersOf, shardOf } from '../shared/layout.ts';
+import { outdatedError } from '../shared/provenRead.ts';
 import { readAll } from '../shared/readAll.ts';
 import { RecordTime, type Timestamp, timestampOf } from '../shared/recordTime.ts';
 import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from '../shared/shardStore.ts';
@@ -22,7 +23,8 @@ const scanDueTimes = async ({ broker, address, clock }: LayoutContext, pair: num
   const shards = new Map<number, Map<string, Due>>();
   const tombstones = new Map<number, number>();
   const stream = broker.stream(recordsOf(address, pair).config.name);
-  await readAll(stream, { clock, from: 1, filter: recordFilter(address, pair), headersOnly: true }, (message) => {
+  const options = { clock, from: 1, filter: recordFilter(address, pair), headersOnly: true };
+  const reachedSeq = await readAll(stream, options, (message) => {
     if (message.header(tombstoneHeader) !== undefined) {
       const shard = shardOf(tokenIn(message.subject), address);
       tombstones.set(shard, (tombstones.get(shard) ?? 0) + 1);
@@ -33,7 +35,7 @@ const scanDueTimes = async ({ broker, address, clock }: LayoutContext, pair: num
     const due = shards.get(shardOf(token, address)) ?? new Map<string, Due>();
     shards.set(shardOf(token, address), due.set(token, { dueMs: Number(dueMs), timestamp: timestampOf(message) }));
   });
-  return { shards, tombstones };
+  return { shards, tombstones, reachedSeq };
 };
 
 /** @param historyMs the retention of history segments, or undefined if this process leaves their expiry to others */
@@ -71,10 +73,15 @@ export const commitLog = (context: LayoutContext, historyMs: number | undefined)
       commit: (change) =>
         change.erases ? pair.erasure.eraseAfter(number, () => shard.commit(change)) : shard.commit(change),
       dueTimes: async () => {
+        const expected = context.watermarks.markOf(shardNames(address, number).savedSource);
         const logged = shard.loggedDueTimes();
         const time = new RecordTime(clock, claimId);
         const due = new Map<string, number>();
-        const { shards, tombstones } = await pair.dueTimes();
+        const { shards, tombstones, reachedSeq } = await pair.dueTimes();
+        if (reachedSeq < expected) {
+          await shard.verify();
+          throw outdatedError();
+        }
         onDeleted(tombstones.get(number) ?? 0);
         for (const [token, { dueMs, timestamp }] of shards.get(number) ?? [])
           if (!logged.has(token)) due.set(token, dueMs - time.aheadMsOf(timestamp));

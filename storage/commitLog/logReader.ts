@@ -4,14 +4,17 @@
  */
 import { coalesced } from '../../bus/waiting.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
-import { BrokerError, type Subscription, undefinedIfMissing } from '../broker.ts';
+import { BrokerError, type Stream, type Subscription, undefinedIfMissing } from '../broker.ts';
 import { shardNumbersOf, shardOf } from '../shared/layout.ts';
+import { outdatedError } from '../shared/provenRead.ts';
 import { readAll } from '../shared/readAll.ts';
 import { type RecordVersion, RecordWatchers } from '../shared/recordWatchers.ts';
 import type { LayoutContext } from '../shared/shardStore.ts';
+import { ReadBarrier, readCheckpointed } from './currentReads.ts';
 import { decodeEntry, LogTail } from './logTail.ts';
 import {
   indexHeader,
+  isRecordSubject,
   pairNumbers,
   pairOf,
   recordFilter,
@@ -35,17 +38,40 @@ interface ReadShard {
   writes?: Subscription | undefined;
 }
 
+interface ScanPosition {
+  readonly lastSeq: number;
+  readonly generations: string;
+}
+
+const reportRecord = (visitor: RecordVisitor, shard: ReadShard, token: string, data?: Uint8Array): void => {
+  if (data === undefined || data.length === 0) {
+    shard.scanned.delete(token);
+    visitor.remove(token);
+  } else {
+    shard.scanned.add(token);
+    visitor.set(token, data);
+  }
+};
+
 type ReaderContext = Omit<LayoutContext, 'random'>;
+
+const listSubjects = async (stream: Stream, filter: string, expectedSeq: number) => {
+  const { subjects = {}, lastSeq = 0 } = (await stream.state(filter).catch(undefinedIfMissing)) ?? {};
+  if (lastSeq < expectedSeq) throw outdatedError();
+  return subjects;
+};
 
 export class LogReader implements RecordSource {
   readonly #context: ReaderContext;
   readonly #watchers: RecordWatchers;
+  readonly #barriers: readonly ReadBarrier[];
   readonly #shards = new Map<number, ReadShard>();
   /** How far each record stream has been scanned, and the generations of its watermarks at that time. */
-  readonly #positions = new Map<number, { readonly lastSeq: number; readonly generations: string }>();
+  readonly #positions = new Map<number, ScanPosition>();
 
   constructor(context: ReaderContext) {
     this.#context = context;
+    this.#barriers = pairNumbers.map((pair) => new ReadBarrier(context, pair));
     this.#watchers = new RecordWatchers({
       ...context,
       read: (token, seenVersion) => this.#read(token, seenVersion),
@@ -54,6 +80,7 @@ export class LogReader implements RecordSource {
   }
 
   async get(token: string): Promise<Uint8Array | undefined> {
+    await this.#barriers[pairOf(shardOf(token, this.#context.address))]?.advance();
     return (await this.#read(token))?.data;
   }
 
@@ -63,8 +90,13 @@ export class LogReader implements RecordSource {
 
   async scan(visitor: RecordVisitor): Promise<void> {
     await this.#context.watermarks.refresh();
+    const scanPair = async (pair: number): Promise<void> => {
+      const hasRead = await this.#scanPair(pair, visitor);
+      // A deposed leader may hide a record that a checkpoint replaced during the scan. The next proof covers that checkpoint.
+      if (hasRead && this.#context.broker.mayBeClustered) await this.#scanPair(pair, visitor);
+    };
     // All streams must have settled before the caller can start another scan.
-    const results = await Promise.allSettled(pairNumbers.map((pair) => this.#scanPair(pair, visitor)));
+    const results = await Promise.allSettled(pairNumbers.map(scanPair));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
@@ -78,15 +110,17 @@ export class LogReader implements RecordSource {
     const { broker, address, watermarks } = this.#context;
     const names = shardNames(address, number);
     const tail = new LogTail(broker.stream(names.logs.name), names.log);
+    const barrier = this.#barriers[pairOf(number)];
     let generation = watermarks.generationOf(names.logSource);
     const refresh = coalesced(async () => {
       // After an accepted loss, new entries reuse the numbers of lost ones and would seem to continue them.
       if (generation !== watermarks.generationOf(names.logSource)) tail.clear();
       generation = watermarks.generationOf(names.logSource);
       const expected = Math.max(watermarks.markOf(names.logSource), tail.head.seq);
-      await tail.refresh();
+      await tail.refresh(barrier);
       const isSuspect = tail.head.seq < Math.max(expected, 1);
-      if (isSuspect && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq) await tail.refresh();
+      if (isSuspect && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq) await tail.refresh(barrier);
+      watermarks.adopt(names.savedSource, tail.head.checkpoint);
       if (watermarks.lossOf(names.savedSource) !== undefined) await watermarks.verify(names.savedSource);
     });
     const shard = { names, tail, refresh, scanned: new Set<string>(), scannedIndex: 0, watchers: new Map() };
@@ -100,14 +134,15 @@ export class LogReader implements RecordSource {
     await refresh();
     const change = tail.changes.get(token);
     if (change !== undefined) return change.data && { data: change.data, version: change.entry.index };
-    const message = await broker
-      .stream(names.records.name)
-      .last(names.recordPrefix + token)
-      .catch(async (error: unknown) => {
+    const subject = names.recordPrefix + token;
+    const readUnproven = () => broker.stream(names.records.name).last(subject);
+    const message = await readCheckpointed(this.#context, names, subject, readUnproven).catch(
+      async (error: unknown) => {
         undefinedIfMissing(error);
         if ((await watermarks.verify(names.savedSource)) !== undefined) throw error;
         return undefined;
-      });
+      },
+    );
     if (message === undefined || message.data.length === 0) return undefined;
     const version = Number(message.header(indexHeader) ?? 0);
     if (version < seenVersion) await watermarks.verify(names.savedSource);
@@ -137,18 +172,21 @@ export class LogReader implements RecordSource {
     };
   }
 
-  async #scanPair(pair: number, visitor: RecordVisitor): Promise<void> {
+  /** Returns whether it has read anything from the record stream. */
+  async #scanPair(pair: number, visitor: RecordVisitor): Promise<boolean> {
     const { broker, address, clock, watermarks } = this.#context;
     const { name } = recordsOf(address, pair).config;
     const stream = broker.stream(name, scanTimeoutMs);
     const shards = shardNumbersOf(address)
       .filter((number) => pairOf(number) === pair)
       .map((number) => this.#shard(number));
+    await this.#barriers[pair]?.advance();
     await Promise.all(shards.map(({ refresh }) => refresh()));
     // Reads of single records may advance the tails during the scan.
     const tails = new Map(
       shards.map((shard) => [shard, { head: shard.tail.head, changes: new Map(shard.tail.changes) }]),
     );
+    const savedSeq = Math.max(0, ...shards.map(({ names }) => watermarks.markOf(names.savedSource)));
     const expected = watermarks.markOf(name);
     const { lastSeq = 0 } = (await stream.state().catch(undefinedIfMissing)) ?? {};
     if (lastSeq < expected) {
@@ -163,42 +201,44 @@ export class LogReader implements RecordSource {
       position?.generations === generations &&
       position.lastSeq <= lastSeq &&
       [...tails].every(([shard, { head }]) => shard.scannedIndex <= head.index);
-    const report = (shard: ReadShard, token: string, data: Uint8Array | undefined): void => {
-      if (data === undefined || data.length === 0) {
-        shard.scanned.delete(token);
-        visitor.remove(token);
-      } else {
-        shard.scanned.add(token);
-        visitor.set(token, data);
-      }
-    };
     const known = new Set(shards.filter(({ scanned }) => scanned.size > 0));
     for (const [shard, { changes }] of tails)
       for (const [token, { data, entry }] of changes)
-        if (!continues || entry.index > shard.scannedIndex) report(shard, token, data);
+        if (!continues || entry.index > shard.scannedIndex) reportRecord(visitor, shard, token, data);
     const from = continues ? position.lastSeq + 1 : 1;
+    const filter = recordFilter(address, pair);
     let scannedSeq = lastSeq;
-    await readAll(stream, { clock, from, lastSeq, filter: recordFilter(address, pair) }, (message) => {
+    // Whatever follows the last checkpoint is still in the tails.
+    const endSeq =
+      continues && savedSeq < from && [...tails.values()].every(({ head }) => head.checkpoint) ? 0 : lastSeq;
+    const reachedSeq = await readAll(stream, { clock, from, lastSeq: endSeq, filter }, (message) => {
+      if (!isRecordSubject(message.subject)) return;
       const token = tokenIn(message.subject);
       const shard = this.#shard(shardOf(token, this.#context.address));
       const change = tails.get(shard)?.changes.get(token);
-      if (change === undefined) report(shard, token, message.data);
+      if (change === undefined) reportRecord(visitor, shard, token, message.data);
       // A higher index means either a checkpoint during this scan or a record from a log that was lost. The tail is valid
       // in both cases, and the next scan reads the record again.
       else if (Number(message.header(indexHeader) ?? 0) > change.entry.index)
         scannedSeq = Math.min(scannedSeq, message.seq - 1);
     });
+    if (reachedSeq < savedSeq) {
+      await Promise.all(shards.map(({ names }) => watermarks.verify(names.savedSource)));
+      throw outdatedError();
+    }
     for (const [shard, { head, changes }] of tails) {
-      // A deleted record leaves no message behind, so a deletion that has already left the log needs a listing.
+      // A compaction removes tombstones, so a deletion that has already left the log needs a listing.
       const mayHaveMissed = !continues || Math.min(head.deletedIndex, head.savedIndex) > shard.scannedIndex;
       if (mayHaveMissed && known.has(shard)) {
         const { recordPrefix } = shard.names;
-        const { subjects = {} } = (await stream.state(`${recordPrefix}>`).catch(undefinedIfMissing)) ?? {};
+        const subjects = await listSubjects(stream, `${recordPrefix}>`, reachedSeq);
         for (const token of shard.scanned)
-          if (!changes.has(token) && !Object.hasOwn(subjects, recordPrefix + token)) report(shard, token, undefined);
+          if (!changes.has(token) && !Object.hasOwn(subjects, recordPrefix + token))
+            reportRecord(visitor, shard, token, undefined);
       }
     }
     for (const [shard, { head }] of tails) shard.scannedIndex = head.index;
-    this.#positions.set(pair, { lastSeq: scannedSeq, generations });
+    this.#positions.set(pair, { lastSeq: Math.min(scannedSeq, reachedSeq), generations });
+    return reachedSeq >= from;
   }
 }

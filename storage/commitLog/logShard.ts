@@ -2,16 +2,18 @@
  * One shard in the commit-log layout. A commit is durable once it is in the shard's log. In the background, checkpoints
  * copy the logged records to the record stream and trim the log, so a new owner replays only a short tail.
  */
-import { coalesced, sleep } from '../../bus/waiting.ts';
+import { coalesced } from '../../bus/waiting.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import { BrokerError, isBrokerFailure, type Stream, type Subscription } from '../broker.ts';
-import { deposedMaxMs } from '../shared/deposedLeader.ts';
+import { UnprovenRecords } from '../shared/deposedLeader.ts';
 import { claimSubject, shardCount } from '../shared/layout.ts';
+import { outdatedError } from '../shared/provenRead.ts';
 import { RecordTime } from '../shared/recordTime.ts';
 import type { LayoutContext, ShardStoreOptions } from '../shared/shardStore.ts';
 import { StorageLostError } from '../shared/watermarks.ts';
 import { FencedWriter } from '../shared/writer.ts';
+import { readCheckpointed } from './currentReads.ts';
 import { type LoggedChange, LogTail, readHead, type StoredEntry } from './logTail.ts';
 import { LogWriter } from './logWriter.ts';
 import { checkpointSubject, indexHeader, pairOf, type ShardNames, shardNames } from './names.ts';
@@ -50,6 +52,7 @@ export class LogShard {
   readonly #tail: LogTail;
   readonly #log: LogWriter;
   readonly #recordStream: Stream;
+  readonly #unproven: UnprovenRecords;
   readonly #records: RecordStream;
   #requests: Subscription | undefined;
   #isLoaded = false;
@@ -62,11 +65,9 @@ export class LogShard {
   #purgedIndex: number;
   /** The number of requested checkpoints, for which another operation is waiting. */
   #requestedCount = 0;
-  /** When a replica of the record stream was first seen to be absent. */
-  #absentSinceMs: number | undefined;
 
   private constructor(context: LayoutContext, options: LogShardOptions, head: StoredEntry) {
-    const { broker, address, clock, reporter } = context;
+    const { broker, address, clock, reporter, watermarks } = context;
     const { number, claimId } = options;
     const names = shardNames(address, number);
     const [stream, subject] = [broker.stream(names.logs.name), names.log];
@@ -86,14 +87,24 @@ export class LogShard {
     this.#time = time;
     this.#tail = new LogTail(stream, subject);
     const { maxPayload } = broker;
-    this.#log = new LogWriter({ writer, subject, clock, time, maxPayload, onAppended }, head, this.#tail);
+    const lastCheckpoint = () =>
+      [watermarks.generationOf(names.savedSource), watermarks.markOf(names.savedSource)] as const;
+    this.#log = new LogWriter(
+      { writer, subject, clock, time, maxPayload, onAppended, lastCheckpoint },
+      head,
+      this.#tail,
+    );
     this.#recordStream = broker.stream(names.records.name);
-    this.#records = new RecordStream(
+    this.#unproven = new UnprovenRecords(
       this.#recordStream,
-      names.recordPrefix,
       clock,
       coalesced(() => this.verify()),
     );
+    this.#records = new RecordStream(this.#recordStream, names.recordPrefix, {
+      mayBeClustered: broker.mayBeClustered,
+      readCurrent: (record, knownSeq) =>
+        readCheckpointed(context, names, record, () => this.#unproven.read(record, knownSeq)),
+    });
     this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeEntries);
   }
 
@@ -121,6 +132,9 @@ export class LogShard {
     // The previous owner may have died before it saved its marks.
     if (head.changedIndex > 0) shard.#noteLogged(head.seq);
     shard.#noteSaved(saved ?? 0);
+    // The claim's compare-and-set will prove that this head, and so its checkpoint, is the latest.
+    watermarks.adopt(names.savedSource, head.checkpoint);
+    if (watermarks.markOf(names.savedSource) > (saved ?? 0)) await shard.verify();
     return shard;
   }
 
@@ -155,7 +169,7 @@ export class LogShard {
     const expected = watermarks.markOf(savedSource);
     if (expected === 0 || ((await this.#recordStream.last(saved))?.seq ?? 0) >= expected) return;
     await watermarks.verify(savedSource);
-    throw new BrokerError('unavailable', 'the server returned outdated records');
+    throw outdatedError();
   }
 
   async get(token: string): Promise<StoredRecord | undefined> {
@@ -257,28 +271,13 @@ export class LogShard {
       await this.verify();
       const savedSeq = await this.#recordStream.append({ subject: this.#names.saved, data: new Uint8Array() });
       this.#noteSaved(savedSeq);
-      while (await this.#mustKeepLogged(savedSeq)) await sleep(this.#context.clock, retryMs);
+      const isUrgent = (): boolean => this.#isFinished || this.#requestedCount > 0 || this.#log.fill >= urgentShare;
+      if (!this.#context.broker.provesReads) await this.#unproven.awaitStepDown(savedSeq, isUrgent);
       // The next owner repeats the checkpoint, and waits for the replica in turn.
       if (this.#isFinished) return;
     }
     await this.#log.update({ savedIndex: upTo.index, savedSeq: upTo.seq });
     await this.#purge();
-  }
-
-  /**
-   * An absent replica may be a deposed leader, which answers reads with outdated records when it returns. Until it has
-   * stepped down, the changes stay in the log, where they take precedence. Commits never wait for that.
-   */
-  async #mustKeepLogged(savedSeq: number): Promise<boolean> {
-    if (this.#isFinished || this.#requestedCount > 0 || this.#log.fill >= urgentShare) return false;
-    const { hasAbsentReplica, lastSeq } = await this.#recordStream.state();
-    if (hasAbsentReplica !== true && lastSeq >= savedSeq) {
-      this.#absentSinceMs = undefined;
-      return false;
-    }
-    const nowMs = this.#context.clock.elapsed();
-    this.#absentSinceMs ??= nowMs;
-    return nowMs < this.#absentSinceMs + deposedMaxMs;
   }
 
   /** This needs no fence, because the log itself says that nobody needs these entries. */

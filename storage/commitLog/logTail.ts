@@ -26,6 +26,8 @@ const entrySchema = z.object({
   /** The record stream reflects all entries up to this index and this sequence number. */
   savedIndex: z.number(),
   savedSeq: z.number(),
+  /** The watermark of the last checkpoint in the record stream. Release 0.5 omits it. */
+  checkpoint: z.tuple([z.number(), z.number()]).readonly().optional(),
   /** The index of the last entry with a change, and of the last one with a deletion. */
   changedIndex: z.number(),
   deletedIndex: z.number(),
@@ -61,8 +63,12 @@ const origin: StoredEntry = {
   ...{ seq: 0, bytes: 0, timestamp: { storedMs: 0, header: () => undefined } },
 };
 
-export const readHead = async (stream: Stream, subject: string): Promise<StoredEntry> => {
-  const message = await stream.last(subject).catch(undefinedIfMissing);
+export const readHead = async (
+  stream: Stream,
+  subject: string,
+  source: Pick<Stream, 'last'> = stream,
+): Promise<StoredEntry> => {
+  const message = await source.last(subject).catch(undefinedIfMissing);
   if (message === undefined) return origin;
   const head = storedEntryOf(message);
   if (head !== undefined) return head;
@@ -132,9 +138,9 @@ export class LogTail {
   }
 
   /** Catches up with the leader. Calls must not overlap. @throws BrokerError */
-  async refresh(): Promise<void> {
+  async refresh(source?: Pick<Stream, 'last'>): Promise<void> {
     for (let previous = origin; ; ) {
-      const head = await readHead(this.#stream, this.#subject);
+      const head = await readHead(this.#stream, this.#subject, source);
       if (await this.#catchUp(head)) return;
       // A checkpoint removes entries only after it has logged that they are saved.
       if (head.savedIndex === previous.savedIndex && previous !== origin) throw this.#incomplete();

@@ -7,6 +7,7 @@ import { atEndOfTurn } from '../../bus/waiting.ts';
 import type { RecordChange } from '../actorStorage.ts';
 import { BrokerError, type StreamState } from '../broker.ts';
 import type { RecordTime } from '../shared/recordTime.ts';
+import type { Watermark } from '../shared/watermarks.ts';
 import type { FencedWriter } from '../shared/writer.ts';
 import { encodeEntry, type LogEntry, type LogTail, type StoredEntry } from './logTail.ts';
 
@@ -16,6 +17,7 @@ export interface LogWriterOptions {
   readonly clock: BusClock;
   readonly time: RecordTime;
   readonly maxPayload: number;
+  readonly lastCheckpoint: () => Watermark;
   readonly onAppended: (entry: StoredEntry) => void;
 }
 
@@ -152,6 +154,7 @@ export class LogWriter {
       owner,
       savedIndex: isAllSaved ? head.index : saved.savedIndex,
       savedSeq: isAllSaved ? head.seq : saved.savedSeq,
+      checkpoint: this.#options.lastCheckpoint(),
       changedIndex: changes.length > 0 ? index : head.changedIndex,
       deletedIndex: changes.some(({ data }) => data === undefined) ? index : head.deletedIndex,
       changes: changes.map(({ token, data = null, dueMs = null }) => [token, data, dueMs && Math.ceil(dueMs)]),

@@ -28,9 +28,9 @@ const streamOf = ({ cluster, name }: ActorAddress, part: string, limits?: Partia
 const shares = { log: 0.04, records: 0.1, letters: 0.02, history: 0.05 } as const;
 
 export const logsOf = (address: ActorAddress, pair: number): NamespaceStream =>
-  streamOf(address, `log-${pair}`, { share: shares.log });
+  streamOf(address, `log-${pair}`, { share: shares.log, allowsProvenReads: true });
 export const recordsOf = (address: ActorAddress, pair: number): NamespaceStream =>
-  streamOf(address, `records-${pair}`, { maxPerSubject: 1, share: shares.records });
+  streamOf(address, `records-${pair}`, { maxPerSubject: 1, share: shares.records, allowsProvenReads: true });
 /** All definitions share this stream, so its capacity is ten times the limit for one definition. */
 export const lettersOf = (address: ActorAddress): NamespaceStream =>
   streamOf(address, 'letters', { maxMessages: 100_000, share: shares.letters });
@@ -48,8 +48,9 @@ export const shardStreamsOf = (address: ActorAddress): readonly StreamConfig[] =
 export const checkpointSubject = (address: ActorAddress, shard: number): string =>
   `${baseSubject(address)}.checkpoint.${shard}`;
 
-/** Matches the records of one definition in a record stream. */
-export const recordFilter = (address: ActorAddress, pair: number): string => `${recordsOf(address, pair).prefix}*.of.*`;
+/** Matches the records of one definition, and the markers by which a scan proves how far it got. */
+export const recordFilter = (address: ActorAddress, pair: number): string => `${recordsOf(address, pair).prefix}>`;
+export const isRecordSubject = (subject: string): boolean => subject.endsWith('.of', subject.lastIndexOf('.'));
 export const tokenIn = (subject: string): string => subject.slice(subject.lastIndexOf('.') + 1);
 
 export const shardNames = (address: ActorAddress, shard: number) => {

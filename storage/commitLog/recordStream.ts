@@ -8,9 +8,7 @@
  * A compare-and-set on an empty subject would not be safe, because the subject is empty again after a compaction, and a
  * stale write would bring the record back. A new record therefore starts as an empty placeholder, which readers ignore.
  */
-import type { BusClock } from '../../bus/bus.ts';
 import { BrokerError, isBrokerFailure, type MessageHeaders, type StoredMessage, type Stream } from '../broker.ts';
-import { rereadIfOutdated } from '../shared/deposedLeader.ts';
 import { inParallel } from '../shared/readAll.ts';
 import { tombstoneHeaders } from '../shared/tombstones.ts';
 
@@ -29,35 +27,27 @@ const rememberedMax = 1_024;
 const attemptsMax = 4;
 const empty = new Uint8Array();
 
+interface RecordStreamOptions {
+  /** The log would accept a change to an outdated record, so this read must never return one. */
+  readonly readCurrent: (subject: string, knownSeq?: number) => Promise<StoredMessage | undefined>;
+  readonly mayBeClustered: boolean;
+}
+
 export class RecordStream {
   readonly #stream: Stream;
   readonly #prefix: string;
-  readonly #clock: BusClock;
-  readonly #checkCurrent: () => Promise<unknown>;
+  readonly #options: RecordStreamOptions;
   /** These are only hints: a wrong one makes the compare-and-set fail. */
   readonly #sequences = new Map<string, number>();
-  #failedChecks = 0;
 
-  /** @param checkCurrent rejects if the server lacks a checkpoint that it has acknowledged */
-  constructor(stream: Stream, prefix: string, clock: BusClock, checkCurrent: () => Promise<unknown>) {
-    this.#checkCurrent = checkCurrent;
-    this.#clock = clock;
+  constructor(stream: Stream, prefix: string, options: RecordStreamOptions) {
+    this.#options = options;
     this.#stream = stream;
     this.#prefix = prefix;
   }
 
   async get(token: string): Promise<StoredMessage | undefined> {
-    const knownSeq = this.#sequences.get(token) ?? 0;
-    const failedChecks = this.#failedChecks;
-    const read = () => this.#stream.last(this.#prefix + token);
-    const message = await rereadIfOutdated(this.#clock, read, (found) => (found?.seq ?? 0) < knownSeq);
-    // The log would accept a change to an outdated record from a deposed leader or a stream that was rolled back.
-    await this.#checkCurrent().catch((error: unknown) => {
-      this.#failedChecks++;
-      throw error;
-    });
-    // The stream may have been restored between the read and its own check.
-    if (this.#failedChecks > failedChecks) throw new BrokerError('unavailable', 'the server returned outdated records');
+    const message = await this.#options.readCurrent(this.#prefix + token, this.#sequences.get(token));
     this.#remember(token, message?.seq ?? 0);
     return message?.data.length === 0 ? undefined : message;
   }
@@ -97,7 +87,8 @@ export class RecordStream {
   }
 
   async #replace({ token, data, headers }: RecordVersion, base: number): Promise<void> {
-    if (base === 0) return;
+    // In a cluster, only the compare-and-set proves that a deleted record has no message.
+    if (base === 0 && !this.#options.mayBeClustered) return;
     const message = {
       subject: this.#prefix + token,
       data: data ?? empty,

@@ -1,6 +1,7 @@
 /** The broker port on a NATS connection with JetStream: it creates streams, and sends and receives messages. */
 import { DiscardPolicy, JetStreamApiError, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
+import { isAtLeast, provenReadsVersionMin } from '../../bus/nats/versions.ts';
 import { coalesced, sleep } from '../../bus/waiting.ts';
 import {
   type Broker,
@@ -44,6 +45,7 @@ export class JetStreamBroker implements Broker, StreamHost {
   readonly #settings: JetStreamSettings;
   readonly #provisioner: Provisioner;
   readonly #clients = new Map<number, Clients>();
+  #areDirectReadsDenied = false;
   #reconnectListeners: Set<() => void> | undefined;
 
   constructor(connection: NatsConnection, access: JetStreamSettings, clock: Timers) {
@@ -67,6 +69,26 @@ export class JetStreamBroker implements Broker, StreamHost {
     return cluster === undefined || !/^2\.\d\./.test(version);
   }
 
+  get provesReads(): boolean {
+    return !this.#areDirectReadsDenied && isAtLeast(this.connection.info?.version ?? '0', provenReadsVersionMin);
+  }
+
+  directReadsDenied(): void {
+    this.#areDirectReadsDenied = true;
+    this.#warnOfUnprovenReads();
+  }
+
+  #warnOfUnprovenReads(): void {
+    const { replicas, onServerRisk } = this.#settings;
+    if (replicas === 1 || this.provesReads) return;
+    const permission = this.#areDirectReadsDenied ? ' with the permission to publish to $JS.API.DIRECT.GET.>' : '';
+    onServerRisk?.({
+      version: this.connection.info?.version ?? '',
+      needs: provenReadsVersionMin.join('.') + permission,
+      risk: 'an outdated read just after a network partition can lose acknowledged events',
+    });
+  }
+
   get credentials(): object | undefined {
     return this.#settings.credentials;
   }
@@ -88,7 +110,10 @@ export class JetStreamBroker implements Broker, StreamHost {
 
   async createStream(config: StreamConfig, update = false): Promise<void> {
     const { name, subject, maxPerSubject, maxMessages, maxBytes, maxAgeMs, rejectsOverflow } = config;
+    if (config.allowsProvenReads) this.#warnOfUnprovenReads();
+    const direct = config.allowsProvenReads && this.provesReads ? { allow_direct: true } : undefined;
     const limits = {
+      ...direct,
       subjects: [subject],
       ...(maxPerSubject !== undefined && { max_msgs_per_subject: maxPerSubject }),
       ...(maxMessages !== undefined && { max_msgs: maxMessages }),
@@ -96,7 +121,7 @@ export class JetStreamBroker implements Broker, StreamHost {
       ...ageLimits(maxAgeMs),
     };
     const plan = { config: { name, ...limits, ...(rejectsOverflow && { discard: DiscardPolicy.New }) } };
-    const updates = update ? limits : undefined;
+    const updates = update ? limits : direct;
     await this.#ensureStream({ ...plan, updates, share: config.share, maxBytes: this.#settings.maxBytes }).catch(
       throwBrokerError,
     );

@@ -1,5 +1,5 @@
 /** Translates the messages and headers of nats.js to those of the broker port. */
-import type { JsMsg, StoredMsg } from '@nats-io/jetstream';
+import type { StoredMsg } from '@nats-io/jetstream';
 import { errors, type Msg, type MsgHdrs, headers as natsHeaders } from 'nats';
 import { mayHaveHeader } from '../../bus/nats/natsPrivate.ts';
 import type { IncomingMessage, MessageHeaders, StoredMessage } from '../broker.ts';
@@ -18,7 +18,7 @@ export const fromLeaderReply = (message: StoredMsg | null): StoredMessage | unde
   message === null ? undefined : toStoredMessage(message, message.header, message.time.getTime());
 
 export const toStoredMessage = (
-  { seq, subject, data }: StoredMsg | JsMsg,
+  { seq, subject, data }: Pick<StoredMessage, 'seq' | 'subject' | 'data'>,
   headers: MsgHdrs | undefined,
   storedMs: number,
 ): StoredMessage => ({

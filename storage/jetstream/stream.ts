@@ -15,6 +15,7 @@ import {
   BrokerError,
   isBrokerFailure,
   type NewMessage,
+  type ReplicaView,
   type ScanOptions,
   type StoredMessage,
   type Stream,
@@ -23,13 +24,14 @@ import {
 import { retry } from '../retry.ts';
 import type { AccountSpace } from './accountSpace.ts';
 import { encodeRejectionAck, throwBrokerError, translateAppend } from './brokerErrors.ts';
+import { readDirect } from './directReads.ts';
 import { type HedgedReads, hedgedScan } from './hedging.ts';
 import { ignoreMissing } from './jetStream.ts';
 import { fetchLeaderInfo, hasAbsentReplica } from './leaderInfo.ts';
 import { DeliveredMessage, fromLeaderReply, toNatsHeaders, toStoredMessage } from './messages.ts';
 import { confirmingMissing } from './missingStreams.ts';
 import type { QuorumWatch } from './quorumWatch.ts';
-import { isConsumerLimit } from './refusals.ts';
+import { isConsumerLimit, isDenied } from './refusals.ts';
 import { readStream } from './streamReader.ts';
 
 /** The replies to a scan's requests may be queued behind many messages. */
@@ -56,6 +58,8 @@ export interface StreamHost extends Pick<Broker, 'publish' | 'request' | 'stream
   readonly space: AccountSpace;
   readonly reads: HedgedReads;
   readonly mayBeClustered: boolean;
+  readonly provesReads: boolean;
+  directReadsDenied(): void;
   clients(timeoutMs: number): Clients;
   routeOf(subject: string): string;
 }
@@ -120,6 +124,27 @@ export class JetStreamStream implements Stream {
 
   last(subject: string): Promise<StoredMessage | undefined> {
     return this.#read({ last_by_subj: subject });
+  }
+
+  async lastOfEach(subjects: readonly string[]): Promise<ReplicaView | undefined> {
+    if (!this.#broker.provesReads) return undefined;
+    const manager = await this.#clients.manager;
+    const apiSubject = `${manager.getOptions().apiPrefix}.DIRECT.GET.${this.#name}`;
+    const read = () =>
+      readDirect(this.#broker.connection, apiSubject, subjects, this.#timeoutMs).catch((error: unknown) => {
+        if (!isDenied(error)) throw error;
+        this.#broker.directReadsDenied();
+        return undefined;
+      });
+    try {
+      return await this.#query(read);
+    } catch (error) {
+      // Nothing responds if the stream is missing, or if only earlier releases have used it.
+      if (!isBrokerFailure(error, 'unavailable', 'timeout')) throw error;
+      const { config } = await this.#query(() => manager.streams.info(this.#name));
+      if (config.allow_direct) throw error;
+      return undefined;
+    }
   }
 
   next(after: number, filter: string): Promise<StoredMessage | undefined> {

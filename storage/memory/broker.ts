@@ -14,6 +14,7 @@ import {
   type BucketOptions,
   type IncomingMessage,
   type NewMessage,
+  type ReplicaView,
   type ScanOptions,
   type StorageUsage,
   type StoredMessage,
@@ -56,6 +57,7 @@ const captureVerdict = <T>(run: () => T): Verdict<T> => {
 
 export class MemoryBroker implements Broker {
   readonly maxPayload = maxPayload;
+  readonly mayBeClustered = true;
   readonly server: MemoryBrokerServer;
   readonly clock: ProcessClock;
   /** Until this time on the server's monotonic clock, appends wait in a queue on their way to the stream's leader. */
@@ -74,6 +76,10 @@ export class MemoryBroker implements Broker {
 
   get fencesSubjects(): boolean {
     return this.server.faults.overwriteRaceMs === 0;
+  }
+
+  get provesReads(): boolean {
+    return this.server.provesReads;
   }
 
   get shardCount(): number | undefined {
@@ -327,6 +333,15 @@ class MemoryStream implements Stream {
 
   last(subject: string): Promise<StoredMessage | undefined> {
     return this.#read((log) => log.last(subject));
+  }
+
+  async lastOfEach(subjects: readonly string[]): Promise<ReplicaView | undefined> {
+    if (!this.#broker.provesReads) return undefined;
+    return this.#read((log) => {
+      const found = subjects.flatMap((subject) => log.last(subject) ?? []);
+      const messages = new Map(found.map((message) => [message.subject, message]));
+      return { messages, lastSeq: found.length === 0 ? 0 : log.state().lastSeq };
+    });
   }
 
   next(after: number, filter: string): Promise<StoredMessage | undefined> {

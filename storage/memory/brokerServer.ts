@@ -73,6 +73,8 @@ export class MemoryBrokerServer implements ServerTime {
   /** Those of them that have returned, and answer reads again. */
   readonly deposed = new Map<string, StreamLog>();
   deposedReplies = 0;
+  /** It is false for a nats-server before 2.12. */
+  provesReads = true;
   /** It must be set before any process starts. */
   shardCount: number | undefined;
   readonly #exactSubscribers = new Map<string, Set<Subscriber>>();

@@ -61,6 +61,7 @@ export const shardConfig = (address: ActorAddress, shard: number): StreamConfig 
   name: shardStream(address, shard),
   subject: `${shardSubject(address, shard)}.>`,
   maxPerSubject: 1,
+  allowsProvenReads: true,
 });
 
 /** Where the dead letters or the history segments of one definition are. Each subject is the prefix and a token. */

@@ -7,9 +7,8 @@ import { retry } from '../retry.ts';
 const leaderReadsMax = 256;
 const catchUpTimeoutMs = 10_000;
 /** A stream that is written all the time never stops moving, and each pass is much shorter than the one before. */
-const passesMax = 4;
-/** A pass that fetches messages one by one is slow, so a busy record is far more likely to be replaced during it. */
-const slowPassesMax = 32;
+const passesMax = 32;
+const concurrentReads = 16;
 
 export interface ReadAllOptions extends ScanOptions {
   readonly clock: Pick<BusClock, 'after' | 'elapsed'>;
@@ -19,24 +18,27 @@ export interface ReadAllOptions extends ScanOptions {
 
 /**
  * Visits every message up to the leader's last sequence number. If a message is replaced before it is reached, its
- * replacement lies beyond that number, so the read continues for a few passes while the stream keeps growing. A message
- * may be visited twice.
+ * replacement lies beyond that number, so the read continues while the stream keeps growing, and finally fetches the
+ * subjects that it has not seen. A message may be visited twice.
+ * @returns the sequence number that the read has reached. A deposed leader ends it early, so callers compare it with a
+ * write that they know of.
  * @throws BrokerError if no replica catches up in time
  */
 export const readAll = async (
   stream: Stream,
   { clock, lastSeq: known, ...options }: ReadAllOptions,
   visit: (message: StoredMessage) => void,
-): Promise<void> => {
+): Promise<number> => {
+  const seen = new Set<string>();
   let lastSeq = known ?? (await stream.state()).lastSeq;
   let last: StoredMessage | undefined;
   const track = (message: StoredMessage): void => {
     last = message;
+    seen.add(message.subject);
     visit(message);
   };
   const position = (): number => last?.seq ?? options.from - 1;
   const lagging = new BrokerError('unavailable', 'the replica that serves this read lags behind its leader');
-  let isSlow = false;
   const attempt = async (): Promise<void> => {
     if (position() < lastSeq) await stream.scan({ ...options, from: position() + 1 }, track);
     // Only the leader can tell whether the messages after the last visited one are missing or were deleted.
@@ -44,20 +46,32 @@ export const readAll = async (
       if (fetched === leaderReadsMax) throw lagging;
       const next = await stream.next(position(), options.filter ?? '>');
       if (next === undefined) return;
-      isSlow = true;
       track(next);
     }
   };
+  const visitRemaining = async (): Promise<void> => {
+    const current = await stream.state(options.filter ?? '>');
+    if (current.lastSeq < position()) throw lagging;
+    const unseen = Object.keys(current.subjects).filter((subject) => !seen.has(subject));
+    await inParallel(unseen, concurrentReads, async (subject) => {
+      const message = await stream.last(subject);
+      if (message !== undefined && message.seq > position()) visit(message);
+    });
+  };
   for (let pass = 1; position() < lastSeq; pass++) {
-    isSlow = false;
     await retry(attempt, { clock, withinMs: catchUpTimeoutMs, isTransient: (error) => error === lagging });
     // The position falls short only if the leader has said that no later message exists. A deposed leader says so too.
     const isShort = position() < lastSeq;
     if (isShort && options.filter === undefined && (await stream.state()).lastSeq < lastSeq)
       throw new BrokerError('unavailable', 'the stream ends before a message that it has acknowledged');
-    if (pass >= (isSlow ? slowPassesMax : passesMax) || isShort) return;
+    if (isShort) break;
+    if (pass === passesMax) {
+      await visitRemaining();
+      break;
+    }
     ({ lastSeq } = await stream.state());
   }
+  return position();
 };
 
 const pageBytes = 16_000_000;

@@ -4,7 +4,7 @@
  */
 import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
-import { BrokerError, type StoredMessage, type Stream } from '../broker.ts';
+import type { StoredMessage, Stream } from '../broker.ts';
 import {
   claimSubject,
   dueHeader,
@@ -17,6 +17,7 @@ import {
   shardStream,
   shardSubject,
 } from './layout.ts';
+import { outdatedError, readProven } from './provenRead.ts';
 import { readAll } from './readAll.ts';
 import { RecordReader } from './recordReader.ts';
 import { RecordTime } from './recordTime.ts';
@@ -107,11 +108,25 @@ class StreamShard implements ShardStore {
     return message && { data: message.data, aheadMs: this.#time.aheadMsOf(message) };
   }
 
+  async #readCurrent(token: string): Promise<StoredMessage | undefined> {
+    const { address, clock } = this.#context;
+    const subject = recordSubject(address, token);
+    const expected = this.writer.lastSeq;
+    const proven = await readProven(this.stream, clock, {
+      subjects: [subject, claimSubject(address, this.#number)],
+      isCurrent: ({ lastSeq }) => lastSeq >= expected,
+      onOutdated: () => this.setOwner(this.#owner),
+    });
+    if (proven === undefined) return this.#readUnproven(token);
+    const message = proven.get(subject);
+    return message?.data.length === 0 ? undefined : message;
+  }
+
   /**
    * A deposed leader and a stream that was rolled back both return old records. That is checked where it is free, and for
    * records with a due time, because their outbox events and tasks take effect before any write could reveal it.
    */
-  async #readCurrent(token: string): Promise<StoredMessage | undefined> {
+  async #readUnproven(token: string): Promise<StoredMessage | undefined> {
     const read = () => readRecord(this.stream, this.#context.address, token);
     const [writtenSeq, lastSeq] = [this.#recent.get(token), this.writer.lastSeq];
     const message = await read();
@@ -121,7 +136,7 @@ class StreamShard implements ShardStore {
     else if ((await this.stream.state()).lastSeq >= lastSeq && (await read())?.seq === message.seq) return message;
     // If the stream was rolled back, this write is fenced, and the next claim reports the loss.
     await this.setOwner(this.#owner);
-    throw new BrokerError('unavailable', 'the server returned an outdated record');
+    throw outdatedError();
   }
 
   async commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {

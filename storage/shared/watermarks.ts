@@ -46,7 +46,7 @@ export interface WatermarksOptions {
   readonly reporter?: FailureReporter;
 }
 
-type Watermark = readonly [generation: number, seq: number];
+export type Watermark = readonly [generation: number, seq: number];
 const watermarksSchema = z.record(z.string(), z.tuple([z.int(), z.int()]));
 const noWatermark: Watermark = [0, 0];
 const isAbove = ([generation, seq]: Watermark, other: Watermark = noWatermark): boolean =>
@@ -110,6 +110,11 @@ export class Watermarks {
   /** Returns the loss that the last `verify` of this source found. */
   lossOf(source: string): StorageLostError | undefined {
     return this.#losses.get(source);
+  }
+
+  /** Takes on a mark that was stored elsewhere, if it is higher. */
+  adopt(source: string, mark: Watermark = noWatermark): void {
+    if (isAbove(mark, this.#marks.get(source))) this.#marks.set(source, mark);
   }
 
   /** Records an acknowledged write. */
@@ -234,8 +239,7 @@ export class Watermarks {
   /** Takes on the stored marks that are higher, and returns whether this process has any that are higher still. */
   #merge(data: Uint8Array | undefined): boolean {
     const stored = data?.length ? watermarksSchema.parse(JSON.parse(fromUtf8(data))) : {};
-    for (const [source, mark] of Object.entries(stored))
-      if (isAbove(mark, this.#marks.get(source))) this.#marks.set(source, mark);
+    for (const [source, mark] of Object.entries(stored)) this.adopt(source, mark);
     return [...this.#marks].some(([source, mark]) => isAbove(mark, stored[source]));
   }
 

@@ -29,6 +29,7 @@ const depose = (server: MemoryBrokerServer, name: string) => {
 const it = (title: string, body: (network: ReturnType<typeof memoryNetwork>) => Promise<void>): void =>
   test(title, () => {
     const network = memoryNetwork();
+    network.server.provesReads = false;
     return network.settled(body(network));
   });
 

@@ -71,6 +71,20 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       });
     });
 
+    it(
+      'reads several subjects with their position, if it claims to',
+      async ({ name, broker, stream, appendAll }) => {
+        await appendAll('a', 'b', 'a', 'c');
+        const read = async (...keys: string[]) => {
+          const view = await stream.lastOfEach(keys.map((key) => `${name}.${key}`));
+          return view && [view.lastSeq, ...keys.map((key) => view.messages.get(`${name}.${key}`)?.seq)];
+        };
+        expect(await read('a', 'b', 'z')).toEqual(broker.provesReads ? [4, 3, 2, undefined] : undefined);
+        expect(await read('z')).toEqual(broker.provesReads ? [0, undefined] : undefined);
+      },
+      { allowsProvenReads: true },
+    );
+
     it('rejects an append whose condition does not hold', async ({ stream, message }) => {
       expect(await stream.append(message('a'), { lastSeq: 0 })).toBe(1);
       expect(await stream.append(message('b'), { lastSubjectSeq: 0 })).toBe(2);

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { sleep } from '../../../bus/waiting.ts';
 import { BrokerError } from '../../../storage/broker.ts';
-import { RecordStream } from '../../../storage/commitLog/recordStream.ts';
+import { UnprovenRecords } from '../../../storage/shared/deposedLeader.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 
 test('a read fails if the stream was found to be outdated while the read waited for its own check', async () => {
@@ -16,8 +16,8 @@ test('a read fails if the stream was found to be outdated while the read waited 
     await sleep(clock, 1_000 * number);
     if (number === 1) throw new BrokerError('unavailable', 'outdated');
   };
-  const records = new RecordStream(broker.stream('records'), 'records.', clock, check);
-  const results = await settled(Promise.allSettled([records.get('a'), records.get('b')]));
+  const records = new UnprovenRecords(broker.stream('records'), clock, check);
+  const results = await settled(Promise.allSettled([records.read('records.a'), records.read('records.b')]));
   expect(results.map(({ status }) => status)).toEqual(['rejected', 'rejected']);
-  expect(await settled(records.get('b'))).toBeUndefined();
+  expect(await settled(records.read('records.b'))).toBeUndefined();
 });

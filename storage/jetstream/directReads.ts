@@ -1,0 +1,36 @@
+/** Reads several subjects from one replica with a direct get (`multi_last`, NATS ADR-31), which also reports its position. */
+import type { Msg, NatsConnection } from 'nats';
+import { BrokerError, type ReplicaView, type StoredMessage } from '../broker.ts';
+import { toStoredMessage } from './messages.ts';
+
+const endOfBatchStatus = 204;
+
+export const readDirect = async (
+  connection: NatsConnection,
+  apiSubject: string,
+  subjects: readonly string[],
+  maxWait: number,
+): Promise<ReplicaView> => {
+  const messages = new Map<string, StoredMessage>();
+  const request = JSON.stringify({ multi_last: subjects });
+  let previousSeq = 0;
+  for await (const reply of await connection.requestMany(apiSubject, request, { maxWait })) {
+    const { code = 0, description = '' } = reply.headers ?? {};
+    if (description === 'No Results') return { messages, lastSeq: 0 };
+    if (code !== 0 && code !== endOfBatchStatus)
+      throw new BrokerError('unavailable', `a direct read failed: ${code} ${description}`);
+    // Each reply names its predecessor, so a reply that was lost cannot look like an absent record.
+    if (Number(headerOf(reply, 'Last-Sequence')) !== previousSeq) break;
+    if (code === endOfBatchStatus) {
+      if (Number(headerOf(reply, 'Num-Pending')) > 0) break;
+      return { messages, lastSeq: Number(headerOf(reply, 'UpTo-Sequence')) };
+    }
+    previousSeq = Number(headerOf(reply, 'Sequence'));
+    const subject = headerOf(reply, 'Subject');
+    const storedMs = Date.parse(headerOf(reply, 'Time-Stamp'));
+    messages.set(subject, toStoredMessage({ seq: previousSeq, subject, data: reply.data }, reply.headers, storedMs));
+  }
+  throw new BrokerError('timeout', 'the reply to a direct read is missing or incomplete');
+};
+
+const headerOf = ({ headers }: Msg, name: string): string => headers?.last(`Nats-${name}`) ?? '';
