@@ -54,6 +54,8 @@ export interface InboxEvent {
   readonly id: string;
   /** The W3C trace context in which the event was sent. */
   readonly traceparent?: string | undefined;
+  /** The ids of earlier events that will never be resent. Only outboxes report these, and not in releases up to 0.5. */
+  readonly settled?: readonly string[] | undefined;
 }
 
 type EnqueueOutcome = 'stored' | 'overflow' | 'lost' | 'unknown';
@@ -65,6 +67,7 @@ export interface SingletonClaim extends Ownership {
   commit(record: SingletonRecord): Promise<void>;
 }
 
+const settledHeader = 'Isochron-Settled';
 /** This outlasts the election of a new stream leader. */
 const enqueueTimeoutMs = 8_000;
 const openTimeoutMs = 20_000;
@@ -161,8 +164,12 @@ export class SingletonStore {
    * Appends an event to the inbox, after this process's earlier ones. After `unknown`, the event may or may not be stored.
    * @param id a deduplication id, for an event that may be sent again
    */
-  enqueue(data: Uint8Array, id?: string, traceparent?: string): Promise<EnqueueOutcome> {
-    const message = { data, headers: traceparent ? { traceparent } : undefined };
+  enqueue(data: Uint8Array, id?: string, traceparent?: string, settled?: readonly string[]): Promise<EnqueueOutcome> {
+    const headers = {
+      ...(traceparent && { traceparent }),
+      ...(settled && { [settledHeader]: settled.join(' ') || '-' }),
+    };
+    const message = { data, headers };
     // An outbox sends its events one at a time, and a resent dead letter has no order to keep.
     if (id !== undefined) return this.#append(message, id, true);
     const { clock, random } = this.#options;
@@ -393,6 +400,7 @@ export class SingletonStore {
           data: message.data,
           id: message.header(messageIdHeader) ?? '',
           traceparent: message.header('traceparent'),
+          settled: message.header(settledHeader)?.split(' '),
         });
         from = message.seq + 1;
       }

@@ -25,8 +25,8 @@ export interface RecordOptions {
   readonly onChange: () => void;
   readonly outbox: Omit<OutboxOptions, 'onChange'>;
   readonly entryBytesMax?: number | undefined;
-  /** How many outbox senders are remembered for deduplication. */
-  readonly originsMax?: number | undefined;
+  /** How many outbox senders are still remembered after they have settled. */
+  readonly settledOriginsMax?: number | undefined;
   /** Whether the record is stored even if no event has been handled, and advances with every batch. */
   readonly isPermanent?: boolean;
   /** It is undefined if no history is kept. */
@@ -77,7 +77,7 @@ export class ActorRecord {
 
   /** @param predecessor the record of a deleted actor, whose outbox and deduplication tables live on */
   constructor(options: RecordOptions, stored: KeyedRecord | undefined, predecessor?: ActorRecord) {
-    const { id, onChange, entryBytesMax, originsMax, isPermanent = false } = options;
+    const { id, onChange, entryBytesMax, settledOriginsMax, isPermanent = false } = options;
     this.#options = options;
     this.#isStored = stored !== undefined;
     this.key = stored?.key ?? options.key;
@@ -98,7 +98,7 @@ export class ActorRecord {
       take,
     );
     if (predecessor !== undefined) this.#deduplicationTable = predecessor.#deduplicationTable;
-    else if (origins !== undefined) this.#deduplicationTable = new DeduplicationTable(origins, originsMax);
+    else if (origins !== undefined) this.#deduplicationTable = new DeduplicationTable(origins, settledOriginsMax);
     if (requests !== undefined) this.#requests = new RequestTable(requests, replies);
     if (predecessor !== undefined) this.#emitted = predecessor.#emitted;
     else if (emitted !== undefined) this.#emitted = new EmittedLog(options.ownership.clock, emitted);
@@ -127,7 +127,7 @@ export class ActorRecord {
 
   /** The deduplication table for events from other actors' outboxes. */
   get origins(): DeduplicationTable {
-    this.#deduplicationTable ??= new DeduplicationTable(undefined, this.#options.originsMax);
+    this.#deduplicationTable ??= new DeduplicationTable(undefined, this.#options.settledOriginsMax);
     return this.#deduplicationTable;
   }
 

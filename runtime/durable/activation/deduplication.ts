@@ -24,23 +24,27 @@ export class StaleFenceError extends IsochronError {
 }
 
 /**
- * The maximum number of senders in the table. It bounds the entries of senders that never confirm an acknowledgement.
+ * A sender whose process stops before it reports its settlement leaves an entry behind. This bound keeps such entries from
+ * filling the record. Settled senders do not count, so ordinary traffic displaces nobody.
  */
-const sendersMax = 1_000;
+const unsettledMax = 10_000;
 
 export class DeduplicationTable {
   /** The sequence number of each sender's last event, with the most recent sender last. */
   readonly #lastSequences: Map<string, number>;
   /** The highest fencing tokens seen so far. */
   readonly #fences: Map<string, number>;
-  readonly #sendersMax: number;
+  /** The senders that will not retry, but whose earlier attempts may still be in transit. */
+  readonly #settled: Set<string>;
+  readonly #settledMax: number;
 
   /** @param stored a value that `image` returned */
-  constructor(stored: StoreValue | undefined, limit = sendersMax) {
-    const { last = {}, fences = {} } = (stored ?? {}) as Partial<SerializedTable>;
+  constructor(stored: StoreValue | undefined, settledMax = 0) {
+    const { last = {}, fences = {}, settled = [] } = (stored ?? {}) as Partial<SerializedTable>;
     this.#lastSequences = new Map(Object.entries(last));
     this.#fences = new Map(Object.entries(fences));
-    this.#sendersMax = limit;
+    this.#settled = new Set(settled);
+    this.#settledMax = settledMax;
   }
 
   /** @throws OvertakenError */
@@ -67,23 +71,39 @@ export class DeduplicationTable {
     for (const [of, number] of Object.entries(fences)) this.#fences.set(of, number);
     for (const { from, number } of origins) {
       const last = Math.max(number, this.#lastSequences.get(from) ?? 0);
-      this.#lastSequences.delete(from);
+      this.#forget(from);
       this.#lastSequences.set(from, last);
     }
-    for (const { from, number } of settled)
-      if (this.#lastSequences.get(from) === number) this.#lastSequences.delete(from);
-    for (const from of this.#lastSequences.keys()) {
-      if (this.#lastSequences.size <= this.#sendersMax) break;
-      this.#lastSequences.delete(from);
+    for (const { from, number } of settled) if (this.#lastSequences.get(from) === number) this.#settled.add(from);
+    for (const from of this.#settled) {
+      if (this.#settled.size <= this.#settledMax) break;
+      this.#forget(from);
     }
+    for (const from of this.#lastSequences.keys()) {
+      if (this.#lastSequences.size - this.#settled.size <= unsettledMax) break;
+      this.#forget(from);
+    }
+  }
+
+  #forget(from: string): void {
+    this.#settled.delete(from);
+    this.#lastSequences.delete(from);
   }
 
   /** Returns the value to store, or undefined if the table is empty. */
   image(): SerializedTable | undefined {
     if (this.#lastSequences.size + this.#fences.size === 0) return undefined;
-    return { last: Object.fromEntries(this.#lastSequences), fences: Object.fromEntries(this.#fences) };
+    return {
+      last: Object.fromEntries(this.#lastSequences),
+      fences: Object.fromEntries(this.#fences),
+      ...(this.#settled.size > 0 && { settled: [...this.#settled] }),
+    };
   }
 }
 
 /** This is a type alias, because an interface is not assignable to `StoreValue`. */
-type SerializedTable = { readonly last: Readonly<Record<string, number>>; readonly fences: Fences };
+type SerializedTable = {
+  readonly last: Readonly<Record<string, number>>;
+  readonly fences: Fences;
+  readonly settled?: readonly string[];
+};

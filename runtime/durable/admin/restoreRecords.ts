@@ -32,7 +32,8 @@ import { openStore } from '../../../storage/sqlite/store.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { defaultMailbox } from '../../core/mailbox.ts';
 import type { Clock, Random } from '../../world/world.ts';
-import { outboxSuffix } from '../activation/actorRecord.ts';
+import { originsSuffix, outboxSuffix } from '../activation/actorRecord.ts';
+import { DeduplicationTable } from '../activation/deduplication.ts';
 import { type KeyedRecord, keyOf } from '../record.ts';
 import { parseOrigins, toActorRecord, toSingletonRecord } from '../singleton/sharedSingleton.ts';
 import { isActor } from './backup.ts';
@@ -171,8 +172,7 @@ class Restore {
       const id = randomId(this.#settings.random);
       if (item.kind === 'past') await storage?.history.add(item.name, item.data);
       else if (item.kind === 'letter') await storage?.deadLetters.add(item.name, [{ id, data: item.data }]);
-      else if (item.kind === 'singleton')
-        await this.#target.writeSingleton(item, singletonEntries(item, id, await this.#target.hasSingleton(item)));
+      else if (item.kind === 'singleton') await this.#target.writeSingleton(item, singletonEntries(item, id));
       else records.push(item);
       if (isActor(item)) count++;
       if (records.length < batchSize) continue;
@@ -205,23 +205,27 @@ const waitFor = async <T>({ clock, place }: RestoreSettings, actor: string, find
  * Returns a singleton's entries, with the events of its inbox added to its own outbox. They are then delivered exactly once,
  * in either kind of storage.
  */
-const singletonEntries = (
-  { actor, data }: StoredItem,
-  sender: string,
-  isReplacing: boolean,
-): KeyedRecord['entries'] => {
+const singletonEntries = ({ actor, data }: StoredItem, sender: string): KeyedRecord['entries'] => {
   const name = withoutNamespace(actor);
   const { entries: stored, inbox } = decodeCbor(data) as SingletonItem;
   const { entries } = toActorRecord(name, { handled: 0, entries: stored });
   if (inbox.length === 0) return entries;
   const key = `actor.${name}${outboxSuffix}`;
   const outbox = ((entries[key] && decodeEntry(key, entries[key], () => {})) ?? []) as readonly StoreValue[];
-  const queued = inbox.map(({ id, data: event }, index) => {
-    // An inbox that has recently seen the original ids would discard the events as duplicates.
-    const [{ from, number } = { from: sender, number: index + 1 }] = isReplacing ? [] : parseOrigins(id);
-    return [name, from, number, event.subarray(checksumBytes)];
+  const originsKey = `actor.${name}${originsSuffix}`;
+  const known = new DeduplicationTable(entries[originsKey] && decodeEntry(originsKey, entries[originsKey], () => {}));
+  // The restored senders may resend these events, or send later ones first, so the events count as received already.
+  const queued = inbox.flatMap(({ id, data: event }, index) => {
+    const origins = parseOrigins(id);
+    if (known.areNew(origins).includes(false)) return [];
+    known.note(origins);
+    return [[name, sender, index + 1, event.subarray(checksumBytes)]];
   });
-  return { ...entries, [key]: encodeEntry(name, key, [...queued, ...outbox]) };
+  return {
+    ...entries,
+    [key]: encodeEntry(name, key, [...queued, ...outbox]),
+    [originsKey]: encodeEntry(name, originsKey, known.image() ?? {}),
+  };
 };
 
 /** A database holds one service, so its names have no namespace. */

@@ -39,8 +39,10 @@ const inboxSender = 'inbox';
 const originsKey = 'singleton.heard';
 /** Releases up to 0.4 counted attempts in this entry, which the crash marks replace. */
 const legacyTrialKey = 'singleton.trial';
-/** The inbox also deduplicates for two minutes, so the record needs to remember fewer senders than a keyed actor. */
-const originsMax = 64;
+/** This many settlements fit into the headers of an event. */
+const settlementsMax = 16;
+/** An append that has timed out may arrive after its sender's settlement. */
+const settledOriginsMax = 64;
 /** A message has 1 MiB, including the names of the entries and its headers. */
 const recordBytesMax = 1_047_552;
 const headerBytes = 1_024;
@@ -67,6 +69,8 @@ export class SharedSingleton implements Unit {
   readonly #emittedCursor: EmittedCursor;
   /** The appends in progress, which `stop` waits for. */
   readonly #pendingAppends = new Set<Promise<unknown>>();
+  /** The last origin of each outbox that has reached the inbox, until the actor is told that it is settled. */
+  readonly #receivedOrigins = new Map<string, StoredEvent['origin']>();
   #site: ProgramContext;
   #storage: OpenedStorage | undefined;
   #actor: SingletonActor | undefined;
@@ -192,7 +196,7 @@ export class SharedSingleton implements Unit {
       deadLetters: letters,
       stored: toActorRecord(name, claim.record),
       entryBytesMax: limit,
-      originsMax,
+      settledOriginsMax,
       hangWatch: this.#hangWatch,
       write: ({ record }) => commit(toSingletonRecord(name, record as KeyedRecord, limit)),
       worldFor: (recordStore) => ({ store: recordStore, observerOf: () => observer }),
@@ -214,7 +218,7 @@ export class SharedSingleton implements Unit {
     return reason;
   }
 
-  async #handle(actor: SingletonActor, { seq, data, id, traceparent = '' }: InboxEvent): Promise<void> {
+  async #handle(actor: SingletonActor, { seq, data, id, traceparent = '', settled = [id] }: InboxEvent): Promise<void> {
     const event = decodeValue(decodeEntry(eventKey, data, () => {})) as AnyEventObject | undefined;
     if (event === undefined) this.#settings.hooks.undelivered?.({ type: 'unreadable' }, 'malformed');
     await actor.handle({
@@ -222,6 +226,7 @@ export class SharedSingleton implements Unit {
       number: seq,
       events: event ? [event] : [],
       origins: parseOrigins(id),
+      settled: settled.flatMap(parseOrigins),
       traces: [traceparent],
     });
   }
@@ -272,10 +277,23 @@ export class SharedSingleton implements Unit {
   }
 
   async receive({ event, origin, traceparent }: StoredEvent): Promise<boolean | undefined> {
-    const outcome = await this.#enqueue(event, `${origin.from}.${origin.number}`, traceparent ?? '');
+    const settled = this.#takeSettled();
+    const outcome = await this.#enqueue(event, idOf(origin), traceparent ?? '', settled.map(idOf));
+    if (outcome === true) this.#receivedOrigins.set(origin.from, origin);
+    else for (const one of settled) if (!this.#receivedOrigins.has(one.from)) this.#receivedOrigins.set(one.from, one);
     // The sender's outbox retries for as long as the inbox is full, unreachable or lost.
     if (outcome === 'away' || outcome === 'overflow' || outcome === 'unreadable') return undefined;
     return this.#report(event, outcome);
+  }
+
+  #takeSettled(): readonly StoredEvent['origin'][] {
+    const settled: StoredEvent['origin'][] = [];
+    for (const origin of this.#receivedOrigins.values()) {
+      if (!origin.isSettled) continue;
+      this.#receivedOrigins.delete(origin.from);
+      if (settled.push(origin) === settlementsMax) break;
+    }
+    return settled;
   }
 
   /** Returns whether the event is in the inbox, and otherwise reports it to the supervisor. */
@@ -288,6 +306,7 @@ export class SharedSingleton implements Unit {
     event: AnyEventObject,
     id?: string,
     traceparent = this.#site.world.tracing?.traceparent(),
+    settled?: readonly string[],
   ): Promise<EventOutcome> {
     // This process notices that the actor has finished elsewhere only when it gets the lease.
     if (this.#committedView?.status === 'done' && this.#settings.site.completion === 'keep') return 'stopped';
@@ -296,7 +315,7 @@ export class SharedSingleton implements Unit {
     if (opened === undefined) return 'away';
     const data = this.#encode(event, opened.eventBytesMax);
     if (data === undefined) return 'unsendable';
-    const append = opened.store.enqueue(data, id, traceparent);
+    const append = opened.store.enqueue(data, id, traceparent, settled);
     this.#pendingAppends.add(append);
     const outcome = await append;
     this.#pendingAppends.delete(append);
@@ -345,6 +364,8 @@ export class SharedSingleton implements Unit {
     for (const event of events) this.#observer?.(event, view, [], true);
   }
 }
+
+const idOf = ({ from, number }: EventOrigin): string => `${from}.${number}`;
 
 /** An id is `<sender>.<number>`. It has no dot for a resent dead letter, or a plain `send` of releases up to 0.4. */
 export const parseOrigins = (id: string): readonly EventOrigin[] => {

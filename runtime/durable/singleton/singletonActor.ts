@@ -41,7 +41,9 @@ export interface SingletonSettings {
   readonly tasksMs: number;
 }
 
-export interface SingletonActorOptions extends SingletonSettings, Pick<RecordOptions, 'entryBytesMax' | 'originsMax'> {
+export interface SingletonActorOptions
+  extends SingletonSettings,
+    Pick<RecordOptions, 'entryBytesMax' | 'settledOriginsMax'> {
   readonly ownership: Ownership;
   readonly deadLetters: DeadLetterStore;
   readonly stored: KeyedRecord;
@@ -94,7 +96,8 @@ export class SingletonActor implements Runner, UnitHooks {
   #tasksFinished: Deferred<void> | undefined;
 
   constructor(options: SingletonActorOptions) {
-    const { site, hooks, definition, ownership, deadLetters, write, stored, entryBytesMax, originsMax } = options;
+    const { site, hooks, definition, ownership, deadLetters, write, stored, entryBytesMax, settledOriginsMax } =
+      options;
     const { id, world, reach } = site;
     const undelivered = (event: AnyEventObject, reason: DeadReason): void => hooks.undelivered?.(event, reason);
     const host = {
@@ -120,7 +123,12 @@ export class SingletonActor implements Runner, UnitHooks {
       onFailure,
       load: () => this,
     });
-    const recordOptions = { ...this.#activation.recordOptions(token), entryBytesMax, originsMax, isPermanent: true };
+    const recordOptions = {
+      ...this.#activation.recordOptions(token),
+      entryBytesMax,
+      settledOriginsMax,
+      isPermanent: true,
+    };
     this.record = new ActorRecord(recordOptions, stored);
   }
 

@@ -38,9 +38,9 @@ describe.each([
     expect(reopen(table).areNew(from('a', 5))).toEqual([isForgotten]);
   });
 
-  test('the 1,000 most recently active senders are remembered', () => {
+  test('the 10,000 most recently active unsettled senders are remembered', () => {
     const table = new DeduplicationTable(undefined);
-    const origins = Array.from({ length: 1_000 }, (_, index) => ({ from: `sender-${index}`, number: 1 }));
+    const origins = Array.from({ length: 10_000 }, (_, index) => ({ from: `sender-${index}`, number: 1 }));
     table.note([...origins, ...from('sender-0', 2), ...from('newcomer', 1)]);
     expect(reopen(table).areNew(origins.slice(0, 3))).toEqual([false, true, false]);
   });
