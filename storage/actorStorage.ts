@@ -101,7 +101,8 @@ export interface Partition extends Ownership {
 }
 
 export interface RecordVisitor {
-  set(token: string, data: Uint8Array): void;
+  /** @param dueMs the stored due time, if the source keeps it with the record */
+  set(token: string, data: Uint8Array, dueMs?: number): void;
   remove(token: string): void;
 }
 

@@ -1,5 +1,6 @@
 /** Assembles the commit-log layout, in which all definitions of a namespace share a few streams. */
 import { coalesced } from '../../bus/waiting.ts';
+import { CommitHold } from '../shared/commitHold.ts';
 import { dueHeader, shardNumbersOf, shardOf } from '../shared/layout.ts';
 import { outdatedError } from '../shared/provenRead.ts';
 import { readAll } from '../shared/readAll.ts';
@@ -42,6 +43,7 @@ const scanDueTimes = async ({ broker, address, clock }: LayoutContext, pair: num
 export const commitLog = (context: LayoutContext, historyMs: number | undefined): Layout => {
   const { address, clock } = context;
   const records = new LogReader(context);
+  const hold = new CommitHold(context);
   const createPair = (pair: number) => ({
     erasure: new PairErasure(context, pair),
     // The server reads the whole stream for each scan, so the shards that are claimed together share one.
@@ -71,7 +73,9 @@ export const commitLog = (context: LayoutContext, historyMs: number | undefined)
       verify: () => shard.verify(),
       get: (token) => shard.get(token),
       commit: (change) =>
-        change.erases ? pair.erasure.eraseAfter(number, () => shard.commit(change)) : shard.commit(change),
+        hold.run(() =>
+          change.erases ? pair.erasure.eraseAfter(number, () => shard.commit(change)) : shard.commit(change),
+        ),
       dueTimes: async () => {
         const expected = context.watermarks.markOf(shardNames(address, number).savedSource);
         const logged = shard.loggedDueTimes();
@@ -105,6 +109,7 @@ export const commitLog = (context: LayoutContext, historyMs: number | undefined)
     close: async () => {
       isClosed = true;
       records.close();
+      hold.close();
       stopExpiry?.();
       await Promise.all(Array.from(pairs.values(), ({ erasure }) => erasure.close()));
     },

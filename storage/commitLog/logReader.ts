@@ -5,7 +5,7 @@
 import { coalesced } from '../../bus/waiting.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
 import { BrokerError, type Stream, type Subscription, undefinedIfMissing } from '../broker.ts';
-import { shardNumbersOf, shardOf } from '../shared/layout.ts';
+import { dueMsOf, shardNumbersOf, shardOf } from '../shared/layout.ts';
 import { outdatedError } from '../shared/provenRead.ts';
 import { readAll } from '../shared/readAll.ts';
 import { type RecordVersion, RecordWatchers } from '../shared/recordWatchers.ts';
@@ -43,13 +43,19 @@ interface ScanPosition {
   readonly generations: string;
 }
 
-const reportRecord = (visitor: RecordVisitor, shard: ReadShard, token: string, data?: Uint8Array): void => {
+const reportRecord = (
+  visitor: RecordVisitor,
+  shard: ReadShard,
+  token: string,
+  data?: Uint8Array,
+  dueMs?: number,
+): void => {
   if (data === undefined || data.length === 0) {
     shard.scanned.delete(token);
     visitor.remove(token);
   } else {
     shard.scanned.add(token);
-    visitor.set(token, data);
+    visitor.set(token, data, dueMs);
   }
 };
 
@@ -98,6 +104,11 @@ export class LogReader implements RecordSource {
     // All streams must have settled before the caller can start another scan.
     const results = await Promise.allSettled(pairNumbers.map(scanPair));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+
+  /** It grows with every commit that this reader has seen. */
+  get commitCount(): number {
+    return [...this.#shards.values()].reduce((sum, { tail }) => sum + tail.head.changedIndex, 0);
   }
 
   close(): void {
@@ -203,8 +214,8 @@ export class LogReader implements RecordSource {
       [...tails].every(([shard, { head }]) => shard.scannedIndex <= head.index);
     const known = new Set(shards.filter(({ scanned }) => scanned.size > 0));
     for (const [shard, { changes }] of tails)
-      for (const [token, { data, entry }] of changes)
-        if (!continues || entry.index > shard.scannedIndex) reportRecord(visitor, shard, token, data);
+      for (const [token, { data, dueMs, entry }] of changes)
+        if (!continues || entry.index > shard.scannedIndex) reportRecord(visitor, shard, token, data, dueMs);
     const from = continues ? position.lastSeq + 1 : 1;
     const filter = recordFilter(address, pair);
     let scannedSeq = lastSeq;
@@ -216,7 +227,7 @@ export class LogReader implements RecordSource {
       const token = tokenIn(message.subject);
       const shard = this.#shard(shardOf(token, this.#context.address));
       const change = tails.get(shard)?.changes.get(token);
-      if (change === undefined) reportRecord(visitor, shard, token, message.data);
+      if (change === undefined) reportRecord(visitor, shard, token, message.data, dueMsOf(message));
       // A higher index means either a checkpoint during this scan or a record from a log that was lost. The tail is valid
       // in both cases, and the next scan reads the record again.
       else if (Number(message.header(indexHeader) ?? 0) > change.entry.index)

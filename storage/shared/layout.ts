@@ -47,6 +47,11 @@ export const recordSubject = (address: ActorAddress, token: string): string =>
 /** When the actor must be activated, in Unix milliseconds. */
 export const dueHeader = 'Isochron-Due';
 
+export const dueMsOf = (message: StoredMessage): number | undefined => {
+  const due = message.header(dueHeader);
+  return due === undefined ? undefined : Number(due);
+};
+
 /** An empty message is the tombstone of a deleted record. */
 export const readRecord = async (
   stream: Stream,

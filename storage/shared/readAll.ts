@@ -74,6 +74,12 @@ export const readAll = async (
   return position();
 };
 
+export const readMessages = async (stream: Stream, options: ReadAllOptions): Promise<readonly StoredMessage[]> => {
+  const messages = new Map<number, StoredMessage>();
+  await readAll(stream, options, (message) => messages.set(message.seq, message));
+  return [...messages.values()];
+};
+
 const pageBytes = 16_000_000;
 const pageMessages = 1_000;
 

@@ -2,7 +2,7 @@
  * Reads the records of all shards directly from the broker, so it also works while no process owns them. After the first
  * scan, it reads only what has changed.
  *
- * A deleted record leaves no message behind. The reader notices that the stream has fewer subjects than it knows, and
+ * A compaction removes the tombstones. The reader notices that the stream has fewer subjects than it knows, and
  * then lists the subjects to find out which ones are gone.
  */
 import type { BusClock } from '../../bus/bus.ts';
@@ -11,6 +11,7 @@ import { type Broker, BrokerError, type StoredMessage, type Stream, undefinedIfM
 import type { FailureReporter } from '../retry.ts';
 import {
   type ActorAddress,
+  dueMsOf,
   readRecord,
   recordPrefix,
   recordSubject,
@@ -121,11 +122,12 @@ export class RecordReader implements RecordSource {
     if (lastSeq < shard.lastSeq || generation !== shard.generation) shard.lastSeq = 0;
     shard.generation = generation;
     const prefix = recordPrefix(this.#address, number);
-    await readAll(stream, { clock: this.#clock, from: shard.lastSeq + 1, lastSeq }, ({ subject, data }) => {
+    await readAll(stream, { clock: this.#clock, from: shard.lastSeq + 1, lastSeq }, (message) => {
+      const { subject, data } = message;
       subjects.add(subject);
       if (!subject.startsWith(prefix)) return;
       if (data.length === 0) visitor.remove(subject.slice(prefix.length));
-      else visitor.set(subject.slice(prefix.length), data);
+      else visitor.set(subject.slice(prefix.length), data, dueMsOf(message));
     });
     shard.lastSeq = lastSeq;
     if (subjects.size <= subjectCount) return;

@@ -14,6 +14,7 @@ import {
 } from '../broker.ts';
 import { consumeUntilAborted, retry } from '../retry.ts';
 import { Bucket, type BucketEntry, escapeKeyPart } from './bucket.ts';
+import { CommitHold } from './commitHold.ts';
 import { rereadIfOutdated } from './deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { Lease } from './lease.ts';
@@ -87,6 +88,7 @@ export class SingletonStore {
   readonly #bucket: Bucket;
   readonly #inbox: Stream;
   readonly #lease: Lease;
+  readonly #hold: CommitHold;
   readonly #processId: string;
   readonly #watermarks: Watermarks;
   /** The names of the inbox and the record among the watermarks. */
@@ -135,6 +137,7 @@ export class SingletonStore {
       onHeld: options.onAcquired,
       onLost: options.onLost,
     });
+    this.#hold = new CommitHold(options);
     this.standIn = new SingletonStandIn(broker, address, this.#lease);
     this.#watcher = new SingletonWatcher(this.#bucket, options);
     this.#watcher.start();
@@ -326,7 +329,7 @@ export class SingletonStore {
     const claimedMs = clock.elapsed();
     return {
       record,
-      commit,
+      commit: (next) => this.#hold.run(() => commit(next)),
       hungDispatch,
       clock,
       processId: this.#processId,
@@ -420,6 +423,7 @@ export class SingletonStore {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#watcher.stop();
+    this.#hold.close();
     this.#unsubscribeReconnect();
     this.standIn.close();
     if (this.#verifyTimer !== undefined) this.#options.clock.cancel(this.#verifyTimer);

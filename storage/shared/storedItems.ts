@@ -1,92 +1,106 @@
-/** Reads everything that durable actors have stored on a broker, without involving the processes that run them. */
+/**
+ * Reads everything that durable actors have stored on a broker.
+ *
+ * A consistent cut uses a double collect: if a pass over all states finds that none has changed since the previous pass,
+ * they all existed together between the two. Outboxes and deduplication tables are part of the states. The bulk is copied
+ * while the application runs, and commits are held only for the last, short passes.
+ */
 import type { BusClock } from '../../bus/bus.ts';
-import { encodeCbor } from '../../bus/codec.ts';
 import { sleep } from '../../bus/waiting.ts';
-import type { SingletonItem, StoredItem } from '../actorStorage.ts';
-import { type Broker, messageIdHeader, type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
-import { LogTail } from '../commitLog/logTail.ts';
-import { historyOf, lettersOf, shardNames, tokenIn } from '../commitLog/names.ts';
+import type { StoredItem } from '../actorStorage.ts';
+import { type Broker, BrokerError, undefinedIfMissing } from '../broker.ts';
+import * as commitLogNames from '../commitLog/names.ts';
 import { commitLogDefinitions } from '../commitLog/registry.ts';
 import { Bucket } from './bucket.ts';
-import {
-  type ActorAddress,
-  actorsBucket,
-  dueHeader,
-  heartbeatSubject,
-  parseStreamName,
-  shardNumbers,
-} from './layout.ts';
+import { requestHold } from './commitHold.ts';
+import { type ActorAddress, actorsBucket, heartbeatSubject, parseStreamName } from './layout.ts';
 import { findDataLosses } from './losses.ts';
-import { readAll } from './readAll.ts';
-import { decodeSingleton, inboxStream, stateKey } from './singletonRecord.ts';
+import { inParallel, readMessages } from './readAll.ts';
+import { inboxStream, stateKey } from './singletonRecord.ts';
+import { keyedCopy, type Spool, type StateCopy, singletonCopy } from './stateCopies.ts';
 
-/** The records of one shard are held in memory at a time, which is a thirty-second of a definition's records. */
-const readMessages = async (stream: Stream, clock: BusClock, filter?: string): Promise<readonly StoredMessage[]> => {
-  const messages = new Map<number, StoredMessage>();
-  await readAll(stream, { clock, filter, from: 1 }, (message) => messages.set(message.seq, message));
-  return [...messages.values()];
-};
-
-const readSingletonItem = async (broker: Broker, address: ActorAddress, clock: BusClock): Promise<StoredItem> => {
-  // The inbox is read first: an event that is trimmed in the meantime is then part of the record.
-  const queued = await readMessages(broker.stream(inboxStream(address)), clock);
-  const record = decodeSingleton(await new Bucket(broker, actorsBucket(address.cluster)).get(stateKey(address)));
-  const inbox = queued
-    .filter(({ seq }) => seq > (record?.handled ?? 0))
-    .map((message) => ({ data: message.data, id: message.header(messageIdHeader) ?? '' }));
-  const item: SingletonItem = { entries: record?.entries ?? {}, inbox };
-  return { kind: 'singleton', actor: address.name, name: '', data: encodeCbor(item) };
-};
-
-const itemsOf = (
-  kind: StoredItem['kind'],
-  actor: string,
-  messages: readonly StoredMessage[],
-): readonly StoredItem[] => {
-  // A record that changes during the scan is read twice, and only its later version counts.
-  const newest = kind === 'record' ? [...new Map(messages.map((one) => [one.subject, one])).values()] : messages;
-  return newest
-    .filter(({ subject, data }) => kind !== 'record' || (subject.split('.').at(-2) === 'of' && data.length > 0))
-    .map((message) => {
-      const due = message.header(dueHeader);
-      const dueMs = due === undefined ? undefined : Number(due);
-      return { kind, actor, name: tokenIn(message.subject), data: message.data, dueMs };
-    });
-};
-
-async function* commitLogItems(broker: Broker, address: ActorAddress, clock: BusClock): AsyncGenerator<StoredItem> {
-  const actor = address.name;
-  const read = async (kind: StoredItem['kind'], stream: string, prefix: string) =>
-    itemsOf(
-      kind,
-      actor,
-      (await readMessages(broker.stream(stream), clock, `${prefix}>`).catch(undefinedIfMissing)) ?? [],
-    );
-  for (const shard of shardNumbers) {
-    const { logs, log, records, recordPrefix } = shardNames(address, shard);
-    const tail = new LogTail(broker.stream(logs.name), log);
-    await tail.refresh();
-    for (const [name, { data, dueMs }] of tail.changes) if (data) yield { kind: 'record', actor, name, data, dueMs };
-    yield* (await read('record', records.name, recordPrefix)).filter(({ name }) => !tail.changes.has(name));
-  }
-  yield* await read('letter', lettersOf(address).config.name, lettersOf(address).prefix);
-  yield* await read('past', historyOf(address).config.name, historyOf(address).prefix);
+export interface ReadItemsOptions {
+  /** Whether all states must be from one moment, which briefly pauses the commits of a busy application. */
+  readonly isCut?: boolean;
+  /** By default, the records are held in memory. */
+  readonly spool?: Spool;
 }
 
+/** The second pass catches up with what changed during the long first one. */
+const passesWithoutHold = 2;
+const passesMax = 20;
+const concurrentCopies = 8;
+
+const copyStates = async (
+  broker: Broker,
+  cluster: string,
+  clock: BusClock,
+  { isCut = false, spool = (data) => () => data }: ReadItemsOptions,
+): Promise<readonly StateCopy[]> => {
+  const copies = new Map<string, StateCopy>();
+  const contextOf = (name: string) => ({ broker, clock, address: { cluster, name, shardCount: broker.shardCount } });
+  const inboxPrefix = inboxStream({ cluster, name: '' });
+  const add = (id: string, create: () => StateCopy) => copies.set(id, copies.get(id) ?? create());
+  const findDefinitions = async (): Promise<readonly StateCopy[]> => {
+    for (const name of [...(await commitLogDefinitions(broker, cluster))].sort())
+      add(`keyed ${name}`, () => keyedCopy(contextOf(name), 'commit-log', spool));
+    for (const stream of [...(await broker.streamNames())].sort()) {
+      const old = parseStreamName(cluster, stream);
+      if (old?.kind === 'record')
+        add(`keyed ${old.actor}`, () => keyedCopy(contextOf(old.actor), 'stream-per-shard', spool));
+      if (stream.startsWith(inboxPrefix)) add(stream, () => singletonCopy(contextOf(stream.slice(inboxPrefix.length))));
+    }
+    return [...copies.values()];
+  };
+  let held: readonly StateCopy[] = [];
+  try {
+    for (let pass = 1; pass <= passesMax; pass++) {
+      const all = await findDefinitions();
+      let hasChanged = false;
+      await inParallel(all, concurrentCopies, async (copy) => {
+        if (await copy.update()) hasChanged = true;
+      });
+      if (!hasChanged) return all;
+      await inParallel(all, concurrentCopies, async (copy) => copy.readInbox?.());
+      if (!isCut) return all;
+      if (pass >= passesWithoutHold) held = all;
+      for (const { address } of held) requestHold(broker, address, true);
+    }
+  } finally {
+    for (const { address } of held) requestHold(broker, address, false);
+  }
+  const remedy =
+    'try again, and stop or upgrade any process of version 0.5 or earlier, which cannot pause for a backup';
+  throw new BrokerError('unavailable', `the actors kept changing, so the backup would be inconsistent: ${remedy}`);
+};
+
 /** @throws StorageLostError, because a backup with a gap could replace the last complete one */
-export async function* readSharedItems(broker: Broker, cluster: string, clock: BusClock): AsyncGenerator<StoredItem> {
+export async function* readSharedItems(
+  broker: Broker,
+  cluster: string,
+  clock: BusClock,
+  options: ReadItemsOptions = {},
+): AsyncGenerator<StoredItem> {
   const [loss] = await findDataLosses({ broker, cluster, clock });
   if (loss !== undefined) throw loss.error;
+  for (const copy of await copyStates(broker, cluster, clock, options)) yield* copy.items();
+  // Dead letters and history segments are read last, so they include all that the states refer to.
+  const read = async (kind: StoredItem['kind'], actor: string, stream: string, filter?: string) => {
+    const messages = await readMessages(broker.stream(stream), { clock, filter, from: 1 }).catch(undefinedIfMissing);
+    return (messages ?? []).map(({ subject, data }) => ({ kind, actor, name: commitLogNames.tokenIn(subject), data }));
+  };
   const moved = await commitLogDefinitions(broker, cluster);
-  const inboxPrefix = inboxStream({ cluster, name: '' });
   for (const stream of [...(await broker.streamNames())].sort()) {
-    if (stream.startsWith(inboxPrefix))
-      yield await readSingletonItem(broker, { cluster, name: stream.slice(inboxPrefix.length) }, clock);
     const old = parseStreamName(cluster, stream);
-    if (old !== undefined && !moved.has(old.actor))
-      yield* itemsOf(old.kind, old.actor, await readMessages(broker.stream(stream), clock));
+    if (old !== undefined && old.kind !== 'record' && !moved.has(old.actor))
+      yield* await read(old.kind, old.actor, stream);
   }
-  for (const name of [...moved].sort()) yield* commitLogItems(broker, { cluster, name }, clock);
+  for (const name of [...moved].sort()) {
+    const letters = commitLogNames.lettersOf({ cluster, name });
+    const history = commitLogNames.historyOf({ cluster, name });
+    yield* await read('letter', name, letters.config.name, `${letters.prefix}>`);
+    yield* await read('past', name, history.config.name, `${history.prefix}>`);
+  }
 }
 
 /** This is long enough for two heartbeats or lease renewals. */

@@ -5,6 +5,7 @@
 import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import type { StoredMessage, Stream } from '../broker.ts';
+import { CommitHold } from './commitHold.ts';
 import {
   claimSubject,
   dueHeader,
@@ -33,6 +34,7 @@ const recentMax = 256;
 export const streamPerShard = (context: LayoutContext): Layout => {
   const { broker, address, clock, reporter, watermarks } = context;
   const records = new RecordReader(broker, address, clock, reporter, watermarks);
+  const hold = new CommitHold(context);
   return {
     createStreams: async () => {
       const configs = shardNumbersOf(address).map((number) => shardConfig(address, number));
@@ -46,18 +48,25 @@ export const streamPerShard = (context: LayoutContext): Layout => {
       const lastSeq = await watermarks.verify(config.name);
       if (lastSeq === undefined) await broker.createStream(config);
       const claim = await broker.stream(config.name).last(claimSubject(address, options.number));
-      return new StreamShard(context, options, lastSeq ?? 0, Buffer.from(claim?.data ?? []).toString());
+      return new StreamShard({ ...context, hold }, options, lastSeq ?? 0, Buffer.from(claim?.data ?? []).toString());
     },
-    close: async () => records.close(),
+    close: async () => {
+      records.close();
+      hold.close();
+    },
   };
 };
+
+interface ShardContext extends LayoutContext {
+  readonly hold: CommitHold;
+}
 
 class StreamShard implements ShardStore {
   readonly stream: Stream;
   readonly writer: FencedWriter;
   readonly fenceName: string;
   readonly previousOwner: string;
-  readonly #context: LayoutContext;
+  readonly #context: ShardContext;
   readonly #number: number;
   readonly #subject: string;
   /** A message on this subject means that an erasure is pending. */
@@ -70,7 +79,7 @@ class StreamShard implements ShardStore {
   readonly #recent = new Map<string, number>();
   #owner = '';
 
-  constructor(context: LayoutContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
+  constructor(context: ShardContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
     const { broker, address, clock, reporter } = context;
     const { number, claimId } = options;
     const stream = broker.stream(shardStream(address, number));
@@ -139,7 +148,11 @@ class StreamShard implements ShardStore {
     throw outdatedError();
   }
 
-  async commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {
+  commit(change: RecordChange): Promise<void> {
+    return this.#context.hold.run(() => this.#commit(change));
+  }
+
+  async #commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {
     const subject = recordSubject(this.#context.address, token);
     const headers = data === undefined ? tombstoneHeaders : this.#time.recordHeaders(dueMs);
     if (erases) this.#erasureCount++;

@@ -56,7 +56,7 @@ const backupActors = async (context: Context, name: string, from: string): Promi
   const file = resolve(cwd, name);
   if (existsSync(file) && !(await isBackup(file))) throw refuseOverwriteError(file, 'this backup');
   const { place, login } = resolveStoreLocation(context, from);
-  const storage = await openItemSource(place, login).catch(throwWithLoginAdvice);
+  const storage = await openItemSource(place, login, { isCut: true }).catch(throwWithLoginAdvice);
   try {
     const actors = await writeActorBackup(file, storage.items(), clock.now());
     output.result({ file, actors }, () => `Wrote ${count(actors, 'actor')} to ${file}. It is not encrypted.`);

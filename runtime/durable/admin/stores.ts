@@ -1,6 +1,6 @@
 /**
  * Reads everything that durable actors have stored in a database, on a NATS server or in a backup. Reading changes
- * nothing, and processes may keep running. Each record is consistent, but different records are from different moments.
+ * nothing, and processes may keep running. With `isCut`, the states on a server are from one moment.
  */
 import { existsSync } from 'node:fs';
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
@@ -19,6 +19,7 @@ import { openStoreCopy } from '../../../storage/sqlite/copyStore.ts';
 import { createClock } from '../../clock/clock.ts';
 import type { Clock } from '../../world/world.ts';
 import { isBackup, readBackup } from './backup.ts';
+import { openFileSpool } from './fileSpool.ts';
 
 export interface ItemSource {
   readonly items: () => AsyncIterable<StoredItem>;
@@ -42,12 +43,24 @@ export const openServer = async (
 };
 
 /** @param location the server URL, or the path of a database or a backup */
-export const openItemSource = async (location: string, login: ServerOptions = {}): Promise<ItemSource> => {
+export const openItemSource = async (
+  location: string,
+  login: ServerOptions = {},
+  { isCut = false } = {},
+): Promise<ItemSource> => {
   if (isServerUrl(location)) {
     const connection = await connectJetStream({ ...login, servers: location, node: 'reader' });
     const clock = createClock();
     const broker = new JetStreamBroker(connection, { replicas: 1, domain: login.domain }, clock);
-    return { items: () => readSharedItems(broker, standaloneClusterName, clock), close: () => connection.close() };
+    async function* items(): AsyncGenerator<StoredItem> {
+      const { spool, close } = openFileSpool();
+      try {
+        yield* readSharedItems(broker, standaloneClusterName, clock, { isCut, spool });
+      } finally {
+        close();
+      }
+    }
+    return { items, close: () => connection.close() };
   }
   if (existsSync(location) && (await isBackup(location))) return { items: () => readBackup(location), close: () => {} };
   const store = openStoreCopy(location);

@@ -1,0 +1,30 @@
+/** Holds the records of a backup in a temporary file, because a store may be larger than the memory. */
+import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Spool } from '../../../storage/shared/stateCopies.ts';
+
+export const openFileSpool = (): { readonly spool: Spool; readonly close: () => void } => {
+  const directory = mkdtempSync(join(tmpdir(), 'isochron-spool-'));
+  const file = openSync(join(directory, 'records'), 'a+', 0o600);
+  const remove = (): void => rmSync(directory, { recursive: true, force: true });
+  // A killed process then leaves no data behind.
+  if (process.platform !== 'win32') remove();
+  let end = 0;
+  const readerOf = (position: number, length: number) => (): Uint8Array => {
+    const data = new Uint8Array(length);
+    readSync(file, data, 0, length, position);
+    return data;
+  };
+  return {
+    spool: (data) => {
+      writeFileSync(file, data);
+      end += data.length;
+      return readerOf(end - data.length, data.length);
+    },
+    close: () => {
+      closeSync(file);
+      remove();
+    },
+  };
+};
