@@ -1,17 +1,19 @@
 /** Assembles the commit-log layout, in which all definitions of a namespace share a few streams. */
 import { coalesced } from '../../bus/waiting.ts';
+import type { RecordChange } from '../actorStorage.ts';
 import { CommitHold } from '../shared/commitHold.ts';
 import { dueHeader, shardNumbersOf, shardOf } from '../shared/layout.ts';
 import { outdatedError } from '../shared/provenRead.ts';
 import { readAll } from '../shared/readAll.ts';
 import { RecordTime, type Timestamp, timestampOf } from '../shared/recordTime.ts';
 import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from '../shared/shardStore.ts';
+import { SpaceReserve } from '../shared/spaceReserve.ts';
 import { tombstoneHeader } from '../shared/tombstones.ts';
 import { PairErasure } from './erasure.ts';
 import { startHistoryExpiry } from './historyExpiry.ts';
 import { LogReader } from './logReader.ts';
 import { LogShard } from './logShard.ts';
-import { pairOf, recordFilter, recordsOf, shardNames, shardStreamsOf, tokenIn } from './names.ts';
+import { logsOf, pairOf, recordFilter, recordsOf, shardNames, shardStreamsOf, tokenIn } from './names.ts';
 import { createStreams } from './streams.ts';
 
 interface Due {
@@ -45,6 +47,7 @@ export const commitLog = (context: LayoutContext, historyMs: number | undefined)
   const records = new LogReader(context);
   const hold = new CommitHold(context);
   const createPair = (pair: number) => ({
+    reserve: new SpaceReserve(context, recordsOf(address, pair).config.name, logsOf(address, pair).config.name),
     erasure: new PairErasure(context, pair),
     // The server reads the whole stream for each scan, so the shards that are claimed together share one.
     dueTimes: coalesced(() => scanDueTimes(context, pair)),
@@ -59,6 +62,8 @@ export const commitLog = (context: LayoutContext, historyMs: number | undefined)
     pairs.set(pairOf(number), pair);
     const onDeleted = (count: number): void => pair.erasure.tombstones.add(count);
     const shard = await LogShard.open(context, { ...options, onDeleted });
+    const commit = (change: RecordChange): Promise<void> =>
+      pair.reserve.admit(change, () => hold.run(() => shard.commit(change)));
     const { stream, writer, fenceName, previousOwner } = shard;
     return {
       ...{ stream, writer, fenceName, previousOwner },
@@ -72,10 +77,7 @@ export const commitLog = (context: LayoutContext, historyMs: number | undefined)
       },
       verify: () => shard.verify(),
       get: (token) => shard.get(token),
-      commit: (change) =>
-        hold.run(() =>
-          change.erases ? pair.erasure.eraseAfter(number, () => shard.commit(change)) : shard.commit(change),
-        ),
+      commit: (change) => (change.erases ? pair.erasure.eraseAfter(number, () => commit(change)) : commit(change)),
       dueTimes: async () => {
         const expected = context.watermarks.markOf(shardNames(address, number).savedSource);
         const logged = shard.loggedDueTimes();

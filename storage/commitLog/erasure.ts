@@ -53,7 +53,10 @@ export class PairErasure {
   /** The marker comes first, so that the next owner finishes the erasure if this process dies after the deletion. */
   async eraseAfter(shard: number, deletion: () => Promise<void>): Promise<void> {
     const data = this.#context.random.bytes(idBytes);
-    await this.#records.append({ subject: this.#markerOf(shard), data });
+    await this.#records.append({ subject: this.#markerOf(shard), data }).catch((error: unknown) => {
+      // The deletion is what frees space, and this process still erases the record afterwards.
+      if (!isBrokerFailure(error, 'full')) throw error;
+    });
     await deletion();
     this.#schedule(shard, data);
   }

@@ -17,7 +17,7 @@ import { readCheckpointed } from './currentReads.ts';
 import { type LoggedChange, LogTail, readHead, type StoredEntry } from './logTail.ts';
 import { LogWriter } from './logWriter.ts';
 import { checkpointSubject, indexHeader, pairOf, type ShardNames, shardNames } from './names.ts';
-import { RecordStream } from './recordStream.ts';
+import { RecordStream, type RecordVersion } from './recordStream.ts';
 import { LayoutRegistry } from './registry.ts';
 import { createStreams } from './streams.ts';
 
@@ -100,11 +100,9 @@ export class LogShard {
       clock,
       coalesced(() => this.verify()),
     );
-    this.#records = new RecordStream(this.#recordStream, names.recordPrefix, {
-      mayBeClustered: broker.mayBeClustered,
-      readCurrent: (record, knownSeq) =>
-        readCheckpointed(context, names, record, () => this.#unproven.read(record, knownSeq)),
-    });
+    this.#records = new RecordStream(this.#recordStream, names.recordPrefix, (record, knownSeq) =>
+      readCheckpointed(context, names, record, () => this.#unproven.read(record, knownSeq)),
+    );
     this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeEntries);
   }
 
@@ -255,17 +253,10 @@ export class LogShard {
       }
       round.push([token, change]);
     }
-    const versions = round.map(([token, change]) => ({
-      token,
-      data: change.data,
-      headers: () => ({
-        [indexHeader]: String(change.entry.index),
-        ...this.#time.recordHeaders(change.dueMs, this.#aheadMsOf(change)),
-      }),
-    }));
+    const versions = round.map(([token, change]) => this.#versionOf(token, change));
     if (round.length > 0) {
       await this.verify();
-      await this.#records.save(versions, () => this.#log.update());
+      await this.#save(versions);
       this.#options.onDeleted?.(versions.filter(({ data }) => data === undefined).length);
       // The next message would hide a rollback that has happened in the meantime.
       await this.verify();
@@ -278,6 +269,33 @@ export class LogShard {
     }
     await this.#log.update({ savedIndex: upTo.index, savedSeq: upTo.seq });
     await this.#purge();
+  }
+
+  #versionOf(token: string, change: LoggedChange): RecordVersion {
+    return {
+      token,
+      data: change.data,
+      headers: () => ({
+        [indexHeader]: String(change.entry.index),
+        ...this.#time.recordHeaders(change.dueMs, this.#aheadMsOf(change)),
+      }),
+    };
+  }
+
+  async #save(versions: readonly RecordVersion[]): Promise<void> {
+    const confirm = () => this.#log.update();
+    try {
+      await this.#records.save(versions, confirm);
+    } catch (error) {
+      if (!isBrokerFailure(error, 'full')) throw error;
+      // Later deletions in the tail make room for the next attempt.
+      const deletions = [...this.#tail.changes].filter(([, { data }]) => data === undefined);
+      await this.#records.save(
+        deletions.map(([token, change]) => this.#versionOf(token, change)),
+        confirm,
+      );
+      throw error;
+    }
   }
 
   /** This needs no fence, because the log itself says that nobody needs these entries. */

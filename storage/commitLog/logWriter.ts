@@ -87,7 +87,12 @@ export class LogWriter {
 
   /** Rejects the changes that are waiting for a checkpoint, because it has failed. */
   rejectBlocked(error: unknown): void {
-    if (this.#isFull) for (const { reject } of this.#changes.splice(0)) reject(error);
+    if (!this.#isFull) return;
+    for (const queued of this.#changes.splice(0)) {
+      if (queued.value.data === undefined) this.#changes.push(queued);
+      else queued.reject(error);
+    }
+    this.#schedule();
   }
 
   end(): void {
@@ -132,13 +137,14 @@ export class LogWriter {
   }
 
   #takeChanges(): readonly Queued<RecordChange>[] {
-    if (this.#isFull) return [];
+    const isFull = this.#isFull;
     let room = Math.min(this.#tailBytesMax * entryShare, this.#options.maxPayload - headerBytes);
     const tooMany = this.#changes.findIndex(({ value }) => {
       room -= bytesOf(value);
-      return room < 0;
+      // Deletions never wait for a checkpoint, which may need the space that they free.
+      return room < 0 || (isFull && value.data !== undefined);
     });
-    return this.#changes.splice(0, tooMany < 0 ? this.#changes.length : Math.max(1, tooMany));
+    return this.#changes.splice(0, tooMany < 0 ? this.#changes.length : Math.max(isFull ? 0 : 1, tooMany));
   }
 
   async #append(update: LogUpdate, changes: readonly RecordChange[]): Promise<number> {

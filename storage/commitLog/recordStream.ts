@@ -27,27 +27,24 @@ const rememberedMax = 1_024;
 const attemptsMax = 4;
 const empty = new Uint8Array();
 
-interface RecordStreamOptions {
-  /** The log would accept a change to an outdated record, so this read must never return one. */
-  readonly readCurrent: (subject: string, knownSeq?: number) => Promise<StoredMessage | undefined>;
-  readonly mayBeClustered: boolean;
-}
+/** The log would accept a change to an outdated record, so this read must never return one. */
+type ReadCurrent = (subject: string, knownSeq?: number) => Promise<StoredMessage | undefined>;
 
 export class RecordStream {
   readonly #stream: Stream;
   readonly #prefix: string;
-  readonly #options: RecordStreamOptions;
+  readonly #readCurrent: ReadCurrent;
   /** These are only hints: a wrong one makes the compare-and-set fail. */
   readonly #sequences = new Map<string, number>();
 
-  constructor(stream: Stream, prefix: string, options: RecordStreamOptions) {
-    this.#options = options;
+  constructor(stream: Stream, prefix: string, readCurrent: ReadCurrent) {
+    this.#readCurrent = readCurrent;
     this.#stream = stream;
     this.#prefix = prefix;
   }
 
   async get(token: string): Promise<StoredMessage | undefined> {
-    const message = await this.#options.readCurrent(this.#prefix + token, this.#sequences.get(token));
+    const message = await this.#readCurrent(this.#prefix + token, this.#sequences.get(token));
     this.#remember(token, message?.seq ?? 0);
     return message?.data.length === 0 ? undefined : message;
   }
@@ -79,7 +76,7 @@ export class RecordStream {
   /** Returns the sequence number of the message to replace, or 0 if a deleted record has none. */
   async #baseOf({ token, data }: RecordVersion): Promise<number> {
     const subject = this.#prefix + token;
-    // No compare-and-set would reveal that a deletion was skipped by mistake, so it does not rely on a hint.
+    // A deletion may have to remove its base without a compare-and-set, so it does not rely on a hint.
     const hint = data && this.#sequences.get(token);
     this.#sequences.delete(token);
     const seq = hint ?? (await this.#stream.last(subject))?.seq ?? 0;
@@ -87,14 +84,17 @@ export class RecordStream {
   }
 
   async #replace({ token, data, headers }: RecordVersion, base: number): Promise<void> {
-    // In a cluster, only the compare-and-set proves that a deleted record has no message.
-    if (base === 0 && !this.#options.mayBeClustered) return;
     const message = {
       subject: this.#prefix + token,
       data: data ?? empty,
       headers: { ...headers(), ...(data === undefined && tombstoneHeaders) },
     };
-    const seq = await this.#stream.append(message, { lastSubjectSeq: base });
+    const seq = await this.#stream.append(message, { lastSubjectSeq: base }).catch(async (error: unknown) => {
+      if (data !== undefined || base === 0 || !isBrokerFailure(error, 'full')) throw error;
+      // The log keeps the deletion until the tombstone is stored, so the record can make room for that.
+      await this.#stream.remove(base);
+      return this.#stream.append(message, { lastSubjectSeq: 0 });
+    });
     if (data !== undefined) this.#remember(token, seq);
   }
 

@@ -24,6 +24,7 @@ import { RecordReader } from './recordReader.ts';
 import { RecordTime } from './recordTime.ts';
 import { copyOf, Eraser, writeFiller } from './secureErasure.ts';
 import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from './shardStore.ts';
+import { SpaceReserve } from './spaceReserve.ts';
 import { isTombstone, removeTombstones, TombstoneCounter, tombstoneHeader, tombstoneHeaders } from './tombstones.ts';
 import { FencedWriter } from './writer.ts';
 
@@ -73,6 +74,7 @@ class StreamShard implements ShardStore {
   readonly #marker: string;
   readonly #time: RecordTime;
   readonly #eraser: Eraser;
+  readonly #reserve: SpaceReserve;
   readonly #tombstones: TombstoneCounter;
   #erasureCount = 0;
   /** The sequence numbers of the records that were written last, by token and oldest first. */
@@ -93,6 +95,7 @@ class StreamShard implements ShardStore {
     this.#marker = `${this.#subject}.forgotten`;
     this.#time = new RecordTime(clock, claimId);
     this.#eraser = new Eraser({ clock, reporter, erase: () => this.#erase(), intervalMs: () => erasureIntervalMs });
+    this.#reserve = new SpaceReserve(context, shardStream(address, number));
     this.#tombstones = new TombstoneCounter(broker, stream, () => this.#eraser.schedule());
   }
 
@@ -149,7 +152,7 @@ class StreamShard implements ShardStore {
   }
 
   commit(change: RecordChange): Promise<void> {
-    return this.#context.hold.run(() => this.#commit(change));
+    return this.#reserve.admit(change, () => this.#context.hold.run(() => this.#commit(change)));
   }
 
   async #commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {
