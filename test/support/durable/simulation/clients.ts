@@ -159,14 +159,17 @@ export class Clients {
     // `peek` is a single read, which cannot tell that a stream was rolled back.
     let isExcused = how === 'peek' && damagedStreams.size > 0;
     const { deposedReplies } = server;
+    const hasSpace = (): boolean => !server.faults.isFull && server.usedBytes <= server.faults.accountBytesMax;
+    const hadSpace = hasSpace();
     const isCurrent = await this.#inProcess(async (system) => {
       if (how === 'keys') return ((await entriesByKey(system))[key] ?? 0) >= required.length;
       const view = await (how === 'peek' ? system.peek(account, key) : system.actor(account, key).snapshot());
       return required.every((id) => view?.context.journal.includes(id));
     });
     isExcused ||= how === 'peek' && damagedStreams.size > 0;
-    // Only the owner can recognise the reply of a deposed leader.
-    isExcused ||= how !== 'snapshot' && server.deposedReplies > deposedReplies;
+    // Without a barrier in a commit log, only the owner can recognise the reply of a deposed leader.
+    const isProven = server.provesReads && server.streams.has('isochron-local-store-log-0') && hadSpace && hasSpace();
+    isExcused ||= !isProven && how !== 'snapshot' && server.deposedReplies > deposedReplies;
     if (isCurrent === false && !isExcused) violated(`${how} of ${key} missed an acknowledged event`);
   }
 }

@@ -64,7 +64,7 @@ const holdsUnloggedRecords = (stream: string, { streamBytesMax }: BrokerFaults):
 
 /**
  * One server is cut off and replaced as the leader of its streams. When it returns, it briefly answers reads again. A new
- * owner cannot recognise an outdated record that is no longer logged (docs/guarantees.md), so a takeover ends that fault.
+ * owner on an old server cannot recognise an outdated record that is no longer logged, so there a takeover ends that fault.
  */
 const deposedLeader: Fault = (_target, forMs, { server, clock, random, onTakeover }) => {
   const { cutOffLeaders } = server;
@@ -78,7 +78,7 @@ const deposedLeader: Fault = (_target, forMs, { server, clock, random, onTakeove
       server.deposed.delete(name);
     };
     cutOffLeaders.set(name, outdated);
-    if (holdsUnloggedRecords(name, server.faults)) onTakeover.push(stepDown);
+    if (!server.provesReads && holdsUnloggedRecords(name, server.faults)) onTakeover.push(stepDown);
     server.leaderless.add(name);
     clock.after(Math.min(returnMs, failoverMs) * random.fraction(), () => server.leaderless.delete(name));
     clock.after(returnMs, () => cutOffLeaders.get(name) === outdated && server.deposed.set(name, outdated));

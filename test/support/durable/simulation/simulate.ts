@@ -71,6 +71,8 @@ class Simulation {
       trace: (...words) => onTrace?.(`${clock.elapsed().toFixed(0)} ${words.map(text).join(' ')}`),
       violated: (message) => this.#violations.push(`at ${clock.elapsed().toFixed(0)} ms: ${message}`),
     };
+    // Every fifth seed runs on servers that cannot prove a read.
+    network.server.provesReads = seed % 5 !== 0;
     // Every fourth seed starts from a namespace with the stream-per-shard layout.
     if (seed % 4 === 0) network.server.create(shardConfig({ cluster: 'local', name: account.name }, 0), false);
     if (random.fraction() >= allShardsShare) network.server.shardCount = 2 + Math.floor(3 * random.fraction());
