@@ -202,8 +202,9 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   deliver(given: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
     if (!this.#isOpen) return this.#reportDeadLetter(given, 'stopped');
     const event = validateEvent(this.definition, given, this.#environment.log, listener);
-    if (event === undefined) return this.#reportDeadLetter(given, 'invalid');
-    return this.#dispatch(event, activity, listener);
+    if (event !== undefined) return this.#dispatch(event, activity, listener);
+    this.#environment.world.tracing?.fail?.('the event does not match the schema in `accepts`');
+    return this.#reportDeadLetter(given, 'invalid');
   }
 
   #dispatch(event: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
@@ -348,8 +349,10 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
       return;
     }
     const at = { state: this.#status.state, event: this.handling?.type ?? '' };
-    if (this.#hooks.isExpected?.(error) !== true)
+    if (this.#hooks.isExpected?.(error) !== true) {
       log.error('actor_crashed', { ...fields, ...at, ...(isRejection && { unhandled: 'rejection' }) });
+      world.tracing?.fail?.(redactedErrorText(error));
+    }
     if (this.#isOpen && this.#removeCrashCause(error) && this.#phase === 'resuming') this.#phase = 'amended';
     else this.#finish('crashed', { ...toExitReason(error), at });
   }

@@ -5,6 +5,7 @@ import { runUnattributed } from '../core/attribution.ts';
 import { toExitReason } from '../core/errors.ts';
 import type { ActorRouter } from '../core/recipient.ts';
 import { createUnit } from '../isolation/isolatedUnit.ts';
+import { currentCarrier } from '../observability/traceCarrier.ts';
 import { describeExit, type ExitReason, type Isolation } from '../supervisor/model.ts';
 import type { ProgramContext, Unit, UnitHooks } from '../supervisor/tree.ts';
 import { type JobCommand, type JobReport, workerDefinition } from './defineJob.ts';
@@ -111,7 +112,7 @@ export class Worker implements UnitHooks {
     }
     const attempt = (): Promise<void> => {
       const ended = deferred<string | undefined>();
-      this.#span = { traceparent: tracing.traceparent(), end: ended.resolve };
+      this.#span = { traceparent: currentCarrier(tracing), end: ended.resolve };
       this.#unit?.deliver?.(order);
       return ended.promise.then((error) => (error === undefined ? undefined : Promise.reject(new Error(error))));
     };

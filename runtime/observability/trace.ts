@@ -9,6 +9,7 @@ import { atEndOfTurn } from '../../bus/waiting.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { isPromiseLike } from '../clock/timing.ts';
 import type { Clock, TraceContext, Tracing } from '../world/world.ts';
+import { formatBaggage, formatCarrier, parseBaggage, parseCarrier } from './traceCarrier.ts';
 
 type OpenTelemetryApi = typeof import('@opentelemetry/api');
 
@@ -43,6 +44,8 @@ class OpenTelemetryTracing implements Tracing {
   readonly #api: OpenTelemetryApi;
   readonly #tracer: Tracer;
   readonly #kinds: Readonly<Record<TracedMessage['kind'], number>>;
+  /** The spans of dispatches that have not failed. Any other active span is not this class's to mark. */
+  readonly #dispatchSpans = new WeakSet<Span>();
 
   constructor(api: OpenTelemetryApi, tracer: Tracer) {
     const { CLIENT, CONSUMER, PRODUCER, SERVER } = api.SpanKind;
@@ -58,7 +61,15 @@ class OpenTelemetryTracing implements Tracing {
   dispatch<T>(actor: string, event: string, run: () => T, trace?: TraceContext): T {
     const attributes = { 'isochron.actor': actor, 'isochron.event': event };
     const parent = (trace as Context | undefined) ?? this.#api.context.active();
-    return this.#inSpan(`${actor} ${event}`, { attributes }, parent, run);
+    return this.#inSpan(`${actor} ${event}`, { attributes }, parent, (span) => {
+      this.#dispatchSpans.add(span);
+      return run();
+    });
+  }
+
+  fail(error: unknown): void {
+    const span = this.#api.trace.getActiveSpan();
+    if (span?.isRecording() && this.#dispatchSpans.delete(span)) this.#markFailed(span, error);
   }
 
   message<T>({ kind, name, peer, traceparent }: TracedMessage, run: (traceparent: string) => T): T {
@@ -80,8 +91,24 @@ class OpenTelemetryTracing implements Tracing {
     return span && this.#api.isSpanContextValid(span.spanContext()) ? traceparentOf(span) : undefined;
   }
 
-  within<T>(traceparent: string | undefined, run: () => T): T {
-    return this.#api.context.with(this.#parseParent(traceparent) ?? this.#api.ROOT_CONTEXT, run);
+  carrier(): string | undefined {
+    const { context, propagation, trace } = this.#api;
+    const entries = propagation.getBaggage(context.active())?.getAllEntries() ?? [];
+    const carrier = formatCarrier({
+      traceparent: this.traceparent() ?? '',
+      tracestate: trace.getActiveSpan()?.spanContext().traceState?.serialize() ?? '',
+      baggage: formatBaggage(entries.map(([name, { value }]) => [name, value])),
+    });
+    return carrier || undefined;
+  }
+
+  within<T>(carrier: string | undefined, run: () => T): T {
+    const { context, propagation } = this.#api;
+    const { traceparent, tracestate, baggage } = parseCarrier(carrier ?? '');
+    const parent = this.#parseParent(traceparent, tracestate) ?? this.#api.ROOT_CONTEXT;
+    if (baggage === '') return context.with(parent, run);
+    const entries = Object.fromEntries(parseBaggage(baggage).map(([name, value]) => [name, { value }]));
+    return context.with(propagation.setBaggage(parent, propagation.createBaggage(entries)), run);
   }
 
   apart(run: () => void): void {
@@ -107,18 +134,28 @@ class OpenTelemetryTracing implements Tracing {
   }
 
   #recordError(span: Span, error: unknown): void {
-    const text = errorText(error);
-    span.recordException(error instanceof Error ? error : text);
-    span.setStatus({ code: this.#api.SpanStatusCode.ERROR, message: text });
+    this.#markFailed(span, error);
     span.end();
   }
 
+  #markFailed(span: Span, error: unknown): void {
+    const text = errorText(error);
+    span.recordException(error instanceof Error ? error : text);
+    span.setStatus({ code: this.#api.SpanStatusCode.ERROR, message: text });
+  }
+
   /** Parses `traceparent` into a parent context. Nodes send only this header, so the SDK's propagator is not used. */
-  #parseParent(traceparent: string | undefined): Context | undefined {
+  #parseParent(traceparent: string | undefined, tracestate = ''): Context | undefined {
     const parts = traceparentPattern.exec(traceparent ?? '')?.groups;
     if (parts === undefined) return undefined;
     const { traceId = '', spanId = '', flags = '' } = parts;
-    const remote = { traceId, spanId, traceFlags: Number.parseInt(flags, hexRadix), isRemote: true };
+    const remote = {
+      traceId,
+      spanId,
+      traceFlags: Number.parseInt(flags, hexRadix),
+      isRemote: true,
+      ...(tracestate !== '' && { traceState: this.#api.createTraceState(tracestate) }),
+    };
     return this.#api.isSpanContextValid(remote)
       ? this.#api.trace.setSpanContext(this.#api.ROOT_CONTEXT, remote)
       : undefined;

@@ -148,9 +148,13 @@ export interface Tracing extends BusTracing {
   here(): TraceContext;
   /** Wraps the dispatch of an event in a span, whose parent is `place` or else the current span. */
   dispatch<T>(actor: string, event: string, run: () => T, place?: TraceContext): T;
-  /** Returns the current span as a W3C `traceparent`, for an event that is stored or leaves the process. */
+  /** Returns the current span as a W3C `traceparent`. */
   traceparent(): string | undefined;
-  /** Calls `run` in the trace that a `traceparent` names, or outside any trace if it is missing or malformed. */
+  /** Like `traceparent`, with `tracestate` and baggage appended, for an event that is stored or leaves the process. */
+  carrier?(): string | undefined;
+  /** Marks the span of the running dispatch as failed. Only the first call for a span counts. */
+  fail?(error: unknown): void;
+  /** Calls `run` in the trace that a `traceparent` or carrier names, or outside any trace if it is missing or malformed. */
   within<T>(traceparent: string | undefined, run: () => T): T;
   /** Calls `run` outside any trace, so that its spans start new traces. */
   apart(run: () => void): void;

@@ -290,7 +290,11 @@ export class Activation<R extends Runner> {
     const { tracing } = world;
     const { traces, wantsResults } = batch;
     if (tracing === undefined || traces === undefined) return runner.dispatch(event, id, wantsResults);
-    const run = () => runner.dispatch(event, id, wantsResults);
+    const run = () =>
+      andThen(runner.dispatch(event, id, wantsResults), (result) => {
+        if (typeof result.outcome === 'string' && result.outcome !== 'stopped') tracing.fail?.(result.outcome);
+        return result;
+      });
     return tracing.within(traces[index], () => tracing.dispatch(name, event.type, run));
   }
 

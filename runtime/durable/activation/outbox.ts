@@ -25,6 +25,7 @@ import {
   throwRequestUnavailable,
 } from '../../core/recipient.ts';
 import { submitEvent } from '../../jobs/task.ts';
+import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { World } from '../../world/world.ts';
 import { idPartOf } from '../record.ts';
 import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
@@ -140,7 +141,7 @@ export class Outbox {
     if (data === undefined) return undefined;
     this.#senderId ??= randomId(this.#options.random);
     const stored = [to, this.#senderId, ++this.#count, data] as const;
-    const trace = this.#options.tracing?.traceparent();
+    const trace = currentCarrier(this.#options.tracing);
     const entry = new OutboxEntry(this, trace === undefined ? stored : [...stored, trace], 'new');
     this.#uncommitted.push(entry);
     if (isOutsideDispatch) this.handled();

@@ -16,6 +16,7 @@ import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/persistedState.ts';
 import type { EventOrigin, StoredEvent } from '../../core/recipient.ts';
 import { type MachineView, viewOfStored } from '../../core/view.ts';
+import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { ExitReason } from '../../supervisor/model.ts';
 import type { ProgramContext, Unit, UnitView } from '../../supervisor/tree.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
@@ -305,7 +306,7 @@ export class SharedSingleton implements Unit {
   async #enqueue(
     event: AnyEventObject,
     id?: string,
-    traceparent = this.#site.world.tracing?.traceparent(),
+    traceparent = currentCarrier(this.#site.world.tracing),
     settled?: readonly string[],
   ): Promise<EventOutcome> {
     // This process notices that the actor has finished elsewhere only when it gets the lease.

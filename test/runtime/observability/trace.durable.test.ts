@@ -1,5 +1,5 @@
 /** Tests that one trace follows a request through keyed actors, the outbox, a singleton and a job. */
-import { trace } from '@opentelemetry/api';
+import { context, propagation, SpanStatusCode, trace } from '@opentelemetry/api';
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
 import { defineActor } from '../../../runtime/core/define.ts';
@@ -10,6 +10,7 @@ import { httpHandler } from '../../../runtime/gateway/http.ts';
 import { defineJob } from '../../../runtime/jobs/defineJob.ts';
 import { jobs } from '../../../runtime/jobs/jobs.ts';
 import { openTracing } from '../../../runtime/observability/trace.ts';
+import { actor } from '../../../runtime/supervisor/tree.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment, storageKinds } from '../../support/durable/deployment.ts';
 import { registerSdk } from '../../support/runtime/tracing.ts';
@@ -73,3 +74,42 @@ test("the HTTP handler continues the caller's trace on a server without instrume
   const span = spans.all().find(({ name }) => name === 'counter add');
   expect(span?.spanContext().traceId).toBe(traceId);
 });
+
+test('the span of a failed event has the error, and that of a refused event does not', async () => {
+  const spans = registerSdk();
+  const { start, settle } = createDeployment('a local store');
+  const children = [keyed(counter), actor({ ...counter, name: 'plain' })];
+  const { system } = await start(children, { tracing: await openTracing('1.2.3') });
+  await settle(system.actor(counter, 'a').request({ type: 'add', by: 0 }));
+  await settle(system.actor(counter, 'a').request({ type: 'crash' }));
+  await settle(system.actor('plain').send({ type: 'crash' }));
+  expect(spans.one('counter add').status.code).toBe(SpanStatusCode.UNSET);
+  const status = { code: SpanStatusCode.ERROR, message: expect.stringContaining('the database') };
+  for (const name of ['counter crash', 'plain crash'])
+    expect(spans.one(name)).toMatchObject({ status, events: [{ name: 'exception' }] });
+});
+
+test.each(storageKinds)(
+  'tracestate and baggage pass through a keyed actor and its outbox, on %s',
+  { tags: 'slow' },
+  async (kind) => {
+    const spans = registerSdk();
+    const { start, settle, clock } = createDeployment(kind);
+    const seen: unknown[] = [];
+    const pass = () => void seen.push(propagation.getBaggage(context.active())?.getAllEntries());
+    const exposed = { ...stock, operable: ['go'] };
+    const children = [keyed(exposed), singleton({ ...audit, effects: () => ({ pass }) })];
+    const { system } = await start(children, { tracing: await openTracing('1.2.3') });
+    const headers = {
+      'content-type': 'application/json',
+      traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`,
+      tracestate: 'vendor=1,other=2',
+      baggage: 'tenant = a%20b%2C+&;property, token=x=',
+    };
+    const request = new Request('http://app/exposed/a', { method: 'POST', headers, body: '{"type":"go"}' });
+    await settle(httpHandler(system, { exposed }, { authorize: () => true })(request));
+    await clock.advance(5_000);
+    expect(seen).toEqual([Object.entries({ tenant: { value: 'a b,+&' }, token: { value: 'x=' } })]);
+    expect(spans.one('audit go').spanContext().traceState?.serialize()).toBe(headers.tracestate);
+  },
+);

@@ -1,0 +1,51 @@
+/**
+ * A carrier is a trace context as one string, for an event that is stored or forwarded. It is a W3C `traceparent`,
+ * followed by a query string if there is a `tracestate` or `baggage`. Release 0.5 starts a new trace in that case.
+ */
+import type { Tracing } from '../world/world.ts';
+
+/** The values of the W3C headers with these names. A missing header is empty. */
+type TraceHeaders = Readonly<Record<'traceparent' | 'tracestate' | 'baggage', string>>;
+
+/** A carrier is stored with each event. A header that would exceed this length is left out. */
+const carrierLengthMax = 512;
+
+export const formatCarrier = ({ traceparent, ...others }: TraceHeaders): string => {
+  let carrier = traceparent;
+  for (const [name, value] of Object.entries(others)) {
+    if (value === '') continue;
+    const longer = `${carrier}${carrier === traceparent ? '?' : '&'}${new URLSearchParams({ [name]: value })}`;
+    if (longer.length <= carrierLengthMax) carrier = longer;
+  }
+  return carrier;
+};
+
+const headersOf = (traceparent: string, others: Pick<Headers, 'get'>): TraceHeaders => ({
+  traceparent,
+  tracestate: others.get('tracestate') ?? '',
+  baggage: others.get('baggage') ?? '',
+});
+
+export const parseCarrier = (carrier: string): TraceHeaders => {
+  const [traceparent = '', query] = carrier.split('?');
+  return headersOf(traceparent, new URLSearchParams(query));
+};
+
+export const carrierOfHeaders = (headers: Headers): string =>
+  formatCarrier(headersOf(headers.get('traceparent') ?? '', headers));
+
+/** Returns the carrier of the current trace, if there is one. */
+export const currentCarrier = (tracing: Tracing | undefined): string | undefined =>
+  tracing?.carrier?.() ?? tracing?.traceparent();
+
+/** Returns the entries of a `baggage` header, without their properties. */
+export const parseBaggage = (header: string): readonly (readonly [name: string, value: string])[] =>
+  header.split(',').flatMap((member) => {
+    const [pair = ''] = member.split(';');
+    // `URLSearchParams` tolerates invalid escapes, but gives two more characters a meaning.
+    const query = pair.split('=').map((part) => part.trim().replace(/[+&]/g, encodeURIComponent));
+    return [...new URLSearchParams(query.join('='))];
+  });
+
+export const formatBaggage = (entries: readonly (readonly [name: string, value: string])[]): string =>
+  entries.map(([name, value]) => String(new URLSearchParams([[name, value]])).replaceAll('+', '%20')).join(',');
