@@ -6,7 +6,7 @@ import type { Observer } from '../world/runtimeWorld.ts';
 import type { EventOutcome, StoredDeadLetters } from './deadLetterQueue.ts';
 import type { AnyDefinition } from './define.ts';
 import type { StoredEvent } from './recipient.ts';
-import type { MachineView } from './view.ts';
+import type { MachineView, Projection } from './view.ts';
 
 /**
  * The keyed (virtual) actors of one definition, wherever they run. `token` is a key's encoded form, used in ids and
@@ -14,6 +14,7 @@ import type { MachineView } from './view.ts';
  */
 export interface ActorsByKey {
   readonly definition: AnyDefinition;
+  readonly project?: Projection | undefined;
   /** Sends an event. Resolves with true once the resulting state is stored. */
   send(token: string, key: string, event: AnyEventObject): Promise<boolean>;
   /**
@@ -57,6 +58,8 @@ interface LivenessAliases {
 export interface CallOptions {
   /** The sender id of a request with an id. */
   readonly sender?: string | undefined;
+  /** Who has sent the request (durable/activation/requestScopes.ts). By default, it is the application. */
+  readonly scope?: string | undefined;
   readonly input?: unknown;
 }
 

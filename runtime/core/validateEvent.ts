@@ -4,6 +4,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { isPromiseLike } from '../clock/timing.ts';
 import { validateBySchema } from '../system/userVerbs.ts';
 import type { Log } from '../world/world.ts';
+import { callerOf, withCaller } from './caller.ts';
 import type { AnyDefinition } from './define.ts';
 
 /** Returns the event as parsed by the schema. An invalid event is logged, and the result is undefined. */
@@ -15,9 +16,11 @@ export const validateEvent = (
 ): AnyEventObject | undefined => {
   if (accepts === undefined) return event;
   try {
-    const parsed = validateBySchema(accepts, event);
+    // A schema would reject or remove the caller.
+    const caller = callerOf(event);
+    const parsed = validateBySchema(accepts, withCaller(event, undefined));
     if (isPromiseLike(parsed)) throw new TypeError('the schema in `accepts` must validate synchronously');
-    return parsed as AnyEventObject;
+    return caller === undefined ? (parsed as AnyEventObject) : withCaller(parsed as AnyEventObject, caller);
   } catch (error) {
     log.warn('event_refused', { event: event.type, error: errorText(error) });
     listener?.invalid(error);

@@ -39,6 +39,20 @@ export interface View<M extends AnyStateMachine = AnyStateMachine> {
   ): boolean;
 }
 
+/**
+ * Chooses what remote callers see of a state. `audience` comes from `authorize`, and is undefined over NATS. If the result
+ * omits `value` or `tags`, they are shown unchanged. If it omits `output`, none is shown. It must not modify the view.
+ */
+export type Projection<M extends AnyStateMachine = AnyStateMachine> = (
+  view: View<M>,
+  audience: string | undefined,
+) => {
+  readonly context: unknown;
+  readonly output?: unknown;
+  readonly value?: StateValue;
+  readonly tags?: ReadonlySet<string> | readonly string[];
+};
+
 /** Adds `matches` as a non-enumerable property, so that a view can still be cloned, compared and serialised. */
 export const publicView = <M extends AnyStateMachine>(view: MachineView): View<M> => {
   if (!('matches' in view)) {

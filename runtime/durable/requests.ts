@@ -41,15 +41,17 @@ export const checkRequest = (event: AnyEventObject, options: RequestOptions): vo
 
 /**
  * Sends a request to a keyed actor, without waiting for `until`.
+ * @param scope the scope of a remote caller's ids
  * @throws an error with the code `REPLY_EXPIRED`
  */
 export const requestKeyedActor = async (
   actor: KeyedActorTarget,
   event: AnyEventObject,
   { id, input }: RequestOptions,
+  scope?: string,
 ): Promise<RequestOutcome> => {
   const { actors, token, key } = actor;
-  const result = await actors.call(token, key, event, { sender: id && syntheticSenderId('request', id), input });
+  const result = await actors.call(token, key, event, { sender: id && syntheticSenderId('request', id), input, scope });
   if (result.isReused === true) return { outcome: 'failed', reason: 'invalid', error: { ...requestIdReusedError } };
   const found = outcomeOf(result.outcome);
   const isHandled = found.outcome === 'handled';

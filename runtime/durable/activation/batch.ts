@@ -2,6 +2,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { EventOrigin } from '../../core/recipient.ts';
 import type { Fences } from './deduplication.ts';
+import { withoutUnknownScope } from './requestScopes.ts';
 
 /** Events of one sender, in order. Batches also travel between processes of different versions, so this is a format. */
 export interface Batch {
@@ -25,9 +26,11 @@ export interface Batch {
   readonly wantsResults?: boolean | undefined;
   /** The fingerprint of the event of a request with an id. */
   readonly fingerprint?: number | undefined;
+  /** Who has sent the requests (requestScopes.ts). Release 0.5 omits and ignores it. */
+  readonly scope?: string | undefined;
   /** The machine's input, in case this batch creates the actor. */
   readonly input?: unknown;
-  /** The W3C `traceparent` of each event, or an empty string. Without this list, dispatches get no spans. */
+  /** The trace carrier of each event, or an empty string. Without this list, dispatches get no spans. */
   readonly traces?: readonly string[] | undefined;
 }
 
@@ -35,5 +38,5 @@ export interface Batch {
 export const eventIdOf = ({ sender, number, first, origins }: Batch, index: number): string => {
   const origin = origins?.[index];
   if (origin !== undefined) return `${origin.from}.${origin.number}`;
-  return first === undefined ? `${sender}.${number}.${index}` : `${sender}-${first + index}`;
+  return first === undefined ? `${sender}.${number}.${index}` : `${withoutUnknownScope(sender)}-${first + index}`;
 };

@@ -10,6 +10,7 @@ import type { StoreValue } from '../../../storage/store.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import { decodeValue, isRefinement } from '../state/values.ts';
+import { isIdentified, ScopeRuns, tagOf, unknownTag } from './requestScopes.ts';
 
 /** The stored form of a batch's outcomes. `why` holds the reasons by event index, and older releases omit it. */
 export interface EncodedOutcomes {
@@ -101,9 +102,9 @@ export interface RequestDetails {
 
 /**
  * The stored details are separate from the outcomes, whose format releases up to 0.4 still use. Such a release appends
- * outcomes without details, so `last` names the request at which the details end.
+ * outcomes without details, so `last` names the request at which the details end. Release 0.5 drops `scopes`.
  */
-type SerializedDetails = readonly [last: Uint8Array, details: Uint8Array, replies: Uint8Array];
+type SerializedDetails = readonly [last: Uint8Array, details: Uint8Array, replies: Uint8Array, scopes: Uint8Array];
 
 export class RequestTable {
   /** The hash and the outcome code of each request, oldest first. */
@@ -112,16 +113,18 @@ export class RequestTable {
   #details: Buffer = Buffer.alloc(0);
   /** The concatenated replies of the newest requests. */
   #replies: Buffer = Buffer.alloc(0);
+  #scopes = new ScopeRuns();
 
   /** The parameters are values that `image` and `detailsImage` returned. */
   constructor(stored?: StoreValue, storedDetails?: StoreValue) {
     this.#entries = unpooled((stored ?? []) as Uint8Array);
     if (storedDetails === undefined) return;
-    const [last, details, replies] = storedDetails as SerializedDetails;
+    const [last, details, replies, scopes] = storedDetails as SerializedDetails;
     const later = this.#countNewerThan(toHex(last));
     if (later === undefined) return;
     this.#details = unpooled(details, details.length + later * detailBytes);
     this.#replies = Buffer.from(replies);
+    if (later === 0) this.#scopes = new ScopeRuns(scopes);
   }
 
   /** Returns how many requests are newer than this one, or undefined if it is not in the table. */
@@ -132,27 +135,43 @@ export class RequestTable {
     return undefined;
   }
 
-  outcomeOf(sender: string): EventOutcome | undefined {
+  /** Like `#countNewerThan`, for the request with this id in this scope. */
+  #find(sender: string): number | undefined {
+    const displaced = this.#countNewerThan(displacedHashOf(sender));
+    if (displaced !== undefined) return displaced;
     const later = this.#countNewerThan(hashOf(sender));
+    if (later === undefined) return undefined;
+    const tag = this.#scopes.tagAt(later);
+    return tag === unknownTag || tag === scopeTagOf(sender) ? later : undefined;
+  }
+
+  outcomeOf(sender: string): EventOutcome | undefined {
+    const later = this.#find(sender);
     return later === undefined ? undefined : outcomesByCode[this.#entries.at(-1 - later * entryBytes) ?? 0];
   }
 
   detailsOf(sender: string): RequestDetails {
     const details = this.#details;
-    const at = details.length - ((this.#countNewerThan(hashOf(sender)) ?? details.length) + 1) * detailBytes;
+    const later = this.#find(sender) ?? details.length;
+    const at = details.length - (later + 1) * detailBytes;
     if (at < 0) return {};
     const lengthAt = (entry: number): number => details.readUIntBE(entry + fingerprintBytes, lengthBytes);
     const fingerprint = details.readUIntBE(at, fingerprintBytes) || undefined;
     const length = lengthAt(at);
     if (length === 0) return { fingerprint };
+    // The reply may belong to another caller.
+    if (isIdentified(sender) && this.#scopes.tagAt(later) === unknownTag) return { fingerprint, reply: expiredReply };
     let start = this.#replies.length;
     for (let entry = at; entry < details.length; entry += detailBytes) start -= lengthAt(entry);
     return { fingerprint, reply: start < 0 ? expiredReply : this.#replies.subarray(start, start + length) };
   }
 
   note(sender: string, answer: EventOutcome, { fingerprint = 0, reply }: RequestDetails = {}): void {
+    const isTaken = this.#countNewerThan(hashOf(sender)) !== undefined;
+    const hash = isTaken ? displacedHashOf(sender) : hashOf(sender);
+    this.#scopes.add(scopeTagOf(sender), requestsMax);
     const entries = slide(this.#entries, entryBytes);
-    entries.write(hashOf(sender), entries.length - entryBytes, hashBytes, 'hex');
+    entries.write(hash, entries.length - entryBytes, hashBytes, 'hex');
     entries[entries.length - 1] = Math.max(0, outcomesByCode.indexOf(answer));
     const details = slide(this.#details, detailBytes);
     details.writeUIntBE(fingerprint, details.length - detailBytes, fingerprintBytes);
@@ -182,7 +201,7 @@ export class RequestTable {
   detailsImage(): SerializedDetails | undefined {
     if (this.#details.length === 0) return undefined;
     const last = this.#entries.subarray(-entryBytes, -1);
-    return [last, this.#details, this.#replies];
+    return [last, this.#details, this.#replies, this.#scopes.image()];
   }
 }
 
@@ -205,4 +224,12 @@ const slide = (list: Buffer, itemBytes: number): Buffer => {
 };
 
 /** Returns the hash in hex. */
-const hashOf = (sender: string): string => sender.slice(1);
+const hashOf = (sender: string): string => sender.slice(1, 1 + 2 * hashBytes);
+const scopeTagOf = (sender: string): string => tagOf(sender.slice(1 + 2 * hashBytes));
+
+/**
+ * Returns the hash that is stored if another scope already uses the id, because every release needs unique hashes. For a
+ * request of unknown scope, it equals the plain hash.
+ */
+const displacedHashOf = (sender: string): string =>
+  (BigInt(`0x${hashOf(sender)}`) ^ BigInt(`0x${scopeTagOf(sender)}`)).toString(16).padStart(2 * hashBytes, '0');

@@ -10,6 +10,7 @@ import type { AnyStateMachine } from 'xstate';
 import { checkCustomSubject } from '../../../bus/subjects.ts';
 import { type ActorDefinition, anyDefinition } from '../../core/define.ts';
 import { DefinitionError } from '../../core/errors.ts';
+import type { Projection } from '../../core/view.ts';
 import { checkOptions } from '../../options/check.ts';
 import { optionTable } from '../../options/table.ts';
 import { type Shutdown, withBackoffDefaults } from '../../supervisor/model.ts';
@@ -27,7 +28,7 @@ import { tasksMsOf } from './draining.ts';
 import { KeyedUnit } from './keyedUnit.ts';
 
 /** The options of `keyed`. */
-export interface KeyedOptions extends Pick<ChildOptions, 'backoff'> {
+export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> extends Pick<ChildOptions, 'backoff'> {
   /**
    * The graceful shutdown timeout in milliseconds, or `kill` or `infinity`. When this process stops, or actors move to a
    * new one, running tasks get 80% of this time to finish. The default is 5,000.
@@ -52,6 +53,11 @@ export interface KeyedOptions extends Pick<ChildOptions, 'backoff'> {
    * `<subject>.changed.<key>`. By default, these subjects are not served.
    */
   readonly subject?: string;
+  /**
+   * Chooses what callers over HTTP and NATS see of a state: `({ context }) => ({ context: { total: context.total } })`.
+   * By default, they see everything except the fields in `durable.except`.
+   */
+  readonly project?: Projection<M>;
   /**
    * Whether this process runs some of the actors. With `false`, it only sends to actors in other processes, which
    * requires NATS. The default is `true`.
@@ -83,7 +89,7 @@ const unsupportedFields = ['receives', 'answers', 'hears', 'serves', 'states', '
  */
 export const keyed = <M extends AnyStateMachine>(
   definition: ActorDefinition<M>,
-  options: KeyedOptions = {},
+  options: KeyedOptions<NoInfer<M>> = {},
 ): ChildDefinition => {
   checkOptions(definition.name, options, optionTable.keyed);
   const { name, durable, restore } = definition;
@@ -113,6 +119,7 @@ export const keyed = <M extends AnyStateMachine>(
     historyMs: historyMs && Number(historyMs),
     sanitize,
     subject,
+    project: options.project as Projection | undefined,
     runsHere,
     hungAfterMs: Number(hungAfterMs),
     capacity,

@@ -1,5 +1,3 @@
-/** One activated keyed actor: it connects an activation to its partition, and passivates it when it is idle. */
-import type { AnyEventObject } from 'xstate';
 import type { CommitWaiter, Partition } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
@@ -13,7 +11,7 @@ import type { Batch } from '../activation/batch.ts';
 import type { ActorHistory } from '../activation/history.ts';
 import { isRequest } from '../activation/outcomes.ts';
 import { decodeRecord, encodeRecord, type KeyedRecord, recordLimitOf } from '../record.ts';
-import { decodeValue } from '../state/values.ts';
+import { decodeBatch } from './decodeBatch.ts';
 import type { DrainableActor } from './draining.ts';
 import { preloadMs } from './dueTimes.ts';
 import { KeyedMachine, type MachineHost } from './keyedMachine.ts';
@@ -107,10 +105,10 @@ export class KeyedActor implements DrainableActor {
   /** @param encoded a batch whose events are in their wire encoding */
   handle(encoded: Batch, waiter?: (result: BatchResult) => CommitWaiter): Promise<BatchResult> {
     this.#touch();
-    const { sender, fingerprint, wantsResults, traces = noTraces } = encoded;
-    const events = encoded.events.map((event) => decodeValue(event) as AnyEventObject);
+    const { fingerprint, wantsResults, traces = noTraces } = encoded;
+    const { sender, events } = decodeBatch(encoded, this.#host.name, this.token);
     // On Node.js 20, a field that is added after a spread costs a hidden class for each object.
-    const batch = Object.assign({}, encoded, { traces, events });
+    const batch = Object.assign({}, encoded, { sender, traces, events });
     const reply = (answers: readonly EventOutcome[], machine: KeyedMachine | undefined, error?: Error): BatchResult => {
       // A duplicate batch activates the actor without starting its machine, and has taken the place of its wake-up.
       if (this.#startTimer === undefined && machine?.needsStart) this.#scheduleStart(0);

@@ -11,10 +11,11 @@ import type { AnyDefinition } from '../../core/define.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { ActorsByKey, CallOptions, CallResult } from '../../core/keyedActors.ts';
 import type { StoredEvent } from '../../core/recipient.ts';
-import type { MachineView } from '../../core/view.ts';
+import type { MachineView, Projection } from '../../core/view.ts';
 import { isInWatchedDispatch } from '../../core/watchedDispatch.ts';
 import { createChangePublisher, serveKeyed } from '../../gateway/nats.ts';
 import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
+import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { Backoff, ExitReason } from '../../supervisor/model.ts';
 import type { ProgramContext, Unit, UnitHooks, UnitView } from '../../supervisor/tree.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
@@ -24,6 +25,7 @@ import { missedReason } from '../activation/emittedEvents.ts';
 import { ActorHistory, type SanitizeHistory } from '../activation/history.ts';
 import { fingerprintOf } from '../activation/outcomes.ts';
 import { probationOf } from '../activation/quarantine.ts';
+import { localScope } from '../activation/requestScopes.ts';
 import { TimeSlices } from '../activation/timeSlices.ts';
 import { hasBroker, StorageMonitor } from '../openStorage.ts';
 import { encodeWithin, recordBytesMax, unreadableStatusText } from '../record.ts';
@@ -46,6 +48,7 @@ export interface KeyedSettings {
   readonly historyMs: number | undefined;
   readonly sanitize: SanitizeHistory | undefined;
   readonly subject: string | undefined;
+  readonly project?: Projection | undefined;
   readonly runsHere: boolean;
   readonly hungAfterMs: number;
   readonly capacity: number | undefined;
@@ -71,6 +74,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
   readonly id: string;
   readonly byKey: ActorsByKey = this;
   readonly definition: AnyDefinition;
+  readonly project: Projection | undefined;
   readonly #settings: KeyedSettings;
   readonly #site: ProgramContext;
   readonly #hooks: UnitHooks;
@@ -95,6 +99,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
     const { clock, random, log } = site.world;
     this.id = site.id;
     this.definition = settings.definition;
+    this.project = settings.project;
     this.#settings = settings;
     this.#site = site;
     this.#hooks = hooks;
@@ -151,7 +156,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
             ? undefined
             : (token, { clock }, stored) => new ActorHistory({ ...history, clock }, token, stored),
         undelivered: (event, reason) => this.#hooks.undelivered?.(event, reason),
-        onChanged: subject === undefined ? undefined : createChangePublisher(definition, subject, world),
+        onChanged: subject === undefined ? undefined : createChangePublisher(this, subject, world),
         reportUnreadable: (unit, reason) => this.#reportUnreadable(unit, reason),
         reportInterrupted: (unit) => this.#failures.warn('task_interrupted', { unit, reason: interruptedReason }),
         reportFailure: (unit, error) => this.#reportFailure(unit, error),
@@ -227,7 +232,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
   }
 
   async call(token: string, key: string, event: AnyEventObject, options: CallOptions = {}): Promise<CallResult> {
-    const { sender: request } = options;
+    const { sender: request, scope = localScope } = options;
     const encoded = this.#encode(event);
     const input = options.input === undefined ? undefined : this.#encode(event, options.input, 'input');
     if (encoded === undefined || (input === undefined) !== (options.input === undefined))
@@ -238,7 +243,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
       const isViewLost = results !== undefined && view === undefined;
       result = { outcome: answers[index] ?? false, reply, view, isReused, isViewLost };
     };
-    const call = { input, onResult, fingerprint: request === undefined ? undefined : fingerprintOf(encoded) };
+    const call = { input, scope, onResult, fingerprint: request === undefined ? undefined : fingerprintOf(encoded) };
     const outcome = await this.#enqueue(token, key, encoded, { request, call });
     return result ?? { outcome };
   }
@@ -270,7 +275,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
   }
 
   #enqueue(...[token, key, encoded, given]: Parameters<KeyedRouter['send']>): Promise<EventOutcome> {
-    const traceparent = this.#site.world.tracing?.traceparent();
+    const traceparent = currentCarrier(this.#site.world.tracing);
     const options = traceparent === undefined ? given : { ...given, traceparent };
     // The receiver must not run inside the sender's dispatch, where its time would be charged to the sender.
     const before = this.#watchers.positioning(token) ?? (isInWatchedDispatch() ? Promise.resolve() : undefined);

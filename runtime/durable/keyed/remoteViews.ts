@@ -18,13 +18,20 @@ const encodeViewFields = ({ status, value, context, tags, output }: MachineView,
 };
 
 /** The stored part of a state always fits into a message. The fields in `durable.except` are left out if they do not. */
-export const encodeView = (view: MachineView, { durable }: AnyDefinition, version: number): unknown => {
-  const { except = [] } = durable ?? {};
+export const encodeView = (view: MachineView, definition: AnyDefinition, version: number): unknown => {
+  const { except = [] } = definition.durable ?? {};
   if (except.length === 0) return encodeViewFields(view, version);
   const whole = isStorable(withoutLiveRefs(view.context)) ? encodeViewFields(view, version) : undefined;
   if (whole !== undefined && encodeCbor(whole).length <= recordBytesMax) return whole;
-  const fields = Object.entries(view.context as object).filter(([field]) => !except.includes(field));
-  return encodeViewFields({ ...view, context: Object.fromEntries(fields) }, version);
+  return encodeViewFields(withoutExcepted(view, definition), version);
+};
+
+/** Removes the fields in `durable.except`. */
+export const withoutExcepted = (view: MachineView, { durable }: AnyDefinition): MachineView => {
+  const { except = [] } = durable ?? {};
+  if (except.length === 0) return view;
+  const fields = Object.entries(view.context ?? {}).filter(([field]) => !except.includes(field));
+  return { ...view, context: Object.fromEntries(fields) };
 };
 
 /** @param encoded the result of `encodeView`, or its CBOR bytes */

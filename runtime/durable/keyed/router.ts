@@ -50,6 +50,7 @@ interface QueuedEvent {
 }
 
 interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
+  readonly scope: string;
   /** Receives the result of the event's batch, and the event's index in it. */
   readonly onResult: (result: BatchResult, index: number) => void;
 }
@@ -275,6 +276,7 @@ export class KeyedRouter {
     };
     if (queued.length > 1) batch.isDivisible = true;
     if (call !== undefined) batch.wantsResults = true;
+    if (call !== undefined) batch.scope = call.scope;
     if (call?.fingerprint !== undefined) batch.fingerprint = call.fingerprint;
     if (call?.input !== undefined) batch.input = call.input;
     if (queued.some(isTraced)) batch.traces = queued.map(({ traceparent = '' }) => traceparent);
@@ -363,11 +365,11 @@ const takeBatch = (queue: Fifo<QueuedEvent>): readonly [QueuedEvent, ...QueuedEv
   return queued;
 };
 
-/** The input must reach the actor before its machine starts, so it begins a batch. */
+/** The input must reach the actor before its machine starts, so it begins a batch. Only calls have a scope. */
 const mayFollow = (first: QueuedEvent, { request, call }: QueuedEvent): boolean =>
   first.request !== undefined
     ? request !== undefined
-    : request === undefined && (call === undefined) === (first.call === undefined) && call?.input === undefined;
+    : request === undefined && call?.scope === first.call?.scope && call?.input === undefined;
 
 const isTraced = ({ traceparent }: QueuedEvent): boolean => traceparent !== undefined;
 

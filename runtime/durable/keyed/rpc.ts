@@ -47,6 +47,7 @@ const requestSchema = z.discriminatedUnion('do', [
     fences: z.record(z.string(), z.number()).optional(),
     wantsResults: z.boolean().optional(),
     fingerprint: z.number().optional(),
+    scope: z.string().optional(),
     input: z.unknown().optional(),
     traces: z.array(z.string()).optional(),
   }),

@@ -1,0 +1,89 @@
+/**
+ * Separates the request ids of the application, of anonymous remote callers, and of each identified caller.
+ *
+ * The scope travels and is stored beside the hash of an id, and is not part of that hash. Release 0.5 knows no scopes, so
+ * this lets a retry find its first attempt, whichever release sent, handled or stored either of them. A request whose
+ * scope is unknown matches every scope.
+ */
+import { sha256Hex } from '../../../protocol/crypto.ts';
+
+/** The scope of the application's own requests. */
+export const localScope = 'local';
+const anonymousScope = 'remote';
+const callerPrefix = 'caller/';
+
+export const remoteScopeOf = (caller: string | undefined): string =>
+  caller === undefined ? anonymousScope : callerPrefix + caller;
+
+export const callerOfScope = (scope: string | undefined): string | undefined =>
+  scope?.startsWith(callerPrefix) ? scope.slice(callerPrefix.length) : undefined;
+
+/** A tag is the hash of a scope, in hex. */
+const tagBytes = 8;
+export const unknownTag = '00'.repeat(tagBytes);
+const localTag = 'ff'.repeat(tagBytes);
+
+/** The owner appends one of these marks to the sender id of a request that is not local. A tag follows the last two. */
+const marks = { unknown: '*', anonymous: '~', identified: '@' } as const;
+
+/**
+ * Returns the sender id under which the owner handles a request. The idempotency keys of actions are derived from it, so
+ * it includes the actor: a remote caller must not be able to produce the key of another actor's payment.
+ */
+export const scopedSender = (sender: string, scope: string | undefined, actor: string): string => {
+  if (scope === localScope) return sender;
+  if (scope === undefined) return sender + marks.unknown;
+  const mark = scope === anonymousScope ? marks.anonymous : marks.identified;
+  return sender + mark + sha256Hex(`${actor} ${scope}`).slice(0, 2 * tagBytes);
+};
+
+/** An event from release 0.5 keeps the id that an owner of that release gave it. */
+export const withoutUnknownScope = (sender: string): string =>
+  sender.endsWith(marks.unknown) ? sender.slice(0, -1) : sender;
+
+/** @param suffix what `scopedSender` has appended */
+export const tagOf = (suffix: string): string => (suffix === '' ? localTag : suffix.slice(1) || unknownTag);
+
+export const isIdentified = (sender: string): boolean => sender.includes(marks.identified);
+
+const countBytes = 2;
+const runBytes = tagBytes + countBytes;
+
+/** The tags of an actor's newest requests, oldest first. They are run-length encoded, because most actors have one caller. */
+export class ScopeRuns {
+  #runs: Buffer;
+  #count = 0;
+
+  constructor(stored: Uint8Array = new Uint8Array()) {
+    this.#runs = Buffer.from(stored);
+    for (let at = tagBytes; at < stored.length; at += runBytes) this.#count += this.#runs.readUInt16BE(at);
+  }
+
+  /** Returns the tag of the request after which `later` others have been added. */
+  tagAt(later: number): string {
+    let skipped = 0;
+    for (let at = this.#runs.length - runBytes; at >= 0; at -= runBytes) {
+      skipped += this.#runs.readUInt16BE(at + tagBytes);
+      if (skipped > later) return this.#runs.toString('hex', at, at + tagBytes);
+    }
+    return unknownTag;
+  }
+
+  /** Appends a tag, and drops the oldest if there are more than `countMax`. */
+  add(tag: string, countMax: number): void {
+    const continuesRun = this.#count > 0 && this.tagAt(0) === tag;
+    const runs = Buffer.alloc(this.#runs.length + (continuesRun ? 0 : runBytes));
+    runs.set(this.#runs);
+    runs.write(tag, runs.length - runBytes, 'hex');
+    const lastCountAt = runs.length - countBytes;
+    runs.writeUInt16BE(runs.readUInt16BE(lastCountAt) + 1, lastCountAt);
+    if (this.#count < countMax) this.#count++;
+    else runs.writeUInt16BE(runs.readUInt16BE(tagBytes) - 1, tagBytes);
+    this.#runs = runs.readUInt16BE(tagBytes) === 0 ? runs.subarray(runBytes) : runs;
+  }
+
+  /** Returns the bytes to store, which never change. */
+  image(): Uint8Array {
+    return this.#runs;
+  }
+}

@@ -1,0 +1,19 @@
+/** Decodes a batch on the actor's owner, and attributes its requests to their caller. */
+import type { AnyEventObject } from 'xstate';
+import { withCaller } from '../../core/caller.ts';
+import type { Batch } from '../activation/batch.ts';
+import { isRequest } from '../activation/outcomes.ts';
+import { callerOfScope, localScope, scopedSender } from '../activation/requestScopes.ts';
+import { decodeValue } from '../state/values.ts';
+
+export const decodeBatch = (batch: Batch, name: string, token: string): Pick<Batch, 'sender' | 'events'> => {
+  const { sender, scope, wantsResults } = batch;
+  const events = batch.events.map((event) => decodeValue(event) as AnyEventObject);
+  // In every release, the events of remote callers want results.
+  if (wantsResults !== true || scope === localScope) return { sender, events };
+  return {
+    sender: isRequest(sender) ? scopedSender(sender, scope, `${name}/${token}`) : sender,
+    // This also removes a forged caller, even if the event came through a gateway of release 0.5.
+    events: events.map((event) => withCaller(event, callerOfScope(scope))),
+  };
+};
