@@ -59,6 +59,7 @@ export const logActions: Readonly<Record<string, Meanings>> = {
     ],
     ['loop_busy', 'The event loop was blocked for `lateMs`, while `actor` was handling `event` in `state`.'],
     ['loop_hung', 'The event loop was blocked for `heldMs`, so the process was terminated.'],
+    ['watchdog_failed', 'The watchdog thread exited, or cannot reach NATS to send heartbeats during a slow handler.'],
     ['process_silent', '`isochron up` killed a node or NATS server that had been unresponsive for 10 seconds.'],
     ['singleton_taken singleton_lost', 'This process started or stopped running a [singleton](singletons.md).'],
     [

@@ -202,6 +202,7 @@ export const optionTable = {
     ),
     sanitize: lenient(callback),
     subject: lenient(text),
+    project: callback,
     runsHere: lenient(flag),
     hungAfterMs,
     capacity: count,
@@ -255,6 +256,10 @@ export const optionTable = {
   httpHandler: {
     authorize: required(rule('is missing: return true for each access that you allow', callback.isValid)),
     bodyBytesMax: numberWhere('must be a positive number of bytes', (bytes) => Number.isInteger(bytes) && bytes > 0),
+    basePath: rule("must be a path that starts with '/'", (path) => typeof path === 'string' && path.startsWith('/')),
+    streamsMax: count,
+    subscriptionsMax: count,
+    reauthorizeMs: numberWhere('must be a positive number of milliseconds', (ms) => Number.isFinite(ms) && ms > 0),
   },
 
   // ── Calls ──

@@ -20,6 +20,7 @@ import { optionTable } from '../options/table.ts';
 import { version } from '../version.ts';
 import { createIdentity } from './identity.ts';
 import { withLegacyFields } from './legacyFields.ts';
+import { toNodeName } from './nodeName.ts';
 import type { ProgramWorld } from './programWorld.ts';
 import { createRandom, createSeededRandom } from './random.ts';
 import type { Clock, Identity, Log, Metrics, Random, Tracing } from './world.ts';
@@ -53,8 +54,8 @@ export const createWorld = ({ name, cluster = 'local', ...parts }: WorldParts): 
 /** Options for the World that `createSystem` opens. */
 export interface LibraryWorldOptions {
   /**
-   * This node's name, which is the first part of every id: 1 to 32 lower-case letters, digits or dashes. Default:
-   * `local`.
+   * This node's name, which is the first part of every id: 1 to 32 lower-case letters, digits or dashes. A Kubernetes
+   * pod name that is longer or has dots is shortened to a unique name of that form. Default: `local`.
    */
   readonly name?: string;
   /**
@@ -80,7 +81,8 @@ export interface OpenWorld {
  * @throws the store's or the bus's error if either cannot be opened
  */
 export const openWorld = async (options: LibraryWorldOptions): Promise<OpenWorld> => {
-  const { name = 'local', store, nats, log, metrics = createMetrics() } = options;
+  const { name: givenName = 'local', store, nats, log, metrics = createMetrics() } = options;
+  const name = toNodeName(givenName);
   if (nats !== undefined && nats?.servers === undefined)
     throw new BusOptionError('nats.servers', "the server URLs, as in nats: { servers: 'nats://127.0.0.1:4222' }");
   const tracing = await openTracing(version);
@@ -172,7 +174,8 @@ export interface VirtualWorld {
  */
 export const createVirtualWorld = (options: VirtualWorldOptions = {}): VirtualWorld => {
   checkOptions('createVirtualWorld', options, optionTable.createVirtualWorld);
-  const { name = 'node-1', seed = 1, startMs = 0, log } = options;
+  const { name: givenName = 'node-1', seed = 1, startMs = 0, log } = options;
+  const name = toNodeName(givenName);
   const clock = options.clock ?? createVirtualClock({ startMs });
   const hub = options.hub ?? new MemoryHub({ clock });
   const nodeClock: NodeClock = clock.clockOf();

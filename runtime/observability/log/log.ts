@@ -305,6 +305,8 @@ const failureMessages: Readonly<Record<string, (fields: LogFields) => string>> =
   bus_away: ({ reason = 'the connection was closed' }) =>
     `the NATS server is unreachable; the application resumes when it reconnects: ${reason}`,
   http_request_failed: ({ error }) => `an HTTP request to a keyed actor failed: ${error}`,
+  watchdog_failed: ({ unit, error }) =>
+    `the watchdog of ${unit} is not working, so a hang may go unnoticed and a slow event may run twice: ${error}`,
   sync_fault: ({ error }) => `the ledger cannot continue: ${error}`,
   callback_failed: ({ callback, error }) => `your callback ${callback} failed: ${error}`,
 };

@@ -87,6 +87,9 @@ export const runtimeMetrics = {
     actor,
     reason: 'why: `stopped`, `crashed`, `overflow`, …',
   }),
+  http_streams: gauge('Open event streams of `httpHandler`.'),
+  http_subscriptions: gauge('Subscriptions in the open event streams of `httpHandler`.'),
+  http_streams_refused_total: counter('Event streams that were refused because of `streamsMax` or `subscriptionsMax`.'),
   storage_errors_total: counter('Failed storage operations of keyed actors, durable jobs and singletons.', {
     actor,
     operation: 'storage operation, such as `write`, `claim`, `scan` or `lease`',

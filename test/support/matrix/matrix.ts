@@ -58,6 +58,7 @@ export const optionRows: Rows = {
   historyMs: { works: [1_000, infinity], warns: ['60000'], refused: [999, notANumber] },
   sanitize: { works: [(value: unknown) => value, () => undefined, () => JSON.parse('a sanitize that throws')] },
   subject: { works: ['shop.subject'] },
+  project: { works: [() => ({ context: {} })], refused: [['count']] },
   runsHere: { works: [true, false], warns: [1] },
 };
 
