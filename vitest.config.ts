@@ -6,6 +6,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { embedScripts } from './scripts/embed.mjs';
 import { prerequisiteTags } from './test/support/runner/prerequisites.ts';
 import { productFromBuild } from './test/support/runner/productFromBuild.ts';
 import { BriefReporter } from './test/support/runner/reporter.ts';
@@ -48,7 +49,7 @@ export default defineConfig(async ({ mode }) => {
   const tags = [slowTag, ...(await prerequisiteTags({ mayDownloadServer: mode === 'quick' }))];
   const tier = tierOptions(mode, root);
   const project = (name: string, include: string, timeoutMs: number, options: object) => ({
-    plugins: builtModes.includes(mode) ? [productFromBuild()] : [],
+    plugins: [embedScripts(), builtModes.includes(mode) && productFromBuild()],
     test: {
       name,
       include: [include],

@@ -14,6 +14,7 @@ import { builtinModules, isBuiltin } from 'node:module';
 import { basename, isAbsolute, join, relative, sep } from 'node:path';
 import { rolldown } from 'rolldown';
 import { esmExternalRequirePlugin } from 'rolldown/plugins';
+import { embedScripts } from './embed.mjs';
 import { licencesOf } from './licences.mjs';
 
 /**
@@ -21,13 +22,13 @@ import { licencesOf } from './licences.mjs';
  * missing from this list still works, but loads more code than it needs.
  */
 const entries =
-  /^(cli\/main|actors\/(radio\/sampler|tokens\/signer)|runtime\/(watchdog\/watchdogThread|isolation\/guest(Thread|Process))|simulation\/(poolThread|index)|client\/(index|inspect|wire|(delivery|remote)\/index)|hardware\/index|index|actor|ledger)\.ts$/;
+  /^(cli\/main|actors\/(radio\/sampler|tokens\/signer)|runtime\/isolation\/guest(Thread|Process)|simulation\/(poolThread|index)|client\/(index|inspect|wire|(delivery|remote)\/index)|hardware\/index|index|actor|ledger)\.ts$/;
 
 /** The entry module of actor threads, and the module that actor definitions import. */
 const guest = /(runtime\/isolation\/guestThread|\/actor)\.ts$/;
 
 /** Entries that do not load the runtime. All other entries share the runtime's chunks with isolated actors. */
-const light = /(cli\/main|runtime\/watchdog\/watchdogThread|client\/.*|hardware\/index)\.ts$/;
+const light = /(cli\/main|client\/.*|hardware\/index)\.ts$/;
 
 /** Folders that are not published, so their code needs separate chunks. */
 const tools = /^(bench|chaos|scripts|test)\//;
@@ -83,7 +84,7 @@ export const bundle = async (root) => {
     preserveEntrySignatures: 'allow-extension',
     // tweetnacl tests for `require` before it loads node:crypto, which `importBuiltins` turns into an import.
     transform: { define: { 'typeof require': '"function"' } },
-    plugins: [importBuiltins(), natsForTests(), rootPackages(root), ownFiles(root, sources)],
+    plugins: [embedScripts(), importBuiltins(), natsForTests(), rootPackages(root), ownFiles(root, sources)],
   });
   const { output } = await build.generate({
     chunkFileNames: ({ moduleIds }) =>
@@ -169,6 +170,8 @@ const ownFiles = (root, sources) => {
 /** Positions of `import.meta.url` in the code, without those in strings. */
 const urlsIn = (node) => {
   if (node === null || typeof node !== 'object') return [];
+  // A package resolves from a chunk just as well, and file tracers recognise only the literal expression.
+  if (node.type === 'CallExpression' && node.callee.name === 'createRequire') return [];
   if (node.type === 'MemberExpression' && node.object.type === 'MetaProperty' && node.property.name === 'url') {
     return [[node.start, node.end]];
   }

@@ -16,12 +16,7 @@ const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 /** The module in `dist/` behind each export of the package. */
 const exported = { '.': 'index', './actor': 'actor', './remote': 'client/remote/index' };
 /** Modules that threads and processes load by their path. */
-const loadedByPath = [
-  'runtime/isolation/guestThread',
-  'runtime/isolation/guestProcess',
-  'runtime/watchdog/watchdogThread',
-  'storage/jetstream/standIn',
-];
+const loadedByPath = ['runtime/isolation/guestThread', 'runtime/isolation/guestProcess'];
 const optional = ['libsql', 'prom-client', '@opentelemetry/api'];
 const isPeer = (id) => ['xstate', ...optional].some((name) => id === name || id.startsWith(`${name}/`));
 /** Packages that internal declarations refer to, but that users need not install. */

@@ -150,6 +150,8 @@ export type StandIn =
       readonly hungSubjects: readonly string[];
     };
 
+export type SharedStandIn = Extract<StandIn, { kind: 'shared' }>;
+
 /** Decides which process owns which partition, and carries requests to the owner. */
 export interface Placement extends Liveness, PartitionOwner {
   readonly records: RecordSource;

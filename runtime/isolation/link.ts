@@ -8,6 +8,7 @@ import { isMainThread, MessageChannel, type MessagePort, Worker } from 'node:wor
 import { every } from '../clock/timing.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import { type Activity, ActivityBoard, checkIntervalMsOf, HangDetector } from '../watchdog/activityBoard.ts';
+import { isInspectorOpen } from '../watchdog/inspector.ts';
 import { monitorWatchdogPipe } from '../watchdog/liveness.ts';
 import type { Clock, Timer } from '../world/world.ts';
 import { guestArgument, isGuest, resolveCompiledModule } from './builtModule.ts';
@@ -154,7 +155,8 @@ export class ThreadLink implements GuestLink {
       const nowMs = clock.elapsed();
       if (board.beats === 0 && nowMs - sinceMs < startTimeoutMs) return;
       detector ??= new HangDetector(hungAfterMs, board.beats, nowMs);
-      if (detector.check(board.beats, board.waiting, nowMs)) {
+      // A debugger reaches a thread through the inspector of the main thread.
+      if (detector.check(board.beats, board.waiting || isInspectorOpen(), nowMs)) {
         this.#monitoring.abort();
         hooks.hung(board.activity(), detector.quietMs);
       } else if (detector.busy) board.suspect();

@@ -13,6 +13,7 @@ const heartbeatCountCell = 0;
 const isWaitingCell = 1;
 const depthCell = 2;
 const stringCountCell = 3;
+const isDebuggedCell = 4;
 /** The first of three cells that hold the actor, state and event seen by the monitor while the loop was lagging. */
 const suspectCell = 5;
 const stackOffset = 8;
@@ -56,7 +57,8 @@ export class ActivityBoard {
 
   // ── Writing ───────────────────────────────────────────────────────────────
 
-  beat(): void {
+  beat(isDebugged = false): void {
+    Atomics.store(this.#ints, isDebuggedCell, isDebugged ? 1 : 0);
     Atomics.add(this.#ints, heartbeatCountCell, 1);
   }
 
@@ -146,8 +148,9 @@ export class ActivityBoard {
     return Atomics.load(this.#ints, heartbeatCountCell);
   }
 
+  /** Whether the loop is waiting for a blocking call, or may be waiting at a breakpoint. */
   get waiting(): boolean {
-    return Atomics.load(this.#ints, isWaitingCell) === 1;
+    return Atomics.load(this.#ints, isWaitingCell) === 1 || Atomics.load(this.#ints, isDebuggedCell) === 1;
   }
 
   /** Returns the current activity, or undefined between dispatches and in code that belongs to no actor. */

@@ -1,24 +1,9 @@
-/**
- * The watchdog detects a hung event loop from another thread. The main thread writes its heartbeat and current activity
- * to shared memory (activityBoard.ts). If the loop is blocked for too long, the watchdog thread reports the responsible
- * actor, state and event and kills the process, so that its supervisor restarts it. A loop that is only slow is logged.
- *
- * If the whole process is frozen, its parent notices that the watchdog's own heartbeats have stopped (liveness.ts).
- */
-import { Worker } from 'node:worker_threads';
 import { every } from '../clock/timing.ts';
-import { resolveCompiledModule } from '../isolation/builtModule.ts';
 import { createBurstLog } from '../observability/log/logBurst.ts';
 import type { Clock, Log } from '../world/world.ts';
 import { type Activity, board, busyAfterMs, heartbeatMs, hungAfterMsDefault } from './activityBoard.ts';
-import type { WatchdogSpec } from './watchdogThread.ts';
-
-/** The running watchdog of a process. */
-interface Watchdog {
-  /** Resolves with true once the thread is running, or with false if it failed to start. The failure is logged. */
-  readonly watching: Promise<boolean>;
-  stop(): void;
-}
+import { isInspectorOpen } from './inspector.ts';
+import { startWatch, type Watch } from './watches.ts';
 
 export interface WatchdogOptions extends HeartbeatOptions {
   /** The `node` field of the watchdog thread's log lines. */
@@ -48,26 +33,17 @@ export interface WatchdogOptions extends HeartbeatOptions {
  * until `stop` is called.
  * @throws RangeError unless `hungAfterMs` exceeds the delay at which a loop counts as busy
  */
-export const startWatchdog = (options: WatchdogOptions): Watchdog => {
+export const startWatchdog = (options: WatchdogOptions): Watch => {
   const { name, log, hungAfterMs = hungAfterMsDefault, watchFd, parentPid, group = false } = options;
   if (!(hungAfterMs > busyAfterMs))
     throw new RangeError(`hungAfterMs must be above ${busyAfterMs}; got ${hungAfterMs}`);
   const stopHeartbeat = startHeartbeat(options);
-  const spec: WatchdogSpec = { shared: board.shared, hungAfterMs, watchFd, parentPid, group, name };
-  const thread = new Worker(resolveCompiledModule(new URL('./watchdogThread.ts', import.meta.url)), {
-    workerData: spec,
-  });
-  thread.unref();
-  const watching = new Promise<boolean>((resolve) => {
-    thread.once('message', () => resolve(true));
-    thread.once('exit', () => resolve(false));
-  });
-  thread.on('error', (error) => log.error('watchdog_failed', { error: error.message }));
+  const watch = startWatch({ kind: 'loop', shared: board.shared, hungAfterMs, watchFd, parentPid, group, name }, log);
   return {
-    watching,
+    ...watch,
     stop: () => {
       stopHeartbeat();
-      void thread.terminate();
+      watch.stop();
     },
   };
 };
@@ -102,13 +78,13 @@ export const startHeartbeat = ({ clock, log }: HeartbeatOptions): (() => void) =
     const nowMs = clock.elapsed();
     const lateMs = nowMs - lastMs - heartbeatMs;
     lastMs = nowMs;
-    board.beat();
+    board.beat(isInspectorOpen());
     if (lateMs <= busyAfterMs) return;
     const activity = board.takeSuspect();
     busy.warn('loop_busy', { reason: burstKeyOf(activity), ...activity, lateMs: Math.round(lateMs) });
   };
   // The first heartbeat ends the startup phase. From now on, a blocked loop counts as hung.
-  board.beat();
+  board.beat(isInspectorOpen());
   every(clock, heartbeatMs, beat, controller.signal);
   return () => {
     controller.abort();

@@ -3,31 +3,35 @@
  * own connection, so that peers do not take the process for dead and run the same event a second time.
  */
 import { utf8 } from '../../protocol/bytes.ts';
-import type { HungDispatch, StandIn } from '../actorStorage.ts';
+import type { HungDispatch, SharedStandIn } from '../actorStorage.ts';
 import { deathNotice, watchdogHeartbeat } from '../shared/heartbeats.ts';
 import { heartbeatSubject, shardOf } from '../shared/layout.ts';
 import { connectJetStream, type JetStreamOptions } from './connection.ts';
 
 export interface StandInConnection {
-  sendHeartbeat(): void;
+  sendHeartbeat(standIn: SharedStandIn): void;
   /** Records the dispatch that hangs, so that the next owner quarantines its event instead of running it. */
-  reportHang(dispatch: HungDispatch): Promise<void>;
+  reportHang(standIn: SharedStandIn, dispatch: HungDispatch): Promise<void>;
+  /** Resolves when the connection has closed and will not reconnect. */
+  closed(): Promise<unknown>;
   close(): Promise<void>;
 }
 
 const reportTimeoutMs = 2_000;
 
-export const connectStandIn = async (standIn: Extract<StandIn, { kind: 'shared' }>): Promise<StandInConnection> => {
-  const { credentials, processId, version, hungSubjects } = standIn;
+export const connectStandIn = async (credentials: object): Promise<StandInConnection> => {
   const connection = await connectJetStream(credentials as JetStreamOptions);
   return {
-    sendHeartbeat: () => connection.publish(heartbeatSubject(standIn), watchdogHeartbeat(processId, version)),
-    reportHang: async ({ token, eventId }) => {
+    sendHeartbeat: (standIn) =>
+      connection.publish(heartbeatSubject(standIn), watchdogHeartbeat(standIn.processId, standIn.version)),
+    reportHang: async (standIn, { token, eventId }) => {
+      const { processId, version, hungSubjects } = standIn;
       const verdict = utf8(`${processId} ${token} ${eventId}`);
       await connection.request(hungSubjects[shardOf(token)] ?? '', verdict, { timeout: reportTimeoutMs });
       connection.publish(heartbeatSubject(standIn), deathNotice(processId, version));
       await connection.flush();
     },
+    closed: () => connection.closed(),
     close: () => connection.close(),
   };
 };

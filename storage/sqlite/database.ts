@@ -154,6 +154,7 @@ const finishCreating = (file: string, contents: SchemaHooks): void => {
   }
 };
 
+/** File tracers, such as that of Next.js, follow this only in its literal form, which the build preserves. */
 const requireModule = createRequire(import.meta.url);
 
 /**
@@ -168,7 +169,7 @@ const loadSqlite = (): typeof Database => {
     const isAbsent = errorText(cause).startsWith("Cannot find module 'libsql'");
     const machine = `${process.platform} ${process.arch}`;
     const message = isAbsent
-      ? 'a required package is missing: npm i libsql'
+      ? 'a required package is missing: npm i libsql. If you use a bundler, add that package to its output'
       : `libsql has no native binary for ${machine}: install the packages on this machine, without --omit=optional`;
     throw new IsochronError('PACKAGE_MISSING', 500, message, { cause });
   }

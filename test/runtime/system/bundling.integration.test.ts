@@ -23,7 +23,7 @@ if (isMainThread && process.send === undefined) {
   await system.stop();
 }`;
 
-/** Runs a keyed actor on NATS, and loads the module that the hang watchdog imports by its path. */
+/** Runs a keyed actor on NATS. */
 const keyedProgram = `
 import { createSystem, defineActor, defineSupervisor, keyed } from 'isochron-actors';
 import { createMachine } from 'xstate';
@@ -31,8 +31,7 @@ import { createMachine } from 'xstate';
 const order = defineActor({ name: 'order', machine: createMachine({ on: { pay: {} } }), durable: { version: 1 } });
 const tree = defineSupervisor({ name: 'shop', strategy: 'one_for_one', children: [keyed(order)] });
 const system = await createSystem({ tree, nats: { servers: process.argv[2] } });
-const { connectStandIn } = await import('./node_modules/isochron-actors/storage/jetstream/standIn.js');
-console.log(await system.actor(order, 'a').send({ type: 'pay' }), typeof connectStandIn);
+console.log(await system.actor(order, 'a').send({ type: 'pay' }));
 await system.stop();`;
 
 test('threads and processes start from a single-file bundle', async () => {
@@ -72,5 +71,5 @@ test('the runtime-only package needs only XState, even for NATS, and names any m
   onTestFinished(() => server.down());
   writeFileSync(join(dir, 'shop.mjs'), keyedProgram);
   const onNats = await promisify(execFile)(process.execPath, ['shop.mjs', server.url], { cwd: dir });
-  expect(onNats.stdout, onNats.stderr).toBe('true function\n');
+  expect(onNats.stdout, onNats.stderr).toBe('true\n');
 });

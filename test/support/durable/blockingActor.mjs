@@ -1,10 +1,12 @@
 // A process with one keyed actor or singleton whose action blocks the event loop. It reads commands as lines of JSON.
 import { appendFileSync } from 'node:fs';
+import { open } from 'node:inspector';
 import { createInterface } from 'node:readline';
 import { assign, setup } from 'xstate';
 import { createSystem, defineActor, defineSupervisor, keyed, singleton } from '../../../dist/index.js';
 
-const { trail, hungAfterMs, startMs = 0, isSingleton, ...options } = JSON.parse(process.argv[2]);
+const { trail, hungAfterMs, startMs = 0, isSingleton, opensInspector, ...options } = JSON.parse(process.argv[2]);
+if (opensInspector) open(0, '127.0.0.1');
 
 const block = ({ event: { id, blockMs } }) => {
   appendFileSync(trail, `began ${id}\n`);

@@ -6,14 +6,15 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { build } from 'rolldown';
 import { expect, onTestFinished, test } from 'vitest';
-import { startJetStream } from '../../../support/servers/jetStreamServer.ts';
+import { startConfigured, startJetStream } from '../../../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const script = fileURLToPath(new URL('../../../support/durable/blockingActor.mjs', import.meta.url));
 
-const start = async (options: object) => {
-  const child: ChildProcess = spawn(process.execPath, [script, JSON.stringify(options)]);
+const start = async (options: object, file = script) => {
+  const child: ChildProcess = spawn(process.execPath, [file, JSON.stringify(options)]);
   onTestFinished(() => void child.kill('SIGKILL'));
   let stderr = '';
   child.stderr?.on('data', (text) => {
@@ -28,7 +29,7 @@ const start = async (options: object) => {
     const { value } = await lines.next();
     return value && JSON.parse(value);
   };
-  return { call, ended };
+  return { call, ended, stderr: () => stderr };
 };
 
 const linesOf = (file: string) => readFileSync(file, 'utf8').trim().split('\n');
@@ -51,6 +52,19 @@ test.each(['SQLite', 'NATS'])('on %s, an event that hangs costs one process and 
   expect(linesOf(options.trail).filter((line) => line.includes('poison'))).toEqual(['began poison']);
 });
 
+test('the watchdog reaches NATS from an application that is bundled into one file', async () => {
+  const folder = temporaryDirectory();
+  const server = await startJetStream(folder);
+  onTestFinished(() => server.down());
+  const file = join(folder, 'bundle.mjs');
+  const output = { file, codeSplitting: false };
+  await build({ input: script, platform: 'node', logLevel: 'silent', external: [/\.node$/], output });
+  const options = { nats: { servers: server.url }, trail: join(folder, 'trail'), hungAfterMs: 2_000 };
+  const poison = { id: 'poison', blockMs: 600_000 };
+  expect(await (await start(options, file)).call(poison)).toBeUndefined();
+  expect(await (await start(options, file)).call(poison)).toEqual({ outcome: 'failed', reason: 'hung' });
+});
+
 test('an actor that hangs while it starts costs one process', async () => {
   const folder = temporaryDirectory();
   const options = { store: join(folder, 'app.db'), trail: join(folder, 'trail'), hungAfterMs: 1_000, startMs: 600_000 };
@@ -60,15 +74,28 @@ test('an actor that hangs while it starts costs one process', async () => {
   expect(await (await start(options)).call({ id: 'first', blockMs: 0 })).toEqual({ outcome: 'failed', reason: 'hung' });
 });
 
-test('a handler that outlasts the takeover time completes once beside a second process', async () => {
+test.each([{ hungAfterMs: 60_000 }, { hungAfterMs: 1_000, opensInspector: true }])(
+  'a handler that outlasts the takeover time completes once beside a second process, with %j',
+  async (settings) => {
+    const folder = temporaryDirectory();
+    const server = await startJetStream(folder);
+    onTestFinished(() => server.down());
+    const options = { nats: { servers: server.url }, trail: join(folder, 'trail'), ...settings };
+    const [one, two] = await Promise.all([start({ ...options, name: 'one' }), start({ ...options, name: 'two' })]);
+    for (const process of [one, two]) await process.call({ id: 'warm-up', blockMs: 0 });
+    expect(await one.call({ id: 'slow', blockMs: 5_000 })).toEqual({ outcome: 'handled' });
+    expect(linesOf(options.trail).filter((line) => line.includes('slow'))).toEqual(['began slow', 'finished slow']);
+  },
+);
+
+test('the watchdog connects before any handler is slow, and the default log reports if it cannot', async () => {
   const folder = temporaryDirectory();
-  const server = await startJetStream(folder);
+  // The bus and the storage take both connections.
+  const server = await startConfigured(folder, 'max_connections: 2');
   onTestFinished(() => server.down());
-  const options = { nats: { servers: server.url }, trail: join(folder, 'trail'), hungAfterMs: 60_000 };
-  const [one, two] = await Promise.all([start({ ...options, name: 'one' }), start({ ...options, name: 'two' })]);
-  for (const process of [one, two]) await process.call({ id: 'warm-up', blockMs: 0 });
-  expect(await one.call({ id: 'slow', blockMs: 5_000 })).toEqual({ outcome: 'handled' });
-  expect(linesOf(options.trail).filter((line) => line.includes('slow'))).toEqual(['began slow', 'finished slow']);
+  const { stderr, call } = await start({ nats: { servers: server.url }, trail: join(folder, 'trail') });
+  await expect.poll(stderr).toMatch(/the watchdog of local\/worker is not working.*connection to NATS failed/);
+  expect(await call({ id: 'quick', blockMs: 0 })).toEqual({ outcome: 'handled' });
 });
 
 const singletonOptions = async (hungAfterMs: number) => {

@@ -1,0 +1,43 @@
+/** What the main thread and the watchdog thread tell each other. */
+import type { StandIn } from '../../storage/actorStorage.ts';
+
+/** Watches the whole event loop of a node or an isolated process. */
+export interface LoopWatch {
+  readonly kind: 'loop';
+  /** The memory of the main thread's `ActivityBoard`. */
+  readonly shared: SharedArrayBuffer;
+  readonly hungAfterMs: number;
+  /** The pipe for heartbeats and hang reports to the parent. */
+  readonly watchFd: number | undefined;
+  /** The process is killed when its parent pid changes from this value. */
+  readonly parentPid: number | undefined;
+  /** Whether to kill the whole process group. The process must be the group leader. */
+  readonly group: boolean;
+  /** The `node` field of the hang report. */
+  readonly name: string;
+}
+
+/** Watches the dispatches of one definition of keyed actors, or of one singleton. */
+export interface DispatchWatch {
+  readonly kind: 'dispatch';
+  /** The memory of the main thread's `DispatchBoard`. */
+  readonly shared: SharedArrayBuffer;
+  /** The id of the supervised child. */
+  readonly unit: string;
+  readonly hungAfterMs: number;
+  readonly standIn: StandIn | undefined;
+  /** The code of storage/jetstream/standIn.ts. It is empty unless the storage is on NATS. */
+  readonly standInSource: string;
+}
+
+/** Starts the watch with this number or, without `watch`, ends it. */
+export interface ToWatchdog {
+  readonly number: number;
+  readonly watch?: LoopWatch | DispatchWatch;
+}
+
+/** Reports that a watch has started or, with `error`, that it has a problem. */
+export interface FromWatchdog {
+  readonly number: number;
+  readonly error?: string;
+}

@@ -1,0 +1,119 @@
+/**
+ * Watches the dispatches of durable actors. While a handler is merely slow, it sends the process's heartbeats, so that no
+ * peer runs the event again. After `hungAfterMs`, it records which event hangs and kills the process.
+ */
+import { writeFileSync } from 'node:fs';
+import { errorText } from '../../../protocol/errors.ts';
+import type { HungDispatch, SharedStandIn } from '../../../storage/actorStorage.ts';
+import { deadline, every } from '../../clock/timing.ts';
+import type { Clock } from '../../world/world.ts';
+import { HangDetector } from '../activityBoard.ts';
+import { DispatchBoard } from '../dispatchBoard.ts';
+import type { DispatchWatch, FromWatchdog } from '../messages.ts';
+import { killProcess, stderr, write } from './process.ts';
+import { StandInLink } from './standInLink.ts';
+
+const tickMs = 100;
+/** A loop that has spent this many ticks in slow dispatches is about to miss its heartbeats. */
+const slowTicks = 3;
+const slowDispatchesPerTick = 20;
+const recordTimeoutMs = 3_000;
+
+interface RunningWatch extends Pick<DispatchWatch, 'unit' | 'hungAfterMs' | 'standIn'> {
+  readonly detector: HangDetector;
+  readonly link: StandInLink | undefined;
+}
+
+export class DispatchMonitor {
+  readonly #board: DispatchBoard;
+  readonly #clock: Clock;
+  readonly #report: (message: FromWatchdog) => void;
+  readonly #watches = new Map<number, RunningWatch>();
+  /** The watches with the same credentials share a connection. */
+  readonly #links = new Map<string, StandInLink>();
+  #ticking = new AbortController();
+  #lastCount = 0;
+  #busyTicks = 0;
+
+  constructor(shared: SharedArrayBuffer, clock: Clock, report: (message: FromWatchdog) => void) {
+    this.#board = new DispatchBoard(shared);
+    this.#clock = clock;
+    this.#report = report;
+  }
+
+  /** Runs a watch until the signal aborts. */
+  add(number: number, { unit, hungAfterMs, standIn, standInSource }: DispatchWatch, signal: AbortSignal): void {
+    if (this.#watches.size === 0) {
+      this.#ticking = new AbortController();
+      every(this.#clock, tickMs, () => this.#tick(), this.#ticking.signal);
+    }
+    const link = standIn?.kind === 'shared' ? this.#linkFor(standIn, standInSource) : undefined;
+    const detector = new HangDetector(hungAfterMs, this.#board.count, this.#clock.elapsed(), tickMs);
+    this.#watches.set(number, { unit, hungAfterMs, standIn, detector, link });
+    signal.addEventListener('abort', () => this.#remove(number));
+  }
+
+  #remove(number: number): void {
+    this.#watches.delete(number);
+    if (this.#watches.size === 0) this.#ticking.abort();
+    for (const [name, link] of this.#links) {
+      if (this.#firstUserOf(link) !== undefined) continue;
+      link.close();
+      this.#links.delete(name);
+    }
+  }
+
+  #firstUserOf(link: StandInLink): number | undefined {
+    return [...this.#watches].find(([, watch]) => watch.link === link)?.[0];
+  }
+
+  #linkFor({ credentials }: SharedStandIn, source: string): StandInLink {
+    const name = JSON.stringify(credentials);
+    // The first failure may come before the watch is listed.
+    const onFailure = (error: string): void =>
+      this.#clock.soon(() => this.#report({ number: this.#firstUserOf(link) ?? 0, error }));
+    const link = this.#links.get(name) ?? new StandInLink({ source, credentials, clock: this.#clock, onFailure });
+    this.#links.set(name, link);
+    return link;
+  }
+
+  #tick(): void {
+    const { watch: current, count, isDebugged } = this.#board;
+    const isBusy = this.#watches.has(current) && count - this.#lastCount < slowDispatchesPerTick;
+    this.#busyTicks = isBusy ? this.#busyTicks + 1 : 0;
+    this.#lastCount = count;
+    for (const [number, watch] of this.#watches) {
+      const { detector, standIn, link } = watch;
+      if (detector.check(count, number !== current || isDebugged, this.#clock.elapsed())) {
+        void this.#reportHangAndKill(watch);
+        return;
+      }
+      if (isBusy && this.#busyTicks % slowTicks === 0 && standIn?.kind === 'shared')
+        void link?.use((connection) => this.#watches.has(number) && connection.sendHeartbeat(standIn));
+    }
+  }
+
+  async #reportHangAndKill(watch: RunningWatch): Promise<void> {
+    this.#ticking.abort();
+    const { eventType, ...dispatch } = this.#board.dispatch();
+    const event = eventType === '' ? 'a timer or the result of a task' : `the event ${JSON.stringify(eventType)}`;
+    write(
+      stderr,
+      `isochron: ${watch.unit}/${dispatch.token} hung on ${event} for ${watch.hungAfterMs} ms, so this process is killed and the event is quarantined. If the handler is only slow, raise hungAfterMs\n`,
+    );
+    try {
+      await deadline(this.#clock, recordTimeoutMs, () => recordHang(watch, dispatch));
+    } catch (error) {
+      // The crash marks then quarantine the event two processes later.
+      write(stderr, `isochron: the hang was not recorded, so the event may run again: ${errorText(error)}\n`);
+    }
+    killProcess(false);
+  }
+}
+
+const recordHang = async ({ standIn, link }: RunningWatch, dispatch: HungDispatch): Promise<void> => {
+  if (standIn?.kind === 'local') writeFileSync(standIn.verdictFile, `${dispatch.token} ${dispatch.eventId}`);
+  if (standIn?.kind !== 'shared') return;
+  const isRecorded = await link?.use((connection) => connection.reportHang(standIn, dispatch));
+  if (!isRecorded) throw new Error('the NATS server did not confirm it');
+};

@@ -1,0 +1,57 @@
+/**
+ * Starts the one watchdog thread of a process on first use, and gives it watches. The thread runs from a string that the
+ * build generates, so no bundler can leave its code out. It does not keep the process alive.
+ */
+import { Worker } from 'node:worker_threads';
+import { errorText } from '../../protocol/errors.ts';
+import { type Deferred, deferred } from '../clock/timing.ts';
+import type { Log } from '../world/world.ts';
+import type { DispatchWatch, FromWatchdog, LoopWatch, ToWatchdog } from './messages.ts';
+import { source } from './thread/main.embedded.ts';
+
+export interface Watch {
+  readonly number: number;
+  /** Resolves with true once the thread runs this watch, or with false if the thread failed. The failure is logged. */
+  readonly watching: Promise<boolean>;
+  stop(): void;
+}
+
+const watches = new Map<number, { readonly started: Deferred<boolean>; readonly onFailure: (error: string) => void }>();
+let thread: Worker | undefined;
+let lastNumber = 0;
+
+const startThread = (): Worker => {
+  const worker = new Worker(source, { eval: true, execArgv: [] });
+  let cause = 'no error';
+  worker.on('message', ({ number, error }: FromWatchdog) => {
+    if (error === undefined) watches.get(number)?.started.resolve(true);
+    else watches.get(number)?.onFailure(error);
+  });
+  worker.on('error', (error) => {
+    cause = errorText(error);
+  });
+  worker.on('exit', () => {
+    thread = undefined;
+    for (const { started, onFailure } of watches.values()) {
+      onFailure(`its thread exited: ${cause}`);
+      started.resolve(false);
+    }
+    watches.clear();
+  });
+  worker.unref();
+  return worker;
+};
+
+export const startWatch = (watch: LoopWatch | DispatchWatch, log: Log): Watch => {
+  const number = ++lastNumber;
+  const unit = watch.kind === 'loop' ? watch.name : watch.unit;
+  const started = deferred<boolean>();
+  thread ??= startThread();
+  thread.postMessage({ number, watch } satisfies ToWatchdog);
+  watches.set(number, { started, onFailure: (error) => log.error('watchdog_failed', { unit, error }) });
+  const stop = (): void => {
+    if (watches.delete(number)) thread?.postMessage({ number } satisfies ToWatchdog);
+    started.resolve(false);
+  };
+  return { number, watching: started.promise, stop };
+};

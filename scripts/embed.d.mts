@@ -1,0 +1,4 @@
+/** The types of embed.mjs, for the configuration of Vitest. */
+import type { Plugin } from 'vite';
+
+export const embedScripts: () => Plugin;
