@@ -6,6 +6,7 @@
 export { IsochronError } from './protocol/errors.ts';
 export { deadline, delay, every } from './runtime/clock/timing.ts';
 export { now } from './runtime/core/attribution.ts';
+export { callerOf } from './runtime/core/caller.ts';
 export {
   type ActorDefinition,
   type ActorWorld,

@@ -16,6 +16,7 @@ export type { EngineKeys, EngineLink, KeyEngine } from './protocol/identity/keyE
 export { createClock } from './runtime/clock/clock.ts';
 export { DeadlineError, deadline, delay, every } from './runtime/clock/timing.ts';
 export { now } from './runtime/core/attribution.ts';
+export { callerOf, withCaller } from './runtime/core/caller.ts';
 export type { KeptLetter, LettersAsked, LettersPage } from './runtime/core/deadLetterQueue.ts';
 export {
   type ActorDefinition,
@@ -53,7 +54,7 @@ export type {
   RequestOptions,
   RequestOutcome,
 } from './runtime/core/replies.ts';
-export type { View } from './runtime/core/view.ts';
+export type { Projection, View } from './runtime/core/view.ts';
 export { type KeyedOptions, keyed } from './runtime/durable/keyed/keyed.ts';
 export type {
   KeptLetters,
@@ -62,7 +63,8 @@ export type {
 } from './runtime/durable/requests.ts';
 export { timesOf } from './runtime/durable/schedules.ts';
 export { type SingletonOptions, singleton } from './runtime/durable/singleton/singleton.ts';
-export { type Access, type ExposedActors, type HttpHandlerOptions, httpHandler } from './runtime/gateway/http.ts';
+export type { Access, AccessGrant } from './runtime/gateway/access.ts';
+export { type ExposedActors, type HttpHandlerOptions, httpHandler } from './runtime/gateway/http.ts';
 export { transfer } from './runtime/isolation/transfer.ts';
 export { defineJob, type JobOptions, type JobRun } from './runtime/jobs/defineJob.ts';
 export type { JobDefinition, Pool, PoolStatus, RunOptions } from './runtime/jobs/job.ts';

@@ -8,6 +8,7 @@ import {
   activity,
   actor,
   ask,
+  callerOf,
   checkTree,
   createClock,
   createLog,
@@ -38,6 +39,7 @@ import {
   task,
   timesOf,
   transfer,
+  withCaller,
 } from 'isochron';
 import { assign, setup } from 'xstate';
 
@@ -206,6 +208,14 @@ assert.equal(await house.actor(meter, 'Hill Road 7').send({ type: 'read', kWh: 3
 const handler = httpHandler(house, { meter }, { authorize: ({ action }) => action === 'read' });
 const response = await handler(new Request('http://localhost/actors/meter/Hill%20Road%207'));
 assert.deepEqual((await response.json()).context, { sum: 3 });
+
+// ── withCaller
+const signedReading = withCaller({ type: 'read', kWh: 1 }, 'ann');
+assert.equal(await house.actor(meter, 'Hill Road 8').send(signedReading), true);
+
+// ── callerOf
+const isFromOwner = ({ context, event }) => callerOf(event) === context.owner; // a guard
+assert.equal(isFromOwner({ context: { owner: 'ann' }, event: signedReading }), true);
 
 // ── singleton
 const billing = defineActor({ ...meter, name: 'billing' });

@@ -18,7 +18,7 @@ const system = await createSystem({
 const authorize = ({ actor, key, action }: Access) =>
   actor === 'agenda' ? action === 'read' : z.uuid().safeParse(key).success;
 
-const handler = httpHandler(system, actors, { authorize });
+const handler = httpHandler(system, actors, { authorize, basePath: '/actors' });
 const app = new Hono()
   .all('/actors/*', (c) => handler(c.req.raw))
   .get('/ready', (c) => c.body(null, checkTree(system.tree()).ready ? 200 : 503))

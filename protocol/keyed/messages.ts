@@ -1,5 +1,6 @@
 /** The public messages of keyed actors, as HTTP and NATS clients see them. The AsyncAPI document is generated from them. */
 import { z } from 'zod';
+import { subscriptionsPerStreamMax } from './sharedStream.ts';
 
 const requestIdLengthMax = 1_000;
 
@@ -42,6 +43,16 @@ export const getSchema = z.strictObject({ key: actorKeySchema });
 export const stateSchema = z.object({
   key: actorKeySchema,
   view: viewSchema.nullable().describe('The stored state, or null if the key has none.'),
+});
+
+/** The request for a shared event stream. Keys are checked later, so that an invalid one affects no other subscription. */
+export const subscribeSchema = z.object({
+  subscriptions: z
+    .array(z.unknown())
+    .min(1)
+    .max(subscriptionsPerStreamMax)
+    // The length comes first, because an issue for each item of a huge list would be expensive.
+    .pipe(z.array(z.object({ actor: z.string(), key: z.string(), lastId: z.string().optional() }))),
 });
 
 /** The summaries of the three subjects, for service discovery and the AsyncAPI document. */

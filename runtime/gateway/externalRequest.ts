@@ -2,14 +2,17 @@
 import type { AnyEventObject } from 'xstate';
 import { BadRequestError } from '../../bus/errors.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
-import type { WireOutcome } from '../../protocol/keyed/messages.ts';
+import type { WireOutcome, WireView } from '../../protocol/keyed/messages.ts';
 import type { AnyDefinition } from '../core/define.ts';
 import { NotOperableError } from '../core/errors.ts';
+import type { KeyedActorTarget } from '../core/keyedActors.ts';
 import type { RequestOutcome } from '../core/replies.ts';
 import { tokenOf } from '../durable/record.ts';
 import { encodeValue } from '../durable/state/values.ts';
 import { validateBySchema } from '../system/userVerbs.ts';
-import { toWire, toWireView } from './json.ts';
+import type { Log } from '../world/world.ts';
+import { toWire } from './json.ts';
+import { projectView } from './projection.ts';
 
 /** @throws BadRequestError unless `key` is a valid key */
 export const checkKey = ({ name }: AnyDefinition, key: string): void => {
@@ -42,10 +45,28 @@ export const checkExternalEvent = async (
  * Returns what the caller may see of a result. The error of a failure is left out, because it may describe the server.
  * @throws IsochronError if the failure is the caller's mistake, such as a reused id
  */
-export const toWireOutcome = ({ outcome, view, reply, error, reason }: RequestOutcome): WireOutcome => {
+export const toWireOutcome = (
+  { outcome, reply, error, reason }: RequestOutcome,
+  view: WireView | undefined,
+): WireOutcome => {
   if (reason === 'invalid')
     throw new IsochronError(error?.code ?? 'BAD_REQUEST', error?.status ?? 400, error?.message ?? 'invalid event');
   if (reason === 'unsendable') throw new IsochronError('PAYLOAD_TOO_LARGE', 413, 'the event is too large to store');
   const shown = toWire({ outcome, reply, reason, error: outcome === 'refused' ? error : undefined }) as WireOutcome;
-  return view === undefined ? shown : { ...shown, view: toWireView(view) };
+  return view === undefined ? shown : { ...shown, view };
+};
+
+/** Returns the projected state of a result. If the projection fails, the caller must still learn the outcome. */
+export const viewOfOutcome = (
+  { actors, key }: KeyedActorTarget,
+  result: RequestOutcome,
+  log: Log,
+  audience?: string,
+): WireView | undefined => {
+  try {
+    return result.view && projectView(actors, result.view, audience);
+  } catch (error) {
+    log.error('callback_failed', { callback: 'project', actor: actors.definition.name, key, error: errorText(error) });
+    return undefined;
+  }
 };

@@ -2,46 +2,56 @@
  * The HTTP interface of keyed actors, as a standard fetch handler (`Request` to `Response`) that any framework can
  * mount. It holds no state, so every process can serve every key, and a load balancer needs no sticky sessions.
  */
-import { setMaxListeners } from 'node:events';
-import type { AnyEventObject, AnyStateMachine } from 'xstate';
-import { errorReply } from '../../bus/errors.ts';
+import type { AnyStateMachine } from 'xstate';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
-import type { WireOutcome } from '../../protocol/keyed/messages.ts';
+import { eventSchema, subscribeSchema } from '../../protocol/keyed/messages.ts';
+import { sharedStreamPath } from '../../protocol/keyed/sharedStream.ts';
+import { inParallel } from '../../storage/shared/readAll.ts';
 import type { AnyDefinition } from '../core/define.ts';
 import { DefinitionError, NoStateError } from '../core/errors.ts';
+import type { KeyedActorTarget } from '../core/keyedActors.ts';
+import { remoteScopeOf } from '../durable/activation/requestScopes.ts';
+import { requestKeyedActor } from '../durable/requests.ts';
+import { carrierOfHeaders } from '../observability/traceCarrier.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import type { ActorSystem } from '../system/createSystem.ts';
-import { openEventStream } from './eventStream.ts';
-import { checkExternalEvent, checkKey, toWireOutcome } from './externalRequest.ts';
-import { parseActorAddress, readEvent, requestIdOf } from './httpRequest.ts';
-import { toWireView } from './json.ts';
+import { type Schema, validateBySchema } from '../system/userVerbs.ts';
+import { type Access, type AccessGrant, grantOf } from './access.ts';
+import type { EventStream, Subscription } from './eventStream.ts';
+import { checkExternalEvent, checkKey, toWireOutcome, viewOfOutcome } from './externalRequest.ts';
+import { parseActorAddress, readJson, requestIdOf, wantsEventStream } from './httpRequest.ts';
+import { describeError, errorResponse, httpStatusOf, jsonResponse, streamResponse } from './httpResponse.ts';
+import { openStreamsOf, type StreamLimits } from './openStreams.ts';
+import { projectView } from './projection.ts';
 
 /** Keyed actor definitions, by the name that they have in URLs. */
 export type ExposedActors = Readonly<Record<string, { readonly name: string; readonly machine: AnyStateMachine }>>;
 
-/** What a caller wants to do. Subscribing counts as `read`. The `event` has not been validated yet. */
-export type Access<Name extends string = string> = {
-  readonly request: Request;
-  readonly actor: Name;
-  readonly key: string;
-} & (
-  | { readonly action: 'read'; readonly event?: undefined }
-  | { readonly action: 'send'; readonly event: AnyEventObject }
-);
-
-/** The options of `httpHandler`. */
-export interface HttpHandlerOptions<Name extends string = string> {
+/** The options of `httpHandler`. `Result` is what `authorize` returns, which may include `AccessGrant`. */
+export interface HttpHandlerOptions<Name extends string = string, Result = boolean> extends StreamLimits {
   /**
-   * Returns true to allow an access. Any other result gives 403. Throw an `IsochronError` for another status, such as
-   * 401. After a `send` is allowed, it is called again with `read`, to decide whether the response includes the state.
+   * Returns `{ caller }` or true to allow an access. Any other result gives 403. Throw an `IsochronError` for another
+   * status, such as 401. After a `send` is allowed, it is called again with `read`, to decide whether the response
+   * includes the state.
    */
-  readonly authorize: (access: Access<Name>) => boolean | Promise<boolean>;
-  /** The maximum size of a request body, in bytes. Default: 65,536. */
+  readonly authorize: (access: Access<Name>) => Result | Promise<Result>;
+  /**
+   * The path that precedes `/<actor>/<key>` in the URLs that the handler receives, such as `/actors`. Other paths get
+   * 404. By default, any path is accepted.
+   */
+  readonly basePath?: string;
+  /** The maximum size of an event, in bytes. Default: 65,536. */
   readonly bodyBytesMax?: number;
 }
 
+type Options = HttpHandlerOptions<string, unknown>;
+
 const defaultBodyBytesMax = 65_536;
+/** It holds the longest list of subscriptions with the longest keys. */
+const subscribeBytesMax = 1_048_576;
+/** A shared stream authorises and reads this many subscriptions at a time, because each may be a database query. */
+const parallelSubscriptions = 32;
 const notFoundMessage = 'the path must end in /<actor>/<key>, where <actor> is a name that was passed to `httpHandler`';
 
 /**
@@ -52,9 +62,9 @@ const notFoundMessage = 'the path must end in /<actor>/<key>, where <actor> is a
 export const httpHandler = <Actors extends ExposedActors>(
   system: ActorSystem,
   actors: Actors,
-  options: HttpHandlerOptions<keyof Actors & string>,
+  options: HttpHandlerOptions<keyof Actors & string, boolean | AccessGrant>,
 ): ((request: Request) => Promise<Response>) => {
-  const handler = new HttpHandler(system, actors, options as HttpHandlerOptions);
+  const handler = new HttpHandler(system, actors, options as Options);
   return (request) => handler.respond(request);
 };
 
@@ -67,12 +77,10 @@ interface RequestTarget {
 class HttpHandler {
   readonly #system: ActorSystem;
   readonly #definitions: ReadonlyMap<string, AnyDefinition>;
-  readonly #authorize: HttpHandlerOptions['authorize'];
-  readonly #bodyBytesMax: number;
+  readonly #options: Options;
 
-  constructor(system: ActorSystem, actors: ExposedActors, options: HttpHandlerOptions) {
+  constructor(system: ActorSystem, actors: ExposedActors, options: Options) {
     checkOptions('httpHandler', options, optionTable.httpHandler);
-    const { authorize, bodyBytesMax = defaultBodyBytesMax } = options;
     for (const [actor, { name }] of Object.entries(actors))
       if (!system.internals.isKeyed(name))
         throw new DefinitionError(
@@ -80,88 +88,154 @@ class HttpHandler {
           actor,
           'is not a keyed actor of this system: add `keyed(…)` to the tree',
         );
-    // Every open event stream listens to this signal.
-    setMaxListeners(0, system.internals.stopping);
     this.#system = system;
     this.#definitions = new Map(Object.entries(actors));
-    this.#authorize = authorize;
-    this.#bodyBytesMax = bodyBytesMax;
+    this.#options = options;
   }
 
   async respond(request: Request): Promise<Response> {
     try {
-      const target = { request, ...parseActorAddress(request) };
-      const definition = this.#definitions.get(target.actor);
-      if (definition === undefined) throw new IsochronError('NOT_FOUND', 404, notFoundMessage);
-      checkKey(definition, target.key);
+      const target = { request, ...parseActorAddress(request, this.#options.basePath) };
+      if (request.method === 'POST' && `${target.actor}/${target.key}` === sharedStreamPath)
+        return await this.#subscribeToMany(request);
+      const definition = this.#definitionOf(target);
       if (request.method === 'POST') return await this.#send(definition, target);
       if (request.method === 'GET') return await this.#read(definition, target);
       throw new IsochronError('METHOD_NOT_ALLOWED', 405, 'use GET to read an actor, or POST to send it an event');
     } catch (error) {
-      // A 500 response hides its cause from the caller, so the log must have it.
-      if (!(error instanceof IsochronError)) this.#logFailure(error);
-      // A client that retried on the same connection would never reach another process.
-      return errorResponse(error, this.#system.internals.stopping.aborted ? { connection: 'close' } : {});
+      return errorResponse(this.#describeError(error), this.#system.internals.stopping.aborted);
     }
   }
 
+  /** @throws IsochronError if the actor is not exposed, or the key is invalid */
+  #definitionOf({ actor, key }: RequestTarget): AnyDefinition {
+    const definition = this.#definitions.get(actor);
+    if (definition === undefined) throw new IsochronError('NOT_FOUND', 404, notFoundMessage);
+    checkKey(definition, key);
+    return definition;
+  }
+
   async #send(definition: AnyDefinition, target: RequestTarget): Promise<Response> {
-    const id = requestIdOf(target.request);
-    const event = await readEvent(target.request, this.#bodyBytesMax, this.#system.internals.world.clock);
-    await this.#requireAccess({ ...target, action: 'send', event });
+    const { request, key } = target;
+    const id = requestIdOf(request);
+    const event = await this.#readBody(request, eventSchema, this.#options.bodyBytesMax ?? defaultBodyBytesMax);
+    const { caller } = await this.#requireAccess({ ...target, action: 'send', event });
     await checkExternalEvent(definition, event);
-    const mayRead = await this.#requireAccess({ ...target, action: 'read' }).then(
-      () => true,
-      (error: unknown) => (error instanceof IsochronError ? false : Promise.reject(error)),
+    const reader = await this.#requireAccess({ ...target, action: 'read' }).catch((error: unknown) =>
+      error instanceof IsochronError ? undefined : Promise.reject(error),
     );
-    const send = () => this.#system.actor(definition, target.key).request(event, { id });
-    const result = await this.#withUnavailableAs503(() => this.#inTraceOf(target.request, send));
-    const { view, ...outcome } = toWireOutcome(result);
-    return jsonResponse(httpStatusOf(outcome), mayRead ? { ...outcome, view } : outcome);
+    const { result, view } = await this.#withActor(definition, key, async (actor) => {
+      const send = () => requestKeyedActor(actor, event, { id }, remoteScopeOf(caller));
+      const result = await this.#inTraceOf(request, send);
+      return {
+        result,
+        view: reader && viewOfOutcome(actor, result, this.#system.internals.world.log, reader.audience),
+      };
+    });
+    // Released clients take any `outcome` as final, so a request that may be retried gets an error instead.
+    if (result.reason === 'overflow')
+      throw new IsochronError('OVERLOADED', 503, 'too many events are pending, so this one was not sent; retry it');
+    const outcome = toWireOutcome(result, view);
+    return jsonResponse(httpStatusOf(outcome), outcome);
   }
 
   async #read(definition: AnyDefinition, target: RequestTarget): Promise<Response> {
     const { request, actor, key } = target;
-    await this.#requireAccess({ ...target, action: 'read' });
-    const read = () => this.#system.peek(definition, key);
-    if (!request.headers.get('accept')?.includes('text/event-stream')) {
-      const view = await this.#withUnavailableAs503(read);
-      if (view === undefined) throw new NoStateError(actor, key);
-      return jsonResponse(200, toWireView(view));
+    const { audience } = await this.#requireAccess({ ...target, action: 'read' });
+    if (wantsEventStream(request)) return this.#subscribe(definition, target, audience);
+    const view = await this.#withActor(definition, key, async ({ actors, token }) => {
+      const stored = await actors.reading.peek(token);
+      return stored && projectView(actors, stored, audience);
+    });
+    if (view === undefined) throw new NoStateError(actor, key);
+    return jsonResponse(200, view);
+  }
+
+  async #subscribe(definition: AnyDefinition, { request, key }: RequestTarget, audience?: string): Promise<Response> {
+    const stream = this.#openStream(request, 1);
+    const subscription = { index: undefined, audience, lastId: request.headers.get('last-event-id') ?? undefined };
+    try {
+      await this.#withActor(definition, key, (actor) => stream.follow(actor, subscription));
+    } catch (error) {
+      stream.end();
+      throw error;
     }
-    const { world, stopping } = this.#system.internals;
-    if (stopping.aborted) throw unavailableError();
-    const ref = this.#system.actor(definition, key);
-    const lastId = request.headers.get('last-event-id');
-    const options = { clock: world.clock, lastId, signals: [request.signal, stopping] };
-    const stream = await this.#withUnavailableAs503(() =>
-      openEventStream({ read, subscribe: (next) => ref.subscribe(next) }, options),
-    );
-    return new Response(stream, { headers: streamHeaders });
+    return streamResponse(stream);
+  }
+
+  /** All calls of `authorize` precede the response, because a framework may end its request context there. */
+  async #subscribeToMany(request: Request): Promise<Response> {
+    const { subscriptions } = await this.#readBody(request, subscribeSchema, subscribeBytesMax);
+    const allowed: (Subscription & { readonly definition: AnyDefinition; readonly key: string })[] = [];
+    const denied: (Subscription & { readonly error: unknown })[] = [];
+    await inParallel([...subscriptions.entries()], parallelSubscriptions, async ([index, { actor, key, lastId }]) => {
+      try {
+        const definition = this.#definitionOf({ request, actor, key });
+        const { audience } = await this.#requireAccess({ request, actor, key, action: 'read' });
+        allowed.push({ index, lastId, audience, definition, key });
+      } catch (error) {
+        denied.push({ index, lastId, audience: undefined, error });
+      }
+    });
+    const stream = this.#openStream(request, allowed.length);
+    for (const subscription of denied) stream.reject(subscription, subscription.error);
+    // A caller without any access must not occupy a stream.
+    if (allowed.length === 0) stream.end();
+    void inParallel(allowed, parallelSubscriptions, async (subscription) => {
+      try {
+        await this.#withActor(subscription.definition, subscription.key, (actor) => stream.follow(actor, subscription));
+      } catch (error) {
+        stream.reject(subscription, error);
+      }
+    });
+    return streamResponse(stream);
+  }
+
+  #openStream({ signal }: Request, subscriptions: number): EventStream {
+    if (this.#system.internals.stopping.aborted) throw unavailableError();
+    const request = { subscriptions, signal, describeError: this.#describeError };
+    return openStreamsOf(this.#system).open(request, this.#options);
+  }
+
+  async #readBody<T>(request: Request, schema: Schema<unknown, T>, bytesMax: number): Promise<T> {
+    return validateBySchema(schema, await readJson(request, bytesMax, this.#system.internals.world.clock));
   }
 
   /** Continues the caller's trace, unless the server's own instrumentation has already started a span. */
   #inTraceOf<T>({ headers }: Request, run: () => T): T {
     const { tracing } = this.#system.internals.world;
     if (tracing === undefined || tracing.traceparent() !== undefined) return run();
-    return tracing.within(headers.get('traceparent') ?? undefined, run);
+    return tracing.within(carrierOfHeaders(headers), run);
   }
 
-  async #requireAccess(access: Access): Promise<void> {
-    if ((await this.#authorize(access)) !== true)
-      throw new IsochronError('FORBIDDEN', 403, `the application does not allow this ${access.action} request`);
+  async #requireAccess(access: Access): Promise<Partial<AccessGrant>> {
+    return grantOf(await this.#options.authorize(access), access);
   }
 
-  /** Reports a restarting tree or an unreachable store as 503, so that the client retries and learns no internals. */
-  async #withUnavailableAs503<T>(call: () => Promise<T>): Promise<T> {
+  /**
+   * Reports every failure as 503, so that the client retries and learns no internals. Clients rely on this: any other
+   * error tells them that their event was not sent.
+   */
+  async #withActor<T>(
+    definition: AnyDefinition,
+    key: string,
+    call: (actor: KeyedActorTarget) => Promise<T>,
+  ): Promise<T> {
+    const { byKey, stopping } = this.#system.internals;
     try {
-      return await call();
+      return await call(byKey(definition, key));
     } catch (error) {
-      if (!(error instanceof IsochronError) || error.code === 'REPLY_EXPIRED') throw error;
-      if (!this.#system.internals.stopping.aborted) this.#logFailure(error);
+      if (error instanceof IsochronError && error.code === 'REPLY_EXPIRED') throw error;
+      if (!stopping.aborted) this.#logFailure(error);
       throw unavailableError();
     }
   }
+
+  readonly #describeError = (error: unknown): ReturnType<typeof describeError> => {
+    // A 500 response hides its cause from the caller, so the log must have it.
+    if (!(error instanceof IsochronError)) this.#logFailure(error);
+    return describeError(error);
+  };
 
   #logFailure(error: unknown): void {
     this.#system.internals.world.log.error('http_request_failed', { error: errorText(error) });
@@ -170,21 +244,3 @@ class HttpHandler {
 
 const unavailableError = (): IsochronError =>
   new IsochronError('UNAVAILABLE', 503, 'this process cannot reach the actor at the moment; retry the request');
-
-const commonHeaders = { 'cache-control': 'no-store, no-transform', 'x-content-type-options': 'nosniff' };
-/** `X-Accel-Buffering` stops nginx from holding back messages. */
-const streamHeaders = { ...commonHeaders, 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' };
-
-const jsonResponse = (status: number, body: unknown, headers: Readonly<Record<string, string>> = {}): Response =>
-  Response.json(body, { status, headers: { ...commonHeaders, ...headers } });
-
-const httpStatusOf = ({ outcome, error }: WireOutcome): number => {
-  if (outcome !== 'refused') return { handled: 200, failed: 500, unknown: 504 }[outcome];
-  const status = error?.status ?? 0;
-  return status >= 400 && status < 500 ? status : 409;
-};
-
-const errorResponse = (error: unknown, headers: Readonly<Record<string, string>>): Response => {
-  const status = error instanceof IsochronError && error.status >= 400 && error.status < 600 ? error.status : 500;
-  return jsonResponse(status, errorReply(error).body, status === 405 ? { ...headers, allow: 'GET, POST' } : headers);
-};

@@ -1,28 +1,49 @@
-/** Parses the untrusted parts of an HTTP request to a keyed actor: its path, its idempotency key and its body. */
-import type { AnyEventObject } from 'xstate';
 import { decodeFrame } from '../../bus/codec.ts';
 import { BadRequestError } from '../../bus/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { eventSchema, requestIdSchema } from '../../protocol/keyed/messages.ts';
+import { requestIdSchema } from '../../protocol/keyed/messages.ts';
 import { deadline } from '../clock/timing.ts';
-import { validateBySchema } from '../system/userVerbs.ts';
 import type { Clock } from '../world/world.ts';
 
 /** A client that takes longer than this to send its body would hold memory without limit. */
 const bodyTimeoutMs = 10_000;
+const bodyReadMessage =
+  'a middleware such as express.json() has already read the request body: exclude this route from it, or pass the body on';
 
 /**
- * Returns the last two path segments. Frameworks differ in whether they remove the mount path, so it is ignored.
+ * Returns the actor and the key of a path. Without `basePath`, they are its last two segments, because frameworks differ
+ * in whether they remove the mount path. The actor is empty if the path is outside `basePath`.
  * @throws BadRequestError
  */
-export const parseActorAddress = ({ url }: Request): { readonly actor: string; readonly key: string } => {
-  const [actor = '', key = ''] = new URL(url).pathname.split('/').slice(-2);
+export const parseActorAddress = (
+  { url }: Request,
+  basePath: string | undefined,
+): { readonly actor: string; readonly key: string } => {
+  const { pathname, searchParams } = new URL(url);
+  const [actor = '', ...keyParts] = segmentsOf(pathname, basePath).map(decodeSegment);
+  const key = keyParts.join('/');
+  // A proxy that decodes and normalises the path can turn a key with slashes into the address of another actor.
+  if ((searchParams.get('actor-key') ?? key) !== key)
+    throw new BadRequestError('path', 'was changed by a proxy: forward it without decoding, or set `basePath`');
+  return { actor, key };
+};
+
+const segmentsOf = (pathname: string, basePath: string | undefined): readonly string[] => {
+  if (basePath === undefined) return pathname.split('/').slice(-2);
+  const prefix = basePath.endsWith('/') ? basePath : `${basePath}/`;
+  return pathname.startsWith(prefix) ? pathname.slice(prefix.length).split('/') : [];
+};
+
+const decodeSegment = (segment: string): string => {
   try {
-    return { actor: decodeURIComponent(actor), key: decodeURIComponent(key) };
+    return decodeURIComponent(segment);
   } catch (cause) {
     throw new BadRequestError('path', 'is not valid percent-encoded UTF-8', cause);
   }
 };
+
+export const wantsEventStream = ({ headers }: Request): boolean =>
+  headers.get('accept')?.includes('text/event-stream') === true;
 
 /** @throws BadRequestError */
 export const requestIdOf = ({ headers }: Request): string | undefined => {
@@ -32,13 +53,17 @@ export const requestIdOf = ({ headers }: Request): string | undefined => {
 };
 
 /** @throws IsochronError with the status 400, 408, 413 or 415 */
-export const readEvent = async (request: Request, bytesMax: number, clock: Clock): Promise<AnyEventObject> => {
+export const readJson = async (request: Request, bytesMax: number, clock: Clock): Promise<unknown> => {
   // A page of another origin cannot send this type without a CORS preflight, which prevents cross-site request forgery.
   if (!/^application\/json\s*(;|$)/i.test(request.headers.get('content-type') ?? ''))
-    throw new IsochronError('FORMAT_UNSUPPORTED', 415, 'send the event with `Content-Type: application/json`');
-  if (Number(request.headers.get('content-length')) > bytesMax) throw payloadTooLargeError(bytesMax);
+    throw new IsochronError('FORMAT_UNSUPPORTED', 415, 'send the body with `Content-Type: application/json`');
+  const declaredBytes = Number(request.headers.get('content-length'));
+  if (declaredBytes > bytesMax) throw payloadTooLargeError(bytesMax);
   const data = await readBody(request, bytesMax, clock);
-  return validateBySchema(eventSchema, decodeFrame({ data }, 'json'));
+  if (data.length > 0) return decodeFrame({ data }, 'json');
+  // A middleware that reads Node's request, rather than the `Request` made from it, leaves `bodyUsed` false.
+  if (declaredBytes > 0) throw new TypeError(bodyReadMessage);
+  throw new BadRequestError('body', 'is empty, or a middleware has already read it');
 };
 
 const payloadTooLargeError = (limit: number): IsochronError =>
@@ -46,7 +71,7 @@ const payloadTooLargeError = (limit: number): IsochronError =>
 
 /** Counts the bytes as they arrive, because a chunked body declares no length. */
 const readBody = async ({ body, bodyUsed }: Request, bytesMax: number, clock: Clock): Promise<Uint8Array> => {
-  if (bodyUsed) throw new TypeError('a middleware has already read the request body: exclude this route from it');
+  if (bodyUsed) throw new TypeError(bodyReadMessage);
   if (body === null) return new Uint8Array();
   const reader = body.getReader();
   const readAll = async (): Promise<Uint8Array> => {

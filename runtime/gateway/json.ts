@@ -4,10 +4,8 @@
  */
 import { toHex, utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
-import type { WireView } from '../../protocol/keyed/messages.ts';
-import type { MachineView } from '../core/view.ts';
 
-/** The value has been through the store, so it has no cycles or functions. */
+/** The value must have no cycles or functions, which holds for everything that has been through the store. */
 export const toWire = (value: unknown): unknown => {
   if (typeof value === 'bigint') return String(value);
   if (typeof value !== 'object' || value === null) return value ?? null;
@@ -19,9 +17,6 @@ export const toWire = (value: unknown): unknown => {
   const fields = Object.entries(value).filter(([, field]) => field !== undefined);
   return Object.fromEntries(fields.map(([name, field]) => [name, toWire(field)]));
 };
-
-export const toWireView = ({ status, value, context, tags, output, version }: Omit<MachineView, 'error'>): WireView =>
-  toWire({ status, value, context, tags, output, version }) as WireView;
 
 const digestBytes = 12;
 

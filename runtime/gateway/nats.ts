@@ -6,19 +6,19 @@
 import type { Unsubscribe } from '../../bus/bus.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { getSchema, keyedMethodSummaries, sendSchema } from '../../protocol/keyed/messages.ts';
-import type { AnyDefinition } from '../core/define.ts';
 import type { ActorsByKey } from '../core/keyedActors.ts';
 import type { MachineView } from '../core/view.ts';
+import { remoteScopeOf } from '../durable/activation/requestScopes.ts';
 import { storedView } from '../durable/keyed/storedActor.ts';
 import { decodeRecord, tokenOf } from '../durable/record.ts';
 import { requestKeyedActor } from '../durable/requests.ts';
 import { type Schema, validateBySchema } from '../system/userVerbs.ts';
 import type { World } from '../world/world.ts';
-import { checkExternalEvent, checkKey, toWireOutcome } from './externalRequest.ts';
-import { toWireView } from './json.ts';
+import { checkExternalEvent, checkKey, toWireOutcome, viewOfOutcome } from './externalRequest.ts';
+import { type Projecting, projectView } from './projection.ts';
 
 /** Serves requests until the returned function is called. */
-export const serveKeyed = (actors: ActorsByKey, subject: string, { bus }: World): Unsubscribe => {
+export const serveKeyed = (actors: ActorsByKey, subject: string, { bus, log }: World): Unsubscribe => {
   const { definition } = actors;
   const serve = <T extends { readonly key: string }>(
     method: 'send' | 'get',
@@ -37,24 +37,32 @@ export const serveKeyed = (actors: ActorsByKey, subject: string, { bus }: World)
   const releases = [
     serve('send', sendSchema, async ({ key, event, id }, token) => {
       await checkExternalEvent(definition, event);
-      return toWireOutcome(await requestKeyedActor({ actors, token, key }, event, { id }));
+      const actor = { actors, token, key };
+      const result = await requestKeyedActor(actor, event, { id }, remoteScopeOf(undefined));
+      return toWireOutcome(result, viewOfOutcome(actor, result, log));
     }),
-    serve('get', getSchema, async ({ key }, token) => stateMessage(key, await actors.reading.peek(token))),
+    serve('get', getSchema, async ({ key }, token) => stateMessage(actors, key, await actors.reading.peek(token))),
   ];
   return () => {
     for (const release of releases.splice(0)) release();
   };
 };
 
-const stateMessage = (key: string, view: MachineView | undefined) => ({ key, view: view ? toWireView(view) : null });
+const stateMessage = (actors: Projecting, key: string, view: MachineView | undefined) => ({
+  key,
+  view: view ? projectView(actors, view) : null,
+});
 
 /** Returns a function that publishes a committed record's state. It never throws, because the commit has succeeded. */
 export const createChangePublisher =
-  (definition: AnyDefinition, subject: string, { bus, log }: World) =>
+  (actors: Projecting, subject: string, { bus, log }: World) =>
   (token: string, key: string, data: Uint8Array | undefined): void => {
+    const { definition } = actors;
     try {
       const view = data && storedView(definition, token, decodeRecord(data));
-      bus.say(`keyed-${definition.name}.changed`, stateMessage(key, view), { subject: `${subject}.changed.${token}` });
+      bus.say(`keyed-${definition.name}.changed`, stateMessage(actors, key, view), {
+        subject: `${subject}.changed.${token}`,
+      });
     } catch (error) {
       log.warn('change_not_published', { actor: definition.name, key, error: errorText(error) });
     }

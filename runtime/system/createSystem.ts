@@ -41,6 +41,8 @@ import {
 import { type LibraryWorldOptions, type OpenWorld, openWorld } from '../world/libraryWorld.ts';
 import type { ProgramWorld } from '../world/programWorld.ts';
 import type { DeadLetterQuery, LettersFound } from './deadLetters.ts';
+import type { SystemInternals } from './internals.ts';
+import { warnIfModuleMissing } from './missingModules.ts';
 import { type StorageChoice, warnIfStoreMissing } from './missingStore.ts';
 import type { Notice } from './notices.ts';
 import {
@@ -109,6 +111,7 @@ export const createSystem = async (options: CreateSystemOptions): Promise<ActorS
   checkSupervisor(options.tree);
   checkNesting(options.tree);
   warnIfStoreMissing(supervisorChild(options.tree), options);
+  warnIfModuleMissing(supervisorChild(options.tree));
   const { world, close } = await resolveWorld(options);
   runDueWork(world.clock);
   const uninstall = options.attributeErrors === false ? doNothing : attributeStrayErrors();
@@ -350,11 +353,11 @@ export class ActorSystem {
     return this.#system.pool(job, name);
   }
 
-  /** @internal What `httpHandler` needs besides the public methods. `stopping` aborts when a shutdown begins. */
-  get internals(): { world: ProgramWorld; stopping: AbortSignal; isKeyed: (name: string) => boolean } {
+  /** @internal What `httpHandler` needs besides the public methods. */
+  get internals(): SystemInternals {
     const isKeyed = (name: string) =>
       this.#system.has(this.#idOf(name)) && this.#system.child(this.#idOf(name)).hasKeys;
-    return { world: this.#world, stopping: this.#stopping.signal, isKeyed };
+    return { world: this.#world, stopping: this.#stopping.signal, isKeyed, byKey: this.#byKey.bind(this) };
   }
 
   // ── Children ──────────────────────────────────────────────────────────────

@@ -4,8 +4,9 @@ import { createMachine } from 'xstate';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { defineActor } from '../../../runtime/core/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { heartbeatMs, streamMsMax } from '../../../runtime/gateway/eventStream.ts';
+import { heartbeatMs } from '../../../runtime/gateway/eventStream.ts';
 import { type HttpHandlerOptions, httpHandler } from '../../../runtime/gateway/http.ts';
+import { defaultReauthorizeMs } from '../../../runtime/gateway/openStreams.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../support/durable/deployment.ts';
 
@@ -172,7 +173,7 @@ describe('event streams', () => {
     await (await subscribe()).cancel();
     expect(clock.pending()).toBe(idle);
     const stalled = await subscribe();
-    await deployment.clock.advance(streamMsMax + heartbeatMs);
+    await deployment.clock.advance(defaultReauthorizeMs + heartbeatMs);
     expect(clock.pending()).toBe(idle);
     expect([await stalled.next(), await stalled.next()]).toEqual([expect.stringContaining('data: null'), '']);
     const open = await subscribe();

@@ -1,0 +1,40 @@
+/** What `authorize` is asked, and how its result is interpreted. Anything unexpected denies the access. */
+import type { AnyEventObject } from 'xstate';
+import { IsochronError } from '../../protocol/errors.ts';
+
+/** What a caller wants to do. Subscribing counts as `read`. The `event` has not been validated yet. */
+export type Access<Name extends string = string> = {
+  readonly request: Request;
+  readonly actor: Name;
+  readonly key: string;
+} & (
+  | { readonly action: 'read'; readonly event?: undefined }
+  | { readonly action: 'send'; readonly event: AnyEventObject }
+);
+
+/** A result of `authorize` that allows the access, and identifies the caller. */
+export interface AccessGrant {
+  /**
+   * A stable identity of 1 to 1,000 characters, such as a user id. Each caller has its own idempotency keys, and the
+   * machine can read the identity with `callerOf(event)`.
+   */
+  readonly caller: string;
+  /** The second argument of the `project` option of `keyed`, such as a role. It applies to the action `read`. */
+  readonly audience?: string | undefined;
+}
+
+const callerLengthMax = 1_000;
+
+/** @throws IsochronError with the status 403, or TypeError if a grant is malformed */
+export const grantOf = (result: unknown, { action }: Access): Partial<AccessGrant> => {
+  if (result === true) return {};
+  const { caller, audience } = (typeof result === 'object' ? (result ?? {}) : {}) as Partial<AccessGrant>;
+  if (!caller) throw new IsochronError('FORBIDDEN', 403, `the application does not allow this ${action} request`);
+  if (typeof caller !== 'string' || caller.length > callerLengthMax)
+    throw new TypeError(
+      `\`authorize\` must return a \`caller\` that is a string of 1 to ${callerLengthMax} characters`,
+    );
+  if (audience !== undefined && typeof audience !== 'string')
+    throw new TypeError('`authorize` must return an `audience` that is a string');
+  return { caller, audience };
+};

@@ -1,0 +1,24 @@
+/** The projection: the only way in which the state of a keyed actor reaches a caller over HTTP or NATS. */
+import type { WireView } from '../../protocol/keyed/messages.ts';
+import { isPromiseLike } from '../clock/timing.ts';
+import type { ActorsByKey } from '../core/keyedActors.ts';
+import { type MachineView, publicView } from '../core/view.ts';
+import { withoutExcepted } from '../durable/keyed/remoteViews.ts';
+import { toWire } from './json.ts';
+
+export type Projecting = Pick<ActorsByKey, 'definition' | 'project'>;
+
+/** @throws if the application's projection fails */
+export const projectView = (
+  { definition, project }: Projecting,
+  view: Omit<MachineView, 'error'>,
+  audience?: string,
+): WireView => {
+  // Even a stored state has these fields if it was written before they were excluded.
+  const stored = withoutExcepted({ ...view, error: undefined }, definition);
+  const shown = project === undefined ? stored : project(publicView(stored), audience);
+  if (typeof shown !== 'object' || shown === null || isPromiseLike(shown) || !('context' in shown))
+    throw new TypeError(`the \`project\` option of '${definition.name}' must return { context }, and not a promise`);
+  const { value = view.value, tags = view.tags, context, output } = shown;
+  return toWire({ status: view.status, value, context, tags, output, version: view.version }) as WireView;
+};

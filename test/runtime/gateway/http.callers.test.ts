@@ -1,0 +1,92 @@
+/** The identity that `authorize` returns separates idempotency keys, and reaches the machine. */
+import { expect, test } from 'vitest';
+import { assign, setup } from 'xstate';
+import { z } from 'zod';
+import { callerOf, withCaller } from '../../../runtime/core/caller.ts';
+import { defineActor } from '../../../runtime/core/define.ts';
+import { action } from '../../../runtime/core/placeholder.ts';
+import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
+import type { Access } from '../../../runtime/gateway/access.ts';
+import { createDeployment } from '../../support/durable/deployment.ts';
+import { startGateway } from '../../support/web/gateway.ts';
+
+const claim = { type: 'claim' };
+const authorize = ({ request }: Access) => {
+  const caller = request.headers.get('x-user');
+  return caller === null || { caller };
+};
+const callers = [{ 'x-user': 'ann' }, { 'x-user': 'bob' }, {}];
+const withId = (headers: object) => ({ ...headers, 'idempotency-key': 'claim-1' });
+
+const defineVouchers = (paymentKeys: string[] = []) =>
+  defineActor({
+    name: 'vouchers',
+    machine: setup({ actions: { pay: action() } }).createMachine({
+      context: { count: 0, last: '' },
+      on: {
+        claim: {
+          actions: [
+            'pay',
+            assign(({ context, event }) => ({ count: context.count + 1, last: callerOf(event) ?? 'nobody' })),
+          ],
+        },
+      },
+    }),
+    effects: (world) => ({ pay: () => void world.idempotencyKey().then((key) => paymentKeys.push(key)) }),
+    durable: { version: 1 },
+    operable: ['claim'],
+    replies: { claim: ({ context }) => `${context.count} ${context.last}` },
+  });
+
+test('one id is a separate request for each caller and for the application, even after a restart', async () => {
+  const vouchers = { ...defineVouchers(), accepts: z.strictObject({ type: z.string() }) };
+  const deployment = createDeployment('a local store');
+  for (const attempt of ['first attempt', 'retry']) {
+    const { post, system, settle, stop } = await startGateway(vouchers, { authorize }, {}, deployment);
+    const replies = [];
+    for (const headers of callers) replies.push((await post('a', claim, withId(headers))).reply);
+    replies.push((await settle(system.actor(vouchers, 'a').request(claim, { id: 'claim-1' }))).reply);
+    expect(replies, attempt).toEqual(['1 ann', '2 bob', '3 nobody', '4 nobody']);
+    await stop();
+  }
+});
+
+test('concurrent requests keep their callers on the way to another process', { tags: 'slow' }, async () => {
+  const vouchers = defineVouchers();
+  const { fetch, deployment, settle } = await startGateway(vouchers, { authorize }, { runsHere: false }, 'a broker');
+  await deployment.start([keyed(vouchers)], { name: 'two' });
+  const send = async (headers: object) => (await fetch('vouchers/a', headers, claim)).json();
+  const replies = ['ann', 'bob', 'nobody'].map((name) => ({ reply: expect.stringContaining(name) }));
+  expect(await settle(Promise.all([...callers, ...callers.map(withId)].map(send)))).toMatchObject([
+    ...replies,
+    ...replies,
+  ]);
+});
+
+test('the idempotency keys of actions differ between callers and between actors', async () => {
+  const paymentKeys: string[] = [];
+  const { post } = await startGateway(defineVouchers(paymentKeys), { authorize });
+  for (const key of ['a', 'b']) for (const headers of callers) await post(key, claim, withId(headers));
+  expect(new Set(paymentKeys).size).toBe(6);
+});
+
+test('only the application can put a caller into an event', async () => {
+  const vouchers = defineVouchers();
+  const { post, system, settle } = await startGateway(vouchers, { authorize });
+  const forged = withCaller(claim, 'admin');
+  expect((await post('a', forged)).reply).toBe('1 nobody');
+  expect((await post('a', forged, { 'x-user': 'ann' })).reply).toBe('2 ann');
+  expect((await settle(system.actor(vouchers, 'a').request(forged))).reply).toBe('3 admin');
+});
+
+test.each([
+  [null, 403],
+  [{ id: 'ann' }, 403],
+  [{ caller: undefined }, 403],
+  [{ caller: '' }, 403],
+  [{ caller: 7 }, 500],
+  [{ caller: 'ann', audience: ['staff'] }, 500],
+])('the result %j of authorize allows nothing', async (result, httpStatus) => {
+  const { post } = await startGateway(defineVouchers(), { authorize: () => result as never });
+  expect(await post('a', claim)).toMatchObject({ httpStatus });
+});
