@@ -3,10 +3,19 @@
  * it runs in browsers and in other services.
  */
 import { RemoteActorRef } from './ref.ts';
-import type { Definition, RemoteRef } from './types.ts';
+import { Subscriptions } from './subscriptions.ts';
+import { type Fetch, pathOf } from './transport.ts';
+import type { Definition, RemoteConnection, RemoteRef } from './types.ts';
 
-export { HttpError } from './retry.ts';
-export type { RemoteOutcome, RemoteRef, RemoteRequestOptions, RemoteView } from './types.ts';
+export { HttpError } from './responses.ts';
+export type {
+  ConnectionState,
+  RemoteConnection,
+  RemoteOutcome,
+  RemoteRef,
+  RemoteRequestOptions,
+  RemoteView,
+} from './types.ts';
 
 /** The options of `connect`. */
 export interface ConnectOptions {
@@ -24,6 +33,12 @@ export interface RemoteActors<Actors extends Record<keyof Actors, Definition>> {
   actor<Name extends keyof Actors & string>(name: Name, key: string): RemoteRef<Actors[Name]>;
 }
 
+/** The result of `connect`. */
+export interface RemoteClient<Actors extends Record<keyof Actors, Definition>> extends RemoteActors<Actors> {
+  /** The state of the event stream that all subscriptions of this client share. */
+  readonly connection: RemoteConnection;
+}
+
 /**
  * Creates a client for the `httpHandler` that is mounted at `url`. Pass the type of the handler's actors, as in
  * `connect<typeof actors>('/actors')`.
@@ -32,11 +47,13 @@ export interface RemoteActors<Actors extends Record<keyof Actors, Definition>> {
 export const connect = <Actors extends Record<keyof Actors, Definition> = Record<string, Definition>>(
   url: string | URL,
   options: ConnectOptions = {},
-): RemoteActors<Actors> => {
+): RemoteClient<Actors> => {
   const base = String(url).replace(/\/+$/, '');
   // A relative URL is allowed even outside a browser, because pages are also rendered on servers.
   if (!/^(https?:\/\/[^/?#]+|(?=\/)|$)[^?#]*$/.test(base))
     throw new TypeError(`the URL must start with http://, https:// or /, and have no query; got '${base}'`);
+  const fetchPath: Fetch = async (path, init) => (options.fetch ?? fetch)(`${base}/${path}`, init);
+  const subscriptions = new Subscriptions(fetchPath);
   const refs = new Map<string, WeakRef<RemoteActorRef>>();
   const collected = new FinalizationRegistry<string>((path) => {
     if (refs.get(path)?.deref() === undefined) refs.delete(path);
@@ -45,13 +62,14 @@ export const connect = <Actors extends Record<keyof Actors, Definition> = Record
     // URL parsers resolve these as relative paths, even if they are percent-encoded.
     if (typeof key !== 'string' || ['', '.', '..'].includes(key))
       throw new TypeError(`the key must be a string other than '', '.' and '..'; got ${JSON.stringify(key)}`);
-    const path = `${base}/${encodeURIComponent(name)}/${encodeURIComponent(key)}`;
+    const address = { actor: name, key };
+    const path = pathOf(address);
     const known = refs.get(path)?.deref();
     if (known !== undefined) return known;
-    const ref = new RemoteActorRef(async (init) => (options.fetch ?? fetch)(path, init));
+    const ref = new RemoteActorRef(address, fetchPath, subscriptions);
     refs.set(path, new WeakRef(ref));
     collected.register(ref, path);
     return ref;
   };
-  return { actor } as unknown as RemoteActors<Actors>;
+  return { actor, connection: subscriptions.connection } as unknown as RemoteClient<Actors>;
 };

@@ -1,39 +1,16 @@
-/** The errors and the retry policy that the remote client's requests and subscriptions share. */
-
-/** The server rejected a request. `code` and `status` are those of its error response. */
-export class HttpError extends Error {
-  override readonly name = 'HttpError';
-  readonly status: number;
-  readonly code: string;
-  readonly details: Readonly<Record<string, unknown>>;
-
-  /** @internal */
-  constructor(status: number, body: unknown) {
-    const { code, message, details } = (body as { readonly error?: Partial<HttpError> } | undefined)?.error ?? {};
-    super(message ?? `the response with status ${status} did not come from \`httpHandler\`; check the URL`);
-    this.status = status;
-    this.code = code ?? 'UNEXPECTED_RESPONSE';
-    this.details = details ?? {};
-  }
-}
+/** The retry policy that the remote client's requests and subscriptions share. */
+import { HttpError } from './responses.ts';
 
 /** These statuses mean that a server or a proxy is temporarily unable to respond. */
 export const isRetryableStatus = (status: number): boolean => [408, 429, 502, 503, 504].includes(status);
 
-/**
- * Reads a response as JSON. The result is undefined for another format, such as a proxy's error page.
- * @throws if the connection is lost
- */
-export const readJsonBody = async (response: Response): Promise<unknown> => {
-  const text = await response.text();
-  return response.headers.get('content-type')?.startsWith('application/json') ? JSON.parse(text) : undefined;
-};
-
 const backoffMsMin = 200;
 const backoffMsMax = 3_000;
+/** A timer with a longer delay fires at once. */
+export const delayMsMax = 2 ** 31 - 1;
 
-/** Waits with exponential backoff and jitter, or until the signal aborts. */
-export const backOff = (failures: number, signal: AbortSignal): Promise<void> =>
+/** Waits for a time, or until the signal aborts. */
+export const sleep = (delayMs: number, signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => {
     if (signal.aborted) return resolve();
     const finish = (): void => {
@@ -41,6 +18,12 @@ export const backOff = (failures: number, signal: AbortSignal): Promise<void> =>
       signal.removeEventListener('abort', finish);
       resolve();
     };
-    const timer = setTimeout(finish, Math.min(backoffMsMax, backoffMsMin * 2 ** failures) * (0.5 + Math.random() / 2));
+    const timer = setTimeout(finish, Math.min(delayMs, delayMsMax));
     signal.addEventListener('abort', finish);
   });
+
+/** Returns an exponential backoff with jitter. It is added to `Retry-After`, so that clients do not all return at once. */
+export const backoffMsOf = (failures: number, cause: unknown): number => {
+  const backoffMs = Math.min(backoffMsMax, backoffMsMin * 2 ** failures) * (0.5 + Math.random() / 2);
+  return backoffMs + (cause instanceof HttpError ? cause.retryAfterMs : 0);
+};

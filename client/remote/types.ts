@@ -28,8 +28,8 @@ export interface RemoteView<M extends AnyStateMachine = AnyStateMachine> extends
 }
 
 /**
- * The outcome of a remote request. It has a `view` if the actor exists and the caller may read it. The `cause` of an
- * `unknown` outcome is the last network or HTTP error, if there was one.
+ * The outcome of a remote request. It has a `view` if the actor exists and the caller may read it. An `unknown`
+ * outcome has the `id` with which a retry is safe, and as its `cause` the last network or HTTP error, if there was one.
  */
 export type RemoteOutcome<D extends Definition = Definition, Type extends string = string> = {
   readonly view?: RemoteView<D['machine']>;
@@ -37,7 +37,13 @@ export type RemoteOutcome<D extends Definition = Definition, Type extends string
   | { readonly outcome: 'handled'; readonly reply: Json<ReplyOf<D, Type>>; readonly error?: undefined }
   | { readonly outcome: 'refused'; readonly reply?: undefined; readonly error?: Json<RefusalOf<D, Type>> }
   | { readonly outcome: 'failed'; readonly reply?: undefined; readonly error?: undefined; readonly reason: DeadReason }
-  | { readonly outcome: 'unknown'; readonly reply?: undefined; readonly error?: undefined; readonly cause?: unknown }
+  | {
+      readonly outcome: 'unknown';
+      readonly reply?: undefined;
+      readonly error?: undefined;
+      readonly id?: string;
+      readonly cause?: unknown;
+    }
 );
 
 export interface RemoteRequestOptions {
@@ -47,18 +53,37 @@ export interface RemoteRequestOptions {
   readonly withinMs?: number | undefined;
 }
 
+/** Whether the subscribed states are current. */
+export interface ConnectionState {
+  /**
+   * It is `idle` without subscriptions and in a hidden tab, and `connecting` until the first states have arrived. While it
+   * is `reconnecting`, states may be out of date.
+   */
+  readonly status: 'idle' | 'connecting' | 'connected' | 'reconnecting';
+  /** The last network or HTTP error, while the status is `reconnecting`. */
+  readonly error?: unknown;
+}
+
+/** The observable connection state of a client. It works with `useSelector` from `@xstate/react`. */
+export interface RemoteConnection {
+  /** Reports the current state and then its changes. */
+  subscribe(observer: Observer<ConnectionState> | ((state: ConnectionState) => void)): Subscription;
+  /** Returns the current state. */
+  getSnapshot(): ConnectionState;
+}
+
 /** A reference to a keyed actor behind `httpHandler`. It works with `useSelector` from `@xstate/react`. */
 export interface RemoteRef<D extends Definition = Definition> {
   /**
    * Sends an event and resolves with its outcome. Network errors are retried, and the event is handled at most once. The
    * events of one reference are sent one at a time, in order.
-   * @throws HttpError if the server rejects the request, for example because the event is invalid or not allowed
+   * @throws HttpError if the request is certainly rejected, for example because the event is invalid or not allowed
    */
   request<Event extends EventFromLogic<D['machine']>>(
     event: Event,
     options?: RemoteRequestOptions,
   ): Promise<RemoteOutcome<D, Event['type']>>;
-  /** Like `request`, but resolves with whether the event was handled. */
+  /** Like `request`, but resolves with whether the event is known to have been handled. */
   send(event: EventFromLogic<D['machine']>): Promise<boolean>;
   /**
    * Reads the stored state once. Resolves with null if the key has none, and never creates the actor.
@@ -73,7 +98,7 @@ export interface RemoteRef<D extends Definition = Definition> {
     observer: Observer<RemoteView<D['machine']> | null> | ((view: RemoteView<D['machine']> | null) => void),
   ): Subscription;
   /**
-   * Returns the last state that a subscription received: undefined before the first one, and null if the key has none.
+   * Returns the subscribed state: undefined while it is loading or has no observers, and null if the key has none.
    * @throws HttpError while the subscription is rejected, so that React shows the nearest error boundary
    */
   getSnapshot(): RemoteView<D['machine']> | null | undefined;

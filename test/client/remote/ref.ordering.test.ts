@@ -1,6 +1,6 @@
 /** Requests on one reference reach the server in order, even if some are retried, rejected or time out. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { RemoteActorRef } from '../../../client/remote/ref.ts';
+import { type ConnectOptions, connect } from '../../../client/remote/index.ts';
 
 /** The server responds with the given statuses first, and then handles every event. */
 const setUp = (...statuses: number[]) => {
@@ -8,13 +8,13 @@ const setUp = (...statuses: number[]) => {
   onTestFinished(() => void vi.useRealTimers());
   const events: string[] = [];
   const ids: unknown[] = [];
-  const ref = new RemoteActorRef(async ({ body, headers }) => {
+  const fetch: ConnectOptions['fetch'] = async (_url, { body, headers }) => {
     events.push(JSON.parse(String(body)).type);
     ids.push(headers['idempotency-key']);
     const status = statuses.shift();
     return status === undefined ? Response.json({ outcome: 'handled' }) : new Response(null, { status });
-  });
-  return { ref, events, ids };
+  };
+  return { ref: connect('/actors', { fetch }).actor('counter', 'a'), events, ids };
 };
 
 test('a later event waits for the retry of an earlier one, which reuses its idempotency key', async () => {
@@ -40,6 +40,6 @@ test('an event that times out in the queue is never sent, and the next one still
     ref.send({ type: 'third' }),
   ]);
   await vi.advanceTimersByTimeAsync(200);
-  expect(await results).toEqual([true, { outcome: 'unknown' }, true]);
+  expect(await results).toEqual([true, { outcome: 'unknown', id: expect.any(String) }, true]);
   expect(events).toEqual(['first', 'first', 'third']);
 });

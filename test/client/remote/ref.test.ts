@@ -52,7 +52,11 @@ it('rejects a request that the server does not allow, and reports unknown if the
   expect(await ref.send({ type: 'add', by: 1 })).toBe(true);
   const cause = new TypeError('fetch failed');
   const offline = connect('/actors', { fetch: () => Promise.reject(cause) }).actor('counter', 'a');
-  expect(await offline.request({ type: 'add' }, { withinMs: 1 })).toEqual({ outcome: 'unknown', cause });
+  expect(await offline.request({ type: 'add' }, { withinMs: 1 })).toEqual({
+    outcome: 'unknown',
+    id: expect.any(String),
+    cause,
+  });
   expect(() => app.actor('counter', '..')).toThrow(TypeError);
   expect(() => connect('localhost:8081/actors')).toThrow(TypeError);
 });
@@ -72,7 +76,6 @@ it('shares one stream among observers, and catches up after a reconnect', { tags
   await expect.poll(() => streams.length).toBe(3);
   await expect.poll(() => seen).toMatchObject([null, { context: { count: 5 } }]);
   expect(ref.getSnapshot()).toBe(seen[1]);
-  expect(streams[1]?.request.headers.has('last-event-id')).toBe(true);
   for (const { unsubscribe } of subscriptions) unsubscribe();
   expect(streams.map(({ request }) => request.signal.aborted)).toEqual([true, true, true]);
 });

@@ -1,0 +1,69 @@
+/**
+ * Sends one event until its outcome is known. A rejection describes only its own attempt, so once an earlier attempt may
+ * have reached the actor, only an answer from the actor itself is certain.
+ */
+import type { WireOutcome } from '../../protocol/keyed/messages.ts';
+import { HttpError, isOutcome, readJsonBody } from './responses.ts';
+import { backoffMsOf, isRetryableStatus, sleep } from './retry.ts';
+
+/**
+ * A proxy or a middleware gives these statuses instead of forwarding a request. 404 and 405 are not among them, because
+ * nginx also gives those if it cannot serve its error page after a lost response.
+ */
+const refusingStatuses = [400, 401, 402, 403, 413, 414, 415, 422, 431];
+/** These errors come from the actor's table of request ids. */
+const actorErrorCodes = ['REPLY_EXPIRED', 'REQUEST_ID_REUSED'];
+
+const isRejection = ({ status, code, isFromHandler }: HttpError): boolean => {
+  if (!isFromHandler) return refusingStatuses.includes(status);
+  return !isRetryableStatus(status) && (status < 500 || code === 'INTERNAL');
+};
+
+const wasShed = (error: unknown): boolean =>
+  error instanceof HttpError && (error.status === 429 || error.code === 'OVERLOADED');
+
+export class EventRequest {
+  /** The last network or HTTP error. */
+  cause: unknown;
+  readonly #post: () => Promise<Response>;
+  #mayHaveArrived = false;
+
+  constructor(post: () => Promise<Response>) {
+    this.#post = post;
+  }
+
+  /**
+   * Resolves with undefined if the outcome is unknown.
+   * @throws HttpError if the request is certainly rejected
+   */
+  async run(signal: AbortSignal): Promise<WireOutcome | undefined> {
+    for (let failures = 0; !signal.aborted; failures++) {
+      let failure: unknown;
+      try {
+        const result = await this.#attempt();
+        // No process has read the actor's record, in which an earlier attempt may be stored.
+        if (result.reason === 'unreadable' && this.#mayHaveArrived) return undefined;
+        if (result.outcome === 'unknown') this.#mayHaveArrived = true;
+        // Release 0.5 reports overload as a failure.
+        else if (result.reason !== 'overflow') return result;
+      } catch (error) {
+        failure = error;
+        this.cause = error;
+        if (error instanceof HttpError && isRejection(error)) {
+          if (this.#mayHaveArrived && !actorErrorCodes.includes(error.code)) return undefined;
+          throw error;
+        }
+        this.#mayHaveArrived ||= !wasShed(error);
+      }
+      await sleep(backoffMsOf(failures, failure), signal);
+    }
+    return undefined;
+  }
+
+  async #attempt(): Promise<WireOutcome> {
+    const response = await this.#post();
+    const body = await readJsonBody(response);
+    if (isOutcome(body)) return body;
+    throw new HttpError(response.status, body, response.headers);
+  }
+}

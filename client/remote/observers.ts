@@ -1,0 +1,42 @@
+/** A set of observers in the style of XState, in which one observer's error disturbs no other. */
+import type { Observer } from 'xstate';
+
+export type Listener<T> = Observer<T> | ((value: T) => void);
+
+/** Lets the platform report an error that has no handler, as XState does. */
+const reportUnhandled = (error: unknown): void => void Promise.reject(error);
+
+const guarded =
+  <T>(call: (value: T) => void) =>
+  (value: T): void => {
+    try {
+      call(value);
+    } catch (error) {
+      reportUnhandled(error);
+    }
+  };
+
+interface GuardedObserver<T> {
+  readonly next: (value: T) => void;
+  readonly error: (error: unknown) => void;
+}
+
+export class Observers<T> extends Set<GuardedObserver<T>> {
+  register(listener: Listener<T>): GuardedObserver<T> {
+    const given: Observer<T> = typeof listener === 'function' ? { next: listener } : listener;
+    const observer = {
+      next: guarded((value: T) => given.next?.(value)),
+      error: guarded(given.error?.bind(given) ?? reportUnhandled),
+    };
+    this.add(observer);
+    return observer;
+  }
+
+  next(value: T): void {
+    for (const observer of [...this]) if (this.has(observer)) observer.next(value);
+  }
+
+  error(error: unknown): void {
+    for (const observer of [...this]) if (this.has(observer)) observer.error(error);
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * A session connects a fixed list of subscriptions once, and ends when any of its streams does. It normally has one shared
+ * stream. A subscription gets a stream of its own if the shared one is refused, which happens with a handler of release
+ * 0.5, or if a middleware or `authorize` allows only GET requests.
+ */
+import type { EventSourceMessage } from 'eventsource-parser';
+import { sharedStreamPath, subscriptionsPerStreamMax } from '../../protocol/keyed/sharedStream.ts';
+import { readEventStream } from './eventStream.ts';
+import { HttpError } from './responses.ts';
+import { isRetryableStatus } from './retry.ts';
+import { type ActorAddress, type Fetch, type FetchInit, pathOf } from './transport.ts';
+
+export interface Subscriber extends ActorAddress {
+  /** The id of the last state that it received. */
+  lastId?: string | undefined;
+  onState(json: string): void;
+  onRejected(error: HttpError): void;
+}
+
+export interface SessionOptions {
+  readonly fetch: Fetch;
+  /** The current subscribers. The session ignores those that have left, and removes those that are rejected. */
+  readonly subscribers: Set<Subscriber>;
+  /** The kinds of stream that have worked for this client before. The session adds to them. */
+  readonly provenRoutes: Set<'shared' | 'single'>;
+  /** The number of sessions in a row that have failed. */
+  readonly failures: number;
+  /** Every subscription has had an answer. `error` is set if one of them has failed and needs another session. */
+  readonly onSettled: (error: HttpError | undefined) => void;
+  /** `error` is undefined if the server ended a working stream, as it does regularly. */
+  readonly onEnd: (error: unknown) => void;
+}
+
+const accept = 'text/event-stream';
+/** One lost connection must not make a long list open a stream for each row. */
+const failuresBeforeFallback = 2;
+
+/**
+ * Whether a retry would get the same response. On a route that has worked, a foreign response is a proxy's passing fault,
+ * unless it is about credentials.
+ */
+const isRefusal = (error: unknown, hasWorked: boolean): error is HttpError => {
+  if (!(error instanceof HttpError) || error.status >= 500 || isRetryableStatus(error.status)) return false;
+  return error.isFromHandler || !hasWorked || error.status === 401 || error.status === 403;
+};
+
+export class Session {
+  readonly #options: SessionOptions;
+  readonly #connections: AbortController[] = [];
+  readonly #unanswered: Set<Subscriber>;
+  #failure: HttpError | undefined;
+  #isClosed = false;
+
+  constructor(options: SessionOptions) {
+    this.#options = options;
+    this.#unanswered = new Set(options.subscribers);
+    const waiting = [...options.subscribers];
+    while (waiting.length > 0) void this.#followShared(waiting.splice(0, subscriptionsPerStreamMax));
+  }
+
+  get isSettled(): boolean {
+    return this.#unanswered.size === 0;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const connection of this.#connections) connection.abort();
+  }
+
+  async #followShared(subscribers: readonly Subscriber[]): Promise<void> {
+    const { provenRoutes } = this.#options;
+    const subscriptions = subscribers.map(({ actor, key, lastId }) => ({ actor, key, lastId }));
+    const headers = { accept, 'content-type': 'application/json' };
+    let errorCount = 0;
+    const onEvent = (message: EventSourceMessage): void => {
+      provenRoutes.add('shared');
+      const [type, index] = (message.event ?? '').split(' ');
+      const subscriber = subscribers[Number(index)];
+      if (subscriber === undefined) return;
+      if (type === 'state') this.#onState(subscriber, message);
+      if (type === 'unchanged') this.#onAnswered(subscriber);
+      if (type !== 'error') return;
+      errorCount++;
+      this.#onError(subscriber, JSON.parse(message.data));
+    };
+    try {
+      await this.#read(sharedStreamPath, { method: 'POST', headers, body: JSON.stringify({ subscriptions }) }, onEvent);
+      // The server ends a stream without subscriptions at once, but they continue elsewhere.
+      if (errorCount < subscribers.length) this.#end();
+    } catch (error) {
+      if (!this.#isClosed) this.#onSharedFailed(subscribers, error);
+    }
+  }
+
+  #onSharedFailed(subscribers: readonly Subscriber[], error: unknown): void {
+    const { provenRoutes, failures } = this.#options;
+    if (error instanceof HttpError && error.status === 413 && subscribers.length > 1) {
+      const half = subscribers.length >> 1;
+      void this.#followShared(subscribers.slice(0, half));
+      void this.#followShared(subscribers.slice(half));
+      return;
+    }
+    const hasWorked = provenRoutes.has('shared');
+    const isRepeated = provenRoutes.has('single') || failures >= failuresBeforeFallback;
+    // A CORS policy that allows only GET looks like a network error.
+    const mayBeBlocked = !hasWorked && isRepeated && !(error instanceof HttpError);
+    if (!mayBeBlocked && !isRefusal(error, hasWorked)) this.#end(error);
+    else for (const subscriber of subscribers) void this.#followSingle(subscriber);
+  }
+
+  /** `Last-Event-ID` is not sent, because a CORS policy that lacks it would block every reconnect. */
+  async #followSingle(subscriber: Subscriber): Promise<void> {
+    const { provenRoutes, subscribers } = this.#options;
+    try {
+      await this.#read(pathOf(subscriber), { headers: { accept } }, (message) => {
+        provenRoutes.add('single');
+        this.#onState(subscriber, message);
+      });
+      this.#end();
+    } catch (error) {
+      if (this.#isClosed || !isRefusal(error, provenRoutes.size > 0)) return this.#end(error);
+      if (subscribers.delete(subscriber)) subscriber.onRejected(error);
+      this.#onAnswered(subscriber);
+    }
+  }
+
+  #read(path: string, init: FetchInit, onEvent: (message: EventSourceMessage) => void): Promise<void> {
+    const connection = new AbortController();
+    this.#connections.push(connection);
+    return readEventStream((signal) => this.#options.fetch(path, { ...init, signal }), connection, onEvent);
+  }
+
+  #onState(subscriber: Subscriber, { id, data }: EventSourceMessage): void {
+    if (this.#options.subscribers.has(subscriber)) subscriber.onState(data);
+    subscriber.lastId = id;
+    this.#onAnswered(subscriber);
+  }
+
+  #onError(subscriber: Subscriber, body: { readonly status: number }): void {
+    const error = new HttpError(body.status, body);
+    this.#unanswered.add(subscriber);
+    if (isRefusal(error, true)) void this.#followSingle(subscriber);
+    else {
+      this.#failure = error;
+      this.#onAnswered(subscriber);
+    }
+  }
+
+  #onAnswered(subscriber: Subscriber): void {
+    if (this.#unanswered.delete(subscriber) && this.isSettled && !this.#isClosed)
+      this.#options.onSettled(this.#failure);
+  }
+
+  #end(error?: unknown): void {
+    if (this.#isClosed) return;
+    this.close();
+    this.#options.onEnd(error ?? (this.isSettled ? undefined : new Error('the event stream ended before its states')));
+  }
+}

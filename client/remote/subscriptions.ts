@@ -1,0 +1,111 @@
+/**
+ * Keeps all subscriptions of a client connected. The server holds no state for a client, so a change to the list of
+ * subscriptions is a reconnect. The ids of the last states make that cheap, and any process can serve it.
+ */
+import { Observers } from './observers.ts';
+import { backoffMsOf, delayMsMax } from './retry.ts';
+import { Session, type SessionOptions, type Subscriber } from './session.ts';
+import type { Fetch } from './transport.ts';
+import type { ConnectionState, RemoteConnection } from './types.ts';
+
+/** Changes within this time, such as the rows of one render, share a reconnect. */
+const batchMs = 10;
+/** A session that is still loading gets this long before a change replaces it, so that constant changes starve nobody. */
+const loadingMs = 2_000;
+
+/** Browsers have a document, and services do not. */
+declare const document: (EventTarget & { readonly hidden: boolean }) | undefined;
+const browserDocument = typeof document === 'undefined' ? undefined : document;
+
+export class Subscriptions {
+  readonly #fetch: Fetch;
+  readonly #subscribers = new Set<Subscriber>();
+  readonly #provenRoutes: SessionOptions['provenRoutes'] = new Set();
+  readonly #observers = new Observers<ConnectionState>();
+  #state: ConnectionState = { status: 'idle' };
+  #session: Session | undefined;
+  /** It starts the next session. */
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #failures = 0;
+
+  constructor(fetch: Fetch) {
+    this.#fetch = fetch;
+  }
+
+  readonly connection: RemoteConnection = {
+    getSnapshot: () => this.#state,
+    subscribe: (listener) => {
+      const observer = this.#observers.register(listener);
+      observer.next(this.#state);
+      return { unsubscribe: () => void this.#observers.delete(observer) };
+    },
+  };
+
+  /** Returns a function that removes the subscriber. */
+  add(subscriber: Subscriber): () => void {
+    browserDocument?.addEventListener('visibilitychange', this.#update);
+    this.#subscribers.add(subscriber);
+    this.#update();
+    return () => {
+      if (this.#subscribers.delete(subscriber)) this.#update();
+    };
+  }
+
+  /** A hidden tab closes its stream, because over HTTP/1.1 all tabs of a browser share six connections to a host. */
+  readonly #update = (): void => {
+    if (this.#subscribers.size === 0) browserDocument?.removeEventListener('visibilitychange', this.#update);
+    if (this.#subscribers.size === 0 || browserDocument?.hidden) {
+      this.#disconnect();
+      this.#setState({ status: 'idle' });
+      return;
+    }
+    if (this.#timer === undefined) this.#connectAfter(this.#session?.isSettled === false ? loadingMs : batchMs);
+    if (this.#state.status === 'idle') this.#setState({ status: 'connecting' });
+  };
+
+  #disconnect(): void {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    this.#session?.close();
+    this.#session = undefined;
+  }
+
+  #connectAfter(delayMs: number): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#connect(), Math.min(delayMs, delayMsMax));
+  }
+
+  #connect(): void {
+    this.#disconnect();
+    if (this.#subscribers.size === 0) {
+      this.#update();
+      return;
+    }
+    this.#session = new Session({
+      fetch: this.#fetch,
+      subscribers: this.#subscribers,
+      provenRoutes: this.#provenRoutes,
+      failures: this.#failures,
+      onSettled: (error) => (error === undefined ? this.#onConnected() : this.#reconnect(error)),
+      onEnd: (error) => this.#reconnect(error),
+    });
+  }
+
+  #onConnected(): void {
+    this.#failures = 0;
+    if (this.#timer !== undefined) this.#connectAfter(batchMs);
+    if (this.#subscribers.size === 0) this.#update();
+    else this.#setState({ status: 'connected' });
+  }
+
+  #reconnect(error: unknown): void {
+    this.#connectAfter(backoffMsOf(this.#failures++, error));
+    if (error !== undefined) this.#setState({ status: 'reconnecting', error });
+  }
+
+  #setState(state: ConnectionState): void {
+    if (state.status === this.#state.status && state.error === this.#state.error) return;
+    this.#state = state;
+    this.#observers.next(state);
+  }
+}
