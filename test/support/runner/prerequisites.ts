@@ -12,6 +12,7 @@ import { noHosts } from '../cluster/hosts.ts';
 import { capturePath } from '../hardware/realCaptures.ts';
 
 export const promtool = process.env.PROMTOOL ?? 'promtool';
+export const nginx = process.env.NGINX ?? 'nginx';
 export const go = process.env.GO ?? 'go';
 /** Debian's package installs the NATS client here. */
 export const goPath = process.env.GOPATH ?? '/usr/share/gocode';
@@ -61,6 +62,7 @@ const probes: Readonly<Record<string, Probe>> = {
     'the NATS client for Go is not installed (Debian package golang-github-nats-io-go-nats-dev)',
   ),
   promtool: needsCommand(promtool, ['--version'], 'promtool is not installed (Debian package prometheus)'),
+  nginx: needsCommand(nginx, ['-v'], 'nginx is not installed; install it, or set NGINX to its path'),
   'dev-full': needsFile('/dev/full', 'this system has no /dev/full'),
   'pid-namespaces': needsCommand('unshare', [...asPid1, 'true'], 'unshare cannot create a PID namespace'),
   'network-namespaces': () => noHosts,
