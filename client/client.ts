@@ -16,8 +16,10 @@ import { x25519Agree, x25519Public } from '../protocol/crypto.ts';
 import { type FeatureBits, matProof, pseudonymOf } from '../protocol/identity/featureKeys.ts';
 import { MacError, parseMac } from '../protocol/identity/identity.ts';
 import { openKeys } from '../protocol/identity/seal.ts';
+import { clientCallOptions, clientOptions } from '../protocol/libraryOptions.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
 import type { FeatureConfig } from '../protocol/messages.ts';
+import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
 import { type Role, roles } from '../protocol/roles.ts';
 import { featureConfigFromJson } from '../protocol/time/featureConfig.ts';
 import type { EpochReply } from '../protocol/time/verbs.ts';
@@ -48,7 +50,9 @@ export interface ClientOptions {
  * ```
  * @throws LoginError, BusUnavailableError, BusDeniedError, TlsRequiredError
  */
-export const connectClient = async ({ login, nats, node }: ClientOptions): Promise<Client> => {
+export const connectClient = async (options: ClientOptions): Promise<Client> => {
+  warnAboutUnknownOptions('connectClient', options, clientOptions);
+  const { login, nats, node } = options;
   // In JavaScript `login` may be undefined, for example from an unset environment variable.
   if (!login) throw new LoginError('login', 'expected either keys or a directory created by isochron init');
   const credentials = typeof login === 'string' ? readLogin(login) : login;
@@ -188,6 +192,7 @@ export class Client {
     request: VerbRequest<V>,
     { node = this.#node, ...options }: CallOptions = {},
   ): Promise<VerbReply<V>> {
+    warnAboutUnknownOptions('Client', options, clientCallOptions);
     const reply = verbs[verb].reply.safeParse(await this.#bus.ask(node, verb, request, options));
     if (!reply.success) throw new ReplyError(verb, reply.error.issues[0]?.message ?? 'invalid', reply.error);
     return reply.data as VerbReply<V>;

@@ -2,6 +2,9 @@
  * The `isochron/inspect` entry point. It shows the actors of any XState 5 application in the Isochron web UI and
  * forwards events from the UI to them (docs/health.md#your-own-programs). It works in Node.js and in browsers.
  */
+
+import { inspectOptions } from '../protocol/libraryOptions.ts';
+import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
 import type { Program } from '../protocol/programs/reports.ts';
 import type { Sanitize } from '../runtime/observability/inspect/reportWriter.ts';
 import { type InspectionEvent, InspectorConnection } from './inspectLink.ts';
@@ -25,7 +28,9 @@ export type Inspect = (event: object) => void;
  * UI is not running. It never keeps the process alive or throws into the application.
  * @throws TypeError if `url` is not an HTTP URL
  */
-export const createInspect = ({ url, name, sanitize }: InspectOptions = {}): Inspect => {
+export const createInspect = (options: InspectOptions = {}): Inspect => {
+  warnAboutUnknownOptions('createInspect', options, inspectOptions);
+  const { url, name, sanitize } = options;
   const address = resolveWebUiUrl(url);
   if (address === undefined) return () => {};
   let link: InspectorConnection | undefined;

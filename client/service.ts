@@ -5,6 +5,8 @@ import type { z } from 'zod';
 import { RemoteError } from '../bus/errors.ts';
 import { nodePaths } from '../cluster/files/nodeFiles.ts';
 import { toBase64, toHex } from '../protocol/bytes.ts';
+import { serviceOptions } from '../protocol/libraryOptions.ts';
+import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
 import {
   httpMethodOf,
   type ServiceMethodName,
@@ -52,12 +54,14 @@ export const askService = async <M extends ServiceMethodName>(
   directory: string,
   method: M,
   request: ServiceQuestion<M>,
-  { timeoutMs = timeoutMsDefault, signal }: ServiceOptions = {},
+  options: ServiceOptions = {},
 ): Promise<ServiceReply<M>> => {
+  warnAboutUnknownOptions('askService', options, serviceOptions);
+  const { timeoutMs = timeoutMsDefault, signal } = options;
   const body = httpMethodOf(serviceMethods[method]) === 'GET' ? undefined : encodeRequest(request);
-  const options = { what: method, ...(signal === undefined ? {} : { signal }) };
+  const limits = { what: method, ...(signal === undefined ? {} : { signal }) };
   const ask = (deadlineSignal: AbortSignal) => send(directory, servicePath(method), body, deadlineSignal);
-  const { status, text } = await deadline(createClock(), timeoutMs, ask, options);
+  const { status, text } = await deadline(createClock(), timeoutMs, ask, limits);
   const reply: unknown = JSON.parse(text);
   if (status !== 200) throw remoteError(status, reply as ErrorBody);
   const parsed = serviceMethods[method].reply.safeParse(reply);

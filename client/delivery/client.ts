@@ -36,7 +36,9 @@ import {
 import { readShare } from '../../protocol/delivery/share.ts';
 import type { ContributionReply, DeliveryRecord, ShareReply } from '../../protocol/delivery/verbs.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
+import { deliveryClientOptions } from '../../protocol/libraryOptions.ts';
 import { decodeNkeyPublic } from '../../protocol/nkeys.ts';
+import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import type { Clock, Random } from '../../runtime/world/world.ts';
@@ -131,6 +133,7 @@ export class DeliveryClient {
   #verifiedServerKey = '';
 
   constructor(options: DeliveryClientOptions) {
+    warnAboutUnknownOptions('DeliveryClient', options, deliveryClientOptions);
     this.#options = options;
     this.#clock = options.clock ?? createClock();
     this.#random = options.random ?? createRandom();

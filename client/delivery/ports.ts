@@ -21,6 +21,8 @@ import {
   restPaths,
 } from '../../protocol/delivery/proto.ts';
 import { type ErrorDetails, errorText } from '../../protocol/errors.ts';
+import { serverTrustOptions } from '../../protocol/libraryOptions.ts';
+import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
 import { octalAddressProblem } from '../../protocol/text.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import {
@@ -84,8 +86,10 @@ const createRestTransport = (url: string, trust: ServerTrust): Required<Delivery
 };
 
 /** Creates a REST transport. `urls` are servers of one cluster, such as `https://v1.example.com:7410`. */
-export const overRest = (urls: string | readonly string[], trust: ServerTrust = {}): DeliveryTransport =>
-  createFailoverTransport(validateUrls(urls).map((url) => createRestTransport(url, trust)));
+export const overRest = (urls: string | readonly string[], trust: ServerTrust = {}): DeliveryTransport => {
+  warnAboutUnknownOptions('overRest', trust, serverTrustOptions);
+  return createFailoverTransport(validateUrls(urls).map((url) => createRestTransport(url, trust)));
+};
 
 /**
  * Converts a connection failure to a typed error. It inspects the message, because gRPC has no distinct code for TLS
@@ -165,8 +169,10 @@ const createGrpcTransport = (url: string, trust: ServerTrust): Required<Delivery
 const clock = createClock();
 
 /** Creates a gRPC transport. `urls` are servers of one cluster, such as `https://v1.example.com:7411`. */
-export const overGrpc = (urls: string | readonly string[], trust: ServerTrust = {}): DeliveryTransport =>
-  createFailoverTransport(validateUrls(urls).map((url) => createGrpcTransport(url, trust)));
+export const overGrpc = (urls: string | readonly string[], trust: ServerTrust = {}): DeliveryTransport => {
+  warnAboutUnknownOptions('overGrpc', trust, serverTrustOptions);
+  return createFailoverTransport(validateUrls(urls).map((url) => createGrpcTransport(url, trust)));
+};
 
 const channelOptions = {
   // Ignore `http_proxy`, as the REST transport does. It is meant for web traffic.

@@ -2,6 +2,9 @@
  * Converts IQ samples into CSI frames, one per legacy preamble. A fast autocorrelation finds short training fields, and
  * the slower search for the long field (`estimate.ts`) runs only at those positions.
  */
+
+import { iqCsiOptions } from '../../protocol/libraryOptions.ts';
+import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
 import { channelOf, pcTimeOf } from '../csi/records.ts';
 import {
   type CaptureCounts,
@@ -40,7 +43,10 @@ export interface IqCsiOptions {
  * `counts.damaged` counts each `gap`, and preambles that were `weak`, `distorted`, `cut` (by a gap or the end of the
  * stream) or `without Q`.
  */
-export const iqCsi = (source: SampleSource, options: IqCsiOptions = {}): CsiSource => new IqCsiSource(source, options);
+export const iqCsi = (source: SampleSource, options: IqCsiOptions = {}): CsiSource => {
+  warnAboutUnknownOptions('iqCsi', options, iqCsiOptions);
+  return new IqCsiSource(source, options);
+};
 
 class IqCsiSource implements CsiSource {
   readonly format = 'iq';

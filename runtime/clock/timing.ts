@@ -3,6 +3,8 @@
  * time.
  */
 import { IsochronError } from '../../protocol/errors.ts';
+import { deadlineOptions } from '../../protocol/libraryOptions.ts';
+import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
 import type { Clock, Timer } from '../world/world.ts';
 
 /** An operation timed out. `details.limitMs` holds the timeout. */
@@ -95,6 +97,7 @@ export const deadline = async <T>(
   work: (signal: AbortSignal) => Promise<T>,
   options: DeadlineOptions = {},
 ): Promise<T> => {
+  warnAboutUnknownOptions('deadline', options, deadlineOptions);
   const { what = 'work', signal } = options;
   signal?.throwIfAborted();
   const controller = new AbortController();

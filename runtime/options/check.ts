@@ -1,9 +1,6 @@
-/**
- * Checks the options of a call against their rules in table.ts. An invalid value is an error, unless a release ran
- * with it unharmed. Such a value gets a warning, and so does an unknown name.
- */
-import { editDistance } from '../../protocol/text.ts';
+import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
 import { DefinitionError, type DefinitionFault } from '../core/errors.ts';
+import { isModuleLoading } from '../isolation/builtModule.ts';
 import { warnOnce } from './warnings.ts';
 
 export interface OptionRule {
@@ -60,27 +57,6 @@ const faultsIn = (owner: string, options: object, rules: OptionRules, prefix: st
     else faults.push({ path, message: rule.expected });
   }
   if (typeof options !== 'object') warnOnce('ISOCHRON_INVALID_OPTION', `${owner}: the options`, 'must be an object');
-  else
-    for (const name of Object.keys(options))
-      if (!Object.hasOwn(rules, name))
-        warnOnce(
-          'ISOCHRON_UNKNOWN_OPTION',
-          `${owner}: ${prefix}${name}`,
-          `is not an option and is ignored; the nearest option is ${prefix}${nearestName(name, rules)}`,
-        );
+  else if (!isModuleLoading()) warnAboutUnknownOptions(owner, options, rules, prefix);
   return faults;
-};
-
-/** A longer name is no misspelling, and comparing all of it would be slow. */
-const comparedLengthMax = 40;
-
-const nearestName = (unknown: string, rules: OptionRules): string | undefined => {
-  const wanted = unknown.slice(0, comparedLengthMax).toLowerCase();
-  const distanceTo = (name: string): number =>
-    editDistance(wanted, name.toLowerCase()) / Math.max(wanted.length, name.length);
-  const ranked = Object.entries(rules).map(([name, { synonyms = [] }]) => ({
-    name,
-    distance: Math.min(...[name, ...synonyms].map(distanceTo)),
-  }));
-  return ranked.sort((a, b) => a.distance - b.distance)[0]?.name;
 };

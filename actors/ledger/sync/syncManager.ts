@@ -7,6 +7,8 @@ import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import type { Block } from '../../../protocol/ledger/block.ts';
 import { type StrategyName, strategies } from '../../../protocol/ledger/config.ts';
 import { type Question, questionSchema, type Reply } from '../../../protocol/ledger/verbs.ts';
+import { syncManagerOptions } from '../../../protocol/libraryOptions.ts';
+import { warnAboutUnknownOptions } from '../../../protocol/optionNames.ts';
 import { DeadlineError } from '../../../runtime/clock/timing.ts';
 import type { View } from '../../../runtime/core/view.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
@@ -396,6 +398,7 @@ const openChain = (options: SyncManagerOptions, world: World): SyncContext => {
  * @throws SyncArgumentError, SyncConfigError, WireError for an invalid validator set, StoreError
  */
 export const createSyncManager = async (options: SyncManagerOptions): Promise<SyncManager> => {
+  warnAboutUnknownOptions('createSyncManager', options, syncManagerOptions);
   checkOptions(options);
   const { store, log, metrics } = options;
   const given = Object.fromEntries(Object.entries({ store, log, metrics }).filter(([, value]) => value !== undefined));

@@ -1,0 +1,53 @@
+/** Warns about options that a public function does not have. This file also runs in the browser. */
+import { editDistance } from './text.ts';
+
+/** The options of a function. `synonyms` are the names that other libraries use, for suggestions. */
+type KnownOptions = Readonly<Record<string, { readonly synonyms?: readonly string[] }>>;
+
+/** The names in a warning may be computed, so the memory for suppressing repeats is limited. */
+const rememberedMax = 1_000;
+const reported = new Set<string>();
+
+/** Warns once for each code and subject. The message is the subject followed by the problem. */
+export const emitWarningOnce = (code: string, subject: string, problem: string): void => {
+  const key = `${code} ${subject}`;
+  if (reported.has(key)) return;
+  if (reported.size >= rememberedMax) reported.clear();
+  reported.add(key);
+  const message = `${subject} ${problem}`;
+  if (typeof process === 'object' && process.emitWarning)
+    process.emitWarning(message, { type: 'IsochronWarning', code });
+  // biome-ignore lint/suspicious/noConsole: A browser has no process warnings.
+  else console.warn(`IsochronWarning: ${message}`);
+};
+
+/** A longer name is no misspelling, and comparing all of it would be slow. */
+const comparedLengthMax = 40;
+
+const nearestName = (unknown: string, known: KnownOptions): string | undefined => {
+  const wanted = unknown.slice(0, comparedLengthMax).toLowerCase();
+  const distanceTo = (name: string): number =>
+    editDistance(wanted, name.toLowerCase()) / Math.max(wanted.length, name.length);
+  const ranked = Object.entries(known).map(([name, { synonyms = [] }]) => ({
+    name,
+    distance: Math.min(...[name, ...synonyms].map(distanceTo)),
+  }));
+  return ranked.sort((a, b) => a.distance - b.distance)[0]?.name;
+};
+
+/**
+ * The compiler rejects a call whose options have a field that is missing from `known`.
+ * @param prefix the path of nested options, with its final dot
+ */
+export const warnAboutUnknownOptions = <Options extends object>(
+  owner: string,
+  options: Options | undefined,
+  known: KnownOptions & Readonly<Record<keyof NoInfer<Options> & string, unknown>>,
+  prefix = '',
+): void => {
+  for (const name of Object.keys(options ?? {})) {
+    if (Object.hasOwn(known, name)) continue;
+    const problem = `is not an option and is ignored; the nearest option is ${prefix}${nearestName(name, known)}`;
+    emitWarningOnce('ISOCHRON_UNKNOWN_OPTION', `${owner}: ${prefix}${name}`, problem);
+  }
+};
