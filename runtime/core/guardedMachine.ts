@@ -8,7 +8,7 @@ import { isStorable } from '../durable/state/values.ts';
 import { warnOnce } from '../options/warnings.ts';
 import { deepCopy } from './deepCopy.ts';
 import { isMachine, stateNodesOf } from './machineNames.ts';
-import { replaceInlineParts } from './xstatePrivate.ts';
+import { mapLogicOfChildren, replaceInlineParts } from './xstatePrivate.ts';
 
 /**
  * Maximum number of microsteps per event. Exceeding it indicates an infinite `always` or `raise` loop. Real statecharts
@@ -43,9 +43,31 @@ export const guardedCopyOf = (
     ...copy.options,
     maxIterations: Math.min(copy.options.maxIterations ?? microstepsMax, microstepsMax),
   };
-  if (unstored !== undefined) copy.config = { ...copy.config, context: ownContext(copy.config.context, unstored) };
+  if (unstored !== undefined) separateContexts(copy, unstored);
   originalMachines.set(copy, machine);
   return copy;
+};
+
+const separateContexts = (copy: AnyStateMachine, unstored: readonly string[]): void => {
+  const { getInitialSnapshot, restoreSnapshot } = copy;
+  copy.config = { ...copy.config, context: ownContext(copy.config.context, unstored) };
+  copy.getInitialSnapshot = (scope, input) => {
+    mapLogicOfChildren(scope.self, guardSpawned);
+    return getInitialSnapshot(scope, input);
+  };
+  copy.restoreSnapshot = (snapshot, scope) => {
+    mapLogicOfChildren(scope.self, guardSpawned);
+    return restoreSnapshot(snapshot, scope);
+  };
+};
+
+const spawnedCopies = new WeakMap<AnyStateMachine, AnyStateMachine>();
+
+/** A machine that is passed to `spawn` as an object becomes known only when it is spawned. */
+const guardSpawned = (logic: unknown): unknown => {
+  if (!isMachine(logic) || originalMachines.has(logic)) return logic;
+  if (!spawnedCopies.has(logic)) spawnedCopies.set(logic, guardedCopyOf(logic, []));
+  return spawnedCopies.get(logic);
 };
 
 /**

@@ -83,7 +83,7 @@ export const collectMicrosteps = <T>(
   const send = inspected._sendInspectionEvent;
   inspected._sendInspectionEvent = (event) => {
     if (event.type === '@xstate.microstep' && event.actorRef === self) taken.push(...takenTransitionsOf(event));
-    send(event);
+    send.call(system, event);
   };
   try {
     return { next: advance(), taken };
@@ -342,6 +342,36 @@ export const trackActors = (root: AnyActorRef): void => {
   Object.assign(system, { [trackingSymbol]: { _register, _unregister, running: undefined } });
   system._register = register;
   system._unregister = unregister;
+};
+
+const logicHookSymbol = Symbol('logicHook');
+
+interface CreationEvent {
+  readonly type: string;
+  readonly actorRef: { logic: unknown; readonly _parent?: unknown };
+}
+
+interface HookedSystem {
+  _sendInspectionEvent: (event: CreationEvent) => void;
+  [logicHookSymbol]?: { readonly inspect: (event: CreationEvent) => void; readonly map: (logic: unknown) => unknown };
+}
+
+function inspectAndMapLogic(this: HookedSystem, event: CreationEvent): void {
+  const hook = this[logicHookSymbol];
+  const { type, actorRef } = event;
+  if (type === '@xstate.actor' && actorRef._parent !== undefined && hook) actorRef.logic = hook.map(actorRef.logic);
+  hook?.inspect(event);
+}
+
+/**
+ * Replaces the logic of each child that is created in this actor's system from now on, however it is spawned. XState reports a
+ * new actor to inspectors just before it computes that actor's initial state.
+ */
+export const mapLogicOfChildren = (actor: AnyActorRef, map: (logic: unknown) => unknown): void => {
+  const system = actor.system as unknown as HookedSystem;
+  if (logicHookSymbol in system) return;
+  system[logicHookSymbol] = { inspect: system._sendInspectionEvent, map };
+  system._sendInspectionEvent = inspectAndMapLogic;
 };
 
 const noActors: readonly AnyActorRef[] = [];

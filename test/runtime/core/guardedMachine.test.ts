@@ -1,7 +1,15 @@
 /** Two keys never share a mutable initial context. */
 
 import { expect, test } from 'vitest';
-import { type AnyEventObject, type AnyStateMachine, assign, createMachine, sendParent, setup } from 'xstate';
+import {
+  type AnyEventObject,
+  type AnyStateMachine,
+  assign,
+  createMachine,
+  sendParent,
+  setup,
+  spawnChild,
+} from 'xstate';
 import { defineActor } from '../../../runtime/core/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';
@@ -13,6 +21,7 @@ const emptyCart = () => ({ cart: { items: [] } });
 const childCart = () =>
   cartWith(emptyCart(), sendParent(({ context }) => ({ type: 'size', size: context.size })) as never);
 const on = { size: { actions: assign({ size: ({ event }: { event: AnyEventObject }) => event.size }) as never } };
+const spawnedCart = childCart();
 const defaults = emptyCart();
 
 test.each<[string, AnyStateMachine]>([
@@ -20,6 +29,11 @@ test.each<[string, AnyStateMachine]>([
   ['a factory that spreads shared defaults', cartWith(() => ({ ...defaults }))],
   ['a named child machine', setup({ actors: { cart: childCart() } }).createMachine({ invoke: { src: 'cart' }, on })],
   ['an inline child machine', createMachine({ invoke: { src: childCart() }, on })],
+  ['the machine of a spawnChild action', createMachine({ entry: spawnChild(childCart()), on })],
+  [
+    'a machine that is spawned as an object',
+    setup({ actors: { spawnedCart } }).createMachine({ context: ({ spawn }) => ({ cart: spawn(spawnedCart) }), on }),
+  ],
 ])('each key gets its own copy of the context of %s', async (_, machine) => {
   const { start, settle } = createDeployment('a local store');
   const cart = defineActor({ name: 'cart', machine, durable: { version: 1 } });
