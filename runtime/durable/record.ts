@@ -17,9 +17,10 @@ export const keyLengthMax = 128;
 /** A longer token would not fit into the keys of a store. */
 const tokenLengthMax = 118;
 const tokenPattern = /^(?:[\w:@+~!-]|=[0-9A-F]{2})+$/;
-const hashPrefix = '==';
-/** In an id, this marks a long key that would otherwise be read as a token. No token begins with it. */
-const literalPrefix = '==#';
+export const hashPrefix = '==';
+const hashedTokenPattern = /^==[\w-]{43}$/;
+/** In an id, this marks a long key that would otherwise be read as a token. No token contains a space. */
+const literalPrefix = '== ';
 const safePattern = /^[\w:@+~!-]+$/;
 
 /** Most keys need no escaping. */
@@ -51,16 +52,19 @@ const unescapeToken = (token: string): string =>
   ).toString();
 
 const looksLikeToken = (text: string): boolean =>
-  text.startsWith(hashPrefix) || (text.length <= tokenLengthMax && tokenPattern.test(text));
+  hashedTokenPattern.test(text) || (text.length <= tokenLengthMax && tokenPattern.test(text));
 
 /**
  * Releases up to 0.5 mistook some long keys for tokens, and stored their actors under the key itself. Those actors stay
- * where they are, unless that token belongs to another key.
+ * where they are, unless that token belongs to another key or is not valid in a subject (keyed/legacyTokens.ts).
  */
 const isOwnToken = (key: string): boolean => {
-  if (!looksLikeToken(key) || escapeKey(key).length <= tokenLengthMax) return false;
-  return key.startsWith(hashPrefix) ? /^[\w:@+~!=/-]+$/.test(key) : escapeKey(unescapeToken(key)) !== key;
+  if (escapeKey(key).length <= tokenLengthMax) return false;
+  if (key.startsWith(hashPrefix)) return key.split('.').every(isLiteralSubjectPart);
+  return looksLikeToken(key) && escapeKey(unescapeToken(key)) !== key;
 };
+
+const isLiteralSubjectPart = (part: string): boolean => /^[\x21-\x7e]+$/.test(part) && part !== '*' && part !== '>';
 
 /**
  * Returns the form of a key in an actor's id. A long key stays as it is, because a hash would hide it.
@@ -69,7 +73,7 @@ const isOwnToken = (key: string): boolean => {
 export const idPartOf = (actor: string, key: string): string => {
   const token = tokenOf(actor, key);
   if (token === key || !token.startsWith(hashPrefix)) return token;
-  return looksLikeToken(key) ? literalPrefix + key : key;
+  return looksLikeToken(key) || key.startsWith(literalPrefix) ? literalPrefix + key : key;
 };
 
 /**

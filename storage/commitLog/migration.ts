@@ -18,6 +18,7 @@ import { type ActorAddress, dueHeader, type OldStream, parseStreamName, shardNum
 import { inParallel, pagesOf } from '../shared/readAll.ts';
 import { copyOf } from '../shared/secureErasure.ts';
 import { Watermarks } from '../shared/watermarks.ts';
+import { splitWithToken } from '../tokens.ts';
 import { historyOf, lettersOf, namespaceOf, shardNames, shardStreamsOf, tokenIn } from './names.ts';
 import {
   LayoutRegistry,
@@ -119,7 +120,7 @@ const freeze = async ({ broker, address }: MigrationOptions, { name }: OldStream
 /** Returns where a message of an old stream goes, or undefined if it is not needed any more. */
 const targetOf = (address: ActorAddress, { kind, shard }: OldStream, { subject, data }: StoredMessage) => {
   if (kind !== 'record') return (kind === 'past' ? historyOf : lettersOf)(address).prefix + tokenIn(subject);
-  const isRecord = subject.split('.').at(-2) === 'of' && data.length > 0;
+  const isRecord = splitWithToken(subject).at(-2) === 'of' && data.length > 0;
   return isRecord ? shardNames(address, shard).recordPrefix + tokenIn(subject) : undefined;
 };
 

@@ -1,6 +1,7 @@
 /** The streams and subjects of the commit-log layout. They are a stored format, which `storage/README.md` describes. */
 import type { StreamConfig } from '../broker.ts';
 import { type ActorAddress, baseSubject, type MessageLocation, qualifiedName } from '../shared/layout.ts';
+import { splitWithToken } from '../tokens.ts';
 
 /** The shards of all definitions in a namespace are spread over this many pairs of a log stream and a record stream. */
 const pairCount = 2;
@@ -50,8 +51,8 @@ export const checkpointSubject = (address: ActorAddress, shard: number): string 
 
 /** Matches the records of one definition, and the markers by which a scan proves how far it got. */
 export const recordFilter = (address: ActorAddress, pair: number): string => `${recordsOf(address, pair).prefix}>`;
-export const isRecordSubject = (subject: string): boolean => subject.endsWith('.of', subject.lastIndexOf('.'));
-export const tokenIn = (subject: string): string => subject.slice(subject.lastIndexOf('.') + 1);
+export const isRecordSubject = (subject: string): boolean => splitWithToken(subject).at(-2) === 'of';
+export const tokenIn = (subject: string): string => splitWithToken(subject).at(-1) ?? '';
 
 export const shardNames = (address: ActorAddress, shard: number) => {
   const [logs, records] = [logsOf(address, pairOf(shard)), recordsOf(address, pairOf(shard))];

@@ -33,12 +33,18 @@ export class LocalHistoryLog implements HistoryLog {
   }
 
   async read(token: string): Promise<readonly Uint8Array[]> {
-    const segments = this.#store.keys(`${this.#prefix}${token}.`).map((key) => this.#store.get(key));
+    const segments = this.#keysOf(token).map((key) => this.#store.get(key));
     return segments.filter((segment) => segment instanceof Uint8Array);
   }
 
   async removeAll(token: string): Promise<void> {
-    for (const key of this.#store.keys(`${this.#prefix}${token}.`)) this.#store.delete(key);
+    for (const key of this.#keysOf(token)) this.#store.delete(key);
+  }
+
+  /** A token with dots may begin with another token. */
+  #keysOf(token: string): readonly string[] {
+    const prefix = `${this.#prefix}${token}.`;
+    return this.#store.keys(prefix).filter((key) => !key.includes('.', prefix.length));
   }
 
   /** Deletes the expired segments of all actors. */

@@ -3,23 +3,24 @@ import { encodeCbor } from '../../bus/codec.ts';
 import type { SingletonItem, StoredItem } from '../actorStorage.ts';
 import { encodeEntry } from '../entries.ts';
 import type { Store } from '../store.ts';
+import { splitWithToken } from '../tokens.ts';
 import { deadLetterPrefix } from './deadLetterLog.ts';
 import { historyPrefix } from './historyLog.ts';
 import { duePrefix, recordPrefix } from './partition.ts';
 
 export async function* readLocalItems(store: Pick<Store, 'get' | 'keys'>): AsyncGenerator<StoredItem> {
   for (const key of store.keys(historyPrefix)) {
-    const [actor = '', name = ''] = key.slice(historyPrefix.length).split('.');
+    const [actor = '', name = ''] = splitWithToken(key.slice(historyPrefix.length, key.lastIndexOf('.')));
     const data = store.get(key);
     if (data instanceof Uint8Array) yield { kind: 'past', actor, name, data };
   }
   for (const key of store.keys(deadLetterPrefix)) {
-    const [actor = '', , name = ''] = key.slice(deadLetterPrefix.length).split('.');
+    const [actor = '', , name = ''] = splitWithToken(key.slice(deadLetterPrefix.length));
     const data = store.get(key);
     if (data instanceof Uint8Array) yield { kind: 'letter', actor, name, data };
   }
   for (const key of store.keys(recordPrefix)) {
-    const [actor = '', name = ''] = key.slice(recordPrefix.length).split('.');
+    const [actor = '', name = ''] = splitWithToken(key.slice(recordPrefix.length));
     const [data, due] = [store.get(key), store.get(`${duePrefix}${actor}.${name}`)];
     const dueMs = typeof due === 'number' ? due : undefined;
     if (data instanceof Uint8Array) yield { kind: 'record', actor, name, data, dueMs };

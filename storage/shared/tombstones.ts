@@ -7,6 +7,7 @@
  * copies of the tombstones then hide nothing, and are removed.
  */
 import { type Broker, BrokerError, type StoredMessage, type Stream } from '../broker.ts';
+import { splitWithToken } from '../tokens.ts';
 import { removeAll } from './readAll.ts';
 import { capacityOf } from './secureErasure.ts';
 
@@ -16,7 +17,7 @@ export const tombstoneHeaders = { [tombstoneHeader]: 'true' };
 
 /** The placeholder of a new record counts too. */
 export const isTombstone = ({ subject, data }: StoredMessage): boolean =>
-  data.length === 0 && subject.split('.').at(-2) === 'of';
+  data.length === 0 && splitWithToken(subject).at(-2) === 'of';
 
 /** @param fillerSeq the end of the filler, before which the compaction has left no message */
 export const removeTombstones = async (stream: Stream, copies: readonly number[], fillerSeq: number): Promise<void> => {

@@ -7,6 +7,7 @@ import { retry } from '../../../storage/retry.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import { hasBroker, type StorageMonitor, withBroker } from '../openStorage.ts';
+import { migrateLegacyTokens } from './legacyTokens.ts';
 import { eventTimeoutMs } from './router.ts';
 
 interface StorageSettings {
@@ -34,6 +35,7 @@ export const openKeyedStorage = <T>(settings: StorageSettings, user: StorageUser
   const { store, clock, random, log } = world;
   const { definition, historyMs, runsHere } = settings;
   if (!runsHere) log.warn('runs_here_ignored', { unit: id });
+  migrateLegacyTokens(store, definition.name);
   return join(createLocalActorStorage({ store, clock, random, name: definition.name, historyMs, reporter: monitor }));
 };
 

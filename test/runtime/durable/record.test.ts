@@ -19,7 +19,7 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 const anyKey = fc
   .array(
     fc.tuple(
-      fc.constantFrom('a', '=', '==', '==#', '=41', '=3D', '=FF', '/', '.', ' ', 'я', '😀'),
+      fc.constantFrom('a', '=', '==', '== ', '.*', '=41', '=3D', '=FF', '/', '.', ' ', 'я', '😀'),
       fc.constantFrom(1, 12, 19, 30, 110),
     ),
     { minLength: 1, maxLength: 3 },
@@ -44,7 +44,7 @@ test("an id leads back to its key, and no key has another key's token, even if i
   );
 });
 
-test.each(['=41'.repeat(30), `==${'a'.repeat(115)}`])(
+test.each(['=41'.repeat(30), ...['', '.b', '#', '*'].map((end) => `==${'a'.repeat(115)}${end}`)])(
   'the key %s keeps the token under which release 0.5 stored it',
   (key) => {
     expect(tokenOf('order', key)).toBe(key);

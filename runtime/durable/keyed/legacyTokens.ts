@@ -1,0 +1,57 @@
+/**
+ * Releases up to 0.5 used a long key that starts with `==` as its own token, even if a subject cannot contain it. Only a local
+ * store could hold such an actor. This migration moves it to the token that its key has now.
+ */
+import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
+import { deadLetterPrefix } from '../../../storage/local/deadLetterLog.ts';
+import { historyPrefix } from '../../../storage/local/historyLog.ts';
+import { duePrefix, recordPrefix } from '../../../storage/local/partition.ts';
+import type { Store, StoreValue } from '../../../storage/store.ts';
+import { splitWithToken } from '../../../storage/tokens.ts';
+import { decodeRecord, encodeRecord, hashPrefix, resolveIdPart } from '../record.ts';
+
+export const migrateLegacyTokens = (store: Store, actor: string): void => {
+  const prefix = `${recordPrefix}${actor}.`;
+  for (const recordKey of store.keys(prefix + hashPrefix)) {
+    const legacyToken = recordKey.slice(prefix.length);
+    const { token } = resolveIdPart(actor, legacyToken);
+    if (token !== legacyToken) moveActor(store, actor, legacyToken, token);
+  }
+};
+
+/** The old record is deleted last, so an interrupted move is repeated at the next start. */
+const moveActor = (store: Store, actor: string, from: string, to: string): void => {
+  const recordKey = `${recordPrefix}${actor}.${from}`;
+  const segmentPrefix = `${historyPrefix}${actor}.${from}.`;
+  const keys = [
+    ...store.keys(segmentPrefix).filter((key) => !key.includes('.', segmentPrefix.length)),
+    ...store.keys(`${deadLetterPrefix}${actor}.`).filter((key) => splitWithToken(key).at(-1) === from),
+    `${duePrefix}${actor}.${from}`,
+    recordKey,
+  ];
+  const moved: Record<string, StoreValue> = {};
+  for (const key of keys) {
+    const value = store.get(key);
+    if (value === undefined) continue;
+    moved[key.replace(from, to)] = key === recordKey ? withToken(value as Uint8Array, from, to) : value;
+  }
+  // The CLI of release 0.5 could create a second actor for this key, under its hash. That actor must not be overwritten.
+  const newKey = recordKey.replace(from, to);
+  const existing = store.get(newKey) as Uint8Array | undefined;
+  const record = moved[newKey] as Uint8Array | undefined;
+  if (record === undefined || (existing !== undefined && Buffer.compare(existing, record) !== 0)) return;
+  store.putAll(moved);
+  for (const key of keys) store.delete(key);
+};
+
+/** The names of a record's entries contain its token, and their checksums cover those names. */
+const withToken = (data: Uint8Array, from: string, to: string): Uint8Array => {
+  const record = decodeRecord(data);
+  const entries = Object.entries(record.entries).map(([name, entry]) => {
+    const newName = name.replace(`/${from}`, `/${to}`);
+    // A damaged entry stays as it is, and is reported when the actor starts.
+    const value = decodeEntry(name, entry, () => {});
+    return [newName, value === undefined ? entry : encodeEntry(to, newName, value)];
+  });
+  return encodeRecord({ ...record, entries: Object.fromEntries(entries) });
+};
