@@ -350,6 +350,8 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     const at = { state: this.#status.state, event: this.handling?.type ?? '' };
     if (this.#hooks.isExpected?.(error) !== true)
       log.error('actor_crashed', { ...fields, ...at, ...(isRejection && { unhandled: 'rejection' }) });
+    // Removing the cause writes a state, which must not commit the events of the failed dispatch.
+    if (this.#environment.isTransactional) this.#hooks.discarded?.();
     if (this.#isOpen && this.#removeCrashCause(error) && this.#phase === 'resuming') this.#phase = 'amended';
     else this.#finish('crashed', { ...toExitReason(error), at });
   }

@@ -92,7 +92,7 @@ class InboxDestination extends ChildDestination {
 
   override send(event: AnyEventObject): Sent {
     const { child } = this;
-    if (child.mailbox.isClosed || (this.unit !== undefined && this.#waitingCount === 0)) return super.send(event);
+    if (!this.#mustWait) return super.send(event);
     if (this.#waitingCount >= defaultMailbox.capacity) return this.#refuse(event, 'overflow');
     this.#waitingCount++;
     return new Promise((resolve) =>
@@ -101,6 +101,23 @@ class InboxDestination extends ChildDestination {
         resolve(this.unit?.entrust?.(event) ?? this.#refuse(event, 'stopped'));
       }),
     );
+  }
+
+  sendAndRead(event: AnyEventObject, signal: AbortSignal): Promise<MachineView> {
+    const { child } = this;
+    return new Promise((resolve, reject) => {
+      const send = (): void => {
+        const result = this.unit?.sendAndRead?.(event, signal);
+        if (result === undefined) reject(new UnitStateError(child.id, 'is not running'));
+        else resolve(result);
+      };
+      if (this.#mustWait) child.wait(send);
+      else send();
+    });
+  }
+
+  get #mustWait(): boolean {
+    return !this.child.mailbox.isClosed && (this.unit === undefined || this.#waitingCount > 0);
   }
 
   #refuse(event: AnyEventObject, reason: 'overflow' | 'stopped'): false {

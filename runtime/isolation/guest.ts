@@ -21,6 +21,7 @@ import { installCrashHandlers } from '../system/strayErrors.ts';
 import { startHeartbeat, startWatchdog } from '../watchdog/watchdog.ts';
 import type { Clock } from '../world/world.ts';
 import { guestArgument, registeredDefinitions, withLoadingFlag } from './builtModule.ts';
+import { GuestOutbox } from './guestOutbox.ts';
 import { callHost, createGuestWorld, type GuestWorld } from './guestWorld.ts';
 import { type GuestPort, type GuestSpec, guestWatchFd, type ToGuest } from './messages.ts';
 import { captureResult, deserializeError, PendingCalls, serializeView } from './serialization.ts';
@@ -44,6 +45,7 @@ class Guest {
   readonly #spec: GuestSpec;
   readonly #port: GuestPort;
   readonly #guestWorld: GuestWorld;
+  readonly #outbox: GuestOutbox | undefined;
   readonly #processes: GuestProcesses;
   readonly #calls = new PendingCalls();
   readonly #eventsBeforeStart: AnyEventObject[] = [];
@@ -58,7 +60,8 @@ class Guest {
     this.#spec = order;
     this.#isWatched = order.watched;
     this.#port = port;
-    this.#guestWorld = createGuestWorld(order, port);
+    this.#outbox = order.isTransactional ? new GuestOutbox(order.id, port) : undefined;
+    this.#guestWorld = createGuestWorld(order, this.#outbox?.port ?? port);
     this.#processes = new GuestProcesses(port, this.#guestWorld.world.clock);
     // Every uncaught error here comes from this actor.
     installCrashHandlers((error) => this.#crash(error));
@@ -113,14 +116,18 @@ class Guest {
       idOf: (name) => prefix + name,
       // Only the host knows whether the second argument is a key or the name of a child.
       idOfOwn: (...args) => callHost(this.#port, { port: 'router', method: 'idOfOwn', args }) as string,
-      send: (to, event) =>
-        this.#calls.make((call) => this.#port.send({ type: 'send', call, id: to, event })) as Promise<boolean>,
+      send: (to, event) => this.#calls.make((call) => this.#send(call, to, event)) as Promise<boolean>,
       post: (to, event) => {
         // Piggyback the acknowledgement on this message, so that the host wakes up only once.
         this.#port.send({ type: 'send', id: to, event, handled: this.#isHandling });
         this.#isHandling = false;
       },
     };
+  }
+
+  #send(call: number, id: string, event: AnyEventObject): void {
+    if (this.#outbox?.accepts(id, event)) this.#outbox.add(call, id, event, this.#instance?.isDispatching === true);
+    else this.#port.send({ type: 'send', call, id, event });
   }
 
   #createHooks(): UnitHooks {
@@ -131,6 +138,10 @@ class Guest {
       exited: (reason) => this.#onInstanceExited(reason),
       ignored: () => this.#exit(() => port.send({ type: 'ignored' })),
       undelivered: (event, reason, cause) => this.#sendUndelivered(event, reason, cause),
+      dispatched: () => this.#outbox?.flush(),
+      discarded: () => {
+        for (const { call } of this.#outbox?.discard() ?? []) this.#calls.answered(call, { value: false });
+      },
       applied: () => {
         if (this.#isHandling) port.send({ type: 'applied' });
       },
@@ -242,6 +253,7 @@ class Guest {
   #onInstanceExited(reason: ExitReason): void {
     const isDone = reason.type === 'normal';
     this.#exit(() => {
+      if (isDone) this.#outbox?.flush();
       if (this.#isHandling && isDone) this.#port.send({ type: 'handled' });
       this.#port.send({ type: 'exited', reason, began: this.#isHandling && !isDone });
     });

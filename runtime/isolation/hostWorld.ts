@@ -4,7 +4,6 @@ import type { AskOptions, Unsubscribe } from '../../bus/bus.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { runUnattributed } from '../core/attribution.ts';
 import { errorCode, UnitStateError } from '../core/errors.ts';
-import type { ActorRouter } from '../core/recipient.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import {
   type CallResult,
@@ -56,8 +55,8 @@ export class HostWorld {
   }
 
   /** Performs one of the guest's blocking calls. */
-  call({ port, method, args }: SyncCall, router: ActorRouter): CallResult {
-    const target = port === 'router' ? router : this.#world[port];
+  call({ port, method, args }: SyncCall, own: Readonly<Record<'router' | 'outbox', object>>): CallResult {
+    const target = port === 'router' || port === 'outbox' ? own[port] : this.#world[port];
     return captureResult(() => (target as unknown as Methods)[method]?.(...args));
   }
 

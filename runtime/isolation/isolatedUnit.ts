@@ -25,6 +25,7 @@ import type { PersistedState } from '../core/persistedState.ts';
 import { type ActorRouter, nullRouter, recordEventSource } from '../core/recipient.ts';
 import type { MachineView } from '../core/view.ts';
 import { applyCompletionPolicy } from '../durable/state/finished.ts';
+import { decodeValue } from '../durable/state/values.ts';
 import type { EventPreview } from '../observability/preview.ts';
 import { type ExitReason, type Isolation, isAbnormal } from '../supervisor/model.ts';
 import type { ProgramContext, Unit, UnitHooks, UnitView } from '../supervisor/tree.ts';
@@ -35,7 +36,16 @@ import { guestArgument, invalidModuleMessage, isModuleUrl, resolveCompiledModule
 import { HostWorld } from './hostWorld.ts';
 import { HostProcesses, InFlightEvents } from './leftBehind.ts';
 import { type GuestLink, type LinkHooks, ProcessLink, ThreadLink } from './link.ts';
-import type { GuestSpec, RemoteObject, SerializedView, ToGuest, ToHost } from './messages.ts';
+import type {
+  CallResult,
+  GuestSpec,
+  OutboxSend,
+  RemoteObject,
+  SerializedView,
+  SyncCall,
+  ToGuest,
+  ToHost,
+} from './messages.ts';
 import { deserializeView, PendingCalls } from './serialization.ts';
 
 /** How long a guest may take to terminate after reporting its exit. Only an `exit` handler can delay it. */
@@ -188,6 +198,8 @@ export class IsolatedUnit implements Unit {
   #deferredEvents: readonly AnyEventObject[] = [];
   /** Whether the oldest event in flight has taken effect. */
   #isApplied = false;
+  /** Like `EngineHost.effect`: it is `''` while the events of a dispatch are being forwarded. */
+  effect: string | undefined;
 
   // ── Startup ───────────────────────────────────────────────────────────────
 
@@ -220,7 +232,7 @@ export class IsolatedUnit implements Unit {
   #linkHooks(): LinkHooks {
     return {
       message: (message) => this.#receive(message),
-      call: (call) => this.#host.call(call, this.#options.reach ?? nullRouter),
+      call: (call) => this.#serve(call),
       hung: (activity, heldMs) => this.#onHung(activity, heldMs),
       unsent: () => this.#inFlight.unsent(),
       gone: () => this.#options.hooks.ending?.(),
@@ -384,6 +396,21 @@ export class IsolatedUnit implements Unit {
       default:
         this.#host.handle(message);
     }
+  }
+
+  #serve(syncCall: SyncCall): CallResult {
+    const { reach = nullRouter, hooks } = this.#options;
+    const send = (...sends: readonly OutboxSend[]): void => {
+      for (const { call, id, encodedEvent } of sends)
+        this.#forward({ type: 'send', call, id, event: decodeValue(encodedEvent) as AnyEventObject });
+    };
+    const result = this.#host.call(syncCall, { router: reach, outbox: { send } });
+    if (syncCall.dispatchSends === undefined || !('value' in result)) return result;
+    this.effect = '';
+    send(...syncCall.dispatchSends);
+    this.effect = undefined;
+    hooks.dispatched?.();
+    return result;
   }
 
   #forward({ call, id, event }: Extract<ToHost, { readonly type: 'send' }>): void {

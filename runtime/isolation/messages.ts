@@ -161,9 +161,18 @@ export interface SerializedView {
 
 /** A blocking call from the guest. It is needed because a World's store, identity and addresses are synchronous. */
 export interface SyncCall {
-  readonly port: 'store' | 'identity' | 'router';
+  readonly port: 'store' | 'identity' | 'router' | 'outbox';
   readonly method: string;
   readonly args: readonly unknown[];
+  /** The events of the dispatch that this call completes. They are sent only if the call succeeds. */
+  readonly dispatchSends?: readonly OutboxSend[];
+}
+
+/** An event from a singleton to a durable actor. */
+export interface OutboxSend {
+  readonly call: number;
+  readonly id: string;
+  readonly encodedEvent: unknown;
 }
 
 // ── The connection ──────────────────────────────────────────────────────────

@@ -27,7 +27,7 @@ export interface Destination {
    * states, and not their events.
    * @throws UnitStateError if the event was not handled
    */
-  sendAndRead?(event: AnyEventObject): Promise<MachineView | undefined>;
+  sendAndRead?(event: AnyEventObject, signal: AbortSignal): Promise<MachineView | undefined>;
   /** See `ActorRouter.bring`. */
   sendFromOutbox(events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]>;
   /** Returns the current state, and activates a keyed actor for that. @throws UnitStateError if there is no machine */

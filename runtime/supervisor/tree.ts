@@ -254,6 +254,8 @@ export interface Unit {
   entrust?(event: AnyEventObject, stored: StoredEvent): Promise<boolean | undefined>;
   /** @internal Accepts an outbox event exactly once. Resolves with undefined if the event must be resent. */
   receive?(stored: StoredEvent): Promise<boolean | undefined>;
+  /** @internal Like `entrust`, but resolves with the state after the event. */
+  sendAndRead?(event: AnyEventObject, signal: AbortSignal): Promise<MachineView>;
   /** @internal The inner child that runs the machine, if this child is only a wrapper. */
   readonly machine?: Unit | undefined;
   /** @internal The stored dead letters of a singleton. */
@@ -305,7 +307,7 @@ export interface UnitHooks {
   /** @internal The current event has taken effect, and is not to blame if a deferred event now fails. */
   applied?(): void;
   /**
-   * @internal Reports that the last dispatch failed and that the machine is being replaced, without the child exiting.
+   * @internal Reports that the last dispatch failed, whether or not the child exits.
    */
   discarded?(): void;
   /** @internal An inline machine has emitted an event, in a dispatch that may still fail. */

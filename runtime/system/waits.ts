@@ -227,7 +227,7 @@ export const ask = <T>(
       if (destination?.sendAndRead === undefined) void tree.send(id, event);
       else
         destination
-          .sendAndRead(event)
+          .sendAndRead(event, abortSignal)
           .then(checkResult)
           .catch((error: unknown) => wait.fail(error));
     } catch (error) {

@@ -59,7 +59,8 @@ export interface InboxEvent {
   readonly settled?: readonly string[] | undefined;
 }
 
-type EnqueueOutcome = 'stored' | 'overflow' | 'lost' | 'unknown';
+/** The sequence number of a stored event, or the reason why there is none. */
+type EnqueueOutcome = number | 'overflow' | 'lost' | 'unknown';
 
 /** One period in which this process holds the lease. */
 export interface SingletonClaim extends Ownership {
@@ -106,7 +107,7 @@ export class SingletonStore {
   /** Events up to this sequence number have been removed from the inbox. */
   #trimmedSeq = 0;
   #isTrimming = false;
-  #lastSend: Promise<EnqueueOutcome> = Promise.resolve('stored');
+  #lastSend: Promise<EnqueueOutcome> = Promise.resolve(0);
   #senderId: string | undefined;
   #sendCount = 0;
   #isUnreachable = false;
@@ -211,7 +212,7 @@ export class SingletonStore {
         // mark is raised so that this append does not make the inbox look complete.
         this.#watermarks.note(inbox, isReused && !mayBeStored ? mark + 1 : seq);
         if (isReused) await this.#verify();
-        return this.#isDataLost ? 'unknown' : 'stored';
+        return this.#isDataLost ? 'unknown' : seq;
       } catch (error) {
         if (isBrokerFailure(error, 'overflow')) return 'overflow';
         // This is also how an append to a deleted stream fails.

@@ -125,6 +125,7 @@ export class Outbox {
       request,
       idOf: (name) => reach.idOf(name),
       idOfOwn: (name, own) => reach.idOfOwn(name, own),
+      lastingPlace: (id) => reach.lastingPlace?.(id),
       send,
       ...(reach.pool && { pool }),
     };

@@ -18,6 +18,7 @@ import type { EventOrigin, StoredEvent } from '../../core/recipient.ts';
 import { type MachineView, viewOfStored } from '../../core/view.ts';
 import type { ExitReason } from '../../supervisor/model.ts';
 import type { ProgramContext, Unit, UnitView } from '../../supervisor/tree.ts';
+import type { DeadReason } from '../../system/deadLetters.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { originsSuffix } from '../activation/actorRecord.ts';
@@ -29,6 +30,7 @@ import { type KeyedRecord, RecordTooLargeError, recordLimitOf } from '../record.
 import { readFinalView } from '../state/finished.ts';
 import { valueToBytes } from '../state/valueBytes.ts';
 import { decodeState, decodeValue } from '../state/values.ts';
+import { InboxResults, withFailures, withoutFailures } from './inboxResults.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
 /** An inbox event is encoded like a store entry with this key. */
@@ -71,6 +73,7 @@ export class SharedSingleton implements Unit {
   readonly #pendingAppends = new Set<Promise<unknown>>();
   /** The last origin of each outbox that has reached the inbox, until the actor is told that it is settled. */
   readonly #receivedOrigins = new Map<string, StoredEvent['origin']>();
+  readonly #results: InboxResults;
   #site: ProgramContext;
   #storage: OpenedStorage | undefined;
   #actor: SingletonActor | undefined;
@@ -86,6 +89,7 @@ export class SharedSingleton implements Unit {
     this.#settings = settings;
     this.#name = singletonNameOf(site.id);
     this.#capacity = capacity;
+    this.#results = InboxResults.of(site);
     this.#emittedCursor = new EmittedCursor(site.world.clock.now());
     this.#site = site;
     this.#monitor = new StorageMonitor(site.world, site.id, definition.name);
@@ -181,10 +185,12 @@ export class SharedSingleton implements Unit {
     const name = this.#name;
     const ending = new AbortController();
     let committed = claim.record;
-    const commit = (record: SingletonRecord): Promise<void> =>
-      claim.commit(record).then(() => {
+    const commit = (next: SingletonRecord, failure: string | undefined): Promise<void> => {
+      const record = withFailures(next, committed, failure);
+      return claim.commit(record).then(() => {
         committed = record;
       });
+    };
     const observer: Observer = (event, _view, _taken, isEmitted) => {
       if (isEmitted === true) actor.storeEmitted(event);
     };
@@ -198,7 +204,8 @@ export class SharedSingleton implements Unit {
       entryBytesMax: limit,
       settledOriginsMax,
       hangWatch: this.#hangWatch,
-      write: ({ record }) => commit(toSingletonRecord(name, record as KeyedRecord, limit)),
+      write: ({ record }) =>
+        commit(toSingletonRecord(name, record as KeyedRecord, limit), record?.senders[inboxSender]?.why?.[0]),
       worldFor: (recordStore) => ({ store: recordStore, observerOf: () => observer }),
       onEnding: () => ending.abort(),
     });
@@ -209,7 +216,7 @@ export class SharedSingleton implements Unit {
     await store.consume(claim.record.handled, ending.signal, async (event) => {
       await this.#handle(actor, event);
       // An event that made the record too large has become a dead letter, and must not be delivered again.
-      if (committed.handled < event.seq) await commit({ ...committed, handled: event.seq });
+      if (committed.handled < event.seq) await commit({ ...committed, handled: event.seq }, 'crashed');
     });
     const reason = await actor.ended;
     this.#actor = undefined;
@@ -302,12 +309,34 @@ export class SharedSingleton implements Unit {
     return outcome === true;
   }
 
+  async sendAndRead(event: AnyEventObject, signal: AbortSignal): Promise<MachineView> {
+    const appending = this.#append(event).then((outcome) => {
+      if (typeof outcome === 'number') return outcome;
+      this.#report(event, outcome);
+      throw new UnitStateError(this.id, `did not accept the event: ${outcome}`);
+    });
+    const { view, failure } = await this.#results.resultOf(appending, signal);
+    if (failure !== undefined) throw new UnitStateError(this.id, `did not handle the event: ${failure}`);
+    return view;
+  }
+
   async #enqueue(
+    event: AnyEventObject,
+    id?: string,
+    traceparent?: string,
+    settled?: readonly string[],
+  ): Promise<EventOutcome> {
+    const outcome = await this.#append(event, id, traceparent, settled);
+    return typeof outcome === 'number' || outcome;
+  }
+
+  /** Resolves with the event's sequence number in the inbox. */
+  async #append(
     event: AnyEventObject,
     id?: string,
     traceparent = this.#site.world.tracing?.traceparent(),
     settled?: readonly string[],
-  ): Promise<EventOutcome> {
+  ): Promise<number | DeadReason> {
     // This process notices that the actor has finished elsewhere only when it gets the lease.
     if (this.#committedView?.status === 'done' && this.#settings.site.completion === 'keep') return 'stopped';
     // An event may be sent while the supervisor is restarting this child.
@@ -320,7 +349,7 @@ export class SharedSingleton implements Unit {
     const outcome = await append;
     this.#pendingAppends.delete(append);
     if (outcome === 'lost') return 'unreadable';
-    return outcome === 'stored' || (outcome === 'unknown' ? 'away' : outcome);
+    return outcome === 'unknown' ? 'away' : outcome;
   }
 
   #encode(event: AnyEventObject, bytesMax: number): Uint8Array | undefined {
@@ -346,7 +375,8 @@ export class SharedSingleton implements Unit {
     this.#observer = observer;
   }
 
-  #onCommitted({ entries }: SingletonRecord): void {
+  #onCommitted(record: SingletonRecord): void {
+    const { entries } = record;
     const { definition } = this.#settings;
     const name = this.#name;
     const store = createMemoryStore({ image: new Map(Object.entries(entries)) });
@@ -357,6 +387,7 @@ export class SharedSingleton implements Unit {
     if (view === undefined) return;
     this.#committedView = view;
     this.#firstView.resolve(view);
+    this.#results.committed(record, view);
     this.#observer?.({ type: 'stored' }, view, []);
     const { events, missed } = this.#emittedCursor.advance(store.get(`actor.${name}${emittedSuffix}`));
     if (this.#observer === undefined) return;
@@ -381,7 +412,7 @@ const withRenamedEntry = (entries: KeyedRecord['entries'], from: string, to: str
 };
 
 export const toActorRecord = (name: string, { handled, entries: stored }: SingletonRecord): KeyedRecord => {
-  const { [legacyTrialKey]: _, ...entries } = stored;
+  const { [legacyTrialKey]: _, ...entries } = withoutFailures(stored);
   const senders = { [inboxSender]: { number: handled, atMs: 0, answer: [true] } };
   return { key: name, senders, entries: withRenamedEntry(entries, originsKey, `actor.${name}${originsSuffix}`) };
 };

@@ -15,7 +15,7 @@ import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../../core/errors.ts';
 import { Instance } from '../../core/instance.ts';
-import { type CreateUnitOptions, createUnit } from '../../isolation/isolatedUnit.ts';
+import { type CreateUnitOptions, createUnit, IsolatedUnit } from '../../isolation/isolatedUnit.ts';
 import { type ExitReason, isAbnormal } from '../../supervisor/model.ts';
 import type { ProgramContext, Unit, UnitHooks } from '../../supervisor/tree.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
@@ -174,8 +174,7 @@ export class SingletonActor implements Runner, UnitHooks {
 
   /** For a machine in another thread or process, everything that it sends during a dispatch counts as sent by an action. */
   get #runningEffect(): string | undefined {
-    if (this.unit instanceof Instance) return this.unit.effect;
-    return this.#currentDispatch === undefined ? undefined : '';
+    return this.unit instanceof Instance || this.unit instanceof IsolatedUnit ? this.unit.effect : undefined;
   }
 
   /** Handles one event, and resolves once its effect is committed. @throws if the event must be delivered again */

@@ -20,7 +20,7 @@ const open = async () => {
 test("a process's events stay in order when some appends have to be retried", async () => {
   const { server, enqueueAll } = await open();
   Object.assign(server.faults, { lostRequestRate: 0.1, lostAckRate: 0.1 });
-  expect(new Set(await enqueueAll())).toEqual(new Set(['stored']));
+  expect((await enqueueAll()).every(Number.isInteger)).toBe(true);
   const stored = server.log(inboxStream(address)).replicated(0, 1);
   expect(stored.map(({ data }) => data[0])).toEqual(numbers);
 });
@@ -31,5 +31,5 @@ test('during an outage, all queued events time out together, and later events ar
   expect(new Set(await enqueueAll())).toEqual(new Set(['unknown']));
   expect(clock.elapsed()).toBeLessThan(11_000);
   server.faults.lostRequestRate = 0;
-  expect(new Set(await enqueueAll())).toEqual(new Set(['stored']));
+  expect((await enqueueAll()).every(Number.isInteger)).toBe(true);
 });

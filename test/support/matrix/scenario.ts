@@ -185,7 +185,9 @@ class Scenario {
     }
     const isReplaced = await this.#replaceProcess();
     await this.#add('second');
-    expect(await this.#send('open')).toBe(true);
+    expect(
+      await this.#settle(this.#ref.ask({ type: 'open' }, ({ value }) => value, { withinMs: stepMs * stepsMax })),
+    ).toBe('open');
 
     const isDurable = kind !== 'actor';
     const keepsState =

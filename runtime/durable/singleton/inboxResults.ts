@@ -1,0 +1,92 @@
+/**
+ * Tells a sender what became of an event in a singleton's inbox, whichever process handled it. A record holds the sequence
+ * number of its last event, and lists the most recent events that failed, because a watcher may skip records.
+ */
+import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
+import type { SingletonRecord } from '../../../storage/shared/singletonRecord.ts';
+import type { MachineView } from '../../core/view.ts';
+import type { ProgramContext } from '../../supervisor/tree.ts';
+
+const failuresKey = 'singleton.failed';
+const failuresMax = 64;
+/** A record may arrive before the acknowledgement of the append that caused it, so the newest ones are retained. */
+const recentMax = 16;
+
+type Failure = { readonly seq: number; readonly reason: string };
+
+export interface InboxResult {
+  /** The first state that this process has seen after the event. */
+  readonly view: MachineView;
+  /** Why the event was not handled. */
+  readonly failure: string | undefined;
+}
+
+const failuresOf = ({ entries }: SingletonRecord): readonly Failure[] => {
+  const entry = entries[failuresKey];
+  return ((entry && decodeEntry(failuresKey, entry, () => {})) ?? []) as readonly Failure[];
+};
+
+/** Returns `next` with the failures of `previous`, and with the failure of its own last event if there is a `reason`. */
+export const withFailures = (next: SingletonRecord, previous: SingletonRecord, reason?: string): SingletonRecord => {
+  let entry = previous.entries[failuresKey];
+  if (reason !== undefined && next.handled > previous.handled) {
+    const failures = [...failuresOf(previous), { seq: next.handled, reason }];
+    entry = encodeEntry(failuresKey, failuresKey, failures.slice(-failuresMax));
+  }
+  return entry === undefined ? next : { ...next, entries: { ...next.entries, [failuresKey]: entry } };
+};
+
+/** A restored singleton has a new inbox, whose sequence numbers start again. */
+export const withoutFailures = ({ [failuresKey]: _, ...entries }: SingletonRecord['entries']) => entries;
+
+const resultsBySystem = new WeakMap<object, Map<string, InboxResults>>();
+
+export class InboxResults {
+  readonly #listeners = new Set<(record: SingletonRecord, view: MachineView) => void>();
+
+  /** All incarnations of a child share one instance, because a queued event outlives a restart. */
+  static of({ id, reach }: ProgramContext): InboxResults {
+    const byId = resultsBySystem.get(reach) ?? new Map<string, InboxResults>();
+    const results = byId.get(id) ?? new InboxResults();
+    resultsBySystem.set(reach, byId.set(id, results));
+    return results;
+  }
+
+  committed(record: SingletonRecord, view: MachineView): void {
+    for (const listener of this.#listeners) listener(record, view);
+  }
+
+  /**
+   * Waits for the result of an event that is being appended.
+   * @param appending resolves with the event's sequence number
+   */
+  async resultOf(appending: Promise<number>, signal: AbortSignal): Promise<InboxResult> {
+    const recent: { record: SingletonRecord; view: MachineView }[] = [];
+    let wake = (): void => {};
+    const listener = (record: SingletonRecord, view: MachineView): void => {
+      if (recent.push({ record, view }) > recentMax) recent.shift();
+      wake();
+    };
+    this.#listeners.add(listener);
+    signal.addEventListener('abort', () => wake(), { once: true });
+    try {
+      const seq = await appending;
+      for (;;) {
+        const found = recent.find(({ record }) => record.handled >= seq);
+        if (found !== undefined) return { view: found.view, failure: failureOf(found.record, seq) };
+        signal.throwIfAborted();
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+        });
+      }
+    } finally {
+      this.#listeners.delete(listener);
+    }
+  }
+}
+
+const failureOf = (record: SingletonRecord, seq: number): string | undefined => {
+  const failures = failuresOf(record);
+  const mayBeEvicted = failures.length === failuresMax && failures.every((failure) => failure.seq > seq);
+  return mayBeEvicted ? 'its outcome is no longer known' : failures.find((failure) => failure.seq === seq)?.reason;
+};
