@@ -353,6 +353,8 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
       log.error('actor_crashed', { ...fields, ...at, ...(isRejection && { unhandled: 'rejection' }) });
       world.tracing?.fail?.(redactedErrorText(error));
     }
+    // Removing the cause writes a state, which must not commit the events of the failed dispatch.
+    if (this.#environment.isTransactional) this.#hooks.discarded?.();
     if (this.#isOpen && this.#removeCrashCause(error) && this.#phase === 'resuming') this.#phase = 'amended';
     else this.#finish('crashed', { ...toExitReason(error), at });
   }
