@@ -8,6 +8,8 @@ export const deadlineOptions = { what: {}, signal: {} };
 export const clientOptions = { login: {}, nats: { synonyms: ['servers', 'url'] }, node: {} };
 export const clientCallOptions = { node: {}, timeoutMs: { synonyms: ['withinMs'] }, signal: {} };
 export const serviceOptions = { timeoutMs: { synonyms: ['withinMs'] }, signal: {} };
+export const connectOptions = { fetch: {} };
+export const remoteRequestOptions = { id: { synonyms: ['idempotencyKey'] }, withinMs: { synonyms: ['timeoutMs'] } };
 export const inspectOptions = { url: {}, name: {}, sanitize: {} };
 
 export const serverTrustOptions = { ca: {}, pins: {} };

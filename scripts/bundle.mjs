@@ -30,6 +30,9 @@ const guest = /(runtime\/isolation\/guestThread|\/actor)\.ts$/;
 /** Entries that do not load the runtime. All other entries share the runtime's chunks with isolated actors. */
 const light = /(cli\/main|client\/.*|hardware\/index)\.ts$/;
 
+/** The entry whose chunks browsers load, so that they must not contain modules that need Node.js. */
+const browser = /client\/remote\/index\.ts$/;
+
 /** Folders that are not published, so their code needs separate chunks. */
 const tools = /^(bench|chaos|scripts|test)\//;
 
@@ -190,7 +193,8 @@ const chunkNamer = (entryFiles) => {
     if (by === undefined || (isEntry && !isOfGuest)) return null;
     // A thread reloads its code after each crash, and an extra file costs it more time than some unused code.
     const isLight = by.some((start) => entryFiles.includes(start) && light.test(withSlashes(start)));
-    const reachedFrom = isOfGuest ? `guest, ${isLight}` : by.join('|');
+    const isForBrowser = by.some((start) => browser.test(withSlashes(start)));
+    const reachedFrom = isOfGuest ? `guest, ${isLight}, ${isForBrowser}` : by.join('|');
     if (!names.has(reachedFrom))
       names.set(reachedFrom, `${names.size}-${basename(id).replace(/^builtin:.*-|\..*/, '')}`);
     return names.get(reachedFrom);

@@ -17,6 +17,9 @@ export type {
   RemoteView,
 } from './types.ts';
 
+import { connectOptions } from '../../protocol/libraryOptions.ts';
+import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
+
 /** The options of `connect`. */
 export interface ConnectOptions {
   /** Replaces the global `fetch`, for example to add an `Authorization` header. It is called again for each retry. */
@@ -48,6 +51,7 @@ export const connect = <Actors extends Record<keyof Actors, Definition> = Record
   url: string | URL,
   options: ConnectOptions = {},
 ): RemoteClient<Actors> => {
+  warnAboutUnknownOptions('connect', options, connectOptions);
   const base = String(url).replace(/\/+$/, '');
   // A relative URL is allowed even outside a browser, because pages are also rendered on servers.
   if (!/^(https?:\/\/[^/?#]+|(?=\/)|$)[^?#]*$/.test(base))

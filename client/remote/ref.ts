@@ -1,6 +1,8 @@
 /** Implements `RemoteRef`: ordered requests, and one subscription that all observers of the reference share. */
 import { type AnyEventObject, matchesState, type StateValue, type Subscription } from 'xstate';
 import type { WireView } from '../../protocol/keyed/messages.ts';
+import { remoteRequestOptions } from '../../protocol/libraryOptions.ts';
+import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
 import { EventRequest } from './eventRequest.ts';
 import { type Listener, Observers } from './observers.ts';
 import { HttpError, isView, readJsonBody } from './responses.ts';
@@ -41,6 +43,7 @@ export class RemoteActorRef {
   }
 
   readonly request = async (event: AnyEventObject, options: RemoteRequestOptions = {}): Promise<RemoteOutcome> => {
+    warnAboutUnknownOptions('request', options, remoteRequestOptions);
     const { id = randomId(), withinMs = defaultTimeoutMs } = options;
     // An id that cannot be a header throws here. Inside `fetch`, it would look like a network error.
     const headers = Object.fromEntries(new Headers({ 'content-type': 'application/json', 'idempotency-key': id }));

@@ -1,6 +1,7 @@
 /** Which sequences of responses give a certain result. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../client/remote/index.ts';
+import { captureWarnings } from '../../support/runtime/warnings.ts';
 
 const ours = (status: number, code: string) => Response.json({ error: { code, message: '', details: {} } }, { status });
 const foreign = (status: number, headers = {}) => new Response('<h1>Error</h1>', { status, headers });
@@ -58,4 +59,13 @@ test.each([
   expect(ids).toHaveLength(1);
   await vi.advanceTimersByTimeAsync(20_000);
   expect(await result).toMatchObject({ outcome });
+});
+
+test('an unknown option is reported with the nearest one', async () => {
+  const warnings = captureWarnings();
+  const options = { fetch: async () => Response.json({ outcome: 'handled' }), fetcher: 1 };
+  await connect('/actors', options)
+    .actor('counter', 'a')
+    .request({ type: 'add' }, { idempotency_key: 'x' } as object);
+  expect(warnings).toEqual([expect.stringMatching(/fetcher.* fetch$/), expect.stringMatching(/idempotency_key.* id$/)]);
 });
