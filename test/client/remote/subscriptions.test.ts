@@ -44,7 +44,7 @@ const setUp = async (authorize: (access: Access) => boolean = () => true) => {
   };
 };
 
-test('subscriptions come and go on one stream, and leave no state or timer behind', async () => {
+test('changing subscriptions share one stream, and leave no state or timer behind', async () => {
   const { app, subscribe, wait, add, shown, requests, openCount, statuses, expireStreams } = await setUp();
   const subscriptions = ['a', 'b', 'c'].map(subscribe);
   await wait();
