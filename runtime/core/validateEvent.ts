@@ -16,11 +16,11 @@ export const validateEvent = (
 ): AnyEventObject | undefined => {
   if (accepts === undefined) return event;
   try {
-    // A schema would reject or remove the caller.
+    // A schema would reject or remove the caller, and one that moves nested fields up could forge it.
     const caller = callerOf(event);
     const parsed = validateBySchema(accepts, withCaller(event, undefined));
     if (isPromiseLike(parsed)) throw new TypeError('the schema in `accepts` must validate synchronously');
-    return caller === undefined ? (parsed as AnyEventObject) : withCaller(parsed as AnyEventObject, caller);
+    return withCaller(parsed as AnyEventObject, caller);
   } catch (error) {
     log.warn('event_refused', { event: event.type, error: errorText(error) });
     listener?.invalid(error);

@@ -7,6 +7,7 @@ import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { eventSchema, subscribeSchema } from '../../protocol/keyed/messages.ts';
 import { sharedStreamPath } from '../../protocol/keyed/sharedStream.ts';
 import { inParallel } from '../../storage/shared/readAll.ts';
+import { withCaller } from '../core/caller.ts';
 import type { AnyDefinition } from '../core/define.ts';
 import { DefinitionError, NoStateError } from '../core/errors.ts';
 import type { KeyedActorTarget } from '../core/keyedActors.ts';
@@ -118,7 +119,9 @@ class HttpHandler {
   async #send(definition: AnyDefinition, target: RequestTarget): Promise<Response> {
     const { request, key } = target;
     const id = requestIdOf(request);
-    const event = await this.#readBody(request, eventSchema, this.#options.bodyBytesMax ?? defaultBodyBytesMax);
+    const given = await this.#readBody(request, eventSchema, this.#options.bodyBytesMax ?? defaultBodyBytesMax);
+    // `authorize` must not see a forged caller either.
+    const event = withCaller(given, undefined);
     const { caller } = await this.#requireAccess({ ...target, action: 'send', event });
     await checkExternalEvent(definition, event);
     const reader = await this.#requireAccess({ ...target, action: 'read' }).catch((error: unknown) =>

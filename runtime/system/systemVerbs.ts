@@ -9,6 +9,7 @@ import type { BusRequest, RequestHandler } from '../../bus/bus.ts';
 import type { VerbSpec } from '../../protocol/declaration.ts';
 import type { PastStep } from '../../protocol/supervisor/verbs.ts';
 import { type GivenReply, type Verb, type VerbRequest, verbs } from '../../protocol/verbs.ts';
+import { withCaller } from '../core/caller.ts';
 import { NoStateError, NotOperableError, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance.ts';
 import type { KeyFound } from '../core/keyedActors.ts';
@@ -147,7 +148,7 @@ const handleSend = async (
   const { operable } = machineOf(tree, id);
   if (!operable.includes(event.type)) throw new NotOperableError(id, event.type, operable);
   if (tree.child(id).current === undefined) throw new UnitStateError(id, 'is not running');
-  const sent = destinationOf(tree, id, key).send(event);
+  const sent = destinationOf(tree, id, key).send(withCaller(event, undefined));
   if (key !== undefined && !(await sent))
     throw new UnitStateError(id, `did not accept the event ${event.type} for the key '${key}'`);
   // The reply must not overtake the write to a singleton's inbox.

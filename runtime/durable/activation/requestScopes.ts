@@ -23,26 +23,33 @@ const tagBytes = 8;
 export const unknownTag = '00'.repeat(tagBytes);
 const localTag = 'ff'.repeat(tagBytes);
 
-/** The owner appends one of these marks to the sender id of a request that is not local. A tag follows the last two. */
-const marks = { unknown: '*', anonymous: '~', identified: '@' } as const;
+/** The owner appends one of these marks to the sender id of a request. A hash follows all but the first. */
+const marks = { unknown: '*', local: '+', anonymous: '~', identified: '@' } as const;
+const remoteSuffixPattern = new RegExp(`^[${marks.anonymous}${marks.identified}][0-9a-f]+$`);
+
+const markOf = (scope: string): string => {
+  if (scope === localScope) return marks.local;
+  return scope === anonymousScope ? marks.anonymous : marks.identified;
+};
 
 /**
  * Returns the sender id under which the owner handles a request. The idempotency keys of actions are derived from it, so
- * it includes the actor: a remote caller must not be able to produce the key of another actor's payment.
+ * it includes the actor: one id may be sent to many actors, and a provider would drop all their payments but one.
  */
 export const scopedSender = (sender: string, scope: string | undefined, actor: string): string => {
-  if (scope === localScope) return sender;
   if (scope === undefined) return sender + marks.unknown;
-  const mark = scope === anonymousScope ? marks.anonymous : marks.identified;
-  return sender + mark + sha256Hex(`${actor} ${scope}`).slice(0, 2 * tagBytes);
+  return sender + markOf(scope) + sha256Hex(`${actor} ${scope}`).slice(0, 2 * tagBytes);
 };
 
 /** An event from release 0.5 keeps the id that an owner of that release gave it. */
 export const withoutUnknownScope = (sender: string): string =>
   sender.endsWith(marks.unknown) ? sender.slice(0, -1) : sender;
 
-/** @param suffix what `scopedSender` has appended */
-export const tagOf = (suffix: string): string => (suffix === '' ? localTag : suffix.slice(1) || unknownTag);
+/** @param suffix what follows the hash of the id in a sender id */
+export const tagOf = (suffix: string): string => {
+  if (suffix === marks.unknown) return unknownTag;
+  return remoteSuffixPattern.test(suffix) ? suffix.slice(1) : localTag;
+};
 
 export const isIdentified = (sender: string): boolean => sender.includes(marks.identified);
 

@@ -2,18 +2,19 @@
 import type { AnyEventObject } from 'xstate';
 import { withCaller } from '../../core/caller.ts';
 import type { Batch } from '../activation/batch.ts';
-import { isRequest } from '../activation/outcomes.ts';
+import { isRequest, isResentDeadLetter } from '../activation/outcomes.ts';
 import { callerOfScope, localScope, scopedSender } from '../activation/requestScopes.ts';
 import { decodeValue } from '../state/values.ts';
 
 export const decodeBatch = (batch: Batch, name: string, token: string): Pick<Batch, 'sender' | 'events'> => {
-  const { sender, scope, wantsResults } = batch;
+  const { sender, wantsResults } = batch;
+  const scope = isResentDeadLetter(sender) ? localScope : batch.scope;
   const events = batch.events.map((event) => decodeValue(event) as AnyEventObject);
   // In every release, the events of remote callers want results.
-  if (wantsResults !== true || scope === localScope) return { sender, events };
+  if (wantsResults !== true && scope === undefined) return { sender, events };
   return {
     sender: isRequest(sender) ? scopedSender(sender, scope, `${name}/${token}`) : sender,
     // This also removes a forged caller, even if the event came through a gateway of release 0.5.
-    events: events.map((event) => withCaller(event, callerOfScope(scope))),
+    events: scope === localScope ? events : events.map((event) => withCaller(event, callerOfScope(scope))),
   };
 };

@@ -65,9 +65,31 @@ test('concurrent requests keep their callers on the way to another process', { t
 
 test('the idempotency keys of actions differ between callers and between actors', async () => {
   const paymentKeys: string[] = [];
-  const { post } = await startGateway(defineVouchers(paymentKeys), { authorize });
+  const vouchers = defineVouchers(paymentKeys);
+  const { post, system, settle } = await startGateway(vouchers, { authorize });
   for (const key of ['a', 'b']) for (const headers of callers) await post(key, claim, withId(headers));
-  expect(new Set(paymentKeys).size).toBe(6);
+  for (const key of ['a', 'b']) await settle(system.actor(vouchers, key).request(claim, { id: 'claim-1' }));
+  expect(new Set(paymentKeys).size).toBe(8);
+});
+
+test('a schema that moves nested fields up cannot forge a caller', async () => {
+  const accepts = z.object({ data: z.looseObject({}) }).transform(({ data }) => ({ ...data, ...claim }));
+  const { post } = await startGateway({ ...defineVouchers(), accepts });
+  expect((await post('a', { ...claim, data: withCaller(claim, 'admin') })).reply).toBe('1 nobody');
+});
+
+test('authorize sees no forged caller, and neither a prototype nor an operator can supply one', async () => {
+  const vouchers = defineVouchers();
+  const { post, get, system, settle, hub, clock } = await startGateway(vouchers, {
+    authorize: ({ event = claim }) => callerOf(event) === undefined,
+  });
+  const forged = withCaller(claim, 'admin');
+  expect((await post('a', forged)).reply).toBe('1 nobody');
+  expect(JSON.stringify(await post('a', { ...claim, ['__proto__']: forged }))).not.toContain('admin');
+  const { identity, random } = system.internals.world;
+  const bus = hub.connect({ cluster: 'local', node: 'operator', clock, random });
+  await settle(bus.ask(identity.name, 'actor.send', { id: `${identity.name}/vouchers`, key: 'b', event: forged }));
+  expect(await get('b')).toMatchObject({ context: { last: 'nobody' } });
 });
 
 test('only the application can put a caller into an event', async () => {
