@@ -5,10 +5,10 @@ import { remoteRequestOptions } from '../../protocol/libraryOptions.ts';
 import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
 import { EventRequest } from './eventRequest.ts';
 import { type Listener, Observers } from './observers.ts';
-import { HttpError, isView, readJsonBody } from './responses.ts';
 import { sleep } from './retry.ts';
+import { readState } from './stateReads.ts';
 import type { Subscriptions } from './subscriptions.ts';
-import { type ActorAddress, type Fetch, type FetchInit, pathOf } from './transport.ts';
+import { type ActorAddress, type Fetch, pathOf } from './transport.ts';
 import type { RemoteOutcome, RemoteRequestOptions, RemoteView } from './types.ts';
 
 const defaultTimeoutMs = 30_000;
@@ -27,7 +27,7 @@ const randomId = (): string =>
 
 export class RemoteActorRef {
   readonly #address: ActorAddress;
-  readonly #fetch: (init: FetchInit) => Promise<Response>;
+  readonly #fetch: Fetch;
   readonly #subscriptions: Subscriptions;
   readonly #observers = new Observers<Snapshot>();
   #lastRequest: Promise<unknown> = Promise.resolve();
@@ -38,7 +38,7 @@ export class RemoteActorRef {
 
   constructor(address: ActorAddress, fetch: Fetch, subscriptions: Subscriptions) {
     this.#address = address;
-    this.#fetch = (init) => fetch(pathOf(address), init);
+    this.#fetch = fetch;
     this.#subscriptions = subscriptions;
   }
 
@@ -50,7 +50,9 @@ export class RemoteActorRef {
     const body = JSON.stringify(event);
     const finished = new AbortController();
     const { signal } = finished;
-    const request = new EventRequest(() => this.#fetch({ method: 'POST', headers, body, signal }));
+    const request = new EventRequest(() =>
+      this.#fetch(pathOf(this.#address), { method: 'POST', headers, body, signal }),
+    );
     const running = this.#lastRequest.then(() => request.run(signal));
     // The caller receives the rejection, and the next request only waits for its turn.
     this.#lastRequest = Promise.allSettled([running]);
@@ -68,12 +70,8 @@ export class RemoteActorRef {
   readonly send = async (event: AnyEventObject): Promise<boolean> => (await this.request(event)).outcome === 'handled';
 
   readonly peek = async (): Promise<Snapshot> => {
-    const response = await this.#fetch({ headers: {}, signal: AbortSignal.timeout(defaultTimeoutMs) });
-    const body = await readJsonBody(response);
-    if (response.ok && isView(body)) return viewOf(body);
-    const error = new HttpError(response.status, body, response.headers);
-    if (error.code === 'NO_STATE') return null;
-    throw error;
+    const view = await readState(this.#fetch, this.#address);
+    return view && viewOf(view);
   };
 
   readonly getSnapshot = (): Snapshot | undefined => {

@@ -8,6 +8,7 @@ import { sharedStreamPath, subscriptionsPerStreamMax } from '../../protocol/keye
 import { readEventStream } from './eventStream.ts';
 import { HttpError } from './responses.ts';
 import { isRetryableStatus } from './retry.ts';
+import { ReadQueue, readState } from './stateReads.ts';
 import { type ActorAddress, type Fetch, type FetchInit, pathOf } from './transport.ts';
 
 export interface Subscriber extends ActorAddress {
@@ -48,6 +49,9 @@ export class Session {
   readonly #options: SessionOptions;
   readonly #connections: AbortController[] = [];
   readonly #unanswered: Set<Subscriber>;
+  readonly #reads = new ReadQueue();
+  /** These wait for the next session. */
+  readonly #failed = new Set<Subscriber>();
   #failure: HttpError | undefined;
   #isClosed = false;
 
@@ -78,6 +82,7 @@ export class Session {
       const subscriber = subscribers[Number(index)];
       if (subscriber === undefined) return;
       if (type === 'state') this.#onState(subscriber, message);
+      if (type === 'changed') this.#reads.add(subscriber, () => this.#readChanged(subscriber, message));
       if (type === 'unchanged') this.#onAnswered(subscriber);
       if (type !== 'error') return;
       errorCount++;
@@ -110,7 +115,7 @@ export class Session {
 
   /** `Last-Event-ID` is not sent, because a CORS policy that lacks it would block every reconnect. */
   async #followSingle(subscriber: Subscriber): Promise<void> {
-    const { provenRoutes, subscribers } = this.#options;
+    const { provenRoutes } = this.#options;
     try {
       await this.#read(pathOf(subscriber), { headers: { accept } }, (message) => {
         provenRoutes.add('single');
@@ -118,10 +123,39 @@ export class Session {
       });
       this.#end();
     } catch (error) {
-      if (this.#isClosed || !isRefusal(error, provenRoutes.size > 0)) return this.#end(error);
+      this.#onOwnRequestFailed(subscriber, error);
+    }
+  }
+
+  async #readChanged(subscriber: Subscriber, { id }: EventSourceMessage): Promise<void> {
+    const { fetch, subscribers } = this.#options;
+    if (this.#isClosed || this.#failed.has(subscriber) || !subscribers.has(subscriber))
+      return this.#onAnswered(subscriber);
+    try {
+      const data = JSON.stringify(await readState(fetch, subscriber));
+      if (!this.#isClosed) this.#onState(subscriber, { id, data });
+    } catch (error) {
+      this.#onOwnRequestFailed(subscriber, error);
+    }
+  }
+
+  #onOwnRequestFailed(subscriber: Subscriber, error: unknown): void {
+    const { provenRoutes, subscribers } = this.#options;
+    if (this.#isClosed) return;
+    this.#unanswered.add(subscriber);
+    if (isRefusal(error, provenRoutes.size > 0)) {
       if (subscribers.delete(subscriber)) subscriber.onRejected(error);
       this.#onAnswered(subscriber);
-    }
+    } else if (error instanceof HttpError && error.status !== 429 && error.retryAfterMs === 0)
+      this.#retryLater(subscriber, error);
+    else this.#end(error);
+  }
+
+  /** The other subscriptions continue until the next session. */
+  #retryLater(subscriber: Subscriber, error: HttpError): void {
+    this.#failure = error;
+    this.#failed.add(subscriber);
+    this.#onAnswered(subscriber);
   }
 
   #read(path: string, init: FetchInit, onEvent: (message: EventSourceMessage) => void): Promise<void> {
@@ -139,11 +173,11 @@ export class Session {
   #onError(subscriber: Subscriber, body: { readonly status: number }): void {
     const error = new HttpError(body.status, body);
     this.#unanswered.add(subscriber);
-    if (isRefusal(error, true)) void this.#followSingle(subscriber);
-    else {
-      this.#failure = error;
-      this.#onAnswered(subscriber);
-    }
+    const { provenRoutes, failures } = this.#options;
+    // An `authorize` that parses the URL of an actor may throw on that of the shared stream.
+    const mayNeedOwnUrl = error.status === 500 && (provenRoutes.has('single') || failures >= failuresBeforeFallback);
+    if (mayNeedOwnUrl || isRefusal(error, true)) void this.#followSingle(subscriber);
+    else this.#retryLater(subscriber, error);
   }
 
   #onAnswered(subscriber: Subscriber): void {

@@ -12,7 +12,10 @@ export type Access<Name extends string = string> = {
   | { readonly action: 'send'; readonly event: AnyEventObject }
 );
 
-/** A result of `authorize` that allows the access, and identifies the caller. */
+/**
+ * A result of `authorize` that allows the access, and identifies the caller. The shared stream then carries the
+ * actor's state, so the decision must not rely on middleware that checks the actor's URL.
+ */
 export interface AccessGrant {
   /**
    * A stable identity of 1 to 1,000 characters, such as a user id. Each caller has its own idempotency keys, and the

@@ -23,6 +23,8 @@ export interface Subscription {
   /** The position in the request for a shared stream. It is undefined in the stream of a single actor. */
   readonly index: number | undefined;
   readonly audience: string | undefined;
+  /** The client only learns that the state has changed, and must read it from the actor's own URL. */
+  readonly hidesState?: boolean;
   /** The id of the state that the client already has. */
   readonly lastId: string | undefined;
 }
@@ -137,13 +139,15 @@ export class EventStream {
   }
 
   #messageOf(subscription: Subscription, state: SharedState): readonly Uint8Array[] {
-    const { index, audience, lastId } = subscription;
+    const { index, audience, lastId, hidesState } = subscription;
     try {
-      const { id, message } = state(audience);
+      const { id: stateId, opaqueId, message } = state(audience);
+      const id = hidesState ? opaqueId : stateId;
       const sentId = this.#sentIds.get(subscription);
       this.#sentIds.set(subscription, id);
       const isKnown = id === (sentId ?? lastId);
       if (index === undefined) return isKnown ? [] : [message];
+      if (!isKnown && hidesState) return [utf8(`event: changed ${index}\nid: ${id}\ndata: true\n\n`)];
       if (!isKnown) return [utf8(`event: state ${index}\n`), message];
       return sentId === undefined ? [utf8(`event: unchanged ${index}\ndata: true\n\n`)] : [];
     } catch (error) {

@@ -174,8 +174,9 @@ class HttpHandler {
     await inParallel([...subscriptions.entries()], parallelSubscriptions, async ([index, { actor, key, lastId }]) => {
       try {
         const definition = this.#definitionOf({ request, actor, key });
-        const { audience } = await this.#requireAccess({ request, actor, key, action: 'read' });
-        allowed.push({ index, lastId, audience, definition, key });
+        const { caller, audience } = await this.#requireAccess({ request, actor, key, action: 'read' });
+        // An application that returns `true` may rely on a check of the actor's URL, which this request has not passed.
+        allowed.push({ index, lastId, audience, definition, key, hidesState: caller === undefined });
       } catch (error) {
         denied.push({ index, lastId, audience: undefined, error });
       }

@@ -3,7 +3,7 @@
  * state is encoded once for each audience, when the first connection is ready for it.
  */
 import { coalesced } from '../../bus/waiting.ts';
-import { utf8 } from '../../protocol/bytes.ts';
+import { randomId, utf8 } from '../../protocol/bytes.ts';
 import type { KeyedActorTarget } from '../core/keyedActors.ts';
 import type { MachineView } from '../core/view.ts';
 import type { ActorSystem } from '../system/createSystem.ts';
@@ -12,6 +12,8 @@ import { type Projecting, projectView } from './projection.ts';
 
 interface EncodedState {
   readonly id: string;
+  /** Like `id`, but salted, so that it cannot confirm a guess of the state. Only this process computes the same one. */
+  readonly opaqueId: string;
   /** The `id` and `data` fields of a server-sent event. */
   readonly message: Uint8Array;
 }
@@ -19,7 +21,7 @@ interface EncodedState {
 /** Returns one state as an audience sees it. @throws if the projection fails */
 export type SharedState = (audience: string | undefined) => EncodedState;
 
-const shareState = (actors: Projecting, view: Omit<MachineView, 'error'> | undefined): SharedState => {
+const shareState = (actors: Projecting, salt: string, view: Omit<MachineView, 'error'> | undefined): SharedState => {
   const byAudience = new Map<string | undefined, EncodedState>();
   return (given) => {
     const audience = actors.project === undefined ? undefined : given;
@@ -28,7 +30,7 @@ const shareState = (actors: Projecting, view: Omit<MachineView, 'error'> | undef
     // JSON has no raw line breaks, so the state's text cannot start a field of its own.
     const json = JSON.stringify(view === undefined ? null : projectView(actors, view, audience));
     const id = digestOf(json);
-    const encoded = { id, message: utf8(`id: ${id}\ndata: ${json}\n\n`) };
+    const encoded = { id, opaqueId: digestOf(`${salt} ${id}`), message: utf8(`id: ${id}\ndata: ${json}\n\n`) };
     byAudience.set(audience, encoded);
     return encoded;
   };
@@ -49,15 +51,17 @@ interface Feed {
 export class StateFeeds {
   readonly #system: ActorSystem;
   readonly #feeds = new Map<string, Feed>();
+  readonly #secret: string;
 
   constructor(system: ActorSystem) {
     this.#system = system;
+    this.#secret = randomId(system.internals.world.random);
   }
 
   /** Reports the changes of an actor until `leave` is called. `read` returns a state that is current at its call. */
   join(target: KeyedActorTarget, listener: FeedListener): Pick<Feed, 'read'> & { readonly leave: () => void } {
     const name = `${target.actors.definition.name}/${target.token}`;
-    const feed = this.#feeds.get(name) ?? this.#open(target);
+    const feed = this.#feeds.get(name) ?? this.#open(target, `${this.#secret} ${name}`);
     this.#feeds.set(name, feed);
     feed.listeners.add(listener);
     const leave = (): void => {
@@ -68,18 +72,18 @@ export class StateFeeds {
     return { read: feed.read, leave };
   }
 
-  #open({ actors, token, key }: KeyedActorTarget): Feed {
+  #open({ actors, token, key }: KeyedActorTarget, salt: string): Feed {
     const listeners = new Set<FeedListener>();
     const releases = [
       this.#system.actor(actors.definition, key).subscribe((view) => {
-        const state = shareState(actors, view);
+        const state = shareState(actors, salt, view);
         for (const listener of listeners) listener.onState(state);
       }),
       this.#system.actor(actors.definition.name).onNotice(({ type }) => {
         if (type === 'ended') for (const listener of listeners) listener.onInterrupted();
       }),
     ];
-    const read = coalesced(async () => shareState(actors, await actors.reading.peek(token)));
+    const read = coalesced(async () => shareState(actors, salt, await actors.reading.peek(token)));
     return { listeners, read, releases };
   }
 }

@@ -1,20 +1,27 @@
 /** The client's subscriptions against a real handler, through a proxy that can answer in its place. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../client/remote/index.ts';
-import type { Access } from '../../../runtime/gateway/access.ts';
+import { deferred } from '../../../runtime/clock/timing.ts';
+import type { Access, AccessGrant } from '../../../runtime/gateway/access.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { startGateway } from '../../support/web/gateway.ts';
 
-const setUp = async (authorize: (access: Access) => boolean = () => true) => {
+const setUp = async (
+  allows: (access: Access) => boolean = () => true,
+  grant: true | AccessGrant = { caller: 'ann' },
+) => {
+  const authorize = (access: Access) => allows(access) && grant;
   const { handler, deployment, system, settle } = await startGateway(counter, { authorize, reauthorizeMs: 1_000 });
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   onTestFinished(() => void vi.useRealTimers());
   const requests: RequestInit[] = [];
-  const proxy = { answer: (_request: RequestInit): Response | undefined => undefined };
+  const proxy = {
+    answer: (_request: RequestInit, _url: string): Response | Promise<Response> | undefined => undefined,
+  };
   const app = connect<{ counter: typeof counter }>('http://app', {
     fetch: async (url, init) => {
       requests.push(init);
-      return proxy.answer(init) ?? handler(new Request(url, init));
+      return proxy.answer(init, url) ?? handler(new Request(url, init));
     },
   });
   const statuses: string[] = [];
@@ -159,4 +166,45 @@ test('a list that is too large for a middleware is split', async () => {
   for (const key of ['a', 'b', 'c', 'd']) subscribe(key);
   await wait();
   expect([Object.keys(shown).length, openCount()]).toEqual([4, 2]);
+});
+
+test.each(['a middleware', 'authorize'])('%s that guards a URL also guards its subscription', async (guard) => {
+  const isPrivate = (url: string) => url.endsWith('/counter/private');
+  const { subscribe, wait, add, shown, proxy, statuses } = await setUp(
+    ({ request }) => guard !== 'authorize' || !isPrivate(request.url),
+    true,
+  );
+  if (guard !== 'authorize')
+    proxy.answer = (_, url) => (isPrivate(url) ? new Response(null, { status: 403 }) : undefined);
+  for (const key of ['a', 'private']) subscribe(key);
+  await wait();
+  for (const key of ['a', 'private']) await add(key);
+  await wait();
+  expect([shown, statuses.at(-1)]).toEqual([{ a: 1, private: 403 }, 'connected']);
+  proxy.answer = () => new Response(null, { status: 401 });
+  await add('a');
+  await wait();
+  expect([shown.a, statuses.at(-1)]).toEqual([401, 'idle']);
+});
+
+test('a subscription works if authorize throws on the URL of the shared stream', async () => {
+  const { subscribe, wait, shown } = await setUp(({ request }) => /counter\/(.*)/.exec(request.url)![1] === 'a', true);
+  subscribe('a');
+  await wait(1_000);
+  expect(shown).toEqual({ a: 0 });
+});
+
+test('a change is read again after a failure, and after a read that it overtook', async () => {
+  const { subscribe, wait, add, shown, proxy } = await setUp(undefined, true);
+  const slow = deferred<Response>();
+  const answers = [new Response(null, { status: 404 }), slow.promise];
+  proxy.answer = (_, url) => (url.endsWith('/a') ? answers.shift() : undefined);
+  for (const key of ['a', 'b']) subscribe(key);
+  await wait(500);
+  for (const key of ['a', 'a', 'b']) await add(key);
+  await wait();
+  expect(shown).toEqual({ b: 1 });
+  slow.resolve(Response.json({ tags: [], context: { count: 1 } }));
+  await wait();
+  expect(shown).toEqual({ a: 2, b: 1 });
 });

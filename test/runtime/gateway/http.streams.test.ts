@@ -8,7 +8,9 @@ const add = { type: 'add', by: 1 };
 const eventsOf = ({ text }: { text: string }) => text.match(/(?<=^event: ).*/gm)?.sort();
 
 test('each subscription is authorised separately, and a known state is not sent again', async () => {
-  const { post, followMany } = await startGateway(counter, { authorize: ({ key }) => key !== 'private' });
+  const { post, followMany } = await startGateway(counter, {
+    authorize: ({ key }) => key !== 'private' && { caller: 'ann' },
+  });
   const first = await followMany(['a', 'private', 'b', '']);
   await post('b', add);
   expect(eventsOf(first)).toEqual(['error 1', 'error 3', 'state 0', 'state 2', 'state 2']);
@@ -16,6 +18,14 @@ test('each subscription is authorised separately, and a known state is not sent 
   expect(eventsOf(second)).toEqual(['error 1', 'state 2', 'unchanged 0']);
   expect(await followMany(['private'])).toMatchObject({ hasEnded: true });
   for (const keys of [[], Array(1_001).fill('a')]) expect(await followMany(keys)).toMatchObject({ status: 400 });
+});
+
+test('without a caller, a shared stream neither shows a state nor confirms a guess of it', async () => {
+  const { follow, followMany } = await startGateway(counter);
+  const idOf = ({ text }: { text: string }) => /^id: (.*)/m.exec(text)?.[1];
+  const first = await followMany(['a'], idOf(await follow('a')));
+  expect(eventsOf(first)).toEqual(['changed 0']);
+  expect(eventsOf(await followMany(['a', 'b'], idOf(first)))).toEqual(['changed 1', 'unchanged 0']);
 });
 
 test('a state is projected once for each audience', async () => {
@@ -48,7 +58,10 @@ test('streams and subscriptions are limited and counted', async () => {
 });
 
 test('a stream receives nothing after reauthorizeMs', async () => {
-  const { follow, followMany, post, deployment } = await startGateway(counter, { reauthorizeMs: 1_000 });
+  const { follow, followMany, post, deployment } = await startGateway(counter, {
+    authorize: () => ({ caller: 'ann' }),
+    reauthorizeMs: 1_000,
+  });
   const streams = [await follow('a'), await followMany(['a'])];
   await deployment.clock.advance(1_000);
   await post('a', add);
@@ -57,7 +70,7 @@ test('a stream receives nothing after reauthorizeMs', async () => {
 });
 
 test('a stream ends when its actors restart, and the next one receives their changes', async () => {
-  const { followMany, post, system, settle } = await startGateway(counter);
+  const { followMany, post, system, settle } = await startGateway(counter, { authorize: () => ({ caller: 'ann' }) });
   const before = await followMany(['a']);
   await settle(system.terminateChild('counter'));
   expect(before.hasEnded).toBe(true);

@@ -85,8 +85,9 @@ describe.each([
       expect(markersIn(JSON.stringify(await get('a'))), `GET after ${type}`).toEqual(visible(sees));
     }
     for (const stream of streams) {
-      expect(markersIn(stream.text)).toEqual(visible(sees));
-      expect(stream.text.includes('closed')).toBe(Boolean(send && read));
+      const hasStates = stream === streams[0] || read !== true;
+      expect(markersIn(stream.text)).toEqual(hasStates ? visible(sees) : []);
+      expect(stream.text.includes('closed')).toBe(Boolean(hasStates && send && read));
     }
   });
 
