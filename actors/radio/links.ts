@@ -75,6 +75,11 @@ class Links {
     return history;
   }
 
+  /** Whether this end has measured a link recently enough for the keys of an epoch. */
+  isMeasured(mac: string, epoch: number): boolean {
+    return this.#histories.get(mac)?.hasWindowsFor(epoch) ?? false;
+  }
+
   cacheBits(nonce: string, bits: FeatureBits): void {
     this.#agreed.set(nonce, bits);
     const [oldest] = this.#agreed.keys();

@@ -119,6 +119,8 @@ const isEqual = (a: Float32Array, b: Float32Array): boolean =>
 
 const isSameWindow = (a: WindowId, b: WindowId): boolean => a.epoch === b.epoch && a.window === b.window;
 
+const isRecent = (window: WindowId, epoch: number): boolean => window.epoch === epoch || window.epoch === epoch - 1;
+
 export class LinkHistory {
   readonly #role: 'device' | 'validator';
   /** The windows, oldest first. */
@@ -156,11 +158,14 @@ export class LinkHistory {
    * @throws AgreementError with the reason if there are none
    */
   unspent(epoch: number): readonly LinkVector[] {
-    const windows = this.#windows.filter(
-      (known) => known.epoch <= epoch && known.epoch >= epoch - 1 && !this.#usedWindows.has(known),
-    );
+    const windows = this.#windows.filter((known) => isRecent(known, epoch) && !this.#usedWindows.has(known));
     if (windows.length === 0) throw new AgreementError(this.#fault ?? 'NO_WINDOW');
     return windows.toReversed();
+  }
+
+  /** Whether any window was measured in this or the previous epoch. */
+  hasWindowsFor(epoch: number): boolean {
+    return this.#windows.some((known) => isRecent(known, epoch));
   }
 
   /** Marks windows as used. */
