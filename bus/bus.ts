@@ -28,6 +28,10 @@ export interface BusRequest<Payload = unknown> {
   readonly traceparent?: string;
   /** Set if the request was addressed to `any` rather than to this node. */
   readonly any?: true;
+  /** How long the caller waits for the reply, if it said so. */
+  readonly timeoutMs?: number;
+  /** Set if this is an additional copy of a request that another validator may still be handling. */
+  readonly isHedge?: true;
 }
 
 export type MessageHandler = (message: BusMessage) => void;

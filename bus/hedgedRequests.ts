@@ -1,15 +1,3 @@
-/**
- * Hedged requests: if a request to `any` gets no reply within 250 ms, it is sent to each validator in turn, with a
- * header that marks it as a request to `any`. A nats-server takes 9 s to notice a hung or disconnected client and keeps
- * routing requests to it until then, so a plain retry could reach the same validator again.
- *
- * Only verbs that declare `reads` or `repeats` are hedged, because they are safe to run twice. Trade-off: on a link
- * that is slower than 250 ms, some requests are handled twice.
- *
- * A "no responders" status also triggers one round, because nats-server before 2.9.17 may keep choosing a closed route
- * after a member has left, and then returns that status wrongly for every second request.
- */
-import type { VerbSpec } from '../protocol/declaration.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import type { FrameHeaders } from './bus.ts';
 import type { Deadlines, Expirable } from './deadlines.ts';
@@ -28,20 +16,15 @@ export const hedgeHeader = ['Isochron-To', 'any'] as const;
 export const isHedge = (headers: FrameHeaders | undefined): boolean =>
   headers !== undefined && headers.get(hedgeHeader[0], 'insensitive') === hedgeHeader[1];
 
-export const isHedgeable = (spec: VerbSpec | undefined): boolean => spec?.reads === true || spec?.repeats === true;
-
-/**
- * Returns whether another validator may succeed, because this one is unreachable or its actors have not started yet.
- */
-const isRetryable = (error: unknown): boolean =>
-  error instanceof IsochronError && (error.status >= 500 || error.code === 'UNKNOWN_VERB');
+/** Returns whether another validator may succeed, because this one is unreachable or its actor is not running. */
+export const isRetryable = (error: unknown): boolean =>
+  error instanceof IsochronError &&
+  (error.status >= 500 || error.code === 'UNKNOWN_VERB' || error.code === 'UNIT_STATE');
 
 interface HedgeOptions {
   /** The validators, in the order in which they are tried. */
   readonly names: readonly string[];
   readonly timeoutMs: number;
-  /** Whether the request is read-only. */
-  readonly isRead: boolean;
   readonly deadlines: Deadlines;
   readonly publish: (to: string) => void;
 }
@@ -90,11 +73,9 @@ export class HedgedRequest {
   }
 
   #scheduleNext(): void {
-    const { deadlines, isRead, timeoutMs } = this.#options;
+    const { deadlines, timeoutMs } = this.#options;
     const { length } = this.#targets;
     const isRoundOver = this.#hedgesSent >= length;
-    // A request with side effects is sent for one round only.
-    if (isRoundOver && !isRead) return;
     const waitMs = isRoundOver ? retryIntervalMs : Math.ceil(Math.min(hedgeDelayMs, timeoutMs / (length + 1)));
     this.#nextAttempt = { timeoutMs: waitMs, deadline: 0, expire: () => this.#sendNext() };
     deadlines.add(this.#nextAttempt);

@@ -4,7 +4,7 @@
  */
 import type { Verbs } from '../protocol/declaration.ts';
 import { type GivenRequest, type Verb, type VerbReply, verbs } from '../protocol/verbs.ts';
-import type { AskOptions, Bus, BusClock, BusRandom, Frame, Transport } from './bus.ts';
+import type { AskOptions, Bus, BusClock, BusRandom, Frame, HeaderList, Transport } from './bus.ts';
 import { checkSize, contentTypeHeader, decodeFrame, encodePayload, frameFormat, headerList } from './codec.ts';
 import { Deadlines, type Expirable } from './deadlines.ts';
 import {
@@ -17,7 +17,8 @@ import {
   ReplyInvalidError,
   readErrorReply,
 } from './errors.ts';
-import { HedgedRequest, hedgeHeader, isHedgeable } from './hedgedRequests.ts';
+import { FailoverRequests, timeoutHeader } from './failoverRequests.ts';
+import { HedgedRequest, hedgeHeader } from './hedgedRequests.ts';
 import { checkCustomSubject, type Subjects } from './subjects.ts';
 
 const askTimeoutDefaultMs = 5_000;
@@ -81,6 +82,7 @@ export class Requester {
   /** The validators, starting with the one that most recently replied to a hedge. */
   #validators: readonly string[];
   readonly #inbox: string;
+  readonly #failover: FailoverRequests;
   readonly #pending = new Map<number, PendingRequest>();
   /** Handlers for additional replies to requests that have already settled. */
   readonly #extraReplyHandlers = new Map<number, (frame: Frame) => void>();
@@ -93,7 +95,15 @@ export class Requester {
     this.#verbs = verbs;
     this.#validators = validators;
     this.#deadlines = new Deadlines(clock);
-    this.#inbox = `${subjects.inbox}${randomToken(random, inboxRandomChars)}.`;
+    const token = randomToken(random, inboxRandomChars);
+    this.#inbox = `${subjects.inbox}${token}.`;
+    this.#failover = new FailoverRequests({
+      validators,
+      offset: alphabet.indexOf(token.charAt(0)),
+      clock,
+      deadlines: this.#deadlines,
+      probe: (to, timeoutMs) => this.#request(to, 'epoch.get', {}, { timeoutMs }),
+    });
     transport.subscribe(`${this.#inbox}*`, undefined, (frame) => this.#onReply(frame), true);
   }
 
@@ -102,10 +112,17 @@ export class Requester {
    * (runtime/core/attribution.ts).
    */
   async ask(to: string, verb: string, request: unknown, options: AskOptions = noOptions): Promise<unknown> {
+    if (to !== 'any' || this.#verbs[verb]?.repeats !== true) return await this.#request(to, verb, request, options);
+    return await this.#failover.ask(verb, checkTimeout(options.timeoutMs), (name, timeoutMs) =>
+      this.#request(name, verb, request, { ...options, timeoutMs }, [hedgeHeader]),
+    );
+  }
+
+  #request(to: string, verb: string, request: unknown, options: AskOptions, headers?: HeaderList): Promise<unknown> {
     const { also, subject: own } = options;
     const subject = own === undefined ? this.#subjects.ask(to, verb) : checkCustomSubject(own);
-    return await new Promise((resolve, reject) => {
-      this.#send({ to, verb, subject, resolve, reject, also }, request, options);
+    return new Promise((resolve, reject) => {
+      this.#send({ to, verb, subject, resolve, reject, also }, request, options, headers);
     });
   }
 
@@ -130,10 +147,14 @@ export class Requester {
     this.#extraReplyHandlers.clear();
   }
 
-  #send(ask: OutgoingRequest, request: unknown, options: AskOptions): void {
+  #send(ask: OutgoingRequest, request: unknown, options: AskOptions, extraHeaders?: HeaderList): void {
     const timeoutMs = checkTimeout(options.timeoutMs);
     const { data, contentType } = encodePayload(request, options.format);
-    const headers = headerList(contentType, options.traceparent);
+    const spec = this.#verbs[ask.verb];
+    let headers = headerList(contentType, options.traceparent);
+    // Only these requests can wait in a validator's queue, so the others are spared the cost of a header.
+    if (spec?.any && !spec.reads)
+      headers = [...(headers ?? []), ...(extraHeaders ?? []), [timeoutHeader, String(timeoutMs)]];
     checkSize(this.#transport, ask.subject, data, headers);
     if (this.#closed) throw new BusUnavailableError('the bus is closed');
     if (!this.#transport.connected) throw new BusUnavailableError('the NATS server is unreachable');
@@ -147,11 +168,10 @@ export class Requester {
     const reply = this.#inbox + pending.n;
     // A hedge has an extra header and a longer subject, which could push a large request over the size limit.
     const isSmall = data.length < this.#transport.maxPayload / 4;
-    if (ask.to === 'any' && isSmall && isHedgeable(this.#verbs[ask.verb]))
+    if (ask.to === 'any' && isSmall && spec?.reads)
       pending.repeats = new HedgedRequest({
         names: this.#validators,
         timeoutMs,
-        isRead: this.#verbs[ask.verb]?.reads === true,
         deadlines: this.#deadlines,
         publish: (to) =>
           this.#transport.publish(this.#subjects.ask(to, ask.verb), data, [...(headers ?? []), hedgeHeader], reply),

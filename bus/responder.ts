@@ -39,6 +39,7 @@ import {
   type VerbRoute,
 } from './discovery.ts';
 import { BadRequestError, errorReply, UnknownVerbError } from './errors.ts';
+import { timeoutOf } from './failoverRequests.ts';
 import { isHedge } from './hedgedRequests.ts';
 import { anonymousSender, checkDottedName, type SenderReader, type Subjects, senderReader } from './subjects.ts';
 
@@ -124,12 +125,19 @@ export class Responder {
    * Passes a local request directly to its handler.
    * @throws the errors of `BusCore.askOwn`
    */
-  async askOwn(from: string, verb: string, request: unknown): Promise<unknown> {
+  async askOwn(from: string, verb: string, request: unknown, timeoutMs?: number): Promise<unknown> {
     const served = this.#served.get(verb);
     if (served === undefined) throw new UnknownVerbError(verb);
     const payload = checkRequest(served.spec, request);
     const any = served.spec?.any ? { any: true as const } : undefined;
-    return served.handler({ from, verb, payload, format: 'json', ...any });
+    return served.handler({
+      from,
+      verb,
+      payload,
+      format: 'json',
+      ...any,
+      ...(timeoutMs === undefined ? undefined : { timeoutMs }),
+    });
   }
 
   setReady(ready: boolean): void {
@@ -202,6 +210,7 @@ export class Responder {
     const { endpoint, format, traceparent } = context;
     const payload = checkRequest(served.spec, decodeFrame(frame, format));
     if (this.#inFlight >= requestsInFlightMax) throw busyError();
+    const timeoutMs = timeoutOf(frame.headers);
     const result = served.handler({
       from,
       verb: served.verb,
@@ -209,6 +218,9 @@ export class Responder {
       format,
       ...(traceparent === undefined ? undefined : { traceparent }),
       ...(endpoint === served.any || isHedge(frame.headers) ? { any: true } : undefined),
+      ...(timeoutMs === undefined ? undefined : { timeoutMs }),
+      // A failover has the same header as a hedge, but also states its timeout.
+      ...(timeoutMs === undefined && isHedge(frame.headers) ? { isHedge: true } : undefined),
     });
     if (!isThenable(result)) {
       this.#succeed(context, result);

@@ -47,7 +47,8 @@ export const askNodeForReport = async (dir: string, { cluster, name }: NodeConfi
   if (problem !== undefined)
     throw new ClusterUnavailableError(`${name} cannot be queried, because it has no service.sock: ${problem}`);
   try {
-    return await askService(dir, 'get_health', {}, { timeoutMs });
+    const { optionalComponents = [], ...report } = await askService(dir, 'get_health', {}, { timeoutMs });
+    return { ...report, components: [...report.components, ...optionalComponents] };
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
     const why = error.status === 404 ? 'it is running an earlier release' : messageOf(error);

@@ -1,31 +1,23 @@
-/**
- * A NATS client for the synchronisation service. It requests epochs, configurations, keys and tokens from any ready
- * validator or from a specific node.
- */
-import { join } from 'node:path';
-import { z } from 'zod';
 import type { Bus } from '../bus/bus.ts';
 import { RemoteError } from '../bus/errors.ts';
-import type { BusTls } from '../bus/nats/servers.ts';
 import { connectNats } from '../bus/nats/transport.ts';
-import { FileError } from '../cluster/errors.ts';
-import { readMembership, resolveTlsFiles } from '../cluster/files/clusterFiles.ts';
-import { readText, readValidatedJson } from '../cluster/files/read.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../protocol/bytes.ts';
 import { x25519Agree, x25519Public } from '../protocol/crypto.ts';
 import { type FeatureBits, matProof, pseudonymOf } from '../protocol/identity/featureKeys.ts';
 import { MacError, parseMac } from '../protocol/identity/identity.ts';
 import { openKeys } from '../protocol/identity/seal.ts';
-import { validatorNamesOf } from '../protocol/membership/types.ts';
+import { type KeyRequest, measurementField } from '../protocol/identity/verbs.ts';
 import type { FeatureConfig } from '../protocol/messages.ts';
-import { type Role, roles } from '../protocol/roles.ts';
 import { featureConfigFromJson } from '../protocol/time/featureConfig.ts';
 import type { EpochReply } from '../protocol/time/verbs.ts';
 import { type Verb, type VerbReply, type VerbRequest, verbs } from '../protocol/verbs.ts';
 import { createClock } from '../runtime/clock/clock.ts';
 import { createRandom } from '../runtime/world/random.ts';
 import { LoginError, NoSealKeyError, ReplyError } from './errors.ts';
+import { type ClientLogin, readLogin } from './login.ts';
 import { askService } from './service.ts';
+
+export { type ClientLogin, readLogin };
 
 export interface ClientOptions {
   /**
@@ -115,7 +107,21 @@ export class Client {
    * @throws NoSealKeyError if the credentials have no `kexSecret`
    */
   async keys(query: KeyQuestion, options?: CallOptions): Promise<ClientKeys | undefined> {
-    const request = this.#keyRequest(query);
+    return this.#findKeys(this.#keyRequest(query), options);
+  }
+
+  /**
+   * Returns the keys of a pseudonym, even if newer keys have replaced them, or undefined if they are unknown or have
+   * expired. A validator's application uses this method to get exactly the keys that a device is using.
+   * @param pseudonym 12 bytes, or hex
+   * @throws NoSealKeyError if the credentials have no `kexSecret`
+   */
+  async keysByPseudonym(pseudonym: Uint8Array | string, options?: CallOptions): Promise<ClientKeys | undefined> {
+    this.#requireSealKey();
+    return this.#findKeys({ pseudonym: hexOf(pseudonym) }, options);
+  }
+
+  async #findKeys(request: VerbRequest<'keys.get'>, options?: CallOptions): Promise<ClientKeys | undefined> {
     try {
       return this.#decryptKeys('keys.get', await this.#ask('keys.get', request, options));
     } catch (error) {
@@ -138,7 +144,8 @@ export class Client {
       ...(features === undefined ? {} : { features: { count: features.count, bits: toBase64(features.packed) } }),
       ...(featureVector === undefined ? {} : { featureVector: Array.from(featureVector) }),
     };
-    return this.#decryptKeys('keys.derive', await this.#ask('keys.derive', request, options));
+    const reply = await this.#ask('keys.derive', request, options);
+    return { ...this.#decryptKeys('keys.derive', reply), ...measurementField(request, reply) };
   }
 
   /** Issues a token to the owner of these keys (`issue_mat_token`). Only a proof is sent, never the keys. */
@@ -193,8 +200,12 @@ export class Client {
     return reply.data as VerbReply<V>;
   }
 
-  #keyRequest({ epoch, deviceMac = this.#credentials.mac }: KeyQuestion): VerbRequest<'keys.get'> {
+  #requireSealKey(): void {
     if (this.#credentials.kexSecret === undefined) throw new NoSealKeyError(this.#credentials.name);
+  }
+
+  #keyRequest({ epoch, deviceMac = this.#credentials.mac }: KeyQuestion): KeyRequest {
+    this.#requireSealKey();
     if (deviceMac === undefined) throw new MacError('deviceMac');
     const mac = typeof deviceMac === 'string' ? parseMac(deviceMac, 'deviceMac') : deviceMac;
     return { epoch, deviceMac: toHex(mac) };
@@ -270,6 +281,8 @@ export interface ClientKeys {
   readonly validUntilMs: number;
   /** Source of the channel bits. The `test` bits are public, so such keys depend only on the link secret. */
   readonly channel: VerbReply<'keys.get'>['channel'];
+  /** Whether the keys were derived from the call's `features` or `featureVector`. Absent if it had neither. */
+  readonly measurement?: 'used' | 'ignored' | 'unknown';
 }
 
 /** The keys that entitle their owner to a token, as bytes or hex. A device may omit `deviceMac`. */
@@ -316,94 +329,4 @@ const tokenOf = ({ mat, token }: VerbReply<'mat.issue'>): Token => ({
   expiresAtMs: mat.issuedAtMs + mat.ttlMs,
   region: mat.region,
   issuers: mat.issuers,
-});
-
-// ── Credentials ──
-
-/** The credentials of a member, or of `operator` or `viewer`, which have no `kexSecret` or MAC address. */
-export interface ClientLogin {
-  readonly cluster: string;
-  /** The member name. For `operator` and `viewer`, it equals the role. */
-  readonly name: string;
-  readonly role: Role;
-  /** The server URL, `nats://host:port`. A remote server requires `tls://` or certificates. */
-  readonly nats: string;
-  /** All of the cluster's servers, in the order to try them. Default: only `nats`. */
-  readonly servers?: readonly string[] | undefined;
-  /** The validator names. If a request gets no reply, it is sent to each of them in turn. */
-  readonly validators?: readonly string[] | undefined;
-  /** The nkey seed (`SU…`) for NATS authentication, as in `nats.nk`. */
-  readonly natsSeed: string;
-  /** The X25519 secret in hex, as in `kex.key`. It decrypts device keys. */
-  readonly kexSecret?: string | undefined;
-  /** The 6-byte MAC address, used as the default `deviceMac` in key requests. */
-  readonly mac?: Uint8Array | undefined;
-  readonly tls?: BusTls | undefined;
-}
-
-/**
- * Reads a node's credentials from its directory (`nodes/<name>`), or the operator's from the cluster directory.
- * @throws LoginError
- */
-export const readLogin = (directory: string): ClientLogin => {
-  try {
-    return readCredentials(directory);
-  } catch (error) {
-    if (!(error instanceof FileError)) throw error;
-    const { file, field, expected } = error.details;
-    const reason = field === '' ? expected : `${field}: ${expected}`;
-    throw new LoginError(`${file}`, `expected a file in a directory created by isochron init (${reason})`, error);
-  }
-};
-
-const readCredentials = (directory: string): ClientLogin => {
-  const config = readValidatedJson(join(directory, 'isochron.json'), configSchema);
-  const { cluster, name, role, nats } = config;
-  const common = { cluster, role, nats: nats.url, servers: nats.servers, tls: resolveTlsFiles(directory, nats.tls) };
-  const membership = join(directory, 'membership.json');
-  if (name === undefined) {
-    const natsSeed = readKey(directory, 'keys', `${role}.nk`);
-    return { ...common, name: role, natsSeed, validators: readValidatorNames(membership, config) };
-  }
-  const { snapshot } = readMembership(membership, config);
-  return {
-    ...common,
-    validators: validatorNamesOf(snapshot),
-    name,
-    natsSeed: readKey(directory, 'nats.nk'),
-    kexSecret: readKey(directory, 'kex.key'),
-    mac: snapshot.members.find((member) => member.name === name)?.mac,
-  };
-};
-
-/**
- * Returns the validator names, or none if the membership is missing or invalid. Operators can connect without them,
- * because they are used only to retry unanswered requests.
- */
-const readValidatorNames = (...membership: Parameters<typeof readMembership>): readonly string[] => {
-  try {
-    return validatorNamesOf(readMembership(...membership).snapshot);
-  } catch {
-    return [];
-  }
-};
-
-const readKey = (directory: string, ...names: readonly string[]): string => readText(join(directory, ...names)).trim();
-
-const optionalPathSchema = z.string().optional();
-
-/**
- * The `isochron.json` fields that a client needs. A cluster's file has no name or role. Unknown fields are ignored
- * because a newer version may have written the file.
- */
-const configSchema = z.object({
-  cluster: z.string(),
-  name: z.string().optional(),
-  role: z.enum(roles).default('operator'),
-  systemKey: z.string(),
-  nats: z.object({
-    url: z.string(),
-    servers: z.array(z.string()).optional(),
-    tls: z.object({ caFile: optionalPathSchema, certFile: optionalPathSchema, keyFile: optionalPathSchema }).optional(),
-  }),
 });

@@ -147,7 +147,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
   };
   return {
     world,
-    askOwn: (verb, request) => natsBus.askOwn(verb, request),
+    askOwn: (...request) => natsBus.askOwn(...request),
     reconnect: (servers) => natsBus.reconnect(servers),
     onQuorumRegained: (listener) => quorumListeners.push(listener),
     close,

@@ -220,7 +220,14 @@ tests:
       - { series: 'isochron_synchronized{cluster="site", instance="v1"}', values: "1x8 0x40" }
       - { series: 'isochron_health{cluster="lab", instance="up", component="time"}', values: "0x8 3x40" }
       - { series: 'isochron_health{cluster="lab", instance="up", component="tokens"}', values: "0x8 3x40" }
+      - { series: 'isochron_health{cluster="site", instance="d1", component="radios"}', values: "0x8 3x40" }
     alert_rule_test:
+      - eval_time: 4m
+        alertname: IsochronRadioFailed
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster: site, instance: d1, component: radios }
+            exp_annotations:
+              summary: "d1 reports a radio that delivers nothing; isochron hardware shows the cause"
       - { eval_time: 2m30s, alertname: IsochronLedgerStalled, exp_alerts: [] }
       - eval_time: 4m
         alertname: IsochronLedgerStalled

@@ -61,6 +61,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot deliver shares; isochron status shows the cause and the fix"
 
+      - alert: IsochronRadioFailed
+        expr: isochron_health{component="radios"} == 3
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} reports a radio that delivers nothing; isochron hardware shows the cause"
+
       # IsochronServerMissing and IsochronServerAway cover a node whose own server is the problem.
       - alert: IsochronRouteMissing
         expr: |-

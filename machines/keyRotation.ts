@@ -3,8 +3,9 @@
  * accepted.
  *
  * A validator derives the keys of all its devices. A device derives its own keys with its home validator, which is the
- * leader. Both ends start from their link secret. Once both have measured the radio channel, they derive new keys that
- * also depend on the channel. The context is public, so secrets stay in the effects.
+ * leader. A device with a radio first tries to agree on channel bits, so that applications get measured keys from the
+ * start. If that fails, it uses the link secret alone, and tries again until an application has received those keys.
+ * The context is public, so secrets stay in the effects.
  */
 import { assign, setup } from 'xstate';
 import type { AgreementEntropy } from '../protocol/radio/entropy.ts';
@@ -16,6 +17,8 @@ export type KeyRotationInput = {
   readonly retryMs: number;
   /** Number of epochs for which keys are retained after their own epoch ends. */
   readonly epochsKept: number;
+  /** Whether this node is a device with a radio. */
+  readonly startsAgreements?: boolean;
 };
 export type KeyRotationContext = KeyRotationInput & {
   /** The current epoch, or null while the node is not synchronised. */
@@ -25,8 +28,12 @@ export type KeyRotationContext = KeyRotationInput & {
   readonly devices: number;
   /** Source of the channel bits. With `test` the bits are public, and only the link secret protects the keys. */
   readonly channel: 'test' | 'sampler';
-  /** Number of channel key agreements in this epoch. A restarted device repeats the agreement. */
+  /** Number of channel key agreements in this epoch. */
   readonly agreed: number;
+  /** Number of agreements for the next epoch, which begins slightly earlier on some devices. */
+  readonly agreedEarly: number;
+  /** Number of times that this epoch's first agreement has been retried. */
+  readonly retries: number;
   /** Error code that explains why the keys do not use a measured channel, or null if they do. */
   readonly reason: string | null;
   /** Entropy of the channel in the last agreement, or null before the first agreement. */
@@ -42,18 +49,40 @@ export type KeyRotationEvent =
   | ({ readonly type: 'clock.told' } & ClockUpdate)
   /** The device's radio has finished a measurement window. */
   | { readonly type: 'channel.measured' }
-  | { readonly type: 'device.agreed'; readonly worth: AgreementEntropy }
+  | { readonly type: 'device.agreed'; readonly epoch: number; readonly worth: AgreementEntropy }
   /** Holdover has lasted too long, so this node's keys are no longer valid. */
   | { readonly type: 'resync.forced' };
 
 export type KeysInput = { readonly epoch: number; readonly home: string | null };
+/** `isAgreed` is set if the keys come from an earlier agreement, such as one before a restart. */
+export type DerivedKeys = { readonly devices: number; readonly isAgreed?: boolean };
+export type RotationParams = KeysInput & { readonly devices: number };
 export type DeleteKeysParams = { readonly before: number };
 export type KeyFailure = { readonly error: unknown };
 export type AgreementParams = { readonly worth: AgreementEntropy };
 export type NoChannelParams = { readonly reason: string };
 
 /** The reason stays `NO_WINDOW` until a radio has measured a window. */
-const initialKeyStatus = { devices: 0, channel: 'test', agreed: 0, reason: 'NO_WINDOW' } as const;
+const initialKeyStatus = {
+  devices: 0,
+  channel: 'test',
+  agreed: 0,
+  agreedEarly: 0,
+  retries: 0,
+  reason: 'NO_WINDOW',
+} as const;
+const measuredKeyStatus = { channel: 'sampler', reason: null } as const;
+
+/** These failures are normal for a moment, because the two ends do not enter an epoch at exactly the same time. */
+const transientReasons: ReadonlySet<string> = new Set([
+  'CONFIG_DIFFERS',
+  'EPOCH_NOT_TOLERATED',
+  'NOT_SYNCHRONIZED',
+  'ASK_TIMEOUT',
+]);
+/** Applications are waiting for the first agreement, so its retries are few and quick. */
+const firstAgreementRetriesMax = 4;
+const firstAgreementRetryMs = 150;
 
 const keysInput = ({ context }: { context: KeyRotationContext }): KeysInput => ({
   epoch: context.epoch ?? 0,
@@ -76,7 +105,7 @@ const keyRotation = setup({
     tags: {} as 'current',
   },
   actors: {
-    deriveKeys: task<{ readonly devices: number }, KeysInput>(),
+    deriveKeys: task<DerivedKeys, KeysInput>(),
     agreeKeys: task<AgreementEntropy, KeysInput>(),
     /** Replicates the list of enrolled devices from the other validators. */
     replicateFleet: activity(),
@@ -84,31 +113,44 @@ const keyRotation = setup({
   actions: {
     deleteExpiredKeys: action<DeleteKeysParams>(),
     clearKeys: action(),
+    reportRotation: action<RotationParams>(),
     reportFailure: action<KeyFailure>(),
     reportAgreementFailure: action<NoChannelParams>(),
 
-    adoptEpoch: assign(({ event }) => {
+    adoptEpoch: assign(({ context, event }) => {
       const { epoch, home } = narrowEvent(event, 'clock.told');
-      return { epoch, home, ...initialKeyStatus };
+      const agreed = context.agreedEarly;
+      return { epoch, home, ...initialKeyStatus, agreed, ...(agreed > 0 && measuredKeyStatus) };
     }),
     countDevices: assign((_, { devices }: { readonly devices: number }) => ({ devices })),
     countAgreement: assign(({ context }, { worth }: AgreementParams) => ({
-      channel: 'sampler' as const,
+      ...measuredKeyStatus,
       agreed: context.agreed + 1,
-      reason: null,
       worth,
     })),
+    adoptAgreement: assign(measuredKeyStatus),
+    countEarlyAgreement: assign(({ context }, { worth }: AgreementParams) => ({
+      agreedEarly: context.agreedEarly + 1,
+      worth,
+    })),
+    countRetry: assign(({ context }) => ({ retries: context.retries + 1 })),
     recordReason: assign((_, { reason }: NoChannelParams) => ({ reason })),
     clearEpoch: assign({ epoch: null, ...initialKeyStatus }),
   },
   guards: {
+    startsAgreements: ({ context }) => context.startsAgreements === true,
+    canRetrySoon: ({ context }, { reason }: NoChannelParams) =>
+      transientReasons.has(reason) && context.retries < firstAgreementRetriesMax,
+    isAlreadyAgreed: (_, { isAgreed }: DerivedKeys) => isAgreed === true,
+    areKeysInUse: (_, { reason }: NoChannelParams) => reason === 'KEYS_IN_USE',
+    isForNextEpoch: ({ context, event }) => narrowEvent(event, 'device.agreed').epoch - 1 === context.epoch,
     isSynchronized: ({ event }) => narrowEvent(event, 'clock.told').isSynchronized,
     isNewEpochOrLeader: ({ context, event }) => {
       const { epoch, home } = narrowEvent(event, 'clock.told');
       return epoch !== context.epoch || home !== context.home;
     },
   },
-  delays: { retryDelay: ({ context }) => context.retryMs },
+  delays: { retryDelay: ({ context }) => context.retryMs, firstAgreementRetry: firstAgreementRetryMs },
 });
 
 const deleteExpiredKeys = {
@@ -117,6 +159,24 @@ const deleteExpiredKeys = {
     before: event.epoch - context.epochsKept,
   }),
 } as const;
+
+const derivedKeysOf = ({ event }: { event: { readonly output: DerivedKeys } }): DerivedKeys => event.output;
+const countDevices = { type: 'countDevices', params: derivedKeysOf } as const;
+const reportRotation = {
+  type: 'reportRotation',
+  params: ({ context }: { context: KeyRotationContext }): RotationParams => ({
+    ...keysInput({ context }),
+    devices: context.devices,
+  }),
+} as const;
+const countAgreement = {
+  type: 'countAgreement',
+  params: ({ event }: { event: { readonly output: AgreementEntropy } }): AgreementParams => ({ worth: event.output }),
+} as const;
+const recordAgreementFailure = [
+  { type: 'recordReason', params: failureReasonOf },
+  { type: 'reportAgreementFailure', params: failureReasonOf },
+] as const;
 
 export const keyRotationMachine = keyRotation.createMachine({
   id: 'keyRotation',
@@ -135,12 +195,43 @@ export const keyRotationMachine = keyRotation.createMachine({
     },
     active: {
       description: 'Derives keys for every new epoch, even without a leader.',
-      initial: 'deriving',
+      initial: 'starting',
       on: {
         'clock.told': { guard: 'isNewEpochOrLeader', target: 'active', actions: ['adoptEpoch', deleteExpiredKeys] },
-        'device.agreed': { actions: { type: 'countAgreement', params: ({ event }) => event } },
+        'device.agreed': [
+          { guard: 'isForNextEpoch', actions: { type: 'countEarlyAgreement', params: ({ event }) => event } },
+          { actions: { type: 'countAgreement', params: ({ event }) => event } },
+        ],
       },
       states: {
+        starting: {
+          description: 'A device with a radio starts with a key agreement. Other nodes derive their keys directly.',
+          always: [{ guard: 'startsAgreements', target: 'firstAgreement' }, { target: 'deriving' }],
+        },
+        firstAgreement: {
+          description: "Agrees on bits from the recent windows, while the leader holds back this epoch's keys.",
+          invoke: {
+            id: 'firstAgreement',
+            src: 'agreeKeys',
+            input: keysInput,
+            onDone: {
+              target: 'agreed',
+              actions: [countAgreement, { type: 'countDevices', params: { devices: 1 } }, reportRotation],
+            },
+            onError: [
+              {
+                guard: { type: 'canRetrySoon', params: failureReasonOf },
+                target: 'awaitingLeader',
+                actions: 'countRetry',
+              },
+              { target: 'deriving', actions: recordAgreementFailure },
+            ],
+          },
+        },
+        awaitingLeader: {
+          description: 'The leader is busy, or the two ends do not have the same epoch and configuration yet.',
+          after: { firstAgreementRetry: 'firstAgreement' },
+        },
         deriving: {
           description:
             "Derives this epoch's keys. A validator derives keys for all its devices, and a device derives its own.",
@@ -148,10 +239,14 @@ export const keyRotationMachine = keyRotation.createMachine({
             id: 'derivation',
             src: 'deriveKeys',
             input: keysInput,
-            onDone: {
-              target: 'ready',
-              actions: { type: 'countDevices', params: ({ event }) => event.output },
-            },
+            onDone: [
+              {
+                guard: { type: 'isAlreadyAgreed', params: derivedKeysOf },
+                target: 'agreed',
+                actions: [countDevices, 'adoptAgreement', reportRotation],
+              },
+              { target: 'ready', actions: [countDevices, reportRotation] },
+            ],
             onError: {
               target: 'derivationFailed',
               actions: { type: 'reportFailure', params: ({ event }) => ({ error: event.error }) },
@@ -170,18 +265,20 @@ export const keyRotationMachine = keyRotation.createMachine({
             id: 'agreement',
             src: 'agreeKeys',
             input: keysInput,
-            onDone: {
-              target: 'agreed',
-              actions: { type: 'countAgreement', params: ({ event }) => ({ worth: event.output }) },
-            },
-            onError: {
-              target: 'agreementFailed',
-              actions: [
-                { type: 'recordReason', params: failureReasonOf },
-                { type: 'reportAgreementFailure', params: failureReasonOf },
-              ],
-            },
+            onDone: { target: 'agreed', actions: countAgreement },
+            onError: [
+              {
+                guard: { type: 'areKeysInUse', params: failureReasonOf },
+                target: 'inUse',
+                actions: recordAgreementFailure,
+              },
+              { target: 'agreementFailed', actions: recordAgreementFailure },
+            ],
           },
+        },
+        inUse: {
+          description: "An application has received this epoch's keys, so no agreement may replace them.",
+          tags: 'current',
         },
         agreed: { description: 'The current keys incorporate radio channel measurements.', tags: 'current' },
         agreementFailed: {

@@ -5,6 +5,9 @@
  * Nonce commitments are collected in advance, so signing a token takes one round. A signer that does not reply is
  * excluded until it provides new commitments. A signer that returns an invalid signature share is excluded until the
  * next epoch. With a threshold of one, this machine stays in `idle`, because each validator signs on its own.
+ *
+ * The queue sheds load: it refuses a request that could not be signed before its caller's timeout, and drops one whose
+ * timeout has passed.
  */
 import { assign, setup } from 'xstate';
 import type { Commitment } from '../protocol/tokens/groupKey.ts';
@@ -34,6 +37,8 @@ export type MatInput = {
 export type MatContext = MatInput & {
   /** Request IDs of the queued tokens. The first one is being signed. */
   readonly queue: readonly number[];
+  /** Moving average of the time that one token takes. */
+  readonly signingMs: number;
   readonly stock: CommitmentPool;
   readonly cheaters: readonly string[];
   /** Whether commitments were requested from all validators for the first token in the queue. */
@@ -45,15 +50,25 @@ export type MatContext = MatInput & {
   readonly round: SigningRound | null;
 };
 export type MatEvent =
-  | { readonly type: 'token.wanted'; readonly call: number }
+  | { readonly type: 'token.wanted'; readonly call: number; readonly timeoutMs: number; readonly isHedge: boolean }
+  /** The caller's timeout has passed. */
+  | { readonly type: 'token.abandoned'; readonly call: number }
   /** The signer actor has completed a task, or the task has failed. */
   | { readonly type: 'work.done'; readonly call: number; readonly outcome: unknown }
   | { readonly type: 'epoch.began'; readonly epoch: number };
 
+export type SignedToken = { readonly token: Uint8Array; readonly tookMs: number };
 export type DeliverParams = { readonly call: number; readonly token: Uint8Array };
 export type RejectTokensParams = { readonly calls: readonly number[]; readonly reason: string };
 export type SettleParams = { readonly call: number; readonly outcome: unknown };
 type ExcludeParams = Pick<RoundFailure, 'silent' | 'cheated'>;
+
+/** The assumed time per token until it has been measured. */
+const initialSigningMs = 50;
+/** Weight of the latest token in `signingMs`. It is low, so that one slow token causes no refusals. */
+const latestTokenWeight = 1 / 8;
+/** The fraction of a caller's timeout that the queue may take. The rest covers commitments and a wrong estimate. */
+const timeoutFractionMax = 0.8;
 
 /** Returns the validators that can sign now: this one first, then those with the most unused commitments. */
 export const availableSigners = ({ self, stock, cheaters }: MatContext): readonly ChosenSigner[] =>
@@ -80,7 +95,7 @@ const mat = setup({
     events: {} as MatEvent,
   },
   actors: {
-    runSigningRound: task<Uint8Array, SigningRound | null>(),
+    runSigningRound: task<SignedToken, SigningRound | null>(),
     collectCommitments: task<CommitmentPool>(),
   },
   actions: {
@@ -93,6 +108,13 @@ const mat = setup({
       queue: [...context.queue, narrowEvent(event, 'token.wanted').call],
     })),
     dequeue: assign(({ context }) => ({ queue: context.queue.slice(1), hasPrepared: false, round: null })),
+    /** The first token stays in the queue, because its signing round is already running. */
+    dropAbandoned: assign(({ context, event }) => ({
+      queue: context.queue.filter((call, at) => at === 0 || call !== narrowEvent(event, 'token.abandoned').call),
+    })),
+    recordDuration: assign(({ context }, { tookMs }: Pick<SignedToken, 'tookMs'>) => ({
+      signingMs: Math.round(context.signingMs + latestTokenWeight * (tookMs - context.signingMs)),
+    })),
     clearQueue: assign({ queue: [], hasPrepared: false, round: null }),
     selectSigners: assign(({ context }) => {
       const signers = availableSigners(context).slice(0, context.threshold);
@@ -126,28 +148,45 @@ const mat = setup({
      */
     wasRefusedBySigners: ({ context }) => context.hasPrepared && context.round !== null,
     isQueueFull: ({ context }) => context.queue.length >= context.capacity,
+    wouldTimeOut: ({ context, event }) =>
+      (context.queue.length + 1) * context.signingMs >
+      timeoutFractionMax * narrowEvent(event, 'token.wanted').timeoutMs,
+    /** Clients up to version 0.5 hedge. If there is a backlog here, the original is most likely queued somewhere too. */
+    isHedgeDuringBacklog: ({ context, event }) =>
+      narrowEvent(event, 'token.wanted').isHedge && context.queue.length > 1,
     hasFaultySigners: (_, { silent, cheated }: ExcludeParams) => silent.length + cheated.length > 0,
   },
 });
 
 const failureOf = ({ event }: { event: { readonly error: unknown } }): RoundFailure => event.error as RoundFailure;
-const rejectIfFull = {
-  guard: 'isQueueFull',
-  actions: {
-    type: 'rejectTokens',
-    params: ({ event }: { event: { readonly call: number } }) => ({
-      calls: [event.call],
-      reason: 'too many tokens are waiting to be signed',
-    }),
-  },
+const refuseToken = {
+  type: 'rejectTokens',
+  params: ({ event }: { event: { readonly call: number } }) => ({
+    calls: [event.call],
+    reason: 'too many tokens are waiting to be signed',
+  }),
 } as const;
 
 export const matMachine = mat.createMachine({
   id: 'mat',
-  context: ({ input }) => ({ ...input, queue: [], stock: {}, cheaters: [], hasPrepared: false, round: null }),
+  context: ({ input }) => ({
+    ...input,
+    queue: [],
+    signingMs: initialSigningMs,
+    stock: {},
+    cheaters: [],
+    hasPrepared: false,
+    round: null,
+  }),
   initial: 'idle',
   on: {
-    'token.wanted': [rejectIfFull, { actions: 'enqueue' }],
+    'token.wanted': [
+      { guard: 'isQueueFull', actions: refuseToken },
+      { guard: 'wouldTimeOut', actions: refuseToken },
+      { guard: 'isHedgeDuringBacklog', actions: refuseToken },
+      { actions: 'enqueue' },
+    ],
+    'token.abandoned': { actions: 'dropAbandoned' },
     'work.done': {
       actions: { type: 'settleSignerTask', params: ({ event }) => ({ call: event.call, outcome: event.outcome }) },
     },
@@ -214,8 +253,9 @@ export const matMachine = mat.createMachine({
           actions: [
             {
               type: 'deliverToken',
-              params: ({ context, event }) => ({ call: currentRequestId({ context }), token: event.output }),
+              params: ({ context, event }) => ({ call: currentRequestId({ context }), token: event.output.token }),
             },
+            { type: 'recordDuration', params: ({ event }) => ({ tookMs: event.output.tookMs }) },
             'dequeue',
           ],
         },

@@ -16,7 +16,7 @@ export interface VerbSpec {
   readonly any: boolean;
   /** The method is read-only, so the request may be retried on any node. */
   readonly reads?: true;
-  /** The method is idempotent, so the request may be retried on any node. */
+  /** The method is safe but expensive to repeat, so the request is retried only if its node has failed. */
   readonly repeats?: true;
   /** Calls are written to the audit log together with the caller (`from`). */
   readonly audited?: true;

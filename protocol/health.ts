@@ -1,7 +1,10 @@
 /** Schemas of the health model (docs/health.md): the checks that a process reports, and the cluster health report. */
 import { z } from 'zod';
 
-export const componentNames = ['nodes', 'time', 'routes', 'tokens', 'ledger', 'deliveries', 'clocks'] as const;
+/** The components that every cluster has. */
+export const coreComponentNames = ['nodes', 'time', 'routes', 'tokens', 'ledger', 'deliveries', 'clocks'] as const;
+/** The other components are listed only if a node reports them. */
+export const componentNames = [...coreComponentNames, 'radios'] as const;
 export type ComponentName = (typeof componentNames)[number];
 
 /** Ordered from best to worst. The index is the value of the `health` metric. */
@@ -47,7 +50,7 @@ const componentSchema = z.object({
 });
 export type ComponentHealth = z.infer<typeof componentSchema>;
 
-export const healthReportSchema = z.object({
+const healthReportSchema = z.object({
   cluster: z.string(),
   health: z.enum(['healthy', 'degraded', 'down']),
   head: z.string().nullable().describe('The leader.'),
@@ -63,3 +66,18 @@ export const healthReportSchema = z.object({
   settling: z.boolean().describe('Whether any check is still pending, for example because a node has just started.'),
 });
 export type HealthReport = z.infer<typeof healthReportSchema>;
+
+const coreComponentSchema = componentSchema.extend({ name: z.enum(coreComponentNames) });
+
+export const isCoreComponent = (component: ComponentHealth): component is z.infer<typeof coreComponentSchema> =>
+  coreComponentNames.some((name) => name === component.name);
+
+/** The report in the local API. Clients of version 0.5 reject any other name in `components`. */
+export const localHealthReportSchema = healthReportSchema.extend({
+  components: z.array(coreComponentSchema),
+  optionalComponents: z
+    .array(componentSchema)
+    .optional()
+    .describe('The components that only some clusters have, such as `radios`.'),
+});
+export type LocalHealthReport = z.infer<typeof localHealthReportSchema>;

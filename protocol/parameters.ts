@@ -124,6 +124,12 @@ export const parametersSchema = z.strictObject({
     .positive()
     .max(10)
     .describe('Width of the guard band in standard deviations. Higher values give fewer but more reliable bits.'),
+  onlyMeasuredKeys: z
+    .boolean()
+    .optional()
+    .describe(
+      'Refuse keys that do not depend on a channel measurement, and tokens for such keys. Set it only after every node has been upgraded from version 0.5 or earlier.',
+    ),
   pilotPlan: pilotPlanSchema,
   ledger: ledgerParametersSchema,
   onlySealedSecrets: z

@@ -28,6 +28,7 @@ export const fieldPreset = {
   sampleCount: 6,
   subcarrierCount: 64,
   quantizationAlpha: 0.8,
+  onlyMeasuredKeys: false,
   pilotPlan: { frameDurationMs: 10, slotsPerFrame: 10, pilotSlots: [0, 5] },
   ledger: ledgerParametersSchema.parse({}),
   onlySealedSecrets: false,

@@ -7,6 +7,7 @@ import { deliveryVerbs } from './delivery/verbs.ts';
 import { identityVerbs } from './identity/verbs.ts';
 import { ledgerVerbs } from './ledger/verbs.ts';
 import { membershipVerbs, presenceVerbs } from './membership/verbs.ts';
+import { metricsVerbs } from './metrics.ts';
 import { radioVerbs } from './radio/verbs.ts';
 import { supervisorVerbs } from './supervisor/verbs.ts';
 import { timeVerbs } from './time/verbs.ts';
@@ -17,6 +18,7 @@ export const verbs = {
   ...membershipVerbs,
   ...presenceVerbs,
   ...supervisorVerbs,
+  ...metricsVerbs,
   ...identityVerbs,
   ...tokenVerbs,
   ...radioVerbs,

@@ -18,8 +18,8 @@ import type { KeysInput } from '../../machines/keyRotation.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { deriveFeatureKeys, type KeyContext, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
-import type { DeriveRequest, KeyMaterialReply } from '../../protocol/identity/verbs.ts';
+import { deriveFeatureKeys, type KeyContext } from '../../protocol/identity/featureKeys.ts';
+import type { KeyMaterialReply } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import {
   type AgreementParty,
@@ -29,13 +29,15 @@ import {
   sketchBits,
 } from '../../protocol/radio/agreement.ts';
 import { type AgreementEntropy, summariseEntropy } from '../../protocol/radio/entropy.ts';
-import type { VerbRequest } from '../../protocol/verbs.ts';
+import { AgreementError } from '../../protocol/radio/quantise.ts';
+import { configVersionAt } from '../../protocol/time/featureConfig.ts';
 import { configFact, membersFact } from '../facts.ts';
-import { links, testChannel } from '../radio/links.ts';
+import { type ChannelName, links, testChannel } from '../radio/links.ts';
 import { NotConfiguredError } from '../time/epoch.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { linkSecret } from './fleet.ts';
-import { keyring, unsealOwnKeys } from './keyring.ts';
+import { unsealOwnKeys } from './keyring.ts';
+import { announceKeys, cacheKeys } from './peerKeys.ts';
 
 const nonceBytes = 16;
 
@@ -60,27 +62,19 @@ const homeValidatorOf = ({ facts }: NodeActorWorld, home: string | null): Member
 };
 
 /**
- * Returns the channel bits from which the keys were derived, or undefined if they were lost in a restart.
- * @throws KeysDifferError
+ * Returns the channel bits from which the keys were derived. Returns undefined if an application supplied them, or if
+ * they were lost in a restart.
  */
-const findChannelBits = (
-  world: NodeActorWorld,
-  context: KeyContext,
-  { channel, validator, nonce }: KeyMaterialReply,
-) => {
-  if (channel === testChannel.name) return testChannel.bitsFor(context);
-  if (channel === 'sampler') return links.of(world).bitsOf(nonce);
-  throw new KeysDifferError(validator, 'channel');
-};
+const findChannelBits = (world: NodeActorWorld, context: KeyContext, { channel, nonce }: KeyMaterialReply) =>
+  channel === testChannel.name ? testChannel.bitsFor(context) : links.of(world).bitsOf(nonce);
 
 /**
- * Derives and stores the same keys as the home validator. Returns false if the bits are missing.
+ * Derives the same keys as the home validator and compares them, if this node has the channel bits.
  * @throws KeysDifferError
  */
-const deriveAndVerifyKeys = (world: NodeActorWorld, home: Member, epoch: number, reply: KeyMaterialReply): boolean => {
-  if (reply.epoch !== epoch) throw new KeysDifferError(home.name, 'reply');
-  // An application on this device agreed on the bits with the home validator, so only it can derive the keys.
-  if (reply.channel === 'request') return true;
+const verifyKeys = (world: NodeActorWorld, home: Member, epoch: number, reply: KeyMaterialReply): void => {
+  if (reply.epoch !== epoch || reply.validator !== home.name || reply.deviceMac !== toHex(world.identity.mac))
+    throw new KeysDifferError(home.name, 'reply');
   const context = {
     domain: world.identity.cluster,
     epoch,
@@ -91,48 +85,40 @@ const deriveAndVerifyKeys = (world: NodeActorWorld, home: Member, epoch: number,
     planDigest: fromHex(reply.planDigest),
   };
   const bits = findChannelBits(world, context, reply);
-  if (bits === undefined) return false;
+  if (bits === undefined) return;
   const { deriveKeys = deriveFeatureKeys } = world;
   const keys = deriveKeys(linkSecret(world, home), bits, context);
   if (toHex(keys.digest) !== reply.digest) throw new KeysDifferError(home.name, 'digest');
   const sealed = unsealOwnKeys(world, reply.sealed);
   if (!equalBytes(sealed.featureKey, keys.featureKey) || !equalBytes(sealed.sessionKey, keys.sessionKey))
     throw new KeysDifferError(home.name, 'sealed');
-  const pseudonym = pseudonymOf(keys.featureKey, epoch, context.counter);
-  keyring.of(world).put({ ...context, ...keys, pseudonym, channel: reply.channel });
-  announceKeys(world, home, { deviceMac: reply.deviceMac, epoch, pseudonym: reply.pseudonym });
-  return true;
 };
 
-/** Makes the other validators fetch the new keys, so that they can issue tokens if the home validator fails. */
-const announceKeys = ({ bus, config, facts }: NodeActorWorld, home: Member, keys: VerbRequest<'keys.get'>): void => {
-  const options = { timeoutMs: config.parameters.answerTimeoutMs };
-  for (const { name } of facts.get(membersFact)?.validators ?? [])
-    if (name !== home.name) void bus.ask(name, 'keys.get', keys, options).catch(() => undefined);
+/** Stores the keys in a reply. Keys whose bits are missing are adopted too, because applications may be using them. */
+const adoptKeys = (world: NodeActorWorld, home: Member, epoch: number, reply: KeyMaterialReply): void => {
+  verifyKeys(world, home, epoch, reply);
+  void announceKeys(world, cacheKeys(world, reply).keys);
 };
 
-/** Derives this device's keys for an epoch, using the same channel bits as the home validator. */
+/** Derives this device's keys for an epoch with the home validator, and returns the source of their channel bits. */
 export const deriveDeviceKeys = async (
   world: NodeActorWorld,
   { epoch, home }: KeysInput,
   signal: AbortSignal,
-): Promise<void> => {
+): Promise<ChannelName> => {
   const validator = homeValidatorOf(world, home);
   const { bus, config, identity, random } = world;
-  const askOptions = { timeoutMs: config.parameters.answerTimeoutMs, signal };
-  const ask = (options: Pick<DeriveRequest, 'channel'>) => {
-    const request = { deviceMac: toHex(identity.mac), epoch, nonce: toHex(random.bytes(nonceBytes)), ...options };
-    return askVerb(bus, validator.name, 'keys.derive', request, askOptions);
-  };
-  if (deriveAndVerifyKeys(world, validator, epoch, await ask({}))) return;
-  // The channel bits for those keys were lost. Fall back to the test channel until the next window is measured.
-  if (!deriveAndVerifyKeys(world, validator, epoch, await ask({ channel: testChannel.name })))
-    throw new KeysDifferError(validator.name, 'channel');
+  const nonce = toHex(random.bytes(nonceBytes));
+  const request = { deviceMac: toHex(identity.mac), epoch, nonce, prefetch: true } as const;
+  const options = { timeoutMs: config.parameters.answerTimeoutMs, signal };
+  const reply = await askVerb(bus, validator.name, 'keys.derive', request, options);
+  adoptKeys(world, validator, epoch, reply);
+  return reply.channel;
 };
 
 /**
  * Returns this device's input to a key agreement.
- * @throws NotConfiguredError
+ * @throws NotConfiguredError, AgreementError
  */
 const buildAgreementInput = (
   world: NodeActorWorld,
@@ -141,6 +127,8 @@ const buildAgreementInput = (
 ): AgreementParty & { readonly planDigest: Uint8Array } => {
   const config = world.facts.get(configFact);
   if (config === undefined || config === null) throw new NotConfiguredError();
+  // The leader is about to change the configuration, and a change between the two requests would waste the windows.
+  if (config.version < configVersionAt(epoch, world.config.parameters)) throw new AgreementError('CONFIG_DIFFERS');
   const { identity, random } = world;
   const terms = {
     domain: identity.cluster,
@@ -167,7 +155,13 @@ export const agreeDeviceKeys = async (
   const measured = links.of(world);
   const end = buildAgreementInput(world, home, input.epoch);
   const { nonce, deviceMac, planDigest } = end.terms;
-  const terms = { deviceMac: toHex(deviceMac), epoch: input.epoch, nonce: toHex(nonce), planDigest: toHex(planDigest) };
+  const terms = {
+    deviceMac: toHex(deviceMac),
+    epoch: input.epoch,
+    nonce: toHex(nonce),
+    planDigest: toHex(planDigest),
+    prefetch: true,
+  } as const;
   const options = { timeoutMs: world.config.parameters.answerTimeoutMs, signal };
 
   const offer = offerPlaces(end);
@@ -186,7 +180,7 @@ export const agreeDeviceKeys = async (
       { ...terms, ...agreementToJson(sketch) },
       options,
     );
-    deriveAndVerifyKeys(world, home, input.epoch, confirmed);
+    adoptKeys(world, home, input.epoch, confirmed);
     return summariseEntropy(estimate, answer.windows.length, bits.count);
   } catch (error) {
     // The home validator may have derived the keys even though its reply was lost.

@@ -12,9 +12,10 @@ import { recordWindows } from '../radio/links.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { agreeDeviceKeys, deriveDeviceKeys } from './deviceKeys.ts';
 import { corruptFleetEntries } from './enrolled.ts';
+import { keyHandlers } from './keyRequests.ts';
 import { keyring } from './keyring.ts';
 import { replicateFleet } from './sharedFleet.ts';
-import { keyHandlers, persistKeys, rotateKeys } from './validatorKeys.ts';
+import { persistKeys, rotateKeys } from './validatorKeys.ts';
 
 /** Repeated failures are logged only once. Logging resumes after this long without a failure. */
 const logBurstMs = 60_000;
@@ -43,8 +44,9 @@ export const keyRotation = defineNodeActor({
   machine: keyRotationMachine,
   input: (world) => {
     reportCorruptEntries(world);
-    const { parameters } = world.config;
-    return { retryMs: parameters.beaconIntervalMs, epochsKept: keyRetentionEpochs(parameters) };
+    const { hardware, parameters } = world.config;
+    const startsAgreements = world.identity.role === 'device' && hardware !== undefined;
+    return { retryMs: parameters.beaconIntervalMs, epochsKept: keyRetentionEpochs(parameters), startsAgreements };
   },
 
   effects: (world) => {
@@ -61,12 +63,11 @@ export const keyRotation = defineNodeActor({
         persistKeys(world);
       },
       deriveKeys: async (input, signal) => {
-        const { epoch, home } = input;
-        const devices = identity.role === 'validator' ? await rotateKeys(world, epoch, signal) : 1;
-        if (identity.role === 'device') await deriveDeviceKeys(world, input, signal);
-        log.info('keys_rotated', { epoch, devices, ...(home === null ? {} : { home }) });
-        return { devices };
+        if (identity.role === 'validator') return { devices: await rotateKeys(world, input.epoch, signal) };
+        return { devices: 1, isAgreed: (await deriveDeviceKeys(world, input, signal)) === 'sampler' };
       },
+      reportRotation: ({ devices, epoch, home }) =>
+        log.info('keys_rotated', { epoch, devices, ...(home === null ? {} : { home }) }),
       agreeKeys: (input, signal) => agreeDeviceKeys(world, input, signal),
       replicateFleet: (_input, signal) => {
         if (identity.role === 'validator') void replicateFleet(world, signal);

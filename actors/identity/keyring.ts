@@ -5,34 +5,19 @@
  * times the space.
  *
  * Format of the keys of an epoch. Where: entries `keys.<slot>.<shard>` of a store. What: the records of one epoch.
- * Version 0.1 used the slot `epoch % 3`; later versions use any free slot.
+ * Version 0.1 used the slot `epoch % 3`; later versions use any free slot. A device has several records if its
+ * keys were replaced, and the one with the highest counter is current.
  */
-import { concatBytes, fromBase64, fromHex, toHex, u32Bytes } from '../../protocol/bytes.ts';
+import { fromBase64, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
-import type { FeatureKeys } from '../../protocol/identity/featureKeys.ts';
 import { openKeys, type TransferredKeys } from '../../protocol/identity/seal.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import type { Store } from '../../storage/store.ts';
 import { membersFact } from '../facts.ts';
-import type { ChannelName } from '../radio/links.ts';
 import type { NodeActorWorld } from '../world.ts';
+import { EpochKeys, epochOfShard, type KeyMaterial } from './epochKeys.ts';
 
-/** The keys of one device for one epoch, as derived by that device and one validator. */
-export interface KeyMaterial extends Pick<FeatureKeys, 'featureKey' | 'sessionKey' | 'digest'> {
-  readonly epoch: number;
-  /** Both MACs are 6 bytes long. */
-  readonly deviceMac: Uint8Array;
-  readonly validatorMac: Uint8Array;
-  /** 16 bytes. */
-  readonly nonce: Uint8Array;
-  /** The derivation counter Ci. */
-  readonly counter: number;
-  /** 12 bytes. */
-  readonly pseudonym: Uint8Array;
-  readonly channel: ChannelName;
-  /** The 32-byte digest of the feature configuration that was current. */
-  readonly planDigest: Uint8Array;
-}
+export type { KeyMaterial };
 
 /**
  * Shards are stored as `keys.<slot>.<shard>`. A new epoch takes the first free slot, so that old keys are overwritten
@@ -50,6 +35,8 @@ export class Keyring {
   readonly #store: Store;
   /** Keys derived by other nodes, by epoch and then by pseudonym in hex. */
   readonly #received = new Map<number, Map<string, KeyMaterial>>();
+  /** The same keys by epoch and then by the device's MAC in hex, in order of arrival. */
+  readonly #receivedByDevice = new Map<number, Map<string, readonly KeyMaterial[]>>();
   readonly #derived = new Map<number, EpochKeys>();
   /** The storage slot of each epoch. */
   readonly #slots = new Map<number, number>();
@@ -67,10 +54,16 @@ export class Keyring {
     const { epoch, pseudonym } = material;
     if (epoch < this.#firstEpoch) return;
     const known = this.#received.get(epoch) ?? new Map<string, KeyMaterial>();
-    // Reinserting moves the entry to the end, so that the last entry is always the newest.
-    known.delete(toHex(pseudonym));
-    known.set(toHex(pseudonym), material);
-    this.#received.set(epoch, known);
+    this.#received.set(epoch, known.set(toHex(pseudonym), material));
+    const mac = toHex(material.deviceMac);
+    const byDevice = this.#receivedByDevice.get(epoch) ?? new Map<string, readonly KeyMaterial[]>();
+    const others = byDevice.get(mac)?.filter((keys) => !equalBytes(keys.pseudonym, pseudonym)) ?? [];
+    this.#receivedByDevice.set(epoch, byDevice.set(mac, [...others, material]));
+  }
+
+  /** Finds keys by their pseudonym in any of the given epochs. */
+  findIn(epochs: readonly number[], pseudonym: string): KeyMaterial | undefined {
+    return epochs.map((epoch) => this.find(epoch, pseudonym)).find((keys) => keys !== undefined);
   }
 
   find(epoch: number, pseudonym: Uint8Array | string): KeyMaterial | undefined {
@@ -79,17 +72,24 @@ export class Keyring {
   }
 
   /**
-   * Returns the most recently received keys of a device, optionally only those shared with one validator.
+   * Returns the newest received keys that a device shares with a validator, by default the one whose keys arrived last.
    * @param mac in hex
    */
   receivedFor(epoch: number, mac: string, validatorMac?: Uint8Array): KeyMaterial | undefined {
-    const deviceMac = fromHex(mac, 6);
-    const known = [...(this.#received.get(epoch)?.values() ?? [])];
-    return known.findLast(
-      (keys) =>
-        equalBytes(keys.deviceMac, deviceMac) &&
-        (validatorMac === undefined || equalBytes(keys.validatorMac, validatorMac)),
-    );
+    const known = this.#receivedByDevice.get(epoch)?.get(mac) ?? [];
+    const validator = validatorMac ?? known.at(-1)?.validatorMac;
+    // A lookup by pseudonym can fetch replaced keys after their successors, so the counter decides.
+    return known
+      .filter((keys) => validator !== undefined && equalBytes(keys.validatorMac, validator))
+      .sort((a, b) => a.counter - b.counter)
+      .at(-1);
+  }
+
+  /** Returns every pseudonym of a device that this node knows. The MAC and the pseudonyms are in hex. */
+  pseudonymsOf(mac: string): readonly string[] {
+    const derived = [...this.#derived.values()].flatMap((keys) => keys.allOfDevice(mac));
+    const received = [...this.#receivedByDevice.values()].flatMap((byDevice) => byDevice.get(mac) ?? []);
+    return [...derived, ...received].map(({ pseudonym }) => toHex(pseudonym));
   }
 
   /** Returns the keys that this validator derives for an epoch. `save` persists them. */
@@ -118,7 +118,11 @@ export class Keyring {
   /** Deletes the keys of epochs before `epoch`. The next `save` deletes them from disk. */
   deleteBefore(epoch: number): void {
     this.#firstEpoch = epoch;
-    for (const known of this.#received.keys()) if (known < epoch) this.#received.delete(known);
+    for (const known of this.#received.keys()) {
+      if (known >= epoch) continue;
+      this.#received.delete(known);
+      this.#receivedByDevice.delete(known);
+    }
     for (const [known, { shards }] of this.#derived) {
       if (known >= epoch) continue;
       for (const index of shards.keys()) this.#pendingDeletes.add(this.#keyOf(known, index));
@@ -130,6 +134,7 @@ export class Keyring {
   /** Erases all keys but keeps their counters, so that no Ci is reused. The next `save` erases them on disk. */
   clear(): void {
     this.#received.clear();
+    this.#receivedByDevice.clear();
     for (const keys of this.#derived.values()) keys.erase();
   }
 
@@ -197,214 +202,3 @@ export const unsealOwnKeys = (
   const publicKey = facts.get(membersFact)?.byName(identity.name)?.kexKey ?? new Uint8Array();
   return openKeys(fromBase64(sealed), { publicKey, agree: (key) => identity.agree(key) });
 };
-
-// ── Binary records of one epoch ──
-
-/** Number of devices in a shard. A full shard is 85 KB and takes a few milliseconds to store. */
-export const devicesPerShard = 512;
-
-/**
- * A record stores its channel as an index into this list, plus one. Zero means that the keys were erased and only their
- * counter remains.
- */
-const channels: readonly ChannelName[] = ['sampler', 'test', 'request'];
-
-/** A shard header holds the epoch and the validator's MAC. */
-const headerBytes = 10;
-/** Byte offsets of the fields in a record. */
-const offsets = {
-  mac: 0,
-  times: 6,
-  channel: 10,
-  nonce: 11,
-  pseudonym: 27,
-  plan: 39,
-  key: 71,
-  session: 103,
-  digest: 135,
-};
-const recordBytes = 167;
-/** Maximum number of superseded keys retained per device. Each restart within an epoch adds two. */
-const supersededKeysMax = 8;
-/** Initial capacity of a shard in records. It is small because most clusters have few devices. */
-const initialCapacity = 8;
-
-class Shard {
-  /** The header and records in their stored form. */
-  bytes: Uint8Array;
-  count: number;
-  isChanged = false;
-
-  constructor(bytes: Uint8Array) {
-    this.bytes = bytes;
-    this.count = Math.floor((bytes.length - headerBytes) / recordBytes);
-  }
-
-  record(position: number): Uint8Array {
-    const begin = headerBytes + position * recordBytes;
-    return this.bytes.subarray(begin, begin + recordBytes);
-  }
-
-  /** Appends a zeroed record and returns its position. */
-  append(): number {
-    const length = headerBytes + this.count * recordBytes;
-    if (length === this.bytes.length) {
-      const capacity = Math.min(Math.max(initialCapacity, 2 * this.count), devicesPerShard);
-      const grown = new Uint8Array(headerBytes + capacity * recordBytes);
-      grown.set(this.bytes);
-      this.bytes = grown;
-    }
-    return this.count++;
-  }
-
-  /** Returns the bytes to store, without the unused capacity. */
-  stored(): Uint8Array {
-    return this.bytes.subarray(0, headerBytes + this.count * recordBytes);
-  }
-}
-
-/**
- * Converts bytes to hex with few allocations. It runs for up to 100,000 devices in a row, and `toHex` would allocate
- * twenty strings for each.
- */
-const hexOf = ({ buffer, byteOffset, length }: Uint8Array): string =>
-  Buffer.from(buffer, byteOffset, length).toString('hex');
-
-const u32At = (bytes: Uint8Array, offset: number): number =>
-  new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(offset);
-
-/** Returns the epoch of a stored shard, or undefined if the value is malformed. */
-export const epochOfShard = (stored: unknown): number | undefined => {
-  const isShard =
-    stored instanceof Uint8Array &&
-    stored.length >= headerBytes &&
-    (stored.length - headerBytes) % recordBytes === 0 &&
-    stored.length <= headerBytes + devicesPerShard * recordBytes;
-  return isShard ? u32At(stored, 0) : undefined;
-};
-
-class EpochKeys {
-  readonly epoch: number;
-  readonly shards: Shard[] = [];
-  /** Record indexes, keyed by MAC and by pseudonym in hex. */
-  readonly #byMac = new Map<string, number>();
-  readonly #byPseudonym = new Map<string, number>();
-  /** Superseded keys by MAC, newest last, for applications that still use them. They are not persisted. */
-  readonly #superseded = new Map<string, readonly KeyMaterial[]>();
-
-  constructor(epoch: number) {
-    this.epoch = epoch;
-  }
-
-  adopt(index: number, stored: Uint8Array): void {
-    while (this.shards.length <= index) this.shards.push(new Shard(stored.slice(0, headerBytes)));
-    // A store may return a Buffer, and `slice` of a Buffer does not copy.
-    const shard = new Shard(new Uint8Array(stored));
-    this.shards[index] = shard;
-    for (let position = 0; position < shard.count; position++) {
-      const record = shard.record(position);
-      const slot = index * devicesPerShard + position;
-      this.#byMac.set(hexOf(record.subarray(offsets.mac, offsets.times)), slot);
-      if (record[offsets.channel] !== 0)
-        this.#byPseudonym.set(hexOf(record.subarray(offsets.pseudonym, offsets.plan)), slot);
-    }
-  }
-
-  /** Returns how often keys were derived for a device in this epoch, which is the counter Ci of its next keys. */
-  derivationCount(mac: string): number {
-    const record = this.#record(this.#byMac.get(mac));
-    return record === undefined ? 0 : u32At(record, offsets.times);
-  }
-
-  has(mac: string): boolean {
-    return (this.#record(this.#byMac.get(mac))?.[offsets.channel] ?? 0) !== 0;
-  }
-
-  /** Whether the keys of a device are on disk. */
-  isStored(mac: string): boolean {
-    const slot = this.#byMac.get(mac);
-    return slot !== undefined && this.shards[Math.floor(slot / devicesPerShard)]?.isChanged === false;
-  }
-
-  ofDevice(mac: string): KeyMaterial | undefined {
-    return this.#read(this.#byMac.get(mac));
-  }
-
-  ofPseudonym(pseudonym: string): KeyMaterial | undefined {
-    const newest = this.#read(this.#byPseudonym.get(pseudonym));
-    return newest ?? [...this.#superseded.values()].flat().find((keys) => hexOf(keys.pseudonym) === pseudonym);
-  }
-
-  /**
-   * Replaces the keys of a device. The previous keys can still be found by their pseudonym.
-   * @param mac in hex
-   */
-  put(mac: string, keys: KeyMaterial): void {
-    const before = this.ofDevice(mac);
-    if (before !== undefined)
-      this.#superseded.set(mac, [...(this.#superseded.get(mac) ?? []), before].slice(-supersededKeysMax));
-    const slot = this.#byMac.get(mac) ?? this.#allocateSlot(keys.validatorMac);
-    const shard = this.shards[Math.floor(slot / devicesPerShard)];
-    const record = shard?.record(slot % devicesPerShard);
-    if (shard === undefined || record === undefined) return;
-    if (record[offsets.channel] !== 0)
-      this.#byPseudonym.delete(hexOf(record.subarray(offsets.pseudonym, offsets.plan)));
-    record.set(keys.deviceMac, offsets.mac);
-    record.set(u32Bytes(keys.counter + 1), offsets.times);
-    record[offsets.channel] = channels.indexOf(keys.channel) + 1;
-    record.set(keys.nonce, offsets.nonce);
-    record.set(keys.pseudonym, offsets.pseudonym);
-    record.set(keys.planDigest, offsets.plan);
-    record.set(keys.featureKey, offsets.key);
-    record.set(keys.sessionKey, offsets.session);
-    record.set(keys.digest, offsets.digest);
-    shard.isChanged = true;
-    this.#byMac.set(mac, slot);
-    this.#byPseudonym.set(hexOf(keys.pseudonym), slot);
-  }
-
-  /** Erases the keys but keeps their counters, so that no Ci is reused. */
-  erase(): void {
-    this.#byPseudonym.clear();
-    this.#superseded.clear();
-    for (const shard of this.shards) {
-      for (let position = 0; position < shard.count; position++) shard.record(position).fill(0, offsets.channel);
-      shard.isChanged = true;
-    }
-  }
-
-  #allocateSlot(validatorMac: Uint8Array): number {
-    const last = this.shards.at(-1);
-    const isFull = last === undefined || last.count === devicesPerShard;
-    const shard = isFull ? new Shard(concatBytes(u32Bytes(this.epoch), validatorMac)) : last;
-    if (isFull) this.shards.push(shard);
-    return (this.shards.length - 1) * devicesPerShard + shard.append();
-  }
-
-  #record(slot: number | undefined): Uint8Array | undefined {
-    return slot === undefined
-      ? undefined
-      : this.shards[Math.floor(slot / devicesPerShard)]?.record(slot % devicesPerShard);
-  }
-
-  /** Reads the keys in a slot. The result is a copy, because the record may change. */
-  #read(slot: number | undefined): KeyMaterial | undefined {
-    const record = this.#record(slot)?.slice();
-    const channel = channels[(record?.[offsets.channel] ?? 0) - 1];
-    const shard = this.shards[Math.floor((slot ?? 0) / devicesPerShard)];
-    if (record === undefined || channel === undefined || shard === undefined) return undefined;
-    return {
-      epoch: this.epoch,
-      deviceMac: record.subarray(offsets.mac, offsets.times),
-      validatorMac: shard.bytes.slice(4, headerBytes),
-      counter: u32At(record, offsets.times) - 1,
-      channel,
-      nonce: record.subarray(offsets.nonce, offsets.pseudonym),
-      pseudonym: record.subarray(offsets.pseudonym, offsets.plan),
-      planDigest: record.subarray(offsets.plan, offsets.key),
-      featureKey: record.subarray(offsets.key, offsets.session),
-      sessionKey: record.subarray(offsets.session, offsets.digest),
-      digest: record.subarray(offsets.digest),
-    };
-  }
-}

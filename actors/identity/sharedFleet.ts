@@ -13,7 +13,7 @@ import { compareBytes, fromBase64, fromHex, toBase64, toHex } from '../../protoc
 import { equalBytes } from '../../protocol/crypto.ts';
 import { KeyAgreementError } from '../../protocol/cryptoTypes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { DeriveRequest, GetRequest, KeyMaterialReply } from '../../protocol/identity/verbs.ts';
+import type { DeriveRequest, KeyMaterialReply } from '../../protocol/identity/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { every, sleepUnlessAborted } from '../../runtime/clock/timing.ts';
 import { memo } from '../../runtime/world/memory.ts';
@@ -197,7 +197,7 @@ const recomputeLinkSecret = (identity: NodeIdentity, device: EnrolledDevice): En
 
 // ── Forwarding key requests ──
 
-type KeyVerb = 'keys.get' | 'keys.derive';
+export type KeyVerb = 'keys.get' | 'keys.derive';
 
 /** Timeout for each other validator. It may have to derive the keys, and the caller waits for each one in turn. */
 const forwardTimeoutMs = 1_500;
@@ -211,7 +211,7 @@ const forwardTimeoutMs = 1_500;
 export const forwardKeyRequest = async (
   world: NodeActorWorld,
   verb: KeyVerb,
-  { payload }: BusRequest<GetRequest | DeriveRequest>,
+  { payload }: BusRequest<DeriveRequest>,
 ): Promise<KeyMaterialReply | undefined> => {
   const { deviceMac, own } = payload;
   const { hasCompared, isCurrent } = progress.of(world);

@@ -4,23 +4,29 @@
  *
  * A validator replies with the leader's keys, because those are the keys that the device has. It fetches them from the
  * leader and caches them. While the leader is unreachable it serves the cached keys, since its own keys with the device
- * would differ. It uses its own keys only for epochs for which it has nothing from the leader.
+ * would differ. It uses its own keys only for epochs for which it has nothing from the leader. A device asks for
+ * its keys every time too, because the leader must know that they are in use, and may have replaced them.
  */
 
+import type { AskOptions } from '../../bus/bus.ts';
 import { BadRequestError, UnknownVerbError } from '../../bus/errors.ts';
+import { isRetryable } from '../../bus/hedgedRequests.ts';
 import { askVerb } from '../../bus/requester.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import type { VerbSpec } from '../../protocol/declaration.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { matProof } from '../../protocol/identity/featureKeys.ts';
+import { type DeriveRequest, hasMeasurement, measurementField } from '../../protocol/identity/verbs.ts';
 import { toServerUrls } from '../../protocol/membership/multiaddr.ts';
 import type { ServiceKeys, ServiceMethodName, ServiceReply, ServiceRequest } from '../../protocol/service/methods.ts';
+import { serviceTimeoutMs } from '../../protocol/service/methods.ts';
 import { type GivenRequest, type Verb, type VerbReply, verbs } from '../../protocol/verbs.ts';
 import type { FactReader } from '../../runtime/core/facts.ts';
 import type { MemoStore } from '../../runtime/world/memory.ts';
 import { clockFact, keyValidityOf, membersFact } from '../facts.ts';
 import { type KeyMaterial, keyring } from '../identity/keyring.ts';
+import { assertChannelAllowed } from '../identity/keyUse.ts';
 import { parseChannelBits } from '../identity/validatorKeys.ts';
 import { decryptKeyReply, UnknownPseudonymError } from '../tokens/keys.ts';
 import type { NodeWorld } from '../world.ts';
@@ -30,7 +36,7 @@ export interface ServedNode extends Pick<NodeWorld, 'bus' | 'config' | 'identity
   readonly facts: FactReader;
   readonly memory: MemoStore;
   /** Sends a request to this node's own actors (`BusCore.askOwn`). */
-  readonly askOwn: (verb: string, request: unknown) => Promise<unknown>;
+  readonly askOwn: (verb: string, request: unknown, timeoutMs?: number) => Promise<unknown>;
 }
 
 /** `get_health` covers the whole cluster, so cluster/service/health.ts handles it. */
@@ -38,7 +44,12 @@ type ServiceMethods = {
   readonly [M in Exclude<ServiceMethodName, 'get_health'>]: (request: ServiceRequest<M>) => Promise<ServiceReply<M>>;
 };
 
-const ask = async <V extends Verb>(node: ServedNode, verb: V, request: GivenRequest<V>): Promise<VerbReply<V>> => {
+const ask = async <V extends Verb>(
+  node: ServedNode,
+  verb: V,
+  request: GivenRequest<V>,
+  options?: AskOptions,
+): Promise<VerbReply<V>> => {
   const { bus, identity, askOwn } = node;
   const { answeredBy, askedBy }: VerbSpec = verbs[verb];
   if (!answeredBy.includes(identity.role)) {
@@ -47,10 +58,10 @@ const ask = async <V extends Verb>(node: ServedNode, verb: V, request: GivenRequ
       const message = `a ${identity.role} may not use ${verb}; send the request to a validator instead`;
       throw new IsochronError('ROLE_DENIED', 403, message, { details: { role: identity.role } });
     }
-    return askVerb(bus, 'any', verb, request);
+    return askVerb(bus, 'any', verb, request, options);
   }
   try {
-    return await askVerb({ ask: () => askOwn(verb, request) }, identity.name, verb, request);
+    return await askVerb({ ask: () => askOwn(verb, request, serviceTimeoutMs) }, identity.name, verb, request);
   } catch (error) {
     if (!(error instanceof UnknownVerbError)) throw error;
     const message = `the actor that handles ${verb} is not running; try again in a moment`;
@@ -77,33 +88,57 @@ const toServiceKeys = (node: ServedNode, material: KeyMaterial): ServiceKeys => 
   };
 };
 
-type KeyRequest = Omit<ServiceRequest<'generate_or_get_key_material'>, 'nonce'>;
+type KeyRequest = ServiceRequest<'get_key_material'> & Pick<DeriveRequest, 'features' | 'featureVector'>;
 
-/**
- * Returns the keys for a request. Like a validator, a device replies with the keys it shares with the leader. If no
- * validator is reachable, it falls back to cached keys from another validator.
- */
+/** Timeout for a device that can fall back to cached keys. It allows for one hung validator. */
+const cachedTimeoutMs = 1_500;
+
+/** Returns the cached keys of a device, preferably those that it shares with the leader. */
+const findCachedKeys = (node: ServedNode, { deviceMac, epoch, pseudonym }: KeyRequest): KeyMaterial | undefined => {
+  const { facts, identity } = node;
+  const mac = toHex(identity.mac);
+  if (identity.role !== 'device' || (deviceMac ?? mac) !== mac) return undefined;
+  const ring = keyring.of(node);
+  if (pseudonym !== undefined) return ring.findIn(epoch === undefined ? ring.epochs() : [epoch], pseudonym);
+  if (epoch === undefined) return undefined;
+  const leader = facts.get(membersFact)?.byName(facts.get(clockFact)?.head ?? '');
+  return ring.receivedFor(epoch, mac, leader?.mac) ?? ring.receivedFor(epoch, mac);
+};
+
+/** With an `epochTolerance` of 0, keys stay valid for one epoch longer than validators accept requests for them. */
+const allowsCachedKeys = (error: unknown): boolean =>
+  isRetryable(error) || (error instanceof IsochronError && error.code === 'EPOCH_NOT_TOLERATED');
+
+/** Returns the keys for a request. A device falls back to its cached keys if no validator can reply. */
 const fetchServiceKeys = async (
   node: ServedNode,
   request: KeyRequest,
-  fetchKeys: () => Promise<VerbReply<'keys.get'>>,
+  fetchKeys: (options: AskOptions) => Promise<VerbReply<'keys.get'>>,
 ): Promise<ServiceKeys> => {
-  const { facts, identity } = node;
-  const { epoch, deviceMac, features } = request;
-  const known = identity.role === 'device' ? keyring.of(node).receivedFor(epoch, deviceMac) : undefined;
   // Validate the request here too, so that it is rejected just as a validator would reject it.
   parseChannelBits(node, request);
-  const leader = facts.get(membersFact)?.byName(facts.get(clockFact)?.head ?? '');
-  const isFromLeader = known !== undefined && leader !== undefined && equalBytes(known.validatorMac, leader.mac);
-  if (isFromLeader && features === undefined) return toServiceKeys(node, known);
+  const cached = findCachedKeys(node, request);
+  const fromCache = (keys: KeyMaterial): ServiceKeys => {
+    assertChannelAllowed(node, keys);
+    return { ...toServiceKeys(node, keys), ...measurementField(request, keys) };
+  };
+  // The keys of a pseudonym never change.
+  if (cached !== undefined && request.pseudonym !== undefined) return fromCache(cached);
   try {
-    const reply = await fetchKeys();
-    const material = decryptKeyReply(node, { epoch, devicePseudonym: reply.pseudonym }, reply);
-    if (identity.role === 'device') keyring.of(node).put(material);
-    return toServiceKeys(node, material);
+    const reply = await fetchKeys(
+      cached === undefined || hasMeasurement(request) ? {} : { timeoutMs: cachedTimeoutMs },
+    );
+    const material = decryptKeyReply(
+      node,
+      { epoch: request.epoch ?? reply.epoch, devicePseudonym: reply.pseudonym },
+      reply,
+    );
+    if (node.identity.role === 'device') keyring.of(node).put(material);
+    return { ...toServiceKeys(node, material), ...measurementField(request, reply) };
   } catch (error) {
-    if (known === undefined || !(error instanceof IsochronError) || error.status < 500) throw error;
-    return toServiceKeys(node, known);
+    const latest = findCachedKeys(node, request);
+    if (latest === undefined || !allowsCachedKeys(error)) throw error;
+    return fromCache(latest);
   }
 };
 
@@ -140,8 +175,9 @@ export const createServiceMethods = (node: ServedNode): ServiceMethods => ({
   is_epoch_valid: (request) => ask(node, 'epoch.valid', request),
   get_feature_config: () => ask(node, 'config.get', {}),
   get_servers: async () => ({ servers: currentServers(node) }),
-  get_key_material: (request) => fetchServiceKeys(node, request, () => ask(node, 'keys.get', request)),
-  generate_or_get_key_material: (request) => fetchServiceKeys(node, request, () => ask(node, 'keys.derive', request)),
+  get_key_material: (request) => fetchServiceKeys(node, request, (options) => ask(node, 'keys.get', request, options)),
+  generate_or_get_key_material: (request) =>
+    fetchServiceKeys(node, request, (options) => ask(node, 'keys.derive', request, options)),
   issue_mat_token: (request) => issueToken(node, request),
   verify_mat_token: (request) => ask(node, 'mat.verify', request),
   revoke_mat_token: (request) => ask(node, 'mat.revoke', { ...request, by: 'service' }),

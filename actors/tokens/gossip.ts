@@ -17,15 +17,9 @@ import { clockFact, currentEpoch, membersFact, revocationsStaleFact } from '../f
 import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import {
-  encodeRevocationMessages,
-  fetchTokens,
-  gossipHeader,
-  listTokens,
-  revokeTokens,
-  takeHasNewTokens,
-} from './issuedTokens.ts';
+import { fetchTokens, listTokens, takeHasNewTokens } from './issuedTokens.ts';
 import { revocations } from './revocations.ts';
+import { encodeRevocationMessages, gossipHeader, revokeTokens } from './revoke.ts';
 
 /** With this many validators or more, one partner per round spreads updates too slowly on a lossy network. */
 const largeClusterValidatorsMin = 4;

@@ -5,26 +5,21 @@
  * Validators fetch the tokens without their signatures. If each pushed its full tokens to the others, every validator
  * would hold credentials that admit a device. Polling also needs no new radio message, and an older validator simply
  * replies that it does not know the method. Trade-off: the others learn of a token up to `gossipIntervalMs` late, and
- * the record is lost if the issuer dies before that. `mat list` and revocation by device therefore poll all validators
- * first.
+ * the record is lost if the issuer dies before that. `mat list` therefore polls all validators first, and revocation
+ * does not rely on this index alone (`revoke.ts`).
  */
 
-import type { BusRequest } from '../../bus/bus.ts';
 import { BusDeniedError } from '../../bus/errors.ts';
 import { askVerb } from '../../bus/requester.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
-import { IsochronError } from '../../protocol/errors.ts';
-import { gossipEntriesMax, type Revocation } from '../../protocol/messages.ts';
-import { hasClusterPrefix, revocationsMax } from '../../protocol/tokens/mats.ts';
 import { type IssuedToken, tokensPerReplyMax } from '../../protocol/tokens/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
-import { signMessage } from '../../protocol/wire.ts';
-import { audit } from '../../runtime/observability/audit.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import type { Clock } from '../../runtime/world/world.ts';
 import { clusterNow, currentEpoch, membersFact, NotSynchronizedError } from '../facts.ts';
 import { keyring } from '../identity/keyring.ts';
 import type { NodeActorWorld } from '../world.ts';
+import { peerTimeoutMs } from './keys.ts';
 import { revocations } from './revocations.ts';
 
 /** Maximum number of tokens in the index. Only a faulty validator can sign this many within a token's lifetime. */
@@ -116,7 +111,7 @@ const currentTokenTime = (world: TokenWorld): TokenTime => {
  * Returns the name of a device, or its MAC if it is not a member.
  * @param mac in hex
  */
-const nameOf = ({ facts }: TokenWorld, mac: string): string => facts.get(membersFact)?.byMac(mac)?.name ?? mac;
+export const nameOf = ({ facts }: TokenWorld, mac: string): string => facts.get(membersFact)?.byMac(mac)?.name ?? mac;
 
 /** Records a token that this validator has just issued, and returns it with its device if that is known. */
 export const recordIssued = (world: TokenWorld, token: IssuedToken): IssuedToken => {
@@ -141,7 +136,11 @@ export const recordToken = (world: TokenWorld, token: IssuedToken): IssuedToken 
   return tokenWithDevice;
 };
 
-export const countTokens = (world: TokenWorld): number => issuedTokens.of(world).valid(currentTokenTime(world)).length;
+export const validTokens = (world: TokenWorld): readonly IssuedToken[] =>
+  issuedTokens
+    .of(world)
+    .valid(currentTokenTime(world))
+    .map(({ token }) => token);
 
 // ── Tokens of all validators ──
 
@@ -154,26 +153,40 @@ export const fetchTokens = async (world: NodeActorWorld, validators: readonly st
   return !outcomes.some((outcome) => outcome.status === 'rejected' && outcome.reason instanceof BusDeniedError);
 };
 
-const fetchFrom = async (world: NodeActorWorld, name: string): Promise<void> => {
+/** Fetches a validator's new tokens, and returns the pseudonyms in its reply. */
+const fetchFrom = async (world: NodeActorWorld, name: string, pseudonymsOf?: string) => {
   const { readUpTo } = issuedTokens.of(world);
-  const options = { timeoutMs: world.config.parameters.answerTimeoutMs };
-  for (let replies = 0, more = true; more && replies < repliesMax; replies++) {
-    const reply = await askVerb(world.bus, name, 'mat.list', { after: readUpTo.get(name) ?? 0 }, options);
+  const options = { timeoutMs: peerTimeoutMs(world) };
+  for (let replies = 1; ; replies++) {
+    const reply = await askVerb(world.bus, name, 'mat.list', { after: readUpTo.get(name) ?? 0, pseudonymsOf }, options);
     for (const { revoked: _, ...token } of reply.tokens) recordToken(world, token);
     readUpTo.set(name, reply.last);
-    more = reply.more;
+    if (!reply.more || replies === repliesMax) return reply.pseudonyms;
   }
 };
 
-const otherValidators = ({ facts, identity }: NodeActorWorld): readonly string[] =>
+/** Fetches the new tokens of all other validators, and the pseudonyms that they know for a device's MAC. */
+export const pollValidators = async (world: NodeActorWorld, deviceMac?: string) => {
+  const names = otherValidators(world);
+  const outcomes = await Promise.allSettled(names.map((name) => fetchFrom(world, name, deviceMac)));
+  const replies = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
+  return {
+    pseudonyms: replies.flatMap((pseudonyms) => pseudonyms ?? []),
+    unreachable: names.filter((_, at) => outcomes[at]?.status === 'rejected'),
+    /** Whether any validator runs version 0.5 or earlier. */
+    hasOlderValidator: replies.includes(undefined),
+  };
+};
+
+export const otherValidators = ({ facts, identity }: NodeActorWorld): readonly string[] =>
   (facts.get(membersFact)?.validators ?? []).map(({ name }) => name).filter((name) => name !== identity.name);
 
 /** Lists the valid tokens after a sequence number. With `fresh`, it first polls the other validators. */
 export const listTokens = async (
   world: NodeActorWorld,
-  { after = 0, fresh = false }: VerbRequest<'mat.list'>,
+  { after = 0, fresh = false, pseudonymsOf }: VerbRequest<'mat.list'>,
 ): Promise<VerbReply<'mat.list'>> => {
-  if (fresh) await fetchTokens(world, otherValidators(world));
+  const unreachable = fresh ? (await pollValidators(world)).unreachable : [];
   const issued = issuedTokens.of(world);
   // If the cursor is beyond the last entry, it came from an earlier process whose clock was ahead, so start from the
   // beginning.
@@ -181,101 +194,13 @@ export const listTokens = async (
   const found = issued.valid(currentTokenTime(world)).filter(({ number }) => number > from);
   const listed = found.slice(0, tokensPerReplyMax);
   const { known } = revocations.of(world);
+  const isRevoked = ({ devicePseudonym, issuedAtMs, matId }: IssuedToken): boolean =>
+    known.covers({ devicePseudonym: fromHex(devicePseudonym), issuedAtMs, matId: fromHex(matId) });
   return {
-    tokens: listed.map(({ token }) => ({ ...token, revoked: known.has(token.matId) })),
+    tokens: listed.map(({ token }) => ({ ...token, revoked: isRevoked(token) })),
     last: listed.at(-1)?.number ?? from,
     more: found.length > listed.length,
+    pseudonyms: pseudonymsOf === undefined ? [] : [...keyring.of(world).pseudonymsOf(pseudonymsOf)],
+    ...(unreachable.length > 0 && { unreachable }),
   };
-};
-
-/** Checks whether any validator knows a valid token with this ID. */
-const isValidToken = async (world: NodeActorWorld, matId: string): Promise<boolean> => {
-  const cluster = { clusterId: world.identity.cluster, genesisMs: world.config.genesisMs };
-  if (!hasClusterPrefix(cluster, fromHex(matId))) return false;
-  const isKnown = () =>
-    issuedTokens
-      .of(world)
-      .valid(currentTokenTime(world))
-      .some(({ token }) => token.matId === matId);
-  if (isKnown()) return true;
-  await fetchTokens(world, otherValidators(world));
-  return isKnown();
-};
-
-/** Returns the IDs of the valid tokens of a device or pseudonym, across all validators. */
-const fetchValidTokenIds = async (
-  world: NodeActorWorld,
-  { device, devicePseudonym }: { readonly device?: string | undefined; readonly devicePseudonym?: string | undefined },
-): Promise<readonly string[]> => {
-  await fetchTokens(world, otherValidators(world));
-  const name = device && nameOf(world, device);
-  return issuedTokens
-    .of(world)
-    .valid(currentTokenTime(world))
-    .filter(({ token }) => token.devicePseudonym === devicePseudonym || (name !== undefined && token.device === name))
-    .map(({ token }) => token.matId);
-};
-
-// ── Revocation ──
-
-/** Revokes a token by ID, or all valid tokens of a device or pseudonym. Each one is written to the audit log. */
-export const revokeTokens = async (
-  world: NodeActorWorld,
-  request: BusRequest<VerbRequest<'mat.revoke'>>,
-): Promise<VerbReply<'mat.revoke'>> => {
-  const { matId, device, devicePseudonym } = request.payload;
-  audit(world.log, request, { matId, device, devicePseudonym });
-  if (matId !== undefined) {
-    if (!revokeAll(world, [matId])) return { revoked: false, already: true };
-    const revoked = await isValidToken(world, matId);
-    return revoked ? { revoked } : { revoked, already: false };
-  }
-  const matIds = await fetchValidTokenIds(world, { device, devicePseudonym });
-  for (const found of matIds) audit(world.log, request, { matId: found, device, devicePseudonym });
-  return { revoked: revokeAll(world, matIds), matIds: [...matIds] };
-};
-
-/**
- * Revokes tokens, and returns whether any of them was not already revoked. A token ID does not reveal its epoch, so the
- * revocation is retained for the latest epoch that could currently be accepted.
- * @throws NotSynchronizedError, REVOCATIONS_FULL, StoreError
- */
-const revokeAll = (world: NodeActorWorld, matIds: readonly string[]): boolean => {
-  const epoch = currentEpoch(world);
-  if (epoch === undefined) throw new NotSynchronizedError();
-  const stored = revocations.of(world);
-  const fresh = matIds.filter((matId) => !stored.known.has(matId));
-  if (fresh.length > 0 && stored.known.size + fresh.length > revocationsMax) {
-    const message = `the limit of ${revocationsMax} revocations has been reached; retry after older revocations expire`;
-    throw new IsochronError('REVOCATIONS_FULL', 507, message, { details: { limit: revocationsMax } });
-  }
-  const until = epoch + world.config.parameters.epochTolerance;
-  const revoked = matIds.map((matId) => ({ matId: fromHex(matId), epoch: until }));
-  stored.merge(revoked, epoch);
-  stored.save();
-  for (const bytes of encodeRevocationMessages(world, revoked, epoch)) world.bus.say('gossip.revoked', bytes);
-  return fresh.length > 0;
-};
-
-/** Returns the fields that every gossip message has in common. */
-export const gossipHeader = (world: NodeActorWorld, epoch: number) =>
-  ({ from: world.identity.mac, version: revocations.of(world).known.version, epoch }) as const;
-
-/** Encodes revocations as signed gossip messages. */
-export const encodeRevocationMessages = (
-  world: NodeActorWorld,
-  revocations: readonly Revocation[],
-  epoch: number,
-): readonly Uint8Array[] => {
-  const count = Math.ceil(revocations.length / gossipEntriesMax);
-  return Array.from({ length: count }, (_, at) => {
-    const part = revocations.slice(at * gossipEntriesMax, (at + 1) * gossipEntriesMax);
-    const gossip = {
-      ...gossipHeader(world, epoch),
-      type: 'gossip',
-      revocations: part,
-      matCount: countTokens(world),
-    } as const;
-    return signMessage(gossip, world.identity.cluster, world.identity.sign);
-  });
 };

@@ -10,6 +10,7 @@ import { matProof, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import { membersFact } from '../facts.ts';
 import { type KeyMaterial, keyring, unsealOwnKeys } from '../identity/keyring.ts';
+import { assertChannelAllowed } from '../identity/keyUse.ts';
 import type { NodeActorWorld } from '../world.ts';
 
 /** No validator has keys for this pseudonym and epoch. */
@@ -19,14 +20,25 @@ export class UnknownPseudonymError extends IsochronError {
   }
 }
 
-export interface KeyClaim {
-  readonly epoch: number;
+export interface KeyLookup {
+  /** Default: any accepted epoch. */
+  readonly epoch?: number | undefined;
   /** The pseudonym in hex. */
   readonly devicePseudonym: string;
-  /** The device's MAC in hex. It is required for asking other validators. */
+  /** The device's MAC in hex. Validators up to version 0.5 require it and the epoch. */
   readonly deviceMac?: string | undefined;
+}
+
+export interface KeyClaim extends KeyLookup {
+  readonly epoch: number;
   readonly proof: string;
 }
+
+/** Resolves a member's name or a MAC to a MAC in hex. */
+export const macOfDevice = ({ facts }: NodeActorWorld, device: string): string | undefined => {
+  const member = facts.get(membersFact)?.byName(device);
+  return member === undefined ? readMac(device) : toHex(member.mac);
+};
 
 /**
  * Returns the pseudonym that a device uses with this validator in an epoch.
@@ -34,8 +46,7 @@ export interface KeyClaim {
  * @throws KEYS_NOT_FOUND
  */
 export const pseudonymOfDevice = (world: NodeActorWorld, device: string, epoch: number): string => {
-  const member = world.facts.get(membersFact)?.byName(device);
-  const mac = member === undefined ? readMac(device) : toHex(member.mac);
+  const mac = macOfDevice(world, device);
   const ring = keyring.of(world);
   const keys = mac === undefined ? undefined : (ring.derivedFor(epoch, mac) ?? ring.receivedFor(epoch, mac));
   if (keys !== undefined) return toHex(keys.pseudonym);
@@ -43,7 +54,7 @@ export const pseudonymOfDevice = (world: NodeActorWorld, device: string, epoch: 
   throw new IsochronError('KEYS_NOT_FOUND', 404, message, { details: { epoch, device } });
 };
 
-/** @throws UnknownPseudonymError, BAD_PROOF */
+/** @throws UnknownPseudonymError, BAD_PROOF, MEASUREMENT_REQUIRED */
 export const checkProof = async (world: NodeActorWorld, claim: KeyClaim): Promise<void> => {
   const { epoch, devicePseudonym, proof } = claim;
   const material = keyring.of(world).find(epoch, devicePseudonym) ?? (await fetchKeysFromPeers(world, claim));
@@ -51,23 +62,30 @@ export const checkProof = async (world: NodeActorWorld, claim: KeyClaim): Promis
   const expected = matProof(material.featureKey, epoch, material.pseudonym);
   if (!equalBytes(expected, fromHex(proof)))
     throw new IsochronError('BAD_PROOF', 403, "the proof does not match this pseudonym's keys");
+  assertChannelAllowed(world, material);
 };
+
+/** Minimum timeout for a request to another validator, so that a busy one is not mistaken for one that is down. */
+const peerTimeoutMinMs = 2_000;
+
+export const peerTimeoutMs = ({ config }: Pick<NodeActorWorld, 'config'>): number =>
+  Math.max(peerTimeoutMinMs, config.parameters.answerTimeoutMs);
 
 /** Fetches keys from the first validator that has them, and caches them. */
 export const fetchKeysFromPeers = async (
   world: NodeActorWorld,
-  claim: Omit<KeyClaim, 'proof'>,
+  claim: KeyLookup,
   shouldAsk: (validator: string) => boolean = () => true,
-  timeoutMs = world.config.parameters.answerTimeoutMs,
+  timeoutMs = peerTimeoutMs(world),
 ): Promise<KeyMaterial | undefined> => {
   const { bus, facts, identity } = world;
   const { deviceMac, devicePseudonym, epoch } = claim;
-  if (deviceMac === undefined) return undefined;
   const others =
     facts.get(membersFact)?.validators.filter(({ name }) => name !== identity.name && shouldAsk(name)) ?? [];
   const requests = others.map(async ({ name }) => {
     const request = { deviceMac, epoch, pseudonym: devicePseudonym, own: true } as const;
-    return decryptKeyReply(world, claim, await askVerb(bus, name, 'keys.get', request, { timeoutMs }));
+    const reply = await askVerb(bus, name, 'keys.get', request, { timeoutMs });
+    return decryptKeyReply(world, { epoch: epoch ?? reply.epoch, devicePseudonym }, reply);
   });
   // One reply is enough. Validators that lack the keys or do not reply are ignored.
   const found = await Promise.any(requests).catch(() => undefined);

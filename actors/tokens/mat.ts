@@ -50,6 +50,7 @@ import {
   runSigningRound,
   SigningRoundError,
   signedBytesOf,
+  type TokenCaller,
   type TokenRequest,
   UnsignableError,
   validateSignRequest,
@@ -69,20 +70,24 @@ const queueMax = 1_024;
 
 // ── Issuing ──────────────────────────────────────────────────────────────────
 
-/**
- * @param to the member that requested the token
- * @throws EpochNotToleratedError, UnknownPseudonymError, BadProofError, NoShareError, NotSignedError
- */
-const issueToken = async (world: NodeActorWorld, to: string, request: TokenRequest): Promise<MatReply> => {
+/** @throws EpochNotToleratedError, UnknownPseudonymError, BAD_PROOF, NoShareError, MAT_NOT_SIGNED */
+const issueToken = async (world: NodeActorWorld, caller: TokenCaller, request: TokenRequest): Promise<MatReply> => {
   const { epoch, proof } = request;
   assertEpochTolerated(world, epoch);
   if (proof !== undefined) await checkProof(world, { ...request, proof });
   const signsAlone = thresholdOf(world) === 1;
-  const token = signsAlone ? await signAlone(world, request) : await getPendingRequests(world).token(request);
+  const token = signsAlone ? await signAlone(world, request) : await getPendingRequests(world).token(request, caller);
   world.metrics.count('tokens_issued_total');
   const reply = matReply(token, world.facts.get(membersFact));
   const { device, devicePseudonym, matId, issuers } = recordIssued(world, reply.mat);
-  world.log.info('token_issued', { matId, device, devicePseudonym, epoch, issuers: issuers.join(' '), to });
+  world.log.info('token_issued', {
+    matId,
+    device,
+    devicePseudonym,
+    epoch,
+    issuers: issuers.join(' '),
+    to: caller.from,
+  });
   return reply;
 };
 
@@ -96,10 +101,20 @@ const thresholdOf = ({ identity }: NodeActorWorld): number => {
   return readShareHeader(share).threshold;
 };
 
-const signAlone = async (world: NodeActorWorld, request: TokenRequest): Promise<Uint8Array> => {
-  const share = await parseGroupShare(world.identity.groupShare() ?? new Uint8Array());
+/** Signers by key share. Importing the key takes several times as long as signing a token. */
+const soleSigners = new WeakMap<Uint8Array, ReturnType<typeof createSigner>>();
+
+const loadSoleSigner = async (bytes: Uint8Array) => {
+  const share = await parseGroupShare(bytes);
   if (share.scheme !== 'ed25519') throw new NoShareError();
-  const { sign } = createSigner(share.seed);
+  const signer = createSigner(share.seed);
+  soleSigners.set(bytes, signer);
+  return signer;
+};
+
+const signAlone = async (world: NodeActorWorld, request: TokenRequest): Promise<Uint8Array> => {
+  const share = world.identity.groupShare() ?? new Uint8Array();
+  const { sign } = soleSigners.get(share) ?? (await loadSoleSigner(share));
   return signMessage(newToken(world, request, [world.identity.mac]), world.identity.cluster, sign);
 };
 
@@ -127,7 +142,7 @@ export const verifyToken = (world: VerifyWorld, token: Uint8Array): MatReason =>
     nowMs: clusterNow(world),
     toleratedEpochs: acceptedEpochs(world),
     region: world.config.parameters.matRegion,
-    isRevoked: (matId) => revocations.of(world).known.has(matId),
+    isRevoked: (mat) => revocations.of(world).known.covers(mat),
     isStale: world.facts.get(revocationsStaleFact) ?? true,
   });
 };
@@ -234,8 +249,8 @@ const verifyWithPeers = async (
   const localResult = verifyToken(world, token);
   if (localResult !== 'bad_signature' || !(await isAcceptedByOthers(world, request))) return localResult;
   // The validator that accepted the token may not have received its revocation yet.
-  const matId = decodeMat(token)?.matId;
-  return matId !== undefined && revocations.of(world).known.has(matId) ? 'revoked' : 'ok';
+  const mat = decodeMat(token);
+  return mat !== undefined && revocations.of(world).known.covers(mat) ? 'revoked' : 'ok';
 };
 
 // ── Signing for other validators ──
@@ -307,13 +322,13 @@ export const mat = defineNodeActor({
   answers: (world): AnswersOf<typeof matMachine> => {
     const refusals = createBurstLog(world.log, world.clock, rejectionLogBurstMs);
     return {
-      'mat.issue': (_, { payload, from }) =>
-        issueToken(world, from, { ...payload, deviceMac: payload.deviceMac ?? deviceMacOf(world, from) }),
+      'mat.issue': (_, { payload, ...caller }) =>
+        issueToken(world, caller, { ...payload, deviceMac: payload.deviceMac ?? deviceMacOf(world, caller.from) }),
       'mat.grant': (_, request) => {
         const { device = '', epoch } = request.payload;
         const devicePseudonym = request.payload.devicePseudonym ?? pseudonymOfDevice(world, device, epoch);
         audit(world.log, request, { devicePseudonym, epoch });
-        return issueToken(world, request.from, { devicePseudonym, epoch });
+        return issueToken(world, request, { devicePseudonym, epoch });
       },
       'mat.verify': async (_, request) => {
         const token = decodeTokenBase64(request.payload.token);

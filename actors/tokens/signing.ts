@@ -3,8 +3,10 @@
  * collects commitments in advance, has each chosen validator check and sign the token, and aggregates the signature
  * shares. Pending requests are kept out of the statechart's context, which is public.
  */
+
+import type { BusRequest } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
-import type { ChosenSigner, CommitmentPool, RoundFailure, SigningRound } from '../../machines/mat.ts';
+import type { ChosenSigner, CommitmentPool, RoundFailure, SignedToken, SigningRound } from '../../machines/mat.ts';
 import type { SignerTask } from '../../machines/signer.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
@@ -14,7 +16,7 @@ import { type Commitment, readShareHeader, type SignatureShare } from '../../pro
 import { decodeMat, generateMatId } from '../../protocol/tokens/mats.ts';
 import type { CommitmentJson, MatReply, SignRequest } from '../../protocol/tokens/verbs.ts';
 import { encodeUnsigned, signedBytes } from '../../protocol/wire.ts';
-import { deadline, deferred, delay } from '../../runtime/clock/timing.ts';
+import { DeadlineError, deadline, deferred, delay } from '../../runtime/clock/timing.ts';
 import { assertEpochTolerated, clusterNow, membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { type SignerResult, signer } from './signer.ts';
@@ -46,6 +48,8 @@ export interface TokenRequest {
   readonly deviceMac?: string | undefined;
 }
 
+export type TokenCaller = Pick<BusRequest, 'from' | 'isHedge' | 'timeoutMs'>;
+
 interface PendingReply<T> {
   readonly resolve: (value: T) => void;
   readonly reject: (error: Error) => void;
@@ -55,7 +59,7 @@ interface PendingReply<T> {
  * Timeout for a signer task. Loading the key share and preparing commitments can take a second on a slow, busy machine.
  */
 const taskTimeoutMs = 5_000;
-/** Timeout for a token. It is shorter than the longest request timeout, so that the reply can give the reason. */
+/** Maximum wait for a token. It is shorter than the longest request timeout, so that the reply can give the reason. */
 const tokenTimeoutMs = 30_000;
 
 /**
@@ -107,12 +111,20 @@ class PendingRequests {
    * Queues a token for threshold signing and waits for it.
    * @throws MAT_NOT_SIGNED, DeadlineError
    */
-  token(request: TokenRequest): Promise<Uint8Array> {
+  async token(request: TokenRequest, caller: TokenCaller): Promise<Uint8Array> {
     const call = ++this.#lastCallId;
     const signed = new Promise<Uint8Array>((resolve, reject) => this.#tokens.set(call, { resolve, reject, request }));
-    this.#world.self.send({ type: 'token.wanted', call });
-    const resultWithTimeout = deadline(this.#world.clock, tokenTimeoutMs, () => signed, { what: 'the validators' });
-    return resultWithTimeout.finally(() => this.#tokens.delete(call));
+    const { clock, self } = this.#world;
+    const timeoutMs = Math.min(caller.timeoutMs ?? tokenTimeoutMs, tokenTimeoutMs);
+    self.send({ type: 'token.wanted', call, timeoutMs, isHedge: caller.isHedge === true });
+    try {
+      return await deadline(clock, timeoutMs, () => signed, { what: 'the validators' });
+    } catch (error) {
+      if (error instanceof DeadlineError) self.send({ type: 'token.abandoned', call });
+      throw error;
+    } finally {
+      this.#tokens.delete(call);
+    }
   }
 
   requestOf(call: number): TokenRequest | undefined {
@@ -209,7 +221,8 @@ export const collectCommitments = async (world: NodeActorWorld, signal: AbortSig
  * Round two: returns the signed token.
  * @throws SigningRoundError listing the validators that did not reply or sent invalid shares
  */
-export const runSigningRound = async (world: NodeActorWorld, { call, signers }: SigningRound): Promise<Uint8Array> => {
+export const runSigningRound = async (world: NodeActorWorld, { call, signers }: SigningRound): Promise<SignedToken> => {
+  const startedMs = world.clock.elapsed();
   const asked = getPendingRequests(world).requestOf(call);
   const members = world.facts.get(membersFact);
   if (asked === undefined || !members) throw new SigningRoundError('the token request timed out');
@@ -227,7 +240,7 @@ export const runSigningRound = async (world: NodeActorWorld, { call, signers }: 
   const parts = await collectShares(world, chosenSigners, request, signed);
   try {
     const signature = await getPendingRequests(world).runTask({ type: 'join', commitments, message: signed, parts });
-    return withSignature(signature as Uint8Array);
+    return { token: withSignature(signature as Uint8Array), tookMs: world.clock.elapsed() - startedMs };
   } catch (error) {
     const indices = error instanceof SignerError ? error.signers : [];
     const cheated = chosenSigners

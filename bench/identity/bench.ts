@@ -34,6 +34,7 @@ import { openStore } from '../../storage/sqlite/store.ts';
 import type { Store } from '../../storage/store.ts';
 import { startCluster } from '../cluster/realCluster.ts';
 import { BenchError, bar, benchOf, figure, figureOf, median, type Part, quantile, type Scale } from '../report.ts';
+import { burst } from './burst.ts';
 
 // ── Key rotation for 100,000 devices on a full validator ──
 
@@ -285,7 +286,7 @@ const tokens = async ({ rounds, say }: Scale): Promise<Part> => {
 // ── Definition ───────────────────────────────────────────────────────────────
 
 /** `rotation` comes first, because it measures the memory of the whole process. */
-export const identityBench = benchOf('identity', { rotation, tokens }, (isQuick, say) => ({
+export const identityBench = benchOf('identity', { rotation, tokens, burst }, (isQuick, say) => ({
   rounds: isQuick ? 1 : 5,
   say,
 }));

@@ -117,6 +117,8 @@ const list: Action = async (context, args) => {
   for (let after = 0, more = true; more; ) {
     const reply = await askVerb(bus, validator, 'mat.list', { after, fresh: after === 0 }, timeout);
     tokens.push(...reply.tokens);
+    if (reply.unreachable !== undefined)
+      context.output.message(`the list may be incomplete, because ${reply.unreachable.join(', ')} did not reply`);
     ({ last: after, more } = reply);
   }
   const { output } = context;

@@ -1,6 +1,8 @@
 /** `isochron delivery register`, and the connection that operator commands use to reach the delivery service. */
 import { existsSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { RemoteError } from '../../bus/errors.ts';
+import { isRetryable } from '../../bus/hedgedRequests.ts';
 import { keyToText, publicKeyFromLine, publicKeyToLine } from '../../client/delivery/key.ts';
 import { DeliveryRouter, withRetries } from '../../client/delivery/transport.ts';
 import { callerName, connectOperator, type OperatorConnection } from '../../cluster/connect.ts';
@@ -15,7 +17,7 @@ import { approvalBytes } from '../../protocol/delivery/seal.ts';
 import type { Approval } from '../../protocol/delivery/verbs.ts';
 import { Members, type Snapshot } from '../../protocol/membership/types.ts';
 import { nkeySigner } from '../../protocol/nkeys.ts';
-import type { VerbReply } from '../../protocol/verbs.ts';
+import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import type { Arguments, CommandSpec, Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { plain } from '../render/text.ts';
@@ -66,8 +68,13 @@ export const register: Action = async (context, args) => {
   // have.
   if (file !== undefined)
     writeSecret(file, keyToText({ clientId, cluster, secret, systemKey, validators: server.validators }));
-  const { held = [], names } = await ask('delivery.register', () => request).catch((error: unknown) => {
-    if (file !== undefined) rmSync(file);
+  const { held = [], names } = await ask('delivery.register', () => request).catch(async (error: unknown) => {
+    if (file === undefined) throw error;
+    if (await isCertainlyUnregistered(ask, request, error)) rmSync(file);
+    else
+      context.output.message(
+        `${file} was kept, because its key may have been registered; to finish, run: isochron delivery register ${clientId} --key ${publicKeyToLine(key)}${request.replace ? ' --replace' : ''}`,
+      );
     throw error;
   });
   const { output } = context;
@@ -82,6 +89,22 @@ export const register: Action = async (context, args) => {
       `no administrator has signed this key yet; to sign it, run this on the machine that has keys/admin.nk: isochron delivery register ${clientId}`,
     );
   return exitCodes.ok;
+};
+
+/**
+ * Checks whether a failed registration has certainly had no effect. A rejection alone does not prove that, because it
+ * may be the reply to a retry of a request that succeeded.
+ */
+const isCertainlyUnregistered = async (
+  ask: ServerConnection['ask'],
+  { client_id, public_key }: VerbRequest<'delivery.register'>,
+  error: unknown,
+): Promise<boolean> => {
+  if (!(error instanceof RemoteError) || isRetryable(error)) return false;
+  return ask('delivery.list', () => ({ client_id, limit: 1 })).then(
+    ({ client }) => client !== undefined && client.public_key !== public_key,
+    () => false,
+  );
 };
 
 /** Formats a backup id with its name, if it has one. */

@@ -3,6 +3,7 @@
  * actors. Other processes can reach only the nodes' HTTP services (docs/client.md).
  */
 import { ledgerChildren } from '../../actors/ledger/ledger.ts';
+import { nodeMetrics } from '../../actors/metricsTable.ts';
 import { createNode } from '../../actors/node.ts';
 import { sampler } from '../../actors/radio/sampler.ts';
 import type { Bus } from '../../bus/bus.ts';
@@ -24,6 +25,7 @@ import type { LoadedCluster } from '../files/readCluster.ts';
 import { serveNode } from '../service/serve.ts';
 import { buildNodeIdentity, busOptionsOf, nodeConfigOf } from '../world.ts';
 import { createHostSystem } from './hostSystem.ts';
+import { serveCounters } from './nodeCounters.ts';
 import type { RunningCluster } from './runningCluster.ts';
 
 /** Rejected messages with the same reason within this window are logged as one burst. */
@@ -113,7 +115,7 @@ class InlineNode implements Unit {
 
   constructor({ files, hub, clock, random, env, store, tables, isServed }: InlineNodeParts, hooks: UnitHooks) {
     this.id = files.config.name;
-    const metrics = createMetrics();
+    const metrics = createMetrics(nodeMetrics);
     const log = silentLog;
     const rejectionLog = createBurstLog(log, clock, burstWindowMs);
     const bus = hub.connect(busOptionsOf(files, { clock, random, metrics, refusals: rejectionLog }));
@@ -131,6 +133,7 @@ class InlineNode implements Unit {
         void this.#release(bus).then(() => hooks.exited(this.#killed ? { type: 'killed', signal: 'SIGKILL' } : reason));
       },
     });
+    serveCounters(world);
     const askOwn = bus.askOwn.bind(bus);
     this.#service = isServed ? serveNode({ files, world, system: this.#system, askOwn }) : undefined;
     // `onExit` reports a failed start.

@@ -3,20 +3,22 @@ import { setMaxListeners } from 'node:events';
 import { nodeMetrics } from '../../actors/metricsTable.ts';
 import type { Bus } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
-import { componentNames } from '../../protocol/health.ts';
+import { coreComponentNames } from '../../protocol/health.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { EpochReply } from '../../protocol/time/verbs.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 import { type Check, checkTree, registerBusMetrics, serveHealth } from '../../runtime/observability/health.ts';
 import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
+import { runtimeMetrics } from '../../runtime/observability/metrics/metricsTable.ts';
 import type { ExitReason } from '../../runtime/supervisor/model.ts';
 import { version } from '../../runtime/version.ts';
-import type { Clock, Log, Metrics } from '../../runtime/world/world.ts';
+import type { Clock, Log, MetricFamily, Metrics } from '../../runtime/world/world.ts';
 import type { LoadedCluster } from '../files/readCluster.ts';
 import type { Caller } from '../findCluster.ts';
 import { Gatherer } from '../status/gather.ts';
 import { healthReportOf } from '../status/health.ts';
-import type { ClusterView, NodeView } from '../status/view.ts';
+import { type ClusterView, isNatsServer, type NodeView } from '../status/view.ts';
+import { fetchNodeCounters, withNodeCounters } from './nodeCounters.ts';
 import { healthAddress, notStartedCheck, setHealthGauges } from './nodeHealth.ts';
 
 export interface RunningCluster {
@@ -117,20 +119,27 @@ export const serveHostHealth = async (
   { config }: LoadedCluster,
   port: number | undefined,
 ): Promise<HostHealth> => {
-  const metrics = createMetrics(nodeMetrics);
+  const metrics = createMetrics({ ...runtimeMetrics, health: nodeMetrics.health });
+  let nodeCounters: readonly MetricFamily[] = [];
   let running: { readonly cluster: RunningCluster; readonly gatherer: Gatherer } | undefined;
   let isAgreed = false;
   const gaugeUnknown = (): void =>
     setHealthGauges(
       metrics,
-      componentNames.map((name) => ({ name, status: 'unknown' })),
+      coreComponentNames.map((name) => ({ name, status: 'unknown' })),
     );
   gaugeUnknown();
   const checks = async (): Promise<readonly Check[]> => {
     if (running === undefined) return [notStartedCheck, noAgreementCheck];
     const tree = checkTree(withReadiness(running.cluster.tree()));
     if (!isAgreed) return [tree, noAgreementCheck];
-    const view = await running.gatherer.gather({ trees: true }).catch((error: unknown) => {
+    const { cluster, gatherer } = running;
+    const nodes = cluster.tree().children.flatMap(({ id }) => (isNatsServer(id) ? [] : id));
+    // The checks run before every scrape, so the counters are current too.
+    const refreshCounters = async (): Promise<void> => {
+      nodeCounters = await fetchNodeCounters(cluster.bus, nodes);
+    };
+    const [view] = await Promise.all([gatherer.gather({ trees: true }), refreshCounters()]).catch((error: unknown) => {
       gaugeUnknown();
       throw error;
     });
@@ -139,7 +148,8 @@ export const serveHostHealth = async (
   };
   const about = { cluster: config.cluster, node: 'host', version };
   const address = healthAddress(config.health, port) ?? { port: 0 };
-  const { url, close } = await serveHealth({ ...address, clock, metrics, checks, about });
+  const exported = withNodeCounters(metrics, () => nodeCounters);
+  const { url, close } = await serveHealth({ ...address, clock, metrics: exported, checks, about });
   onExit(close);
   return {
     url,

@@ -7,13 +7,13 @@ import type { ServedNode } from '../../actors/service/methods.ts';
 import type { Bus } from '../../bus/bus.ts';
 import { BusUnavailableError } from '../../bus/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { HealthReport } from '../../protocol/health.ts';
+import { isCoreComponent, type LocalHealthReport } from '../../protocol/health.ts';
 import type { Clock } from '../../runtime/world/world.ts';
 import { Gatherer } from '../status/gather.ts';
 import { healthReportOf } from '../status/health.ts';
 import { offlineCode } from '../status/view.ts';
 
-export const gatherHealthReport = async (node: ServedNode, clock: Clock): Promise<HealthReport> => {
+export const gatherHealthReport = async (node: ServedNode, clock: Clock): Promise<LocalHealthReport> => {
   const { askOwn, bus, facts, identity } = node;
   const ask: Bus['ask'] = async (to, verb, request, options) => {
     if (to === identity.name) return askOwn(verb, request);
@@ -29,5 +29,10 @@ export const gatherHealthReport = async (node: ServedNode, clock: Clock): Promis
   const self = { name: identity.name, role: identity.role === 'validator' ? 'validator' : 'device' } as const;
   const find = async () => (members.some(({ name }) => name === self.name) ? members : [self]);
   const gatherer = new Gatherer({ bus: { ask, cluster: bus.cluster }, clock, find });
-  return healthReportOf(await gatherer.gather({ trees: true, elections: true }));
+  const report = healthReportOf(await gatherer.gather({ trees: true, elections: true }));
+  return {
+    ...report,
+    components: report.components.filter(isCoreComponent),
+    optionalComponents: report.components.filter((component) => !isCoreComponent(component)),
+  };
 };

@@ -19,6 +19,7 @@ import {
   serviceBodyBytesMax,
   serviceMethods,
   servicePath,
+  serviceTimeoutMs,
 } from '../../protocol/service/methods.ts';
 import { deadline } from '../../runtime/clock/timing.ts';
 import { type HttpResponse, jsonResponse, writeResponse } from '../../runtime/observability/http.ts';
@@ -36,8 +37,6 @@ import {
   toHttpErrorResponse,
 } from './requests.ts';
 
-/** The reply timeout. A threshold-signed token can take several seconds. */
-const replyTimeoutMs = 10_000;
 const headerBytesMax = 8_192;
 
 export interface BearerToken {
@@ -76,7 +75,7 @@ const createHandler = ({ node, clock, log, token }: HttpServiceOptions) => {
       if (body === undefined) throw new BodyTooLargeError(serviceBodyBytesMax);
       const input = parseValidatedJson<unknown>(serviceMethods[name].request, body);
       const run = methods[name] as (input: unknown) => Promise<object>;
-      return jsonResponse(200, await deadline(clock, replyTimeoutMs, () => run(input), { what: name }));
+      return jsonResponse(200, await deadline(clock, serviceTimeoutMs, () => run(input), { what: name }));
     } catch (error) {
       // An incomplete request means that the client disconnected, which is not worth logging.
       const isInternalError = !(error instanceof IsochronError) && request.complete;

@@ -15,6 +15,7 @@ import {
   type Fix,
   type HealthCheck,
   type HealthReport,
+  isCoreComponent,
 } from '../../protocol/health.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import {
@@ -45,6 +46,7 @@ const componentByCheckName = new Map<string, ComponentName>([
   ['routes', 'routes'],
   ['signing', 'tokens'],
   ['revocations', 'tokens'],
+  ['radio', 'radios'],
   ['ledger', 'ledger'],
   ['deliveries', 'deliveries'],
 ]);
@@ -289,6 +291,11 @@ const clocksHealth = (view: ClusterView): Result => {
   );
 };
 
+const radiosHealth = (view: ClusterView): Result => {
+  const reports = reportsOf(view, 'radios');
+  return resultOf(groupFindings(reports), statusWithoutFindings(reports, []));
+};
+
 const healthEvaluators: Readonly<Record<ComponentName, (view: ClusterView, withCodes: boolean) => Result>> = {
   nodes: nodesHealth,
   time: timeHealth,
@@ -297,12 +304,15 @@ const healthEvaluators: Readonly<Record<ComponentName, (view: ClusterView, withC
   ledger: ledgerHealth,
   deliveries: deliveriesHealth,
   clocks: clocksHealth,
+  radios: radiosHealth,
 };
 
 /** @param withCodes whether causes include bus error codes */
 export const healthReportOf = (view: ClusterView, withCodes = true): HealthReport => {
   const { cluster, nodes, atMs } = view;
-  const components = componentNames.map((name) => ({ name, ...healthEvaluators[name](view, withCodes) }));
+  const components = componentNames
+    .map((name) => ({ name, ...healthEvaluators[name](view, withCodes) }))
+    .filter((component) => reportsOf(view, component.name).length > 0 || isCoreComponent(component));
   // Cluster time does not depend on system clocks, so a wrong clock does not degrade the cluster.
   const isDegraded = components.some(({ name, findings }) => name !== 'clocks' && findings.length > 0);
   const { head: leader, term } = leaderOf(view);

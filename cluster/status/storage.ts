@@ -7,7 +7,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { deadline } from '../../runtime/clock/timing.ts';
 import type { Clock } from '../../runtime/world/world.ts';
 import { connectJetStream, defaultReplicasFor } from '../../storage/jetstream/connection.ts';
-import { messageWithRemedy } from '../../storage/jetstream/refusals.ts';
+import { isUnavailable, messageWithRemedy } from '../../storage/jetstream/refusals.ts';
 import { inspectStreams, type StreamsHealth } from '../../storage/jetstream/streamHealth.ts';
 import { UsageError } from '../errors.ts';
 import { clusterPaths, type NodeConfigJson, readClusterFiles, readNkey, tlsOption } from '../files/clusterFiles.ts';
@@ -23,6 +23,8 @@ export interface StorageReport extends StreamsHealth {
   readonly fsync: boolean | null;
   /** Why the streams could not be listed, or null. */
   readonly error: string | null;
+  /** Set if the listing failed because JetStream is down, rather than disabled or forbidden. */
+  readonly isUnavailable?: true;
 }
 
 /** The part of a server's `/jsz` report that matters here. */
@@ -43,7 +45,11 @@ const fetchStorageReport = async (
     const settings = { replicas: wantedReplicas(connection, login.domain), domain: login.domain };
     const health = await inspectStreams(connection, settings).then(
       (found) => ({ ...found, error: null }),
-      (error: unknown) => ({ ...noStreams, error: messageWithRemedy(error) }),
+      (error: unknown) => ({
+        ...noStreams,
+        error: messageWithRemedy(error),
+        ...(isUnavailable(error) && { isUnavailable: true as const }),
+      }),
     );
     // With a domain, the data is on other servers than the one whose version is known.
     const canSync = login.domain !== undefined || isAtLeast(version, isClustered ? fsyncVersionMin : [2, 10]);
@@ -164,6 +170,10 @@ export const storageProblemsOf = ({ error, nearlyFull, underReplicated }: Storag
   }),
   ...(nearlyFull.length === 0 ? [] : [`nearly full: ${formatNameList(nearlyFull)}: raise nats.maxBytes (--max-bytes)`]),
 ];
+
+/** Like `storageProblemsOf`, but storage that is disabled or cannot be inspected from here is not a problem. */
+export const confirmedStorageProblems = (storage: StorageReport): readonly string[] =>
+  storage.error === null || storage.isUnavailable ? storageProblemsOf(storage) : [];
 
 export const replicasText = ({ streams, replicas }: StorageReport): string => {
   if (replicas === null) return 'no streams';

@@ -28,12 +28,37 @@ const keyRequestSchema = z.object({
 });
 export type KeyRequest = z.infer<typeof keyRequestSchema>;
 
-const getRequestSchema = keyRequestSchema.extend({
-  pseudonym: hex(12).optional().describe('Selects a key set if this epoch has several. Default: the newest.'),
-});
+/** Requires either a pseudonym, or a device and an epoch. */
+export const requireKeySelector = (
+  request: Readonly<Partial<Record<'deviceMac' | 'epoch' | 'pseudonym', unknown>>>,
+  context: z.RefinementCtx,
+): void => {
+  const missing = (['deviceMac', 'epoch'] as const).find((field) => request[field] === undefined);
+  if (request.pseudonym === undefined && missing !== undefined)
+    context.addIssue({ code: 'custom', path: [missing], message: 'expected deviceMac and epoch, or a pseudonym' });
+};
+
+const getRequestSchema = keyRequestSchema
+  .partial()
+  .extend({
+    pseudonym: hex(12)
+      .optional()
+      .describe(
+        'Selects the keys with this pseudonym, even if they have been replaced. Without it, `deviceMac` and `epoch` are required.',
+      ),
+  })
+  .superRefine(requireKeySelector);
 export type GetRequest = z.infer<typeof getRequestSchema>;
 
+const prefetch = z
+  .literal(true)
+  .optional()
+  .describe(
+    "Set by a device's node when it prepares keys in the background. Such a request does not count as use by an application, and never replaces keys that are in use.",
+  );
+
 const deriveRequestSchema = keyRequestSchema.extend({
+  prefetch,
   nonce: hex(16).optional().describe('Must be unique for each derivation. Default: the validator generates one.'),
   features: z
     .object({
@@ -87,9 +112,29 @@ export const keyMaterialReplySchema = z.object({
     .number()
     .describe('When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.'),
   channel: z.enum(channelSources).describe('Source of the channel bits.'),
+  measurement: z
+    .enum(['used', 'ignored', 'unknown'])
+    .optional()
+    .describe(
+      "Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no measurement.",
+    ),
   sealed: base64.describe('K and Ks, 32 bytes each, sealed for the sender of the request (docs/wire.md).'),
 });
 export type KeyMaterialReply = z.infer<typeof keyMaterialReplySchema>;
+
+type Measurement = Pick<DeriveRequest, 'features' | 'featureVector'>;
+
+export const hasMeasurement = ({ features, featureVector }: Measurement): boolean =>
+  features !== undefined || featureVector !== undefined;
+
+/** Returns the `measurement` field of a reply. Cached keys and replies from older validators have only a channel. */
+export const measurementField = (
+  request: Measurement,
+  { channel, measurement }: Pick<KeyMaterialReply, 'channel' | 'measurement'>,
+): { readonly measurement?: NonNullable<KeyMaterialReply['measurement']> } => {
+  if (!hasMeasurement(request)) return {};
+  return { measurement: measurement ?? (channel === 'request' ? 'unknown' : 'ignored') };
+};
 
 const memberMethodOptions = { askedBy: nodeRoles, answeredBy: ['validator'], any: true } as const;
 /** Settings for methods that a device calls on its home validator, with which it derives its keys. */
@@ -104,7 +149,7 @@ export const identityVerbs = {
     repeats: true,
   },
   'keys.get': {
-    summary: "Returns a device's keys for an epoch, if this validator has them.",
+    summary: 'Returns existing keys, selected by device and epoch or by pseudonym.',
     request: getRequestSchema,
     reply: keyMaterialReplySchema,
     ...memberMethodOptions,
@@ -165,13 +210,13 @@ export const identityVerbs = {
   },
   'keys.agree': {
     summary: 'Determines which measured windows and channel positions a device and a validator have in common.',
-    request: agreeRequestSchema,
+    request: agreeRequestSchema.extend({ prefetch }),
     reply: agreeReplySchema,
     ...homeValidatorMethodOptions,
   },
   'keys.confirm': {
     summary: 'Derives new keys for a device from the radio channel bits shared by the device and this validator.',
-    request: confirmRequestSchema,
+    request: confirmRequestSchema.extend({ prefetch }),
     reply: keyMaterialReplySchema,
     ...homeValidatorMethodOptions,
   },

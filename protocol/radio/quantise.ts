@@ -97,15 +97,19 @@ export class FeatureVectorError extends IsochronError {
 }
 
 /**
- * Quantises a raw feature vector, which has one value per configured subcarrier.
+ * Quantises a raw feature vector, which has one value per selected subcarrier. `selectSubcarriers` selects fewer than
+ * the configured number on a radio that has fewer.
  * @throws FeatureVectorError
  */
 export const quantiseVector = (
   vector: ArrayLike<number>,
   { subcarrierCount, quantizationAlpha }: Omit<QuantiserConfig, 'subcarrierSeed'>,
 ): FeatureBits => {
-  if (vector.length !== subcarrierCount)
-    throw new FeatureVectorError(`expected ${subcarrierCount} values (subcarrierCount), got ${vector.length}`);
+  const lengthMin = Math.min(subcarrierCount, subcarriersMin);
+  if (vector.length < lengthMin || vector.length > subcarrierCount) {
+    const expected = lengthMin === subcarrierCount ? lengthMin : `${lengthMin} to ${subcarrierCount}`;
+    throw new FeatureVectorError(`expected ${expected} values (subcarrierCount), got ${vector.length}`);
+  }
   const invalidIndex = Array.from(vector).findIndex((value) => !Number.isFinite(value));
   if (invalidIndex !== -1)
     throw new FeatureVectorError(`expected a number at index ${invalidIndex}, got ${String(vector[invalidIndex])}`);

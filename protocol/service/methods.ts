@@ -4,8 +4,8 @@
  */
 import { z } from 'zod';
 import { base64, emptySchema, epochNumber, hex } from '../declaration.ts';
-import { healthReportSchema } from '../health.ts';
-import { keyMaterialReplySchema } from '../identity/verbs.ts';
+import { localHealthReportSchema } from '../health.ts';
+import { keyMaterialReplySchema, requireKeySelector } from '../identity/verbs.ts';
 import { verbs } from '../verbs.ts';
 
 export interface ServiceMethod {
@@ -21,8 +21,13 @@ const deviceMac = z
   .regex(/^([0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}|[0-9a-fA-F]{12})$/, 'expected a MAC such as 02:00:00:00:00:01')
   .transform((text) => text.replaceAll(':', '').toLowerCase())
   .describe("The device's MAC address, with or without colons.");
-const getKeysRequestSchema = z.object({ deviceMac, epoch: epochNumber });
-const deriveKeysRequestSchema = verbs['keys.derive'].request.omit({ channel: true }).extend({ deviceMac });
+const getKeysRequestSchema = z
+  .object({ deviceMac, epoch: epochNumber, pseudonym: verbs['keys.get'].request.shape.pseudonym })
+  .partial()
+  .superRefine(requireKeySelector);
+const deriveKeysRequestSchema = verbs['keys.derive'].request
+  .omit({ channel: true, prefetch: true })
+  .extend({ deviceMac });
 const issueTokenRequestSchema = z
   .object({
     pseudonym: hex(12),
@@ -57,11 +62,11 @@ export const serviceMethods = {
   get_health: {
     summary: 'Returns the cluster health as seen by this node. It works even without a NATS connection.',
     request: emptySchema,
-    reply: healthReportSchema,
+    reply: localHealthReportSchema,
     isOpen: false,
   },
   get_key_material: {
-    summary: "Returns a device's keys for an epoch, or status 404 if there are none.",
+    summary: 'Returns the keys for a device and epoch or for a pseudonym, or status 404 if there are none.',
     request: getKeysRequestSchema,
     reply: keysReplySchema,
     isOpen: false,
@@ -97,3 +102,5 @@ export const httpMethodOf = ({ request }: ServiceMethod): 'GET' | 'POST' => (req
 
 /** Maximum request body size. The largest valid request, which includes channel bits, is 2 kB. */
 export const serviceBodyBytesMax = 65_536;
+/** The reply timeout. A threshold-signed token can take several seconds. */
+export const serviceTimeoutMs = 10_000;

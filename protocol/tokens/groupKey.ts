@@ -16,6 +16,7 @@ import type { RandomBytes } from '../identity/identity.ts';
 import { openSealed, type SealContext, type SealRecipient, sealFor } from '../identity/seal.ts';
 import type { Member, SnapshotFields, TokenShares } from '../membership/types.ts';
 import { keyRetentionEpochs, type Parameters } from '../parameters.ts';
+import { loadFrost } from './frost.ts';
 
 /** The options for a new group key are invalid, or a share is damaged. `details.field` identifies the field. */
 export class GroupKeyError extends IsochronError {
@@ -23,17 +24,6 @@ export class GroupKeyError extends IsochronError {
     super('GROUP_KEY_INVALID', 400, `${field}: ${message}`, { details: { field }, cause });
   }
 }
-
-let loadedFrost: FROST | undefined;
-
-/**
- * Loads FROST lazily, because it takes 40 ms and 9 MB. The result is cached because an import takes real time, which
- * would make simulations non-deterministic.
- */
-const loadFrost = async (): Promise<FROST> => {
-  loadedFrost ??= (await import('@noble/curves/ed25519.js')).ed25519_FROST;
-  return loadedFrost;
-};
 
 // ── Dealing ──────────────────────────────────────────────────────────────────
 

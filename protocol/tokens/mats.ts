@@ -44,7 +44,7 @@ export interface MatVerifierState {
   /** Empty while the time is unknown. */
   readonly toleratedEpochs: readonly number[];
   readonly region: string;
-  isRevoked(matId: Uint8Array): boolean;
+  isRevoked(mat: Mat): boolean;
   /** Whether the verifier may have missed revocations, in which case it rejects all tokens. */
   readonly isStale: boolean;
 }
@@ -100,7 +100,7 @@ const checkValidNow = (mat: Mat, view: MatVerifierState): MatReason => {
   if (nowMs > mat.issuedAtMs + mat.ttlMs || mat.issuedAtMs > nowMs + issueTimeSkewMs) return 'expired';
   if (!toleratedEpochs.includes(mat.epoch)) return 'epoch';
   if (mat.region !== region) return 'region';
-  if (view.isRevoked(mat.matId)) return 'revoked';
+  if (view.isRevoked(mat)) return 'revoked';
   return isStale ? 'stale_view' : 'ok';
 };
 
@@ -128,6 +128,25 @@ const oldestRelevantEpoch = (epoch: number, tolerance: number): number => Math.m
 export const oldestRetainedEpoch = (epoch: number, tolerance: number): number =>
   Math.max(0, oldestRelevantEpoch(epoch, tolerance) - extraEpochs);
 
+const cutoffMarker = 'ffff';
+const cutoffHashBytes = 8;
+const cutoffTimeDigits = 12;
+
+const cutoffPrefixOf = (pseudonym: Uint8Array): string =>
+  cutoffMarker + toHex(sha256(pseudonym).subarray(0, cutoffHashBytes));
+
+/**
+ * Returns the ID, in hex, of a *cutoff*: an entry that revokes all tokens issued to a pseudonym before a cluster time.
+ * It has the size of a token ID, so validators up to version 0.5 store and spread it, although they do not enforce it.
+ */
+export const cutoffId = (pseudonym: Uint8Array, beforeMs: number): string =>
+  cutoffPrefixOf(pseudonym) + Math.floor(beforeMs).toString(16).padStart(cutoffTimeDigits, '0');
+
+const parseCutoff = (id: string) => ({
+  prefix: id.slice(0, -cutoffTimeDigits),
+  beforeMs: Number.parseInt(id.slice(-cutoffTimeDigits), 16),
+});
+
 /**
  * The revoked tokens, as a grow-only set that validators can merge in any order without a leader. An entry is deleted
  * once no verifier accepts its epoch.
@@ -136,6 +155,8 @@ export class Revocations {
   readonly #tolerance: number;
   /** The epoch of each token, keyed by its ID in hex. */
   readonly #epochs = new Map<string, number>();
+  /** The latest cutoff time of each pseudonym, keyed by the prefix of its entries. */
+  readonly #cutoffs = new Map<string, number>();
   #version = 0;
   /** The cached hash. Gossip needs it far more often than the set changes. */
   #cachedHash: { readonly version: number; readonly epoch: number; readonly hash: Uint8Array } | undefined;
@@ -143,7 +164,26 @@ export class Revocations {
   /** @param tolerance the number of neighbouring epochs whose tokens are accepted */
   constructor(tolerance: number, entries: Iterable<readonly [matId: string, epoch: number]> = []) {
     this.#tolerance = tolerance;
-    for (const [matId, epoch] of entries) this.#epochs.set(matId, epoch);
+    for (const [matId, epoch] of entries) this.#set(matId, epoch);
+  }
+
+  #set(id: string, epoch: number): void {
+    this.#epochs.set(id, epoch);
+    if (!id.startsWith(cutoffMarker)) return;
+    const { prefix, beforeMs } = parseCutoff(id);
+    this.#cutoffs.set(prefix, Math.max(beforeMs, this.#cutoffs.get(prefix) ?? 0));
+  }
+
+  #delete(id: string): void {
+    this.#epochs.delete(id);
+    const { prefix, beforeMs } = parseCutoff(id);
+    if (this.#cutoffs.get(prefix) === beforeMs) this.#cutoffs.delete(prefix);
+  }
+
+  /** Checks whether a token is revoked, by its ID or by a cutoff. */
+  covers({ devicePseudonym, issuedAtMs, matId }: Pick<Mat, 'devicePseudonym' | 'issuedAtMs' | 'matId'>): boolean {
+    if (this.has(matId)) return true;
+    return this.#cutoffs.size > 0 && issuedAtMs < (this.#cutoffs.get(cutoffPrefixOf(devicePseudonym)) ?? 0);
   }
 
   /** Increases with every change. */
@@ -171,7 +211,7 @@ export class Revocations {
       const known = this.#epochs.get(toHex(entry.matId));
       if (entry.epoch < first || entry.epoch > last || (known !== undefined && known >= entry.epoch)) return false;
       if (known === undefined && this.#epochs.size >= mergedRevocationsMax) return false;
-      this.#epochs.set(toHex(entry.matId), entry.epoch);
+      this.#set(toHex(entry.matId), entry.epoch);
       this.#version++;
       return true;
     });
@@ -181,7 +221,7 @@ export class Revocations {
   forget(epoch: number): boolean {
     const first = oldestRetainedEpoch(epoch, this.#tolerance);
     const before = this.#epochs.size;
-    for (const [matId, entryEpoch] of this.#epochs) if (entryEpoch < first) this.#epochs.delete(matId);
+    for (const [matId, entryEpoch] of this.#epochs) if (entryEpoch < first) this.#delete(matId);
     return this.#epochs.size < before;
   }
 

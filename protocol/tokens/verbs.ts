@@ -85,7 +85,7 @@ export const tokenVerbs = {
     askedBy: ['validator', 'device'],
     answeredBy: ['validator'],
     any: true,
-    // Retrying is harmless: the caller receives one of the two tokens, and the other expires unused.
+    // Retrying is safe: the caller receives one of the two tokens, and the other expires unused.
     repeats: true,
   },
   'mat.grant': {
@@ -121,11 +121,22 @@ export const tokenVerbs = {
         .optional()
         .describe('Lists only tokens recorded after this cursor (the `last` value from an earlier reply).'),
       fresh: z.boolean().optional().describe('Queries the other validators first.'),
+      pseudonymsOf: hex(6).optional().describe('The MAC address of a device whose pseudonyms the reply should list.'),
     }),
     reply: z.object({
       tokens: z.array(issuedTokenSchema.extend({ revoked: z.boolean() })).max(tokensPerReplyMax),
       last: z.int().min(0),
       more: z.boolean().describe('Whether more tokens follow `last`.'),
+      pseudonyms: z
+        .array(hex(12))
+        .optional()
+        .describe(
+          'The known pseudonyms of the device in `pseudonymsOf`. Absent in replies from version 0.5 or earlier.',
+        ),
+      unreachable: z
+        .array(nodeName)
+        .optional()
+        .describe('With `fresh`, the validators whose tokens may be missing. Absent if all replied.'),
     }),
     askedBy: ['validator', ...operatorRoles],
     answeredBy: ['validator'],

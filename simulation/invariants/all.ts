@@ -1,6 +1,7 @@
 /** Lists the invariants that must hold in every run. The liveness invariants are listed separately in `liveness.ts`. */
 import { boundedMailboxes, nobodyGivesUp, oneIncarnation, restartBudget } from './actors.ts';
 import type { Invariant } from './invariant.ts';
+import { keysAgree } from './keys.ts';
 import { everyoneIsBack, oneHeadASide, oneHeadATerm } from './leaders.ts';
 import {
   acceptedBeacons,
@@ -14,6 +15,7 @@ import { keysEnd, revokedStaysRevoked, tokensEnd } from './tokens.ts';
 
 export * from './actors.ts';
 export * from './invariant.ts';
+export * from './keys.ts';
 export * from './leaders.ts';
 export * from './liveness.ts';
 export * from './time.ts';
@@ -26,6 +28,7 @@ export const invariants: readonly Invariant[] = [
   followersAgree,
   acceptedBeacons,
   keysEnd,
+  keysAgree,
   restartBudget,
   oneIncarnation,
   boundedMailboxes,

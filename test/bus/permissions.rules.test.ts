@@ -33,6 +33,7 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
       'ledger.show',
     ],
   ],
+  [['host'], ['health.counters']],
   [
     ['validator', 'device'],
     ['membership.offer', 'presence.ping', 'health.get', 'keys.derive', 'keys.get', 'mat.issue'],

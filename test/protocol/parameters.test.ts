@@ -1,6 +1,7 @@
 /** Tests the bounds of the cluster parameters and the behaviour that depends on them. */
 import { expect, test } from 'vitest';
-import { epochOfShard, Keyring, keyring, storedEpochs } from '../../actors/identity/keyring.ts';
+import { epochOfShard } from '../../actors/identity/epochKeys.ts';
+import { Keyring, keyring, storedEpochs } from '../../actors/identity/keyring.ts';
 import { parameterChanges } from '../../cli/commands/cluster/config.ts';
 import {
   defaultTemporaryCluster,

@@ -7,6 +7,8 @@ import { resolve } from 'node:path';
 import { clockFact } from '../../../actors/facts.ts';
 import { createNode } from '../../../actors/node.ts';
 import { splitServerUrls, withoutCredentials } from '../../../bus/nats/servers.ts';
+import { runMonitors } from '../../../cluster/checks/monitor.ts';
+import { RadioMonitor } from '../../../cluster/checks/radio.ts';
 import { FileError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import {
   clusterPaths,
@@ -17,6 +19,7 @@ import {
 import { type NodeFiles, nodePaths, readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../../cluster/files/read.ts';
 import { serverFilePath } from '../../../cluster/files/servers/serverFile.ts';
+import { serveCounters } from '../../../cluster/host/nodeCounters.ts';
 import {
   connectToParent,
   healthAddress,
@@ -129,10 +132,10 @@ const createActors = async (
   const ledger = role === 'validator' && (await import('../../../actors/ledger/ledger.ts')).ledgerChildren(world);
   const lag = measureLagOnDemand(clock);
   onExit(lag.close);
-  let monitorChecks = (): readonly HealthCheck[] => [];
+  const monitors: ReturnType<typeof runMonitors>[] = [];
   const checks = (): readonly HealthCheck[] => [
     ...runNodeChecks(world, system, { dir: files.dir, server }),
-    ...monitorChecks(),
+    ...monitors.flatMap((running) => running.checks()),
   ];
   const system: System = createNode({
     world,
@@ -151,10 +154,11 @@ const createActors = async (
   });
   if (role === 'validator') {
     const { monitorValidator } = await import('../../../cluster/checks/validator.ts');
-    const monitors = monitorValidator({ askOwn, system, world }, files, server);
-    monitorChecks = monitors.checks;
-    onExit(monitors.close);
+    monitors.push(monitorValidator({ askOwn, system, world }, files, server));
   }
+  if (radio !== undefined) monitors.push(runMonitors([new RadioMonitor({ askOwn, system, world })], world.clock));
+  for (const { close } of monitors) onExit(close);
+  serveCounters(world);
   registerHealthResponder(world, system, checks);
   if (health !== undefined) onExit((await serveNodeHealth(world, health, checks)).close);
   // Certificates are updated first, so that the server starts with any that have already arrived.

@@ -18,13 +18,13 @@ import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
 import { fixText, healthReportOf } from '../../../cluster/status/health.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import {
+  confirmedStorageProblems,
   fsyncText,
   inspectClusterStorage,
   inspectNodeStorage,
   inspectServerStorage,
   replicasText,
   type StorageReport,
-  storageProblemsOf,
   unknownStorage,
   validatorsOnlyText,
 } from '../../../cluster/status/storage.ts';
@@ -61,15 +61,16 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
   if (id === undefined && connection.dir === '') return showProcesses(context, args, observed);
   if (id === undefined) {
     const { dir, record } = connection;
-    const storage = inspectClusterStorage(dir, connection.login.server).then(
-      (found) => found ?? unknownStorage(validatorsOnlyText),
-      failedInspection,
-    );
-    const report = await fetchHealthReport(context, args, async () => {
+    const inspect = () =>
+      inspectClusterStorage(dir, connection.login.server).then(
+        (found) => found ?? unknownStorage(validatorsOnlyText),
+        failedInspection,
+      );
+    const report = await fetchHealthReport(context, args, inspect, async () => {
       const view = await gatherer.gather({ trees: true, elections: true, elsewhere: true });
       return { ...healthReportOf({ ...view, hostProcess: record?.pid }), healthUrl: record?.health ?? null };
     });
-    return showReport(context, args, { ...report, storage: await storage }, (words) => commandFor(context, dir, words));
+    return showReport(context, args, report, (words) => commandFor(context, dir, words));
   }
   const view = await gatherer.gather({ trees: true });
   const row = findRow(view, connection, id);
@@ -102,8 +103,7 @@ const showProcesses = async (
   const waiting = allRows(view).flatMap(({ id, state }) =>
     unreadableStatusPattern.test(state) ? `${id}: ${state}` : [],
   );
-  // Applications that use NATS only for messages do not need JetStream.
-  const problems = [...waiting, ...(storage.error === null ? storageProblemsOf(storage) : [])];
+  const problems = [...waiting, ...confirmedStorageProblems(storage)];
   context.output.result({ programs, problems, storage }, (paint) => {
     const found = `no cluster, but these processes are running actors: ${programs.map(plain).join(', ')}; list them with: ${commandText(['ps', '--all'])}`;
     const lines = waiting.map((problem) => labelledLine('problem', paint('yellow', plain(problem))));
@@ -116,25 +116,38 @@ const failedInspection = (error: unknown): StorageReport => unknownStorage(messa
 
 const storageLines = (storage: StorageReport | undefined, paint: Paint): readonly string[] => {
   if (storage === undefined || (storage.streams === 0 && storage.error === null)) return [];
-  if (storage.error !== null) return [labelledLine('storage', `${paint('dim', 'unknown')}: ${plain(storage.error)}`)];
-  return [
-    labelledLine('storage', replicasText(storage)),
-    labelledLine('fsync', fsyncText(storage)),
-    ...storageProblemsOf(storage).map((problem) => labelledLine('problem', paint('yellow', plain(problem)))),
-  ];
+  const problems = confirmedStorageProblems(storage).map((problem) =>
+    labelledLine('problem', paint('yellow', plain(problem))),
+  );
+  if (storage.error !== null)
+    return [labelledLine('storage', `${paint('dim', 'unknown')}: ${plain(storage.error)}`), ...problems];
+  return [labelledLine('storage', replicasText(storage)), labelledLine('fsync', fsyncText(storage)), ...problems];
 };
 
 // ── The cluster ─────────────────────────────────────────────────────────────
 
 /**
  * Fetches the report. With `--check`, it waits for pending checks or the first problem, because an exit code cannot
- * express "unknown".
+ * express "unknown". It also gives a storage problem time to pass, because replicas lag after every start.
  */
-const fetchHealthReport = <T extends HealthReport>(
+const fetchHealthReport = async <T extends HealthReport>(
   context: Context,
   args: Arguments,
+  inspectStorage: () => Promise<StorageReport | undefined>,
   fetchReport: () => Promise<T>,
-): Promise<T> => pollUntilSettled(context, fetchReport, ({ problems }) => !args.flag('check') || problems.length > 0);
+): Promise<T & Pick<ShownReport, 'storage'>> => {
+  const fetchBoth = async () => {
+    const [report, storage] = await Promise.all([fetchReport(), inspectStorage()]);
+    const storageProblems = storage === undefined ? [] : confirmedStorageProblems(storage);
+    return { report, storage, storageProblems, settling: report.settling || storageProblems.length > 0 };
+  };
+  const { report, storage, storageProblems } = await pollUntilSettled(
+    context,
+    fetchBoth,
+    (found) => !args.flag('check') || found.report.problems.length > 0,
+  );
+  return { ...report, storage, problems: [...report.problems, ...storageProblems] };
+};
 
 /**
  * Shows the cluster as the node in `dir` sees it.
@@ -145,9 +158,9 @@ const showLocalNode = async (context: Context, args: Arguments, dir: string): Pr
   if (args.text('id') !== undefined)
     throw new UsageError(`${dir} is the directory of node ${config.name}; omit the id, or use the cluster directory`);
   try {
-    const report = await fetchHealthReport(context, args, () => askNodeForReport(dir, config));
-    const storage = await inspectNodeStorage(dir, config).catch(failedInspection);
-    return showReport(context, args, { ...report, storage, healthUrl: null, node: config.name }, commandOnNode(dir));
+    const inspect = () => inspectNodeStorage(dir, config).catch(failedInspection);
+    const report = await fetchHealthReport(context, args, inspect, () => askNodeForReport(dir, config));
+    return showReport(context, args, { ...report, healthUrl: null, node: config.name }, commandOnNode(dir));
   } catch (error) {
     if (error instanceof ClusterStoppedError) return showStopped(context, error, config.name);
     throw error;

@@ -93,6 +93,8 @@ test('a raw feature vector is quantised with alpha, and an invalid one is reject
     );
   const vector = Array.from({ length: 64 }, (_, at) => Math.sin(at));
   expect(await derive(vector)).toMatchObject({ channel: 'request', counter: 0 });
-  await expect(derive(vector.slice(1))).rejects.toMatchObject({ code: 'FEATURE_VECTOR_INVALID' });
+  for (const length of [24, 52]) expect(await derive(vector.slice(0, length))).toHaveProperty('measurement');
+  for (const invalid of [vector.slice(0, 23), [...vector, 1]])
+    await expect(derive(invalid)).rejects.toMatchObject({ code: 'FEATURE_VECTOR_INVALID' });
   await expect(derive(['1'])).rejects.toMatchObject({ code: 'BAD_REQUEST' });
 });

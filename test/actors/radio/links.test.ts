@@ -16,7 +16,8 @@ import {
 import { LinkHistory } from '../../../protocol/radio/history.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { claimOf, running } from '../../support/cluster/tokens.ts';
+import { localApiOf } from '../../../simulation/invariants/keys.ts';
+import { running, settled } from '../../support/cluster/tokens.ts';
 
 const epochMs = 5_000;
 const walking = 'sim:?seed=5';
@@ -51,7 +52,7 @@ const keysOf = async (cluster: SimulatedCluster) => {
 test('a device and its home validator derive the same keys from their measured channel', async () => {
   const cluster = await started(() => walking);
   const { reply, own, theirs } = await keysOf(cluster);
-  expect(reply).toMatchObject({ channel: 'sampler', counter: 1 });
+  expect(reply).toMatchObject({ channel: 'sampler' });
   expect(own?.featureKey).toHaveLength(32);
   expect(own?.featureKey).toEqual(theirs?.featureKey);
   expect(await statusOf(cluster, 'device-1')).toMatchObject({
@@ -62,32 +63,48 @@ test('a device and its home validator derive the same keys from their measured c
   expect(context).toMatchObject({ channel: 'sampler', agreed: 1, worth: { usedWindows: 4, secretBits: 0 } });
   expect(context.worth?.freshBits).toBeGreaterThan(0.5);
 
-  // A restarted device has lost the bits, so it gets keys without them until the next window.
+  // A restarted device has lost the bits, but must not replace the keys that applications are using.
   cluster.crash('device-1');
   cluster.start('device-1');
   await cluster.clock.advance(900);
   const again = await keysOf(cluster);
-  expect(again.reply.counter).toBeGreaterThan(1);
+  expect(again.reply.pseudonym).toBe(reply.pseudonym);
   expect(again.own?.featureKey).toHaveLength(32);
   expect(again.own?.featureKey).toEqual(again.theirs?.featureKey);
 });
 
-test('keys from before a channel agreement stay valid until their epoch ends', { tags: 'slow' }, async () => {
-  const cluster = await started(() => walking, 2);
-  const last = cluster.epochNow('device-1');
-  while (cluster.epochNow('device-1') === last) await cluster.clock.advance(20);
-  await cluster.clock.advance(60);
-  const { reply, own } = await keysOf(cluster);
-  if (own === undefined) throw new Error('no keys');
-  const deviceMac = macOf(cluster, 'device-1');
-  await cluster.clock.advance(1_500);
-  expect([reply.channel, (await keysOf(cluster)).reply.channel]).toEqual(['test', 'sampler']);
-  for (const validator of ['validator-1', 'validator-2'])
-    expect(await ask(cluster, validator, 'mat.issue', { ...claimOf(own), deviceMac })).toHaveProperty('token');
-  const request = { deviceMac, epoch: own.epoch, pseudonym: reply.pseudonym };
-  expect(await ask(cluster, 'validator-2', 'keys.get', request)).toMatchObject({ counter: 0, channel: 'test' });
-  const other = { ...request, deviceMac: macOf(cluster, 'device-2') };
-  expect(await ask(cluster, 'validator-2', 'keys.get', other, 'device-2')).toBe('KEYS_NOT_FOUND');
+test('an application that asks as each epoch begins gets measured keys that do not change', {
+  tags: 'slow',
+}, async () => {
+  const network = { loss: 0, delayMs: 20, jitterMs: 10, duplication: 0 };
+  // The run includes the first epochs, which have too few windows, and a change of the feature configuration.
+  const cluster = await running(
+    { radio: () => walking, network, parameters: { configRotationEpochs: 6 } },
+    epochMs - 1,
+  );
+  const channels: unknown[] = [];
+  for (let epoch = 1; epoch <= 7; epoch++) {
+    const wanted = { deviceMac: macOf(cluster, 'device-1'), epoch };
+    const askAll = () =>
+      Promise.all(cluster.nodes.map((node) => localApiOf(cluster, node).generate_or_get_key_material(wanted)));
+    const early = askAll();
+    await cluster.clock.advance(epochMs - 500);
+    const late = askAll();
+    await cluster.clock.advance(500);
+    const replies = [...(await early), ...(await late)];
+    expect(new Set(replies.map(({ sessionKey }) => sessionKey)).size, `epoch ${epoch}`).toBe(1);
+    channels.push(replies[0]?.channel);
+  }
+  expect(channels[0]).toBe('test');
+  expect(channels.slice(3)).toEqual(['sampler', 'sampler', 'sampler', 'sampler']);
+});
+
+test('the leader stops waiting for the agreement of a device that is down', { tags: 'slow' }, async () => {
+  const cluster = await started(() => walking);
+  cluster.crash('device-1');
+  await cluster.clock.advance(3_000);
+  const keys = localApiOf(cluster, 'validator-1').get_key_material({ deviceMac: macOf(cluster, 'device-1'), epoch: 5 });
+  expect(await settled(cluster, keys)).toMatchObject({ validator: 'validator-2', channel: 'test' });
 });
 
 test('a device without a usable channel keeps its link keys, and its status says why', { tags: 'slow' }, async () => {

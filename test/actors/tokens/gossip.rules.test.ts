@@ -161,9 +161,8 @@ test.each([{ device: 'device-1' }, { device: toHex(macOf('device-1')) }, { devic
       revoked: false,
     });
     recordIssued(node.world, tokenOf(1, 1, 9));
-    node
-      .connect('validator-1')
-      .answer('mat.list', () => ({ tokens: [tokenOf(2, 1, 11), tokenOf(3, 2, 10)], last: 2, more: false }));
+    const listing = { tokens: [tokenOf(2, 1, 11), tokenOf(3, 2, 10)], last: 2, more: false, pseudonyms: [] };
+    for (const name of ['validator-1', 'validator-3']) node.connect(name).answer('mat.list', () => listing);
     await node.load(gossip).request('operator', 'mat.revoke', target);
     expect([1, 2, 3].map((id) => isRevoked(node, filled(16, id)))).toEqual([true, true, false]);
   },

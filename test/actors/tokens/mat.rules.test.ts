@@ -239,7 +239,7 @@ describe('coordinating', () => {
       });
     }
     const pending = getPendingRequests(node.world);
-    void pending.token(claim);
+    void pending.token(claim, { from: 'device-1' });
     const round = runSigningRound(node.world, { call: 1, signers });
     await node.clock.settle();
     expect(requests).toMatchObject([{ proof: claim.proof }, { proof: claim.proof }]);

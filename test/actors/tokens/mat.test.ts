@@ -29,8 +29,10 @@ const derivedWith = async (cluster: SimulatedCluster, validator: string) => {
   const epoch = cluster.epochNow(validator);
   // Use application-derived keys, because the device announces its own keys to the other validators.
   const request = { deviceMac: toHex(mac), epoch, features: { count: 12, bits: 'q8A=' } };
+  const stopDroppingAnnouncements = cluster.onStep(({ name }) => name === 'keys.get');
   const asked = cluster.connect(device).ask(validator, 'keys.derive', request);
   const { sealed, pseudonym } = await settled<KeyMaterialReply>(cluster, asked);
+  stopDroppingAnnouncements();
   const opener = {
     publicKey: fromHex(kex.publicKey),
     agree: (key: Uint8Array) => x25519Agree(fromHex(kex.secret), key),

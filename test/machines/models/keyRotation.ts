@@ -4,11 +4,13 @@ import { summariseEntropy } from '../../../protocol/radio/entropy.ts';
 import { isIn, model, type Step } from './model.ts';
 
 type KeyStep = Step<KeyRotationContext>;
-const devices = 3;
+const devices = 1;
 const unreachable = new Error('away');
 const staticChannel = Object.assign(new Error('nothing moves'), { code: 'STATIC_CHANNEL' });
+const inUse = Object.assign(new Error('in use'), { code: 'KEYS_IN_USE' });
+const otherConfig = Object.assign(new Error('not yet'), { code: 'CONFIG_DIFFERS' });
 const worth = summariseEntropy({ windows: 9, plainBits: 2, freshBits: 2, nearBits: 0 }, 4, 90);
-const havingKeys = ['ready', 'agreeing', 'agreed', 'agreementFailed'] as const;
+const havingKeys = ['ready', 'agreeing', 'agreed', 'agreementFailed', 'inUse'] as const;
 
 const told = (epoch: number, home: string | null, isSynchronized: boolean) =>
   ({ type: 'clock.told', epoch, home, isSynchronized }) as const;
@@ -16,6 +18,8 @@ const told = (epoch: number, home: string | null, isSynchronized: boolean) =>
 const callsTo = ({ acts }: KeyStep, effect: string): readonly unknown[] =>
   acts.filter((act) => act.effect === effect).map(({ params }) => params);
 const same = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
+
+const hasAgreementFailed = ({ event }: KeyStep): boolean => /^xstate\.error\.actor\..*agreement$/i.test(event.type);
 
 /** Checks for a new epoch, a new home validator, or the first synchronised clock update. */
 const needsNewKeys = ({ before, event }: KeyStep): boolean =>
@@ -26,7 +30,10 @@ const needsNewKeys = ({ before, event }: KeyStep): boolean =>
 
 export const keyRotation = model<typeof keyRotationMachine>({
   machine: keyRotationMachine,
-  inputs: [{ retryMs: 1_000, epochsKept: 1 }],
+  inputs: [
+    { retryMs: 1_000, epochsKept: 1 },
+    { retryMs: 1_000, epochsKept: 1, startsAgreements: true },
+  ],
   events: ({ epoch, home }) => [
     told(epoch ?? 1, home, false),
     told(epoch ?? 1, home, true),
@@ -35,17 +42,20 @@ export const keyRotation = model<typeof keyRotationMachine>({
     told(epoch ?? 1, home === 'validator-1' ? 'validator-2' : 'validator-1', true),
     { type: 'resync.forced' },
     { type: 'channel.measured' },
-    { type: 'device.agreed', worth },
+    { type: 'device.agreed', epoch: epoch ?? 1, worth },
+    { type: 'device.agreed', epoch: (epoch ?? 1) + 1, worth },
   ],
   outcomes: () => ({
-    deriveKeys: { done: [{ devices }], failed: [unreachable] },
-    agreeKeys: { done: [worth], failed: [staticChannel, unreachable] },
+    deriveKeys: { done: [{ devices }, { devices, isAgreed: true }], failed: [unreachable] },
+    agreeKeys: { done: [worth], failed: [staticChannel, unreachable, inUse, otherConfig] },
   }),
   equivalenceClass: (context) =>
-    [context.epoch === null, context.home, context.devices, context.channel, context.reason].join(),
+    [context.epoch === null, context.devices, context.channel, context.reason === null, context.retries].join(),
+  unreachable: { 'active.starting': 'It is left in the step that enters it.' },
   tags: {
     'active.ready': ['current'],
     'active.agreeing': ['current'],
+    'active.inUse': ['current'],
     'active.agreed': ['current'],
     'active.agreementFailed': ['current'],
   },
@@ -57,7 +67,8 @@ export const keyRotation = model<typeof keyRotationMachine>({
         if (!needsNewKeys(step)) return true;
         const wanted = { epoch: event.epoch, home: event.home };
         const { epoch, home, devices: known } = after.context;
-        return same(callsTo(step, 'deriveKeys'), [wanted]) && same({ epoch, home }, wanted) && known === 0;
+        const effect = after.context.startsAgreements ? 'agreeKeys' : 'deriveKeys';
+        return same(callsTo(step, effect), [wanted]) && same({ epoch, home }, wanted) && known === 0;
       },
     },
     {
@@ -83,12 +94,35 @@ export const keyRotation = model<typeof keyRotationMachine>({
         !havingKeys.some((state) => isIn(after, `active.${state}`)) || after.context.devices === devices,
     },
     {
-      description: 'a measured window starts a key agreement on a device that has keys, once per epoch',
+      description: 'a key agreement starts with the epoch, on a quick retry, or when a window is measured',
       holds: (step) => {
         const { before, event, after } = step;
-        const isAsked = event.type === 'channel.measured' && isIn(before, 'active.ready');
+        const isFirst = needsNewKeys(step) && after.context.startsAgreements === true;
+        const isRetry = event.type.startsWith('xstate.after') && isIn(before, 'active.awaitingLeader');
+        const isAsked = isFirst || isRetry || (event.type === 'channel.measured' && isIn(before, 'active.ready'));
         const wanted = { epoch: after.context.epoch, home: after.context.home };
         return same(callsTo(step, 'agreeKeys'), isAsked ? [wanted] : []);
+      },
+    },
+    {
+      description:
+        'the first agreement is retried four times after a transient failure, and keys in use end all attempts',
+      holds: (step) => {
+        const { before, event, after } = step;
+        if (!hasAgreementFailed(step)) return true;
+        if (isIn(before, 'active.agreeing'))
+          return isIn(after, event.error === inUse ? 'active.inUse' : 'active.agreementFailed');
+        const { retries } = before.context;
+        if (event.error !== otherConfig || retries === 4) return isIn(after, 'active.deriving');
+        return isIn(after, 'active.awaitingLeader') && after.context.retries === retries + 1;
+      },
+    },
+    {
+      description: 'a rotation is reported when the node gets its first keys for an epoch',
+      holds: (step) => {
+        const { epoch, home } = step.after.context;
+        const isRotated = /^xstate\.done\.actor\.(derivation|firstAgreement)$/.test(step.event.type);
+        return same(callsTo(step, 'reportRotation'), isRotated ? [{ epoch, home, devices }] : []);
       },
     },
     {
@@ -103,12 +137,16 @@ export const keyRotation = model<typeof keyRotationMachine>({
         const { before, event, after } = step;
         const { channel, reason, agreed } = after.context;
         if (channel === 'test' && reason === null) return false;
-        const isDeclined = isIn(after, 'active.agreementFailed') && !isIn(before, 'active.agreementFailed');
+        const isDeclined = hasAgreementFailed(step) && !isIn(after, 'active.awaitingLeader');
         const isAgreed = isIn(after, 'active.agreed') && !isIn(before, 'active.agreed');
-        if (isAgreed && !(channel === 'sampler' && reason === null && after.context.worth === worth)) return false;
+        if (isAgreed !== (event.output === worth || event.output?.isAgreed === true)) return false;
+        if (isAgreed && !(channel === 'sampler' && reason === null)) return false;
+        if (event.output === worth && after.context.worth !== worth) return false;
         const told = callsTo(step, 'reportAgreementFailure');
-        if (isDeclined) return same(told, [{ reason }]) && ['STATIC_CHANNEL', 'CRASH'].includes(reason ?? '');
+        if (isDeclined) return same(told, [{ reason }]) && reason === (event.error.code ?? 'CRASH');
         const isCounted = event.type === 'device.agreed' && isIn(before, 'active');
+        if (isCounted && event.epoch !== before.context.epoch)
+          return agreed === before.context.agreed && after.context.agreedEarly === before.context.agreedEarly + 1;
         return told.length === 0 && (!isCounted || agreed === before.context.agreed + 1);
       },
     },
@@ -121,7 +159,7 @@ export const keyRotation = model<typeof keyRotationMachine>({
         const isTried = !isRested || callsTo(step, 'deriveKeys').length === 1;
         const rests = isIn(after, 'active.derivationFailed') && !isIn(before, 'active.derivationFailed');
         const isDeclined = isIn(after, 'active.agreementFailed') && !isIn(before, 'active.agreementFailed');
-        const waited = waits.map(({ delay, ms }) => [delay, ms]);
+        const waited = waits.filter(({ delay }) => delay === 'retryDelay').map(({ delay, ms }) => [delay, ms]);
         return (
           isTried &&
           rests === hasFailed &&

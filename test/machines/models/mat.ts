@@ -14,7 +14,8 @@ import type { Commitment } from '../../../protocol/tokens/groupKey.ts';
 import { isIn, model, type Step } from './model.ts';
 
 const self = 'a';
-const capacity = 2;
+const capacity = 3;
+const tookMs = 130;
 const commitment = (index: number): Commitment => ({ index, hiding: new Uint8Array(), binding: new Uint8Array() });
 const stockOf = (names: string, each: number): CommitmentPool =>
   Object.fromEntries([...names].map((name, at) => [name, Array.from({ length: each }, () => commitment(at + 1))]));
@@ -29,14 +30,22 @@ const text = (value: unknown): string => JSON.stringify(value);
 const counts = (stock: CommitmentPool): string =>
   text(Object.entries(stock).map(([name, { length }]) => [name, length]));
 const hasPrepared = ({ event }: MatStep): boolean => /^xstate\.(done|error)\.actor\.preparation$/.test(event.type);
+/** An idle validator accepts every request. */
+const queueLimitFor = ({ isHedge, timeoutMs }: { isHedge: boolean; timeoutMs: number }): number => {
+  if (timeoutMs === 100) return 1;
+  return isHedge ? 2 : capacity;
+};
 const isNew = ({ event, before }: MatStep): boolean =>
-  event.type === 'token.wanted' && before.context.queue.length < capacity;
+  event.type === 'token.wanted' && before.context.queue.length < queueLimitFor(event as never);
 
 export const mat = model<typeof matMachine>({
   machine: matMachine,
   inputs: [{ self, threshold: 2, capacity }],
   events: ({ queue }) => [
-    { type: 'token.wanted', call: (queue.at(-1) ?? 0) + 1 },
+    { type: 'token.wanted', call: (queue.at(-1) ?? 0) + 1, timeoutMs: 5_000, isHedge: false },
+    { type: 'token.wanted', call: (queue.at(-1) ?? 0) + 1, timeoutMs: 5_000, isHedge: true },
+    { type: 'token.wanted', call: (queue.at(-1) ?? 0) + 1, timeoutMs: 100, isHedge: false },
+    { type: 'token.abandoned', call: queue.at(-1) ?? 0 },
     { type: 'work.done', call: 9, outcome: 'done' },
     { type: 'epoch.began', epoch: 8 },
   ],
@@ -46,7 +55,7 @@ export const mat = model<typeof matMachine>({
       failed: [new Error('no share')],
     },
     runSigningRound: {
-      done: [Uint8Array.of(1)],
+      done: [{ token: Uint8Array.of(1), tookMs }],
       failed: [failure, { ...failure, silent: last(round) }, { ...failure, cheated: last(round) }],
     },
   }),
@@ -67,6 +76,9 @@ export const mat = model<typeof matMachine>({
         if (event.type === 'token.wanted' && !isNew(step)) {
           return text(settled) === text([event.call]) && text(after.context.queue) === text(before.context.queue);
         }
+        const { queue } = before.context;
+        if (event.type === 'token.abandoned')
+          return text(after.context.queue) === text(queue.length > 1 ? queue.slice(0, -1) : queue);
         const given = [...before.context.queue, ...(isNew(step) ? [event.call] : [])];
         return text(given) === text([...settled, ...after.context.queue]);
       },
@@ -76,8 +88,14 @@ export const mat = model<typeof matMachine>({
       holds: (step) => {
         const isSigned = step.event.type === 'xstate.done.actor.round';
         const tokens = paramsOf(step, 'deliverToken').map((params) => (params as { token: unknown }).token);
-        return tokens.length === (isSigned ? 1 : 0) && tokens.every((token) => token === step.event.output);
+        return tokens.length === (isSigned ? 1 : 0) && tokens.every((token) => token === step.event.output.token);
       },
+    },
+    {
+      description: 'each signed token moves the estimated signing time towards its own',
+      holds: ({ before, event, after }) =>
+        event.type !== 'xstate.done.actor.round' ||
+        after.context.signingMs === Math.round((7 * before.context.signingMs + tookMs) / 8),
     },
     {
       description: 'it is idle exactly when the queue is empty',

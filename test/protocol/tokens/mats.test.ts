@@ -76,7 +76,7 @@ describe('a token', () => {
     ['epoch', { epoch: 5 }, {}],
     ['epoch', { epoch: 9 }, {}],
     ['region', { region: 'elsewhere' }, {}],
-    ['revoked', {}, { isRevoked: (matId) => toHex(matId) === toHex(idIn({})) }],
+    ['revoked', {}, { isRevoked: ({ matId }) => toHex(matId) === toHex(idIn({})) }],
     ['stale_view', {}, { isStale: true }],
     ['stale_view', { epoch: 5, issuedAtMs: 0 }, { toleratedEpochs: [] }],
   ])('is rejected as %s', (reason, change, seen) => {

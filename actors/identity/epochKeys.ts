@@ -1,0 +1,277 @@
+/** The keys that a validator has derived for one epoch, as the fixed-size binary records that `keyring.ts` stores. */
+import { concatBytes, u32Bytes } from '../../protocol/bytes.ts';
+import type { FeatureKeys } from '../../protocol/identity/featureKeys.ts';
+import type { ChannelName } from '../radio/links.ts';
+
+/** The keys of one device for one epoch, as derived by that device and one validator. */
+export interface KeyMaterial extends Pick<FeatureKeys, 'featureKey' | 'sessionKey' | 'digest'> {
+  readonly epoch: number;
+  /** Both MACs are 6 bytes long. */
+  readonly deviceMac: Uint8Array;
+  readonly validatorMac: Uint8Array;
+  /** 16 bytes. */
+  readonly nonce: Uint8Array;
+  /** The derivation counter Ci. */
+  readonly counter: number;
+  /** 12 bytes. */
+  readonly pseudonym: Uint8Array;
+  readonly channel: ChannelName;
+  /** The 32-byte digest of the feature configuration that was current. */
+  readonly planDigest: Uint8Array;
+}
+
+/** Number of devices in a shard. A full shard is 85 KB and takes a few milliseconds to store. */
+export const devicesPerShard = 512;
+
+/**
+ * A record stores its channel as an index into this list, plus one. Zero means that the keys were erased and only their
+ * counter remains.
+ */
+const channels: readonly ChannelName[] = ['sampler', 'test', 'request'];
+
+/** A shard header holds the epoch and the validator's MAC. */
+const headerBytes = 10;
+/** Byte offsets of the fields in a record. */
+const offsets = {
+  mac: 0,
+  times: 6,
+  channel: 10,
+  nonce: 11,
+  pseudonym: 27,
+  plan: 39,
+  key: 71,
+  session: 103,
+  digest: 135,
+};
+const recordBytes = 167;
+/** Maximum number of superseded keys retained per device. An older device adds two with each restart. */
+const supersededKeysMax = 8;
+/** Initial capacity of a shard in records. It is small because most clusters have few devices. */
+const initialCapacity = 8;
+
+class Shard {
+  /** The header and records in their stored form. */
+  bytes: Uint8Array;
+  count: number;
+  isChanged = false;
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
+    this.count = Math.floor((bytes.length - headerBytes) / recordBytes);
+  }
+
+  record(position: number): Uint8Array {
+    const begin = headerBytes + position * recordBytes;
+    return this.bytes.subarray(begin, begin + recordBytes);
+  }
+
+  /** Appends a zeroed record and returns its position. */
+  append(): number {
+    const length = headerBytes + this.count * recordBytes;
+    if (length === this.bytes.length) {
+      const capacity = Math.min(Math.max(initialCapacity, 2 * this.count), devicesPerShard);
+      const grown = new Uint8Array(headerBytes + capacity * recordBytes);
+      grown.set(this.bytes);
+      this.bytes = grown;
+    }
+    return this.count++;
+  }
+
+  /** Returns the bytes to store, without the unused capacity. */
+  stored(): Uint8Array {
+    return this.bytes.subarray(0, headerBytes + this.count * recordBytes);
+  }
+}
+
+/**
+ * Converts bytes to hex with few allocations. It runs for up to 100,000 devices in a row, and `toHex` would allocate
+ * twenty strings for each.
+ */
+const hexOf = ({ buffer, byteOffset, length }: Uint8Array): string =>
+  Buffer.from(buffer, byteOffset, length).toString('hex');
+
+const u32At = (bytes: Uint8Array, offset: number): number =>
+  new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(offset);
+
+/** Returns the epoch of a stored shard, or undefined if the value is malformed. */
+export const epochOfShard = (stored: unknown): number | undefined => {
+  const isShard =
+    stored instanceof Uint8Array &&
+    stored.length >= headerBytes &&
+    (stored.length - headerBytes) % recordBytes === 0 &&
+    stored.length <= headerBytes + devicesPerShard * recordBytes;
+  return isShard ? u32At(stored, 0) : undefined;
+};
+
+export class EpochKeys {
+  readonly epoch: number;
+  readonly shards: Shard[] = [];
+  /** Record indexes, keyed by MAC and by pseudonym in hex. */
+  readonly #byMac = new Map<string, number>();
+  readonly #byPseudonym = new Map<string, number>();
+  /** Record indexes of superseded keys by MAC, oldest first, for applications that still use them. */
+  readonly #superseded = new Map<string, readonly number[]>();
+  /** Record indexes of the keys that an application may have received. */
+  readonly #inUse = new Set<number>();
+  /** The MACs of the devices whose nodes have fetched their keys, and so are past their first key agreement. */
+  readonly prefetched = new Set<string>();
+
+  constructor(epoch: number) {
+    this.epoch = epoch;
+  }
+
+  adopt(index: number, stored: Uint8Array): void {
+    while (this.shards.length <= index) this.shards.push(new Shard(stored.slice(0, headerBytes)));
+    // A store may return a Buffer, and `slice` of a Buffer does not copy.
+    const shard = new Shard(new Uint8Array(stored));
+    this.shards[index] = shard;
+    for (let position = 0; position < shard.count; position++) {
+      const record = shard.record(position);
+      const slot = index * devicesPerShard + position;
+      this.#index(hexOf(record.subarray(offsets.mac, offsets.times)), slot);
+      // Storing each use would cost a disk sync per request, so all keys from before a restart count as used.
+      this.#inUse.add(slot);
+      if (record[offsets.channel] !== 0)
+        this.#byPseudonym.set(hexOf(record.subarray(offsets.pseudonym, offsets.plan)), slot);
+    }
+  }
+
+  /** Returns how often keys were derived for a device in this epoch, which is the counter Ci of its next keys. */
+  derivationCount(mac: string): number {
+    return this.#derivationsAt(this.#byMac.get(mac));
+  }
+
+  /** Whether an application may have received the current keys of a device. */
+  isInUse(mac: string): boolean {
+    const slot = this.#byMac.get(mac);
+    return slot !== undefined && this.#inUse.has(slot);
+  }
+
+  markInUse(mac: string): void {
+    const slot = this.#byMac.get(mac);
+    if (slot !== undefined) this.#inUse.add(slot);
+  }
+
+  has(mac: string): boolean {
+    return (this.#record(this.#byMac.get(mac))?.[offsets.channel] ?? 0) !== 0;
+  }
+
+  /** Whether the keys of a device are on disk. */
+  isStored(mac: string): boolean {
+    const slot = this.#byMac.get(mac);
+    return slot !== undefined && this.shards[Math.floor(slot / devicesPerShard)]?.isChanged === false;
+  }
+
+  ofDevice(mac: string): KeyMaterial | undefined {
+    return this.#read(this.#byMac.get(mac));
+  }
+
+  ofPseudonym(pseudonym: string): KeyMaterial | undefined {
+    return this.#read(this.#byPseudonym.get(pseudonym));
+  }
+
+  /** Returns the superseded and the current keys of a device. */
+  allOfDevice(mac: string): readonly KeyMaterial[] {
+    return this.#slotsOf(mac).flatMap((slot) => this.#read(slot) ?? []);
+  }
+
+  /**
+   * Replaces the keys of a device. The previous keys can still be found by their pseudonym.
+   * @param mac in hex
+   */
+  put(mac: string, keys: KeyMaterial): void {
+    const slot = this.#reusableSlot(mac) ?? this.#allocateSlot(keys.validatorMac);
+    const shard = this.shards[Math.floor(slot / devicesPerShard)];
+    const record = shard?.record(slot % devicesPerShard);
+    if (shard === undefined || record === undefined) return;
+    if (record[offsets.channel] !== 0)
+      this.#byPseudonym.delete(hexOf(record.subarray(offsets.pseudonym, offsets.plan)));
+    record.set(keys.deviceMac, offsets.mac);
+    record.set(u32Bytes(keys.counter + 1), offsets.times);
+    record[offsets.channel] = channels.indexOf(keys.channel) + 1;
+    record.set(keys.nonce, offsets.nonce);
+    record.set(keys.pseudonym, offsets.pseudonym);
+    record.set(keys.planDigest, offsets.plan);
+    record.set(keys.featureKey, offsets.key);
+    record.set(keys.sessionKey, offsets.session);
+    record.set(keys.digest, offsets.digest);
+    shard.isChanged = true;
+    this.#inUse.delete(slot);
+    this.#index(mac, slot);
+    this.#byPseudonym.set(hexOf(keys.pseudonym), slot);
+  }
+
+  /** Erases the keys but keeps their counters, so that no Ci is reused. */
+  erase(): void {
+    this.#byPseudonym.clear();
+    this.#inUse.clear();
+    for (const shard of this.shards) {
+      for (let position = 0; position < shard.count; position++) shard.record(position).fill(0, offsets.channel);
+      shard.isChanged = true;
+    }
+  }
+
+  #derivationsAt(slot: number | undefined): number {
+    const record = this.#record(slot);
+    return record === undefined ? 0 : u32At(record, offsets.times);
+  }
+
+  #slotsOf(mac: string): readonly number[] {
+    const current = this.#byMac.get(mac);
+    return current === undefined ? [] : [...(this.#superseded.get(mac) ?? []), current];
+  }
+
+  /** Adds a record to those of its device. Shards are loaded in any order, so the counter decides which is current. */
+  #index(mac: string, slot: number): void {
+    if (!this.#byMac.has(mac)) {
+      this.#byMac.set(mac, slot);
+      return;
+    }
+    const slots = [...new Set([...this.#slotsOf(mac), slot])];
+    slots.sort((a, b) => this.#derivationsAt(a) - this.#derivationsAt(b));
+    this.#byMac.set(mac, slots.pop() ?? slot);
+    this.#superseded.set(mac, slots);
+  }
+
+  /** Returns the index of a device's erased record, or of its oldest record if it has reached the limit. */
+  #reusableSlot(mac: string): number | undefined {
+    if (!this.has(mac)) return this.#byMac.get(mac);
+    const superseded = this.#superseded.get(mac) ?? [];
+    return superseded.length < supersededKeysMax ? undefined : superseded[0];
+  }
+
+  #allocateSlot(validatorMac: Uint8Array): number {
+    const last = this.shards.at(-1);
+    const isFull = last === undefined || last.count === devicesPerShard;
+    const shard = isFull ? new Shard(concatBytes(u32Bytes(this.epoch), validatorMac)) : last;
+    if (isFull) this.shards.push(shard);
+    return (this.shards.length - 1) * devicesPerShard + shard.append();
+  }
+
+  #record(slot: number | undefined): Uint8Array | undefined {
+    return slot === undefined
+      ? undefined
+      : this.shards[Math.floor(slot / devicesPerShard)]?.record(slot % devicesPerShard);
+  }
+
+  /** Reads the keys in a slot. The result is a copy, because the record may change. */
+  #read(slot: number | undefined): KeyMaterial | undefined {
+    const record = this.#record(slot)?.slice();
+    const channel = channels[(record?.[offsets.channel] ?? 0) - 1];
+    const shard = this.shards[Math.floor((slot ?? 0) / devicesPerShard)];
+    if (record === undefined || channel === undefined || shard === undefined) return undefined;
+    return {
+      epoch: this.epoch,
+      deviceMac: record.subarray(offsets.mac, offsets.times),
+      validatorMac: shard.bytes.slice(4, headerBytes),
+      counter: u32At(record, offsets.times) - 1,
+      channel,
+      nonce: record.subarray(offsets.nonce, offsets.pseudonym),
+      pseudonym: record.subarray(offsets.pseudonym, offsets.plan),
+      planDigest: record.subarray(offsets.plan, offsets.key),
+      featureKey: record.subarray(offsets.key, offsets.session),
+      sessionKey: record.subarray(offsets.session, offsets.digest),
+      digest: record.subarray(offsets.digest),
+    };
+  }
+}

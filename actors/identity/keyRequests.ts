@@ -1,0 +1,244 @@
+/**
+ * A validator's handlers for the `keys.*` requests. Keys are persisted before they are sent, and are encrypted for the
+ * member that requested them. `keyUse.ts` decides when keys may be replaced, and `peerKeys.ts` gets them from other
+ * validators.
+ */
+import type { BusRequest } from '../../bus/bus.ts';
+import type { keyRotationMachine } from '../../machines/keyRotation.ts';
+import { fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
+import { equalBytes } from '../../protocol/crypto.ts';
+import { IsochronError } from '../../protocol/errors.ts';
+import type { FeatureBits } from '../../protocol/identity/featureKeys.ts';
+import { sealKeys } from '../../protocol/identity/seal.ts';
+import type { DeriveRequest, GetRequest, KeyMaterialReply, KeyRequest } from '../../protocol/identity/verbs.ts';
+import { measurementField } from '../../protocol/identity/verbs.ts';
+import type { Member } from '../../protocol/membership/types.ts';
+import type { AnswersOf } from '../../runtime/core/define.ts';
+import { audit } from '../../runtime/observability/audit.ts';
+import { acceptedEpochs, assertEpochTolerated, keyValidityOf, membersFact, NotSynchronizedError } from '../facts.ts';
+import { confirmAgreedBits, handleAgree } from '../radio/links.ts';
+import { checkNonceReplay } from '../signedMessages.ts';
+import type { NodeActorWorld } from '../world.ts';
+import { enrol } from './enrolled.ts';
+import { estimateFleetCapacity, toEnrolledDevice } from './fleet.ts';
+import { type KeyMaterial, keyring } from './keyring.ts';
+import { assertAgreementAllowed, assertChannelAllowed, awaitAgreement, needsNewKeys } from './keyUse.ts';
+import { announceKeys, fetchCurrentKeys, fetchKeysByPseudonym } from './peerKeys.ts';
+import { handleFleetComparison, type KeyVerb } from './sharedFleet.ts';
+import { isDerivedFrom, type KeySpec, makeKeys, parseChannelBits } from './validatorKeys.ts';
+
+/**
+ * Authorises a request and returns the member that sent it.
+ * @throws EpochNotToleratedError
+ */
+const authorize = (world: NodeActorWorld, now: number | null, { from, payload }: BusRequest<GetRequest>): Member => {
+  const { deviceMac, epoch } = payload;
+  const member = world.facts.get(membersFact)?.byName(from);
+  const isOwner = member?.role === 'device' && (deviceMac === undefined || toHex(member.mac) === deviceMac);
+  if (member?.role !== 'validator' && !isOwner) throw accessDeniedError(from, deviceMac ?? 'any device');
+  if (now === null) throw new NotSynchronizedError();
+  if (epoch !== undefined) assertEpochTolerated(world, epoch);
+  return member;
+};
+
+/**
+ * Authorises a key agreement. Only the device itself may agree on channel bits, because only it has measured the link.
+ */
+const authorizeDevice = (world: NodeActorWorld, now: number | null, request: BusRequest<KeyRequest>): Member => {
+  const member = authorize(world, now, request);
+  if (member.role !== 'device') throw accessDeniedError(request.from, request.payload.deviceMac);
+  return member;
+};
+
+const accessDeniedError = (from: string, deviceMac: string): IsochronError =>
+  new IsochronError('KEYS_DENIED', 403, `${from} is not allowed to access the keys of ${deviceMac}`, {
+    details: { deviceMac },
+  });
+
+/** Rejects a reused nonce. The nonces of existing keys are stored with them, so they stay rejected after a restart. */
+const checkNonce = (
+  world: NodeActorWorld,
+  { payload, verb }: BusRequest<Pick<DeriveRequest, 'deviceMac' | 'nonce'>>,
+): void => {
+  const { deviceMac, nonce } = payload;
+  if (nonce === undefined) return;
+  const ring = keyring.of(world);
+  const hasMadeKeys = ring.epochs().some((known) => {
+    const made = ring.derivedFor(known, deviceMac);
+    return made !== undefined && toHex(made.nonce) === nonce;
+  });
+  const rejection = checkNonceReplay(world, { topic: 'keys', from: deviceMac, nonce: fromHex(nonce) });
+  if (!hasMadeKeys && rejection === undefined) return;
+  const details = { deviceMac };
+  if (!hasMadeKeys && rejection?.refused === 'too_many_nonces') {
+    const message = 'too many nonces in one epoch; omit the nonce, or wait for the next epoch';
+    throw new IsochronError('TOO_MANY_NONCES', 429, message, { details });
+  }
+  world.metrics.count('nonces_replayed_total', { verb });
+  throw new IsochronError('NONCE_REPLAYED', 409, 'this nonce has already been used; send a new random one', {
+    details,
+  });
+};
+
+const deriveAndCount = (world: NodeActorWorld, spec: KeySpec): void => {
+  makeKeys(world, spec);
+  world.metrics.count('keys_made_total');
+};
+
+/** Persists new keys before they are sent, so that no counter Ci is reused. Stored keys need no space on the disk. */
+const ensureStored = (world: NodeActorWorld, { deviceMac, epoch, validatorMac }: KeyMaterial): void => {
+  const ring = keyring.of(world);
+  if (equalBytes(validatorMac, world.identity.mac) && !ring.ofEpoch(epoch).isStored(toHex(deviceMac))) ring.save();
+};
+
+/** Returns the current keys that this validator has derived for a device. */
+const requireOwnKeys = (world: NodeActorWorld, { deviceMac, epoch }: KeyRequest): KeyMaterial => {
+  const keys = keyring.of(world).derivedFor(epoch, deviceMac);
+  if (keys === undefined) {
+    const message = `${deviceMac} has no keys for epoch ${epoch}; create them with keys.derive`;
+    throw new IsochronError('KEYS_NOT_FOUND', 404, message, { details: { epoch, deviceMac } });
+  }
+  ensureStored(world, keys);
+  return keys;
+};
+
+/** Records that an application receives these keys, and copies them to the other validators the first time. */
+const handOut = async (world: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
+  assertChannelAllowed(world, keys);
+  const epochKeys = keyring.of(world).ofEpoch(keys.epoch);
+  const mac = toHex(keys.deviceMac);
+  if (epochKeys.isInUse(mac)) return;
+  epochKeys.markInUse(mac);
+  const announced = announceKeys(world, keys);
+  // The other validators may have cached the keys that these replace, and would serve them if this one stalls.
+  if (keys.channel === 'request') await announced;
+};
+
+const deriveIfNeeded = (world: NodeActorWorld, request: BusRequest<DeriveRequest>, bits: FeatureBits | undefined) => {
+  const { deviceMac, epoch, nonce } = request.payload;
+  if (!needsNewKeys(world, request.payload)) return;
+  if (!request.payload.prefetch && bits === undefined) assertChannelAllowed(world, { channel: 'test', epoch });
+  checkNonce(world, request);
+  deriveAndCount(world, {
+    epoch,
+    mac: deviceMac,
+    nonce: nonce === undefined ? undefined : fromHex(nonce, 16, 'nonce'),
+    features: bits && { ...bits, channel: 'request' },
+  });
+};
+
+/** Replies with the current keys of a device. Only `keys.derive` creates or replaces keys. */
+const serveCurrentKeys = async (
+  world: NodeActorWorld,
+  verb: KeyVerb,
+  request: BusRequest<DeriveRequest>,
+  member: Member,
+): Promise<KeyMaterialReply> => {
+  const { payload } = request;
+  const bits = parseChannelBits(world, payload);
+  const fetched = await fetchCurrentKeys(world, verb, request);
+  if (fetched !== undefined) {
+    const { keys, measurement } = fetched;
+    assertChannelAllowed(world, keys);
+    return { ...buildKeyReply(world, keys, member), ...measurementField(payload, { ...keys, measurement }) };
+  }
+  await awaitAgreement(world, request, member);
+  // The machine may have been suspended for several epochs while it was waiting.
+  assertEpochTolerated(world, payload.epoch);
+  if (verb === 'keys.derive') deriveIfNeeded(world, request, bits);
+  const keys = requireOwnKeys(world, payload);
+  if (payload.prefetch) keyring.of(world).ofEpoch(keys.epoch).prefetched.add(payload.deviceMac);
+  else await handOut(world, keys);
+  const reply = buildKeyReply(world, keys, member);
+  if (bits === undefined) return reply;
+  return { ...reply, measurement: isDerivedFrom(world, keys, bits) ? 'used' : 'ignored' };
+};
+
+/** Replies with the keys of a pseudonym, whichever validator derived them. A device finds only its own keys. */
+const serveKeysOfPseudonym = async (
+  world: NodeActorWorld,
+  pseudonym: string,
+  request: GetRequest,
+  member: Member,
+): Promise<KeyMaterialReply> => {
+  const { epoch, own } = request;
+  const deviceMac = member.role === 'device' ? toHex(member.mac) : request.deviceMac;
+  const known = keyring.of(world).findIn(epoch === undefined ? acceptedEpochs(world) : [epoch], pseudonym);
+  if (known !== undefined) ensureStored(world, known);
+  const keys = own
+    ? known
+    : (known ?? (await fetchKeysByPseudonym(world, { epoch, deviceMac, devicePseudonym: pseudonym })));
+  if (keys === undefined || (deviceMac !== undefined && toHex(keys.deviceMac) !== deviceMac)) {
+    const message = `no reachable validator has valid keys with the pseudonym ${pseudonym}`;
+    const details = { pseudonym, ...(epoch !== undefined && { epoch }), ...(deviceMac !== undefined && { deviceMac }) };
+    throw new IsochronError('KEYS_NOT_FOUND', 404, message, { details });
+  }
+  assertChannelAllowed(world, keys);
+  return buildKeyReply(world, keys, member);
+};
+
+/** `context.epoch` is this validator's epoch, or null while it is not synchronised. */
+export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotationMachine> => ({
+  'keys.enrol': (_, request) => {
+    const { devices } = request.payload;
+    audit(world.log, request, { devices: devices.length });
+    enrol(
+      world,
+      devices.map((device) => toEnrolledDevice(world, device)),
+    );
+    return { enrolled: devices.length };
+  },
+
+  'keys.enrolled': (_, { payload }) => handleFleetComparison(world, payload),
+
+  'keys.fleet': () => estimateFleetCapacity(world),
+
+  'keys.get': ({ context }, request) => {
+    const member = authorize(world, context.epoch, request);
+    const { pseudonym, ...selector } = request.payload;
+    if (pseudonym !== undefined) return serveKeysOfPseudonym(world, pseudonym, selector, member);
+    // Without a pseudonym, the schema requires the device and the epoch.
+    return serveCurrentKeys(world, 'keys.get', { ...request, payload: selector as KeyRequest }, member);
+  },
+
+  'keys.derive': ({ context }, request) =>
+    serveCurrentKeys(world, 'keys.derive', request, authorize(world, context.epoch, request)),
+
+  /** The first request of a key agreement on channel bits. */
+  'keys.agree': ({ context }, request) => {
+    authorizeDevice(world, context.epoch, request);
+    checkNonce(world, request);
+    assertAgreementAllowed(world, request.payload);
+    return handleAgree(world, request.payload);
+  },
+
+  /** The second request of a key agreement, which derives new keys from the agreed bits. */
+  'keys.confirm': ({ context }, request) => {
+    const member = authorizeDevice(world, context.epoch, request);
+    const { epoch, deviceMac, nonce } = request.payload;
+    assertAgreementAllowed(world, request.payload);
+    const { bits, worth } = confirmAgreedBits(world, request.payload);
+    deriveAndCount(world, { epoch, mac: deviceMac, nonce: fromHex(nonce), features: { ...bits, channel: 'sampler' } });
+    world.metrics.count('keys_agreed_total');
+    const reply = buildKeyReply(world, requireOwnKeys(world, { epoch, deviceMac }), member);
+    world.self.send({ type: 'device.agreed', epoch, worth });
+    return reply;
+  },
+});
+
+const buildKeyReply = (world: NodeActorWorld, keys: KeyMaterial, { kexKey }: Member): KeyMaterialReply => {
+  const { facts, identity, random } = world;
+  return {
+    epoch: keys.epoch,
+    deviceMac: toHex(keys.deviceMac),
+    validator: facts.get(membersFact)?.byMac(keys.validatorMac)?.name ?? identity.name,
+    nonce: toHex(keys.nonce),
+    counter: keys.counter,
+    planDigest: toHex(keys.planDigest),
+    pseudonym: toHex(keys.pseudonym),
+    digest: toHex(keys.digest),
+    ...keyValidityOf(world, keys.epoch),
+    channel: keys.channel,
+    sealed: toBase64(sealKeys(kexKey, keys, (length) => random.bytes(length))),
+  };
+};

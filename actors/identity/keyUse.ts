@@ -1,0 +1,94 @@
+/**
+ * The rules for when a validator may hand out or replace the keys of a device.
+ *
+ * Keys are derived in advance from the public `test` bits. A measurement replaces them until an application has
+ * received them. From then on they are *in use*, and every request gets them, whatever its nonce and feature vector.
+ * The two ends of a link cannot know which asks first, and a reply can be lost, so a second request must not produce
+ * different keys. Bits that both ends have agreed on (`features`) replace even `test` keys that are in use, because both
+ * ends send them.
+ */
+import type { BusRequest } from '../../bus/bus.ts';
+import { IsochronError } from '../../protocol/errors.ts';
+import { type DeriveRequest, hasMeasurement, type KeyRequest } from '../../protocol/identity/verbs.ts';
+import type { Member } from '../../protocol/membership/types.ts';
+import { delay } from '../../runtime/clock/timing.ts';
+import { clockFact, clusterNow, keyValidityOf } from '../facts.ts';
+import { links } from '../radio/links.ts';
+import type { NodeActorWorld } from '../world.ts';
+import { type KeyMaterial, keyring } from './keyring.ts';
+
+type ConfigWorld = Pick<NodeActorWorld, 'config'>;
+
+const isChannelAllowed = ({ config }: ConfigWorld, channel: KeyMaterial['channel']): boolean =>
+  channel !== 'test' || config.parameters.onlyMeasuredKeys !== true;
+
+/** @throws MEASUREMENT_REQUIRED if the keys have no measurement and the cluster requires one */
+export const assertChannelAllowed = (
+  world: ConfigWorld,
+  { channel, epoch }: Pick<KeyMaterial, 'channel' | 'epoch'>,
+): void => {
+  if (isChannelAllowed(world, channel)) return;
+  const message = `the keys for epoch ${epoch} have no channel measurement, which onlyMeasuredKeys requires; send features or a featureVector, or check the radios with isochron hardware`;
+  throw new IsochronError('MEASUREMENT_REQUIRED', 409, message, { details: { epoch } });
+};
+
+const isInUse = (world: NodeActorWorld, { deviceMac, epoch }: KeyRequest): boolean => {
+  const ring = keyring.of(world);
+  const keys = ring.derivedFor(epoch, deviceMac);
+  return keys !== undefined && isChannelAllowed(world, keys.channel) && ring.ofEpoch(epoch).isInUse(deviceMac);
+};
+
+/** Checks whether a request replaces these keys even if they are in use. */
+export const replacesKeysInUse = ({ channel, features }: DeriveRequest, keys: KeyMaterial): boolean =>
+  keys.channel === 'test' ? features !== undefined : channel === 'test';
+
+/** Checks whether a `keys.derive` request creates or replaces keys. */
+export const needsNewKeys = (world: NodeActorWorld, request: DeriveRequest): boolean => {
+  const known = keyring.of(world).derivedFor(request.epoch, request.deviceMac);
+  if (known === undefined || replacesKeysInUse(request, known)) return true;
+  return hasMeasurement(request) && known.channel !== 'request' && !isInUse(world, request);
+};
+
+/**
+ * Rejects a key agreement that would replace keys in use. Devices up to version 0.5 send no `prefetch` and are exempt,
+ * because their own requests look like an application's, and they would never get measured keys.
+ * @throws KEYS_IN_USE
+ */
+export const assertAgreementAllowed = (world: NodeActorWorld, request: DeriveRequest): void => {
+  if (!request.prefetch || !isInUse(world, request)) return;
+  const message = `an application already has the keys for epoch ${request.epoch}; the next epoch will use the channel`;
+  throw new IsochronError('KEYS_IN_USE', 409, message);
+};
+
+/** How long a request waits for a key agreement, which takes two round trips unless the device is down. */
+const agreementWaitMs = 2_000;
+const agreementPollMs = 10;
+/** A device's epoch may begin this much earlier than the leader's. */
+const epochLeadMs = 500;
+
+const isAgreementExpected = (world: NodeActorWorld, request: KeyRequest): boolean => {
+  const { deviceMac, epoch } = request;
+  const now = world.facts.get(clockFact);
+  if (now?.head !== world.identity.name || !links.of(world).isMeasured(deviceMac, epoch)) return false;
+  if (epoch < now.epoch || keyValidityOf(world, epoch).validFromMs > clusterNow(world) + epochLeadMs) return false;
+  const epochKeys = keyring.of(world).ofEpoch(epoch);
+  const channel = epochKeys.ofDevice(deviceMac)?.channel ?? 'test';
+  return channel === 'test' && !epochKeys.prefetched.has(deviceMac) && !isInUse(world, request);
+};
+
+/**
+ * Delays an application's request until the key agreement at the start of the epoch has finished. Otherwise, an
+ * application that asks promptly would always get `test` keys.
+ */
+export const awaitAgreement = async (
+  world: NodeActorWorld,
+  { any, payload }: BusRequest<DeriveRequest>,
+  sender: Member,
+): Promise<void> => {
+  // Up to version 0.5, a device's node sends such a request, and starts its agreement only after the reply.
+  const isOlderNode = sender.role === 'device' && any === undefined && payload.nonce !== undefined;
+  if (payload.prefetch || isOlderNode || hasMeasurement(payload)) return;
+  const { clock } = world;
+  const endMs = clock.elapsed() + agreementWaitMs;
+  while (clock.elapsed() < endMs && isAgreementExpected(world, payload)) await delay(clock, agreementPollMs);
+};

@@ -1,0 +1,107 @@
+/**
+ * The exchange of device keys between validators. A request to `any` gets the leader's keys, so that the reply does not
+ * depend on which validator received it. Every validator caches the keys that are in use, so that they outlive the
+ * validator that derived them.
+ */
+import type { BusRequest } from '../../bus/bus.ts';
+import { AskTimeoutError } from '../../bus/errors.ts';
+import { isRetryable } from '../../bus/hedgedRequests.ts';
+import { askVerb } from '../../bus/requester.ts';
+import { toHex } from '../../protocol/bytes.ts';
+import { equalBytes } from '../../protocol/crypto.ts';
+import { IsochronError } from '../../protocol/errors.ts';
+import { type DeriveRequest, hasMeasurement, type KeyMaterialReply } from '../../protocol/identity/verbs.ts';
+import { clockFact, membersFact } from '../facts.ts';
+import { decryptKeyReply, fetchKeysFromPeers, type KeyLookup } from '../tokens/keys.ts';
+import type { NodeActorWorld } from '../world.ts';
+import { type KeyMaterial, keyring } from './keyring.ts';
+import { replacesKeysInUse } from './keyUse.ts';
+import { forwardKeyRequest, type KeyVerb } from './sharedFleet.ts';
+
+interface FetchedKeys extends Pick<KeyMaterialReply, 'measurement'> {
+  readonly keys: KeyMaterial;
+}
+
+/** Timeout for a request whose reply this node can do without. */
+const briefTimeoutMs = 250;
+/**
+ * Timeouts of successive requests to the leader. A validator's own keys differ from the leader's, so it uses them only
+ * after a wait that outlasts a busy leader and a key agreement, but not the caller's default timeout.
+ */
+const leaderTimeoutsMs = [500, 1_000, 2_000];
+
+/** Decrypts and caches the keys in a reply. */
+export const cacheKeys = (
+  world: Pick<NodeActorWorld, 'facts' | 'identity' | 'memory' | 'store'>,
+  reply: KeyMaterialReply,
+): FetchedKeys => {
+  const keys = decryptKeyReply(world, { epoch: reply.epoch, devicePseudonym: reply.pseudonym }, reply);
+  keyring.of(world).put(keys);
+  return { keys, measurement: reply.measurement };
+};
+
+/**
+ * Fetches a device's keys from the leader, or from a validator that knows the device if this one does not. Returns
+ * undefined if this validator must reply itself.
+ * @throws UnknownDeviceError, or the error with which the other validator rejects the request
+ */
+export const fetchCurrentKeys = async (
+  world: NodeActorWorld,
+  verb: KeyVerb,
+  request: BusRequest<DeriveRequest>,
+): Promise<FetchedKeys | undefined> => {
+  const fromLeader = request.any && (await askLeader(world, verb, request.payload));
+  if (fromLeader !== undefined) return fromLeader;
+  const reply = await forwardKeyRequest(world, verb, request);
+  return reply && cacheKeys(world, reply);
+};
+
+/** Returns the leader's keys, from the cache if the leader is unavailable. */
+const askLeader = async (
+  world: NodeActorWorld,
+  verb: KeyVerb,
+  request: DeriveRequest,
+): Promise<FetchedKeys | undefined> => {
+  const { bus, facts, identity } = world;
+  let cached: KeyMaterial | undefined;
+  for (const timeoutMs of leaderTimeoutsMs) {
+    const leader = facts.get(clockFact)?.head ?? identity.name;
+    if (leader === identity.name) return undefined;
+    const leaderMac = facts.get(membersFact)?.byName(leader)?.mac;
+    cached = keyring.of(world).receivedFor(request.epoch, request.deviceMac, leaderMac);
+    const isCacheEnough = cached !== undefined && !hasMeasurement(request);
+    try {
+      const options = { timeoutMs: isCacheEnough ? briefTimeoutMs : timeoutMs };
+      return cacheKeys(world, await askVerb(bus, leader, verb, request, options));
+    } catch (error) {
+      // An older version rejects a device that is enrolled only with other validators.
+      if (error instanceof IsochronError && !isRetryable(error) && error.code !== 'DEVICE_UNKNOWN') throw error;
+      const mayBeBusy = error instanceof AskTimeoutError && facts.get(clockFact)?.synchronized === true;
+      if (isCacheEnough || !mayBeBusy) break;
+    }
+  }
+  return cached === undefined || replacesKeysInUse(request, cached) ? undefined : { keys: cached };
+};
+
+/**
+ * Fetches keys that another validator derived. The leader is asked first, because it derived most of the keys that are
+ * announced. Asking all validators would make the number of requests quadratic.
+ */
+export const fetchKeysByPseudonym = async (
+  world: NodeActorWorld,
+  lookup: KeyLookup,
+): Promise<KeyMaterial | undefined> => {
+  const leader = world.facts.get(clockFact)?.head;
+  const fromLeader = await fetchKeysFromPeers(world, lookup, (name) => name === leader, briefTimeoutMs);
+  return fromLeader ?? fetchKeysFromPeers(world, lookup);
+};
+
+/**
+ * Makes the other validators fetch keys, by requesting those keys from them. A validator that misses the announcement
+ * fetches the keys when it first needs them.
+ */
+export const announceKeys = async ({ bus, facts }: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
+  const request = { deviceMac: toHex(keys.deviceMac), epoch: keys.epoch, pseudonym: toHex(keys.pseudonym) };
+  const others = facts.get(membersFact)?.validators.filter(({ mac }) => !equalBytes(mac, keys.validatorMac)) ?? [];
+  await Promise.allSettled(others.map(({ name }) => bus.ask(name, 'keys.get', request, { timeoutMs: briefTimeoutMs })));
+};

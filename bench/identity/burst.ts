@@ -1,0 +1,117 @@
+/** The burst at an epoch boundary: enrolled devices all request their new keys and a token at the same time. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { askVerb } from '../../bus/requester.ts';
+import { type Client, connectClient } from '../../client/client.ts';
+import { makeCluster } from '../../cluster/files/makeCluster.ts';
+import { findFreePorts } from '../../cluster/host/ports.ts';
+import { toHex } from '../../protocol/bytes.ts';
+import { x25519Public } from '../../protocol/crypto.ts';
+import { enrolDevicesMax } from '../../protocol/identity/verbs.ts';
+import { createClock } from '../../runtime/clock/clock.ts';
+import { delay } from '../../runtime/clock/timing.ts';
+import { createRandom } from '../../runtime/world/random.ts';
+import { type RealCluster, startCluster } from '../cluster/realCluster.ts';
+import { bar, figure, type Part, type Scale } from '../report.ts';
+
+/** Two validators sign alone. Of three validators, two sign together, which is much slower. */
+const setups = [
+  { validators: 2, devices: 500 },
+  { validators: 3, devices: 60 },
+] as const;
+const roundsMax = 3;
+const callOptions = { timeoutMs: 20_000 };
+/** Tokens outlive the run, so that they can all be counted at its end. */
+const parameters = { epochTolerance: 10 };
+/** How long to wait for surplus tokens that are still being signed. */
+const drainMs = 1_000;
+
+const enrolDevices = async ({ bus, nodes }: RealCluster, count: number): Promise<readonly Uint8Array[]> => {
+  const random = createRandom();
+  const macs = Array.from({ length: count }, (_, index) => Uint8Array.of(6, 0, 0, 0, index >>> 8, index & 0xff));
+  const devices = macs.map((mac) => ({ deviceMac: toHex(mac), kexKey: toHex(x25519Public(random.bytes(32))) }));
+  for (const node of nodes)
+    for (let at = 0; at < count; at += enrolDevicesMax)
+      await askVerb(bus, node, 'keys.enrol', { devices: devices.slice(at, at + enrolDevicesMax) });
+  return macs;
+};
+
+const countTokens = async ({ bus }: RealCluster): Promise<number> => {
+  let count = 0;
+  for (let after = 0; ; ) {
+    const { last, more, tokens } = await askVerb(bus, 'validator-1', 'mat.list', { after, fresh: after === 0 });
+    count += tokens.length;
+    if (!more) return count;
+    after = last;
+  }
+};
+
+const currentEpoch = async ({ bus }: RealCluster): Promise<number> =>
+  (await askVerb(bus, 'any', 'epoch.get', {})).epoch;
+
+/** Returns the number of devices served per second. */
+const runBurst = async (running: RealCluster, clients: readonly Client[], macs: readonly Uint8Array[]) => {
+  const epoch = await currentEpoch(running);
+  const startMs = running.clock.elapsed();
+  const admissions = clients.flatMap((client, turn) =>
+    macs
+      .filter((_, index) => index % clients.length === turn)
+      .map(async (deviceMac) =>
+        client.issueToken(await client.deriveKeys({ deviceMac, epoch }, callOptions), callOptions),
+      ),
+  );
+  await Promise.all(admissions);
+  return (1_000 * macs.length) / (running.clock.elapsed() - startMs);
+};
+
+const measure = async (dir: string, devices: number, rounds: number) => {
+  const running = await startCluster(dir);
+  const clients: Client[] = [];
+  try {
+    // Enrolled devices have no credentials, so the validators' applications make their requests.
+    for (const node of running.nodes) clients.push(await connectClient({ login: join(dir, 'nodes', node) }));
+    const macs = await enrolDevices(running, devices);
+    // The first burst is a warm-up.
+    await runBurst(running, clients, macs);
+    const rates: number[] = [];
+    for (let round = 0; round < rounds; round++) {
+      const before = await currentEpoch(running);
+      await running.until(
+        'the next epoch',
+        async () => (await currentEpoch(running)) > before || undefined,
+        callOptions.timeoutMs,
+      );
+      rates.push(await runBurst(running, clients, macs));
+    }
+    await delay(running.clock, drainMs);
+    return { rates, tokensPerRequest: (await countTokens(running)) / ((rounds + 1) * devices) };
+  } finally {
+    await Promise.all(clients.map((client) => client.close()));
+    await running.stop();
+  }
+};
+
+export const burst = async ({ rounds, say }: Scale): Promise<Part> => {
+  const random = createRandom();
+  const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
+  try {
+    const results = [];
+    for (const { validators, devices } of setups) {
+      const [port = 0, websocketPort = 0] = await findFreePorts(random);
+      const nats = { url: `nats://127.0.0.1:${port}`, websocketPort };
+      const dir = join(folder, `lab${validators}`);
+      await makeCluster({ dir, validators, devices: 0, preset: 'lab', parameters, nats }, createClock(), random);
+      results.push({ name: `${validators} validators`, ...(await measure(dir, devices, Math.min(rounds, roundsMax))) });
+      say(`burst: ${validators} validators`);
+    }
+    return {
+      figures: Object.fromEntries(results.map(({ name, rates }) => [`devices served, ${name}`, figure('/s', rates)])),
+      bars: results.map(({ name, tokensPerRequest }) =>
+        bar(`tokens signed per request, ${name}`, tokensPerRequest, '×', '<=', 1.05),
+      ),
+    };
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+};

@@ -1,0 +1,165 @@
+/**
+ * Failover for requests to `any` that are safe but expensive to repeat, such as signing a token. Hedging them would
+ * multiply the load exactly when the validators are busy.
+ *
+ * The requester chooses a validator itself, in round-robin order, so that it knows which one has the request. While it
+ * waits, it probes that validator with a cheap request. It moves on only if the validator fails, refuses or goes
+ * silent. The validator cannot acknowledge the request instead, because the server permits only one reply.
+ *
+ * Trade-off: a validator that joined after the requester connected gets requests only if all the others fail.
+ */
+import type { BusClock, FrameHeaders } from './bus.ts';
+import type { Deadlines, Expirable } from './deadlines.ts';
+import { AskTimeoutError, NoRespondersError, RemoteError } from './errors.ts';
+import { isRetryable } from './hedgedRequests.ts';
+
+/** The header that tells a validator how long the caller will wait, in ms. */
+export const timeoutHeader = 'Isochron-Timeout';
+
+export const timeoutOf = (headers: FrameHeaders | undefined): number | undefined => {
+  const timeoutMs = Number(headers?.get(timeoutHeader, 'insensitive'));
+  return timeoutMs > 0 ? timeoutMs : undefined;
+};
+
+/** How long to wait for a reply before each probe. */
+const probeDelayMs = 100;
+/** A validator that sends no reply at all for this long is considered hung. */
+const probeTimeoutMs = 500;
+/** How long a hung validator is tried last. A nats-server takes about this long to disconnect it. */
+const suspicionMs = 10_000;
+
+interface FailoverOptions {
+  readonly validators: readonly string[];
+  /** The position at which the round-robin order starts. It should differ between requesters. */
+  readonly offset: number;
+  readonly clock: BusClock;
+  readonly deadlines: Deadlines;
+  readonly probe: (to: string, timeoutMs: number) => Promise<unknown>;
+}
+
+type SendAttempt = (to: string, timeoutMs: number) => Promise<unknown>;
+
+export class FailoverRequests {
+  readonly #options: FailoverOptions;
+  /** The probe in flight for each validator, which all waiting requests share. */
+  readonly #probes = new Map<string, Promise<boolean>>();
+  readonly #lastReplyMs = new Map<string, number>();
+  readonly #suspectUntilMs = new Map<string, number>();
+  /** Each verb has its own turn. Otherwise, a caller that alternates two verbs could send each to one validator only. */
+  readonly #turns = new Map<string, number>();
+
+  constructor(options: FailoverOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves with the first reply, which may still come from a validator that seemed hung. */
+  ask(verb: string, timeoutMs: number, send: SendAttempt): Promise<unknown> {
+    const { clock } = this.#options;
+    const endMs = clock.elapsed() + timeoutMs;
+    const targets = this.#nextTargets(verb);
+    return new Promise((resolve, reject) => {
+      const attempts: Promise<void>[] = [];
+      const errors: unknown[] = [];
+      let isSettled = false;
+      const attempt = async (to: string, remainingMs: number): Promise<void> => {
+        try {
+          resolve(await send(to, remainingMs));
+          isSettled = true;
+          this.#lastReplyMs.set(to, clock.elapsed());
+        } catch (error) {
+          if (error instanceof RemoteError) this.#lastReplyMs.set(to, clock.elapsed());
+          errors.push(error);
+          if (isRetryable(error)) return;
+          isSettled = true;
+          reject(error);
+        }
+      };
+      const tryAll = async (): Promise<void> => {
+        let remainingMs = timeoutMs;
+        for (const to of targets) {
+          const finished = attempt(to, remainingMs);
+          attempts.push(finished);
+          await (to === 'any' ? finished : this.#waitWhileAlive(to, finished, timeoutMs));
+          if (isSettled) return;
+          remainingMs = Math.floor(endMs - clock.elapsed());
+          if (remainingMs <= 0) break;
+        }
+        await Promise.all(attempts);
+        throw mostSpecificError(errors, verb, timeoutMs);
+      };
+      tryAll().catch(reject);
+    });
+  }
+
+  /** Returns each validator, and then `any`, because new validators may have joined. */
+  #nextTargets(verb: string): readonly string[] {
+    const { clock, offset, validators } = this.#options;
+    // The second attempt covers the wrong "no responders" status that `hedgedRequests.ts` describes.
+    if (validators.length === 0) return ['any', 'any'];
+    const turn = this.#turns.get(verb) ?? offset;
+    this.#turns.set(verb, turn + 1);
+    const suspects = validators.filter((name) => clock.elapsed() < (this.#suspectUntilMs.get(name) ?? 0));
+    const others = validators.filter((name) => !suspects.includes(name));
+    const first = turn % Math.max(1, others.length);
+    return [...others.slice(first), ...others.slice(0, first), ...suspects, 'any'];
+  }
+
+  /** Resolves when an attempt has finished, or when its validator has stopped responding. */
+  #waitWhileAlive(name: string, finished: Promise<void>, timeoutMs: number): Promise<void> {
+    const { deadlines } = this.#options;
+    // A short timeout must leave time for another validator.
+    const waitMsMax = Math.ceil(timeoutMs / 3);
+    return new Promise((resolve) => {
+      let isFinished = false;
+      const check = async (): Promise<void> => {
+        const isAlive = await this.#isAlive(name, Math.min(probeTimeoutMs, waitMsMax));
+        if (isAlive && !isFinished) deadlines.add(nextProbe);
+        else resolve();
+      };
+      const nextProbe: Expirable = {
+        timeoutMs: Math.min(probeDelayMs, waitMsMax),
+        deadline: 0,
+        expire: () => void check(),
+      };
+      deadlines.add(nextProbe);
+      void finished.then(() => {
+        isFinished = true;
+        deadlines.remove(nextProbe);
+        resolve();
+      });
+    });
+  }
+
+  async #isAlive(name: string, timeoutMs: number): Promise<boolean> {
+    if (this.#hasRepliedWithin(name, probeDelayMs)) return true;
+    const probe = this.#probes.get(name) ?? this.#probe(name, timeoutMs).finally(() => this.#probes.delete(name));
+    this.#probes.set(name, probe);
+    return probe;
+  }
+
+  async #probe(name: string, timeoutMs: number): Promise<boolean> {
+    const { clock, probe } = this.#options;
+    const hasReplied = await probe(name, timeoutMs).then(
+      () => true,
+      (error: unknown) => error instanceof RemoteError,
+    );
+    if (hasReplied) this.#lastReplyMs.set(name, clock.elapsed());
+    // The probe may be queued behind other requests, whose replies also show that the validator is alive.
+    if (this.#hasRepliedWithin(name, timeoutMs)) return true;
+    this.#suspectUntilMs.set(name, clock.elapsed() + suspicionMs);
+    return false;
+  }
+
+  #hasRepliedWithin(name: string, periodMs: number): boolean {
+    const lastMs = this.#lastReplyMs.get(name);
+    return lastMs !== undefined && this.#options.clock.elapsed() - lastMs < periodMs;
+  }
+}
+
+/** A validator's own error explains more than a timeout, and a timeout more than a missing validator. */
+const mostSpecificError = (errors: readonly unknown[], verb: string, timeoutMs: number): unknown => {
+  const remoteError = errors.findLast((error) => error instanceof RemoteError);
+  if (remoteError !== undefined) return remoteError;
+  const error = errors.findLast((failure) => !(failure instanceof NoRespondersError)) ?? errors.at(-1);
+  return error instanceof AskTimeoutError ? new AskTimeoutError('any', verb, timeoutMs) : error;
+};

@@ -1,0 +1,72 @@
+/** Checks that a node's radio delivers measurements. Without them, keys silently fall back to public bits. */
+import { askVerb } from '../../bus/requester.ts';
+import { errorText } from '../../protocol/errors.ts';
+import type { Fix, HealthCheck } from '../../protocol/health.ts';
+import type { HardwareStatus } from '../../protocol/radio/verbs.ts';
+import { deadline } from '../../runtime/clock/timing.ts';
+import { isStoppedOrFailed, showLogFix, startChildFix } from '../status/health.ts';
+import { checkResultBuilders, DebouncedFault, findChild, type Monitor, type MonitoredNode } from './monitor.ts';
+
+const { ok, problem, unknown } = checkResultBuilders('radio');
+
+/** How long a radio may deliver nothing. It covers a restart of the sampler, or of the node at the other end. */
+const silenceGraceMs = 6_000;
+/** Number of epochs for which windows may be unusable. The sampler waits up to one epoch before it retries. */
+const faultGraceEpochs = 2;
+const statusTimeoutMs = 2_000;
+
+const radioFix: Fix = { advice: 'check the radios at both ends of the link', command: ['hardware'] };
+
+export class RadioMonitor implements Monitor {
+  readonly #node: MonitoredNode;
+  readonly #silence: DebouncedFault;
+  readonly #fault: DebouncedFault;
+  #frames = 0;
+  /** The latest fault. The sampler does not report it while it is retrying. */
+  #trouble: string | null = null;
+  #result = unknown('no window has been measured yet');
+
+  constructor(node: MonitoredNode) {
+    const { clock, config } = node.world;
+    this.#node = node;
+    this.#silence = new DebouncedFault(clock, silenceGraceMs);
+    this.#fault = new DebouncedFault(clock, silenceGraceMs + faultGraceEpochs * config.parameters.epochDurationMs);
+  }
+
+  async probe(): Promise<void> {
+    const { askOwn, world } = this.#node;
+    const { name } = world.identity;
+    const ask = () => askVerb({ ask: (_, verb, request) => askOwn(verb, request) }, name, 'hardware.status', {});
+    try {
+      this.#result = this.#evaluate(await deadline(world.clock, statusTimeoutMs, ask, { what: 'the sampler' }));
+    } catch (error) {
+      this.#silence.observe(true);
+      const reason = `the sampler does not respond: ${errorText(error)}`;
+      this.#result = this.#silence.isConfirmed ? problem('failed', reason, showLogFix(name)) : unknown(reason);
+    }
+  }
+
+  check(): HealthCheck {
+    const sampler = findChild(this.#node, 'sampler');
+    if (sampler === undefined || !isStoppedOrFailed(sampler)) return this.#result;
+    return problem(
+      'failed',
+      `the channel is not measured: ${sampler.id} is ${sampler.status}`,
+      startChildFix(sampler.id),
+    );
+  }
+
+  #evaluate({ epoch, frames, reason, trouble }: HardwareStatus): HealthCheck {
+    this.#trouble = reason === null ? null : (trouble ?? this.#trouble);
+    const isSilent = this.#trouble === 'deviceLost' || (this.#trouble === 'tooFewFrames' && frames <= this.#frames);
+    this.#frames = frames;
+    // Frames from unknown senders also count in `frames`, so they do not end a confirmed failure.
+    this.#silence.observe(isSilent || (this.#silence.isConfirmed && this.#trouble === 'tooFewFrames'));
+    this.#fault.observe(reason !== null);
+    if (this.#silence.isConfirmed) return problem('failed', `the radio delivers nothing: ${reason}`, radioFix);
+    if (this.#fault.isConfirmed)
+      return problem('warning', `the radio's measurements are unusable: ${reason}`, radioFix);
+    if (isSilent || epoch === null) return unknown(reason ?? 'no window has been measured yet');
+    return ok('measuring the channel');
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * Lets `isochron up` export the counters and histograms of its nodes. Each series gets a `node` label, because a sum
+ * would decrease whenever one node restarts. Gauges are left out, because the alerts expect one node per instance.
+ */
+import type { Bus } from '../../bus/bus.ts';
+import { type Asker, askVerb } from '../../bus/requester.ts';
+import type { Labels, MetricFamily, Metrics } from '../../runtime/world/world.ts';
+
+const timeoutMs = 1_000;
+
+export const serveCounters = ({ bus, metrics }: { readonly bus: Bus; readonly metrics: Metrics }): void => {
+  bus.answer('health.counters', () => ({ families: metrics.families().filter(({ kind }) => kind !== 'gauge') }));
+};
+
+const withNodeLabel = <F extends { readonly series: readonly { readonly labels: Labels }[] }>(
+  family: F,
+  node: string,
+): F => ({
+  ...family,
+  series: family.series.map((series) => ({ ...series, labels: { ...series.labels, node } })),
+});
+
+/** A node that does not reply has no series, which is how Prometheus represents an unknown value. */
+export const fetchNodeCounters = async (bus: Asker, nodes: readonly string[]): Promise<readonly MetricFamily[]> => {
+  const fetchFrom = async (node: string): Promise<readonly MetricFamily[]> => {
+    const { families } = await askVerb(bus, node, 'health.counters', {}, { timeoutMs });
+    return families.map((family) => withNodeLabel(family, node));
+  };
+  const outcomes = await Promise.allSettled(nodes.map(fetchFrom));
+  return outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? outcome.value : []));
+};
+
+/** The Prometheus text format requires all series of a metric to be in one group. */
+const mergeFamilies = (families: readonly MetricFamily[]): readonly MetricFamily[] => {
+  const merged = new Map<string, MetricFamily>();
+  for (const family of families) {
+    const known = merged.get(family.name) ?? { ...family, series: [] };
+    if (known.kind === family.kind)
+      merged.set(family.name, { ...known, series: [...known.series, ...family.series] } as MetricFamily);
+  }
+  return [...merged.values()];
+};
+
+/** Returns a view of a registry that also exports the nodes' metrics. */
+export const withNodeCounters = (metrics: Metrics, nodeCounters: () => readonly MetricFamily[]): Metrics => ({
+  count: metrics.count.bind(metrics),
+  counter: metrics.counter.bind(metrics),
+  gauge: metrics.gauge.bind(metrics),
+  gauges: metrics.gauges.bind(metrics),
+  histogram: metrics.histogram.bind(metrics),
+  beforeRead: metrics.beforeRead.bind(metrics),
+  read: metrics.read.bind(metrics),
+  families: () => mergeFamilies([...metrics.families(), ...nodeCounters()]),
+});

@@ -1,0 +1,117 @@
+/**
+ * The invariant that both ends of a link get the same keys. It acts as the applications on a device and on every
+ * validator. They also send requests during faults, but their replies are compared only while all nodes can reach one
+ * leader, because each side of a partition has its own keys.
+ */
+import { clockFact } from '../../actors/facts.ts';
+import { createServiceMethods } from '../../actors/service/methods.ts';
+import type { BusCore } from '../../bus/core.ts';
+import { toHex } from '../../protocol/bytes.ts';
+import { errorText } from '../../protocol/errors.ts';
+import type { KeyMaterialReply, KeyRequest } from '../../protocol/identity/verbs.ts';
+import type { SimulatedCluster } from '../cluster.ts';
+import { endOf } from '../scenario.ts';
+import { type Invariant, lookEveryMs } from './invariant.ts';
+
+/** Returns the local API of a running node. */
+export const localApiOf = (cluster: SimulatedCluster, node: string) => {
+  const world = cluster.world(node);
+  return createServiceMethods({ ...world, askOwn: (...request) => (world.bus as BusCore).askOwn(...request) });
+};
+
+/** Number of `look` calls between rounds, around faults and at other times. A round costs milliseconds of CPU time. */
+const looksPerRound = 3;
+const looksPerQuietRound = 120;
+/** A slower message can make a node fall back to its cached keys. */
+const messageDelayMsMax = 100;
+
+/** Returns the leader and the term that all nodes follow, or undefined if there is none. */
+const commonLeader = (cluster: SimulatedCluster): string | undefined => {
+  const leaders = cluster.nodes.map((node) => {
+    const clock = cluster.isRunning(node) ? cluster.facts(node).get(clockFact) : undefined;
+    return clock?.synchronized ? `${clock.head} ${clock.term}` : undefined;
+  });
+  return new Set(leaders).size === 1 ? leaders[0] : undefined;
+};
+
+interface Round {
+  readonly cluster: SimulatedCluster;
+  readonly number: number;
+  readonly device: string;
+  readonly validators: readonly string[];
+  /** Whether the round is still undisturbed. */
+  readonly isClean: () => boolean;
+}
+
+/** Requests keys as the client library does, in turn without a measurement, with a vector and with agreed bits. */
+const deriveOverNats = async ({ cluster, device, number }: Round, wanted: KeyRequest): Promise<KeyMaterialReply> => {
+  const featureVector = Array.from({ length: cluster.parameters.subcarrierCount }, (_, at) => Math.sin(at + number));
+  const measurements = [{ features: { count: 8, bits: 'Wg==' } }, { featureVector }, {}];
+  const request = { ...wanted, ...measurements[number % measurements.length] };
+  return (await cluster.ask('any', 'keys.derive', request, device)) as KeyMaterialReply;
+};
+
+/** Returns a description of the first disagreement, if any. */
+const runRound = async (round: Round): Promise<string | undefined> => {
+  const { cluster, device, isClean, number, validators } = round;
+  const wanted = { deviceMac: toHex(cluster.member(device).mac), epoch: cluster.epochNow(device) };
+  const earlier = number % 2 === 0 ? await localApiOf(cluster, device).generate_or_get_key_material(wanted) : undefined;
+  // A delayed round must not replace keys in the middle of the next round.
+  if (earlier !== undefined && !isClean()) return undefined;
+  const derived = await deriveOverNats(round, wanted);
+  if (!isClean()) return undefined;
+  const hasSentFeatures = number % 3 === 0;
+  if (earlier !== undefined && !hasSentFeatures && earlier.pseudonym !== derived.pseudonym)
+    return 'a repeated request returned different keys';
+  const own = await localApiOf(cluster, device).get_key_material(wanted);
+  if (own.pseudonym !== derived.pseudonym) return 'its local API and its client library returned different keys';
+  const first = earlier ?? own;
+  const compare = async (validator: string): Promise<string | undefined> => {
+    const api = localApiOf(cluster, validator);
+    if ((await api.get_key_material(wanted)).sessionKey !== own.sessionKey)
+      return `${validator} returned different keys`;
+    const found = await api.get_key_material({ pseudonym: first.pseudonym });
+    return found.sessionKey === first.sessionKey ? undefined : `${validator} returned different keys for its pseudonym`;
+  };
+  return (await Promise.all(validators.map(compare))).find((problem) => problem !== undefined);
+};
+
+export const keysAgree: Invariant = {
+  promise: 'under one leader, the applications on a device and on every validator get the same keys',
+  watch: ({ cluster, nowMs, operator, settleMs, traitors }, broken) => {
+    let looks = 0;
+    let rounds = 0;
+    let lastFaultMs = 0;
+    let lastDelayMs = -1;
+    const startRound = async (): Promise<void> => {
+      const number = rounds++;
+      const { devices, validators } = operator;
+      const device = devices[number % devices.length];
+      if (device === undefined || !cluster.isRunning(device)) return;
+      const startMs = nowMs();
+      const leader = commonLeader(cluster);
+      const lastEpoch = cluster.epochNow(device) + cluster.parameters.epochTolerance;
+      const isClean = (): boolean => {
+        const isCalm = lastFaultMs + lookEveryMs <= startMs && lastDelayMs < startMs && traitors.size === 0;
+        if (!isCalm || leader === undefined || commonLeader(cluster) !== leader) return false;
+        return cluster.nodes.every((node) => cluster.epochNow(node) <= lastEpoch);
+      };
+      const problem = await runRound({ cluster, number, device, validators, isClean }).catch(errorText);
+      if (problem !== undefined && isClean()) broken(problem, device);
+    };
+    return {
+      entry: (entry) => {
+        if (entry.type === 'started') lastFaultMs = Math.max(lastFaultMs, nowMs());
+        if (entry.type === 'fault') lastFaultMs = Math.max(lastFaultMs, nowMs(), endOf(entry.value));
+      },
+      heard: ({ subject }, delaysMs) => {
+        if (delaysMs.some((delayMs) => delayMs <= messageDelayMsMax)) return;
+        if (subject.startsWith('_INBOX.') || subject.includes('.keys.')) lastDelayMs = nowMs();
+      },
+      look: () => {
+        const period = nowMs() - lastFaultMs > settleMs ? looksPerQuietRound : looksPerRound;
+        if (++looks % period === 0) void startRound();
+      },
+    };
+  },
+};

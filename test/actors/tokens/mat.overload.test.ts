@@ -1,0 +1,35 @@
+/** Tests bursts of token requests. A slow network stands in for the signing time, which takes no virtual time. */
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { claimOf, giveKeys, keysOf, running } from '../../support/cluster/tokens.ts';
+
+const burst = async (to: string, length: number, timeoutMs: number) => {
+  const cluster = await running({ validators: 3 }, 10_500);
+  cluster.network.worsen({ loss: 0, delayMs: 60, jitterMs: 0, duplication: 0 });
+  const keys = keysOf(2);
+  giveKeys(keys, ...cluster.nodes.map((node) => cluster.world(node)));
+  let rounds = 0;
+  cluster.listen(({ subject }) => {
+    if (subject.endsWith('.signer.sign')) rounds++;
+  });
+  const bus = cluster.connect('device-1');
+  const issue = () =>
+    bus.ask(to, 'mat.issue', claimOf(keys), { timeoutMs }).then(
+      () => 'signed',
+      ({ code }) => code,
+    );
+  const requests = Array.from({ length }, issue);
+  await cluster.clock.advance(5_000);
+  const outcomes = await Promise.all(requests);
+  return { rounds, count: (outcome: string) => outcomes.filter((found) => found === outcome).length };
+};
+
+test('each request in a burst is signed once', async () => {
+  const { count, rounds } = await burst('any', 9, 5_000);
+  expect([count('signed'), rounds]).toEqual([9, 9]);
+});
+
+test('a validator refuses requests that it cannot sign in time, and drops those that have timed out', async () => {
+  const { count, rounds } = await burst('validator-1', 20, 500);
+  expect([count('signed'), count('MAT_NOT_SIGNED'), rounds]).toEqual([2, 12, 4]);
+});

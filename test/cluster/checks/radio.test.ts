@@ -1,0 +1,31 @@
+/** Tests the health check of a radio against a real sampler. */
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { defineSampler } from '../../../actors/radio/sampler.ts';
+import type { BusCore } from '../../../bus/core.ts';
+import { runMonitors } from '../../../cluster/checks/monitor.ts';
+import { RadioMonitor } from '../../../cluster/checks/radio.ts';
+import { componentStatusesOf } from '../../../cluster/status/health.ts';
+import { type AnyDefinition, anyDefinition } from '../../../runtime/core/define.ts';
+import { running } from '../../support/cluster/tokens.ts';
+
+const unplugged = defineSampler(() => Promise.reject(Object.assign(new Error('no such device'), { code: 'ENOENT' })));
+const replace = (definition: AnyDefinition) => (definition.name === 'sampler' ? anyDefinition(unplugged) : definition);
+
+test.each([
+  ['sim:', 'ok'],
+  ['sim:?snr=0', 'warning'],
+  ['/dev/radio', 'failed'],
+])('the radio %s is reported as %s, also while the sampler retries', async (source, status) => {
+  const cluster = await running({ validators: 1, radio: () => source, replace }, 1);
+  const world = cluster.world('device-1');
+  const bus = world.bus as BusCore;
+  const monitor = new RadioMonitor({ world, system: cluster.system('device-1'), askOwn: bus.askOwn.bind(bus) });
+  const { checks } = runMonitors([monitor], world.clock);
+  expect(checks()).toMatchObject([{ status: 'unknown' }]);
+  await cluster.clock.advance(22_000);
+  for (let probes = 0; probes < 5; probes++) {
+    expect(componentStatusesOf(checks())).toEqual([{ name: 'radios', status }]);
+    await cluster.clock.advance(2_000);
+  }
+});
