@@ -7,7 +7,9 @@ import { type FeatureBits, matProof, pseudonymOf } from '../protocol/identity/fe
 import { MacError, parseMac } from '../protocol/identity/identity.ts';
 import { openKeys } from '../protocol/identity/seal.ts';
 import { type KeyRequest, measurementField } from '../protocol/identity/verbs.ts';
+import { clientCallOptions, clientOptions } from '../protocol/libraryOptions.ts';
 import type { FeatureConfig } from '../protocol/messages.ts';
+import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
 import { featureConfigFromJson } from '../protocol/time/featureConfig.ts';
 import type { EpochReply } from '../protocol/time/verbs.ts';
 import { type Verb, type VerbReply, type VerbRequest, verbs } from '../protocol/verbs.ts';
@@ -40,7 +42,9 @@ export interface ClientOptions {
  * ```
  * @throws LoginError, BusUnavailableError, BusDeniedError, TlsRequiredError
  */
-export const connectClient = async ({ login, nats, node }: ClientOptions): Promise<Client> => {
+export const connectClient = async (options: ClientOptions): Promise<Client> => {
+  warnAboutUnknownOptions('connectClient', options, clientOptions);
+  const { login, nats, node } = options;
   // In JavaScript `login` may be undefined, for example from an unset environment variable.
   if (!login) throw new LoginError('login', 'expected either keys or a directory created by isochron init');
   const credentials = typeof login === 'string' ? readLogin(login) : login;
@@ -195,6 +199,7 @@ export class Client {
     request: VerbRequest<V>,
     { node = this.#node, ...options }: CallOptions = {},
   ): Promise<VerbReply<V>> {
+    warnAboutUnknownOptions('Client', options, clientCallOptions);
     const reply = verbs[verb].reply.safeParse(await this.#bus.ask(node, verb, request, options));
     if (!reply.success) throw new ReplyError(verb, reply.error.issues[0]?.message ?? 'invalid', reply.error);
     return reply.data as VerbReply<V>;
