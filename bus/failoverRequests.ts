@@ -24,7 +24,9 @@ export const timeoutOf = (headers: FrameHeaders | undefined): number | undefined
 /** How long to wait for a reply before each probe. */
 const probeDelayMs = 100;
 /** A validator that sends no reply at all for this long is considered hung. */
-const probeTimeoutMs = 500;
+const probeTimeoutMinMs = 500;
+/** A caller with a long timeout expects delays, so it tolerates silence for this fraction of its timeout. */
+const probeTimeoutFraction = 0.1;
 /** How long a hung validator is tried last. A nats-server takes about this long to disconnect it. */
 const suspicionMs = 10_000;
 
@@ -41,7 +43,7 @@ type SendAttempt = (to: string, timeoutMs: number) => Promise<unknown>;
 
 export class FailoverRequests {
   readonly #options: FailoverOptions;
-  /** The probe in flight for each validator, which all waiting requests share. */
+  /** The probe in flight for each validator and timeout, which all waiting requests share. */
   readonly #probes = new Map<string, Promise<boolean>>();
   readonly #lastReplyMs = new Map<string, number>();
   readonly #suspectUntilMs = new Map<string, number>();
@@ -109,6 +111,7 @@ export class FailoverRequests {
     const { deadlines } = this.#options;
     // A short timeout must leave time for another validator.
     const waitMsMax = Math.ceil(timeoutMs / 3);
+    const probeTimeoutMs = Math.max(probeTimeoutMinMs, Math.ceil(timeoutMs * probeTimeoutFraction));
     return new Promise((resolve) => {
       let isFinished = false;
       const check = async (): Promise<void> => {
@@ -132,13 +135,15 @@ export class FailoverRequests {
 
   async #isAlive(name: string, timeoutMs: number): Promise<boolean> {
     if (this.#hasRepliedWithin(name, probeDelayMs)) return true;
-    const probe = this.#probes.get(name) ?? this.#probe(name, timeoutMs).finally(() => this.#probes.delete(name));
-    this.#probes.set(name, probe);
+    const key = `${name} ${timeoutMs}`;
+    const probe = this.#probes.get(key) ?? this.#probe(name, timeoutMs).finally(() => this.#probes.delete(key));
+    this.#probes.set(key, probe);
     return probe;
   }
 
   async #probe(name: string, timeoutMs: number): Promise<boolean> {
     const { clock, probe } = this.#options;
+    const dueMs = clock.elapsed() + timeoutMs;
     const hasReplied = await probe(name, timeoutMs).then(
       () => true,
       (error: unknown) => error instanceof RemoteError,
@@ -146,6 +151,8 @@ export class FailoverRequests {
     if (hasReplied) this.#lastReplyMs.set(name, clock.elapsed());
     // The probe may be queued behind other requests, whose replies also show that the validator is alive.
     if (this.#hasRepliedWithin(name, timeoutMs)) return true;
+    // If this process was itself blocked, the reply may be waiting unread, so the next probe decides.
+    if (clock.elapsed() > dueMs + probeDelayMs) return true;
     this.#suspectUntilMs.set(name, clock.elapsed() + suspicionMs);
     return false;
   }

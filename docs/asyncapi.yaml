@@ -1007,6 +1007,32 @@ channels:
           $ref: "#/components/schemas/LiveWatchReply"
       error:
         $ref: "#/components/messages/error"
+  ask.health.counters:
+    address: iso.v1.{cluster}.ask.{to}.{from}.health.counters
+    summary: Returns this node's counters and histograms.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      to:
+        $ref: "#/components/parameters/to"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      request:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/HealthCountersRequest"
+  reply.health.counters:
+    address: null
+    messages:
+      reply:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/HealthCountersReply"
+      error:
+        $ref: "#/components/messages/error"
   ask.keys.derive:
     address: iso.v1.{cluster}.ask.{to}.{from}.keys.derive
     summary: Returns a device's keys for an epoch, deriving them if they do not exist.
@@ -1035,7 +1061,7 @@ channels:
         $ref: "#/components/messages/error"
   ask.keys.get:
     address: iso.v1.{cluster}.ask.{to}.{from}.keys.get
-    summary: Returns a device's keys for an epoch, if this validator has them.
+    summary: Returns existing keys, selected by device and epoch or by pseudonym.
     parameters:
       cluster:
         $ref: "#/components/parameters/cluster"
@@ -3251,6 +3277,29 @@ operations:
       - host
     x-any: false
     x-audited: false
+  health.counters:
+    action: receive
+    summary: Returns this node's counters and histograms.
+    channel:
+      $ref: "#/channels/ask.health.counters"
+    messages:
+      - $ref: "#/channels/ask.health.counters/messages/request"
+    reply:
+      address:
+        description: The reply subject of the request, which must start with `_INBOX.`.
+        location: $message.header#/reply-to
+      channel:
+        $ref: "#/channels/reply.health.counters"
+      messages:
+        - $ref: "#/channels/reply.health.counters/messages/reply"
+        - $ref: "#/channels/reply.health.counters/messages/error"
+    x-asked-by:
+      - host
+    x-answered-by:
+      - validator
+      - device
+    x-any: false
+    x-audited: false
   keys.derive:
     action: receive
     summary: Returns a device's keys for an epoch, deriving them if they do not exist.
@@ -3279,7 +3328,7 @@ operations:
     x-audited: false
   keys.get:
     action: receive
-    summary: Returns a device's keys for an epoch, if this validator has them.
+    summary: Returns existing keys, selected by device and epoch or by pseudonym.
     channel:
       $ref: "#/channels/ask.keys.get"
     messages:
@@ -6071,6 +6120,98 @@ components:
       required:
         - subject
         - ttlMs
+    HealthCountersRequest:
+      type: object
+      properties: {}
+    HealthCountersReply:
+      type: object
+      properties:
+        families:
+          type: array
+          items:
+            anyOf:
+              - type: object
+                properties:
+                  name:
+                    type: string
+                  help:
+                    type: string
+                  kind:
+                    type: string
+                    const: counter
+                  isBare:
+                    description: Set if the name is exported without the prefix `isochron_`.
+                    type: boolean
+                    const: true
+                  series:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        labels:
+                          type: object
+                          propertyNames:
+                            type: string
+                          additionalProperties:
+                            type: string
+                        value:
+                          type: number
+                      required:
+                        - labels
+                        - value
+                required:
+                  - name
+                  - help
+                  - kind
+                  - series
+              - type: object
+                properties:
+                  name:
+                    type: string
+                  help:
+                    type: string
+                  kind:
+                    type: string
+                    const: histogram
+                  series:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        labels:
+                          type: object
+                          propertyNames:
+                            type: string
+                          additionalProperties:
+                            type: string
+                        buckets:
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              le:
+                                type: number
+                              count:
+                                type: number
+                            required:
+                              - le
+                              - count
+                        sum:
+                          type: number
+                        count:
+                          type: number
+                      required:
+                        - labels
+                        - buckets
+                        - sum
+                        - count
+                required:
+                  - name
+                  - help
+                  - kind
+                  - series
+      required:
+        - families
     KeysDeriveRequest:
       type: object
       properties:
@@ -6085,6 +6226,11 @@ components:
         own:
           description: Set by validators to query only the receiver's local keys. By default, the receiver may query other
             validators.
+          type: boolean
+          const: true
+        prefetch:
+          description: Set by a device's node when it prepares keys in the background. Such a request does not count as use by an
+            application, and never replaces keys that are in use.
           type: boolean
           const: true
         nonce:
@@ -6171,6 +6317,15 @@ components:
             - test
             - request
           description: Source of the channel bits.
+        measurement:
+          description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+            validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
+            measurement.
+          type: string
+          enum:
+            - used
+            - ignored
+            - unknown
         sealed:
           type: string
           format: base64
@@ -6207,12 +6362,10 @@ components:
           type: boolean
           const: true
         pseudonym:
-          description: "Selects a key set if this epoch has several. Default: the newest."
+          description: Selects the keys with this pseudonym, even if they have been replaced. Without it, `deviceMac` and `epoch`
+            are required.
           type: string
           pattern: ^[0-9a-f]{24}$
-      required:
-        - deviceMac
-        - epoch
     KeysGetReply:
       type: object
       properties:
@@ -6262,6 +6415,15 @@ components:
             - test
             - request
           description: Source of the channel bits.
+        measurement:
+          description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+            validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
+            measurement.
+          type: string
+          enum:
+            - used
+            - ignored
+            - unknown
         sealed:
           type: string
           format: base64
@@ -6438,6 +6600,11 @@ components:
           contentEncoding: base64
           pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
           description: HMAC-SHA256 with a key derived from the link secret.
+        prefetch:
+          description: Set by a device's node when it prepares keys in the background. Such a request does not count as use by an
+            application, and never replaces keys that are in use.
+          type: boolean
+          const: true
       required:
         - deviceMac
         - epoch
@@ -6568,6 +6735,11 @@ components:
           contentEncoding: base64
           pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
           description: HMAC-SHA256 with a key derived from the link secret.
+        prefetch:
+          description: Set by a device's node when it prepares keys in the background. Such a request does not count as use by an
+            application, and never replaces keys that are in use.
+          type: boolean
+          const: true
       required:
         - deviceMac
         - epoch
@@ -6628,6 +6800,15 @@ components:
             - test
             - request
           description: Source of the channel bits.
+        measurement:
+          description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+            validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
+            measurement.
+          type: string
+          enum:
+            - used
+            - ignored
+            - unknown
         sealed:
           type: string
           format: base64
@@ -6827,6 +7008,10 @@ components:
         fresh:
           description: Queries the other validators first.
           type: boolean
+        pseudonymsOf:
+          description: The MAC address of a device whose pseudonyms the reply should list.
+          type: string
+          pattern: ^[0-9a-f]{12}$
     MatListReply:
       type: object
       properties:
@@ -6882,6 +7067,19 @@ components:
         more:
           type: boolean
           description: Whether more tokens follow `last`.
+        pseudonyms:
+          description: The known pseudonyms of the device in `pseudonymsOf`. Absent in replies from version 0.5 or earlier.
+          type: array
+          items:
+            type: string
+            pattern: ^[0-9a-f]{24}$
+            description: 12 bytes, lower-case hex
+        unreachable:
+          description: With `fresh`, the validators whose tokens may be missing. Absent if all replied.
+          type: array
+          items:
+            type: string
+            pattern: ^[a-z0-9-]{1,32}$
       required:
         - tokens
         - last

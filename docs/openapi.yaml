@@ -323,6 +323,67 @@ paths:
                   settling:
                     type: boolean
                     description: Whether any check is still pending, for example because a node has just started.
+                  optionalComponents:
+                    description: The components that only some clusters have, such as `radios`.
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        name:
+                          type: string
+                          enum:
+                            - nodes
+                            - time
+                            - routes
+                            - tokens
+                            - ledger
+                            - deliveries
+                            - clocks
+                            - radios
+                        status:
+                          type: string
+                          enum:
+                            - ok
+                            - unknown
+                            - warning
+                            - failed
+                        detail:
+                          type: string
+                          description: Details of the result, or the reason the status is unknown. Empty if there are findings.
+                        findings:
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              status:
+                                type: string
+                                enum:
+                                  - warning
+                                  - failed
+                              cause:
+                                type: string
+                              fix:
+                                type: object
+                                properties:
+                                  advice:
+                                    type: string
+                                    description: What the operator should do.
+                                  command:
+                                    description: Arguments of the `isochron` command that fixes the problem.
+                                    type: array
+                                    items:
+                                      type: string
+                                required:
+                                  - advice
+                            required:
+                              - status
+                              - cause
+                              - fix
+                      required:
+                        - name
+                        - status
+                        - detail
+                        - findings
                 required:
                   - cluster
                   - health
@@ -342,7 +403,7 @@ paths:
   /v1/get_key_material:
     post:
       operationId: get_key_material
-      summary: Returns a device's keys for an epoch, or status 404 if there are none.
+      summary: Returns the keys for a device and epoch or for a pseudonym, or status 404 if there are none.
       security:
         - token: []
       requestBody:
@@ -360,9 +421,11 @@ paths:
                   type: integer
                   minimum: 0
                   maximum: 4294967295
-              required:
-                - deviceMac
-                - epoch
+                pseudonym:
+                  description: Selects the keys with this pseudonym, even if they have been replaced. Without it, `deviceMac` and `epoch`
+                    are required.
+                  type: string
+                  pattern: ^[0-9a-f]{24}$
       responses:
         "200":
           description: A successful response.
@@ -413,6 +476,15 @@ paths:
                       - sampler
                       - test
                       - request
+                  measurement:
+                    description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+                      validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request
+                      had no measurement.
+                    type: string
+                    enum:
+                      - used
+                      - ignored
+                      - unknown
                   featureKey:
                     type: string
                     pattern: ^[0-9a-f]{64}$
@@ -541,6 +613,15 @@ paths:
                       - sampler
                       - test
                       - request
+                  measurement:
+                    description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+                      validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request
+                      had no measurement.
+                    type: string
+                    enum:
+                      - used
+                      - ignored
+                      - unknown
                   featureKey:
                     type: string
                     pattern: ^[0-9a-f]{64}$

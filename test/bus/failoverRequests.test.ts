@@ -54,6 +54,10 @@ test('a hung validator delays only the first request', async () => {
   expect(received.map(({ timeoutMs }) => timeoutMs)).toEqual([2_000, 1_400, 2_000, 2_000]);
 });
 
+test('a caller with a long timeout tolerates a longer silence', async () => {
+  expect(await setUp({ takesMs: 1_900, isHung: true }).issue({ timeoutMs: 20_000 })).toEqual({ attempt: 1 });
+});
+
 test('requests alternate between the validators, and count as requests to any', async () => {
   const { issue, received } = setUp({});
   await issue();
