@@ -2,10 +2,10 @@ import type { Bus } from '../bus/bus.ts';
 import { RemoteError } from '../bus/errors.ts';
 import { connectNats } from '../bus/nats/transport.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../protocol/bytes.ts';
-import { x25519Agree, x25519Public } from '../protocol/crypto.ts';
+import { createAgreer } from '../protocol/crypto.ts';
 import { type FeatureBits, matProof, pseudonymOf } from '../protocol/identity/featureKeys.ts';
 import { MacError, parseMac } from '../protocol/identity/identity.ts';
-import { openKeys } from '../protocol/identity/seal.ts';
+import { openKeys, type SealRecipient } from '../protocol/identity/seal.ts';
 import { type KeyRequest, measurementField } from '../protocol/identity/verbs.ts';
 import { clientCallOptions, clientOptions } from '../protocol/libraryOptions.ts';
 import type { FeatureConfig } from '../protocol/messages.ts';
@@ -83,6 +83,7 @@ export class Client {
   readonly #bus: Bus;
   readonly #credentials: ClientLogin;
   readonly #node: string;
+  #sealKey: SealRecipient | undefined;
 
   constructor(bus: Bus, login: ClientLogin, node = 'any') {
     this.#bus = bus;
@@ -218,9 +219,8 @@ export class Client {
 
   /** Decrypts the keys and checks them against the pseudonym, which is derived from K, the epoch and Ci. */
   #decryptKeys(verb: Verb, reply: VerbReply<'keys.get'>): ClientKeys {
-    const secret = fromHex(this.#credentials.kexSecret ?? '', 32, 'kexSecret');
-    const agree = (publicKey: Uint8Array) => x25519Agree(secret, publicKey);
-    const { featureKey, sessionKey } = openKeys(fromBase64(reply.sealed), { publicKey: x25519Public(secret), agree });
+    this.#sealKey ??= createAgreer(fromHex(this.#credentials.kexSecret ?? '', 32, 'kexSecret'));
+    const { featureKey, sessionKey } = openKeys(fromBase64(reply.sealed), this.#sealKey);
     const { epoch, counter, validator, validFromMs, validUntilMs, channel } = reply;
     const pseudonym = pseudonymOf(featureKey, epoch, counter);
     if (toHex(pseudonym) !== reply.pseudonym) throw new ReplyError(verb, 'the keys do not match their pseudonym');

@@ -109,9 +109,10 @@ const handOut = async (world: NodeActorWorld, keys: KeyMaterial): Promise<void> 
   const mac = toHex(keys.deviceMac);
   if (epochKeys.isInUse(mac)) return;
   epochKeys.markInUse(mac);
-  const announced = announceKeys(world, keys);
   // The other validators may have cached the keys that these replace, and would serve them if this one stalls.
-  if (keys.channel === 'request') await announced;
+  if (keys.channel === 'request') await announceKeys(world, keys);
+  // The reply goes first, so that a validator that forwarded the request does not fetch the keys again.
+  else world.clock.after(0, () => void announceKeys(world, keys));
 };
 
 const deriveIfNeeded = (world: NodeActorWorld, request: BusRequest<DeriveRequest>, bits: FeatureBits | undefined) => {

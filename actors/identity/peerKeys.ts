@@ -11,6 +11,7 @@ import { toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { type DeriveRequest, hasMeasurement, type KeyMaterialReply } from '../../protocol/identity/verbs.ts';
+import { delay } from '../../runtime/clock/timing.ts';
 import { clockFact, membersFact } from '../facts.ts';
 import { decryptKeyReply, fetchKeysFromPeers, type KeyLookup } from '../tokens/keys.ts';
 import type { NodeActorWorld } from '../world.ts';
@@ -92,8 +93,10 @@ export const fetchKeysByPseudonym = async (
   lookup: KeyLookup,
 ): Promise<KeyMaterial | undefined> => {
   const leader = world.facts.get(clockFact)?.head;
-  const fromLeader = await fetchKeysFromPeers(world, lookup, (name) => name === leader, briefTimeoutMs);
-  return fromLeader ?? fetchKeysFromPeers(world, lookup);
+  const fromLeader = fetchKeysFromPeers(world, lookup, (name) => name === leader);
+  const prompt = await Promise.race([fromLeader, delay(world.clock, briefTimeoutMs).then(() => undefined)]);
+  // A slow leader is not asked twice, but its reply still counts.
+  return prompt ?? (await fetchKeysFromPeers(world, lookup, (name) => name !== leader)) ?? fromLeader;
 };
 
 /**

@@ -76,7 +76,6 @@ export const fetchKeysFromPeers = async (
   world: NodeActorWorld,
   claim: KeyLookup,
   shouldAsk: (validator: string) => boolean = () => true,
-  timeoutMs = peerTimeoutMs(world),
 ): Promise<KeyMaterial | undefined> => {
   const { bus, facts, identity } = world;
   const { deviceMac, devicePseudonym, epoch } = claim;
@@ -84,7 +83,7 @@ export const fetchKeysFromPeers = async (
     facts.get(membersFact)?.validators.filter(({ name }) => name !== identity.name && shouldAsk(name)) ?? [];
   const requests = others.map(async ({ name }) => {
     const request = { deviceMac, epoch, pseudonym: devicePseudonym, own: true } as const;
-    const reply = await askVerb(bus, name, 'keys.get', request, { timeoutMs });
+    const reply = await askVerb(bus, name, 'keys.get', request, { timeoutMs: peerTimeoutMs(world) });
     return decryptKeyReply(world, { epoch: epoch ?? reply.epoch, devicePseudonym }, reply);
   });
   // One reply is enough. Validators that lack the keys or do not reply are ignored.

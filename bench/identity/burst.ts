@@ -20,9 +20,9 @@ const setups = [
   { validators: 2, devices: 500 },
   { validators: 3, devices: 60 },
 ] as const;
-const roundsMax = 3;
+const roundsMax = 2;
 const callOptions = { timeoutMs: 20_000 };
-/** Tokens outlive the run, so that they can all be counted at its end. */
+/** Tokens outlive a burst, so that they can all be counted afterwards. */
 const parameters = { epochTolerance: 10 };
 /** How long to wait for surplus tokens that are still being signed. */
 const drainMs = 1_000;
@@ -37,12 +37,11 @@ const enrolDevices = async ({ bus, nodes }: RealCluster, count: number): Promise
   return macs;
 };
 
-const countTokens = async ({ bus }: RealCluster): Promise<number> => {
-  let count = 0;
+const collectTokenIds = async ({ bus }: RealCluster, ids: Set<string>): Promise<void> => {
   for (let after = 0; ; ) {
     const { last, more, tokens } = await askVerb(bus, 'validator-1', 'mat.list', { after, fresh: after === 0 });
-    count += tokens.length;
-    if (!more) return count;
+    for (const { matId } of tokens) ids.add(matId);
+    if (!more) return;
     after = last;
   }
 };
@@ -75,7 +74,9 @@ const measure = async (dir: string, devices: number, rounds: number) => {
     // The first burst is a warm-up.
     await runBurst(running, clients, macs);
     const rates: number[] = [];
+    const tokenIds = new Set<string>();
     for (let round = 0; round < rounds; round++) {
+      await collectTokenIds(running, tokenIds);
       const before = await currentEpoch(running);
       await running.until(
         'the next epoch',
@@ -85,7 +86,8 @@ const measure = async (dir: string, devices: number, rounds: number) => {
       rates.push(await runBurst(running, clients, macs));
     }
     await delay(running.clock, drainMs);
-    return { rates, tokensPerRequest: (await countTokens(running)) / ((rounds + 1) * devices) };
+    await collectTokenIds(running, tokenIds);
+    return { rates, tokensPerRequest: tokenIds.size / ((rounds + 1) * devices) };
   } finally {
     await Promise.all(clients.map((client) => client.close()));
     await running.stop();
