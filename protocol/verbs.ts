@@ -7,7 +7,7 @@ import { deliveryVerbs } from './delivery/verbs.ts';
 import { identityVerbs } from './identity/verbs.ts';
 import { ledgerVerbs } from './ledger/verbs.ts';
 import { membershipVerbs, presenceVerbs } from './membership/verbs.ts';
-import { metricsVerbs } from './metrics.ts';
+import { metricsVerbs } from './metrics/verbs.ts';
 import { radioVerbs } from './radio/verbs.ts';
 import { supervisorVerbs } from './supervisor/verbs.ts';
 import { timeVerbs } from './time/verbs.ts';

@@ -22,6 +22,7 @@ export const busAsksContract = (given: () => BusUnderTest): void => {
     await other.flush();
     expect(await one.ask('validator-2', 'test.echo', { n: 1 })).toEqual({ echo: { n: 1 } });
     expect(await requests.next()).toEqual({
+      timeoutMs: 5_000,
       from: 'validator-1',
       verb: 'test.echo',
       payload: { n: 1 },

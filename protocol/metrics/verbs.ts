@@ -1,6 +1,6 @@
 /** The RPC method with which `isochron up` reads the counters of its nodes (docs/health.md). */
 import { z } from 'zod';
-import { emptySchema, nodeRoles, type Verbs } from './declaration.ts';
+import { emptySchema, nodeRoles, type Verbs } from '../declaration.ts';
 
 const labels = z.record(z.string(), z.string());
 const familySchema = z.object({ name: z.string(), help: z.string() });
