@@ -15,7 +15,7 @@ import { keysEnd, revokedStaysRevoked, tokensEnd } from './tokens.ts';
 
 export * from './actors.ts';
 export * from './invariant.ts';
-export * from './keys.ts';
+export { keysAgree } from './keys.ts';
 export * from './leaders.ts';
 export * from './liveness.ts';
 export * from './time.ts';
