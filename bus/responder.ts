@@ -211,6 +211,8 @@ export class Responder {
     const payload = checkRequest(served.spec, decodeFrame(frame, format));
     if (this.#inFlight >= requestsInFlightMax) throw busyError();
     const timeoutMs = timeoutOf(frame.headers);
+    // A failover has the same header as a hedge, but states its timeout. A hedge to `any` is the caller's last attempt.
+    const isSpareCopy = timeoutMs === undefined && endpoint === served.direct && isHedge(frame.headers);
     const result = served.handler({
       from,
       verb: served.verb,
@@ -219,8 +221,7 @@ export class Responder {
       ...(traceparent === undefined ? undefined : { traceparent }),
       ...(endpoint === served.any || isHedge(frame.headers) ? { any: true } : undefined),
       ...(timeoutMs === undefined ? undefined : { timeoutMs }),
-      // A failover has the same header as a hedge, but also states its timeout.
-      ...(timeoutMs === undefined && isHedge(frame.headers) ? { isHedge: true } : undefined),
+      ...(isSpareCopy ? { isHedge: true } : undefined),
     });
     if (!isThenable(result)) {
       this.#succeed(context, result);

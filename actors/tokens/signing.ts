@@ -156,8 +156,10 @@ export const getPendingRequests = (world: NodeActorWorld): PendingRequests => {
 const commitmentsPerRequest = 8;
 /** How long to wait for the remaining validators once enough have provided commitments. */
 const stragglerWaitMs = 100;
-/** Timeout for one validator. A signature share takes 9 to 18 ms, and a batch of commitments about as long. */
+/** Timeout for one validator. A signature share takes 9 to 18 ms. */
 const signerTimeoutMs = 1_500;
+/** This timeout is longer, because it rejects the whole queue, and runs out only if too few validators have replied. */
+const commitmentsTimeoutMs = 3_000;
 
 export class SigningRoundError extends Error implements RoundFailure {
   readonly silent: readonly string[];
@@ -194,7 +196,7 @@ export const collectCommitments = async (world: NodeActorWorld, signal: AbortSig
         type: 'prepare',
         count: commitmentsPerRequest,
       })) as Commitment[];
-    const options = { timeoutMs: signerTimeoutMs };
+    const options = { timeoutMs: commitmentsTimeoutMs };
     const { groupKey, commitments } = await askVerb(
       bus,
       name,
