@@ -30,8 +30,6 @@ export interface BusRequest<Payload = unknown> {
   readonly any?: true;
   /** How long the caller waits for the reply, if it said so. */
   readonly timeoutMs?: number;
-  /** Set if another validator may still be handling this request, and the caller will try again after a refusal. */
-  readonly isHedge?: true;
 }
 
 export type MessageHandler = (message: BusMessage) => void;

@@ -211,8 +211,6 @@ export class Responder {
     const payload = checkRequest(served.spec, decodeFrame(frame, format));
     if (this.#inFlight >= requestsInFlightMax) throw busyError();
     const timeoutMs = timeoutOf(frame.headers);
-    // A failover has the same header as a hedge, but states its timeout. A hedge to `any` is the caller's last attempt.
-    const isSpareCopy = timeoutMs === undefined && endpoint === served.direct && isHedge(frame.headers);
     const result = served.handler({
       from,
       verb: served.verb,
@@ -221,7 +219,6 @@ export class Responder {
       ...(traceparent === undefined ? undefined : { traceparent }),
       ...(endpoint === served.any || isHedge(frame.headers) ? { any: true } : undefined),
       ...(timeoutMs === undefined ? undefined : { timeoutMs }),
-      ...(isSpareCopy ? { isHedge: true } : undefined),
     });
     if (!isThenable(result)) {
       this.#succeed(context, result);

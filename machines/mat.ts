@@ -50,7 +50,7 @@ export type MatContext = MatInput & {
   readonly round: SigningRound | null;
 };
 export type MatEvent =
-  | { readonly type: 'token.wanted'; readonly call: number; readonly timeoutMs: number; readonly isHedge: boolean }
+  | { readonly type: 'token.wanted'; readonly call: number; readonly timeoutMs: number }
   /** The caller's timeout has passed. */
   | { readonly type: 'token.abandoned'; readonly call: number }
   /** The signer actor has completed a task, or the task has failed. */
@@ -151,9 +151,6 @@ const mat = setup({
     wouldTimeOut: ({ context, event }) =>
       (context.queue.length + 1) * context.signingMs >
       timeoutFractionMax * narrowEvent(event, 'token.wanted').timeoutMs,
-    /** Clients up to version 0.5 hedge. If there is a backlog here, the original is most likely queued somewhere too. */
-    isHedgeDuringBacklog: ({ context, event }) =>
-      narrowEvent(event, 'token.wanted').isHedge && context.queue.length > 1,
     hasFaultySigners: (_, { silent, cheated }: ExcludeParams) => silent.length + cheated.length > 0,
   },
 });
@@ -183,7 +180,6 @@ export const matMachine = mat.createMachine({
     'token.wanted': [
       { guard: 'isQueueFull', actions: refuseToken },
       { guard: 'wouldTimeOut', actions: refuseToken },
-      { guard: 'isHedgeDuringBacklog', actions: refuseToken },
       { actions: 'enqueue' },
     ],
     'token.abandoned': { actions: 'dropAbandoned' },

@@ -48,7 +48,7 @@ export interface TokenRequest {
   readonly deviceMac?: string | undefined;
 }
 
-export type TokenCaller = Pick<BusRequest, 'from' | 'isHedge' | 'timeoutMs'>;
+export type TokenCaller = Pick<BusRequest, 'from' | 'timeoutMs'>;
 
 interface PendingReply<T> {
   readonly resolve: (value: T) => void;
@@ -116,7 +116,7 @@ class PendingRequests {
     const signed = new Promise<Uint8Array>((resolve, reject) => this.#tokens.set(call, { resolve, reject, request }));
     const { clock, self } = this.#world;
     const timeoutMs = Math.min(caller.timeoutMs ?? tokenTimeoutMs, tokenTimeoutMs);
-    self.send({ type: 'token.wanted', call, timeoutMs, isHedge: caller.isHedge === true });
+    self.send({ type: 'token.wanted', call, timeoutMs });
     try {
       return await deadline(clock, timeoutMs, () => signed, { what: 'the validators' });
     } catch (error) {

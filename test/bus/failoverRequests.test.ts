@@ -58,29 +58,13 @@ test('a caller with a long timeout tolerates a longer silence', async () => {
   expect(await setUp({ takesMs: 1_900, isHung: true }).issue({ timeoutMs: 20_000 })).toEqual({ attempt: 1 });
 });
 
-test("hedges are marked, except for the last attempt of a round, which is an older client's only failover", async () => {
-  const clock = createVirtualClock();
-  const hub = new MemoryHub({ clock });
-  const common = { cluster: 'lab', clock, random: createSeededRandom(1) };
-  const validator = hub.connect({ ...common, node: 'a', role: 'validator' });
-  const marks: unknown[] = [];
-  validator.setReady(true);
-  validator.answer('epoch.get', ({ isHedge }) => {
-    marks.push(isHedge);
-    return delay(clock, 600);
-  });
-  const device = hub.connect({ ...common, node: 'device-1', role: 'device', validators: ['a'] });
-  await Promise.all([device.ask('any', 'epoch.get', {}), clock.advance(700)]);
-  expect(marks).toEqual([undefined, true, undefined]);
-});
-
 test('requests alternate between the validators, and count as requests to any', async () => {
   const { issue, received } = setUp({});
   await issue();
   await issue();
-  expect(received.map(({ any, isHedge, node }) => [node, any, isHedge]).sort()).toEqual([
-    ['a', true, undefined],
-    ['b', true, undefined],
+  expect(received.map(({ any, node }) => [node, any]).sort()).toEqual([
+    ['a', true],
+    ['b', true],
   ]);
 });
 

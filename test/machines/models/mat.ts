@@ -31,20 +31,16 @@ const counts = (stock: CommitmentPool): string =>
   text(Object.entries(stock).map(([name, { length }]) => [name, length]));
 const hasPrepared = ({ event }: MatStep): boolean => /^xstate\.(done|error)\.actor\.preparation$/.test(event.type);
 /** An idle validator accepts every request. */
-const queueLimitFor = ({ isHedge, timeoutMs }: { isHedge: boolean; timeoutMs: number }): number => {
-  if (timeoutMs === 100) return 1;
-  return isHedge ? 2 : capacity;
-};
+const queueLimitFor = (timeoutMs: number): number => (timeoutMs === 100 ? 1 : capacity);
 const isNew = ({ event, before }: MatStep): boolean =>
-  event.type === 'token.wanted' && before.context.queue.length < queueLimitFor(event as never);
+  event.type === 'token.wanted' && before.context.queue.length < queueLimitFor(event.timeoutMs);
 
 export const mat = model<typeof matMachine>({
   machine: matMachine,
   inputs: [{ self, threshold: 2, capacity }],
   events: ({ queue }) => [
-    { type: 'token.wanted', call: (queue.at(-1) ?? 0) + 1, timeoutMs: 5_000, isHedge: false },
-    { type: 'token.wanted', call: (queue.at(-1) ?? 0) + 1, timeoutMs: 5_000, isHedge: true },
-    { type: 'token.wanted', call: (queue.at(-1) ?? 0) + 1, timeoutMs: 100, isHedge: false },
+    { type: 'token.wanted', call: (queue.at(-1) ?? 0) + 1, timeoutMs: 5_000 },
+    { type: 'token.wanted', call: (queue.at(-1) ?? 0) + 1, timeoutMs: 100 },
     { type: 'token.abandoned', call: queue.at(-1) ?? 0 },
     { type: 'work.done', call: 9, outcome: 'done' },
     { type: 'epoch.began', epoch: 8 },
