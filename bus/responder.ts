@@ -95,6 +95,8 @@ export class Responder {
   /** The only verbs that are currently served, or undefined for all. */
   #allowedVerbs: ReadonlySet<string> | undefined;
   #inFlight = 0;
+  /** The reply subjects of the requests in progress that may be hedged. */
+  readonly #hedgeableReplies = new Set<string>();
   #onIdle: (() => void)[] = [];
 
   constructor(options: ResponderOptions) {
@@ -184,6 +186,8 @@ export class Responder {
     }
     const { from, topic: verb } = sender;
     if (this.#allowedVerbs?.has(verb) === false) return;
+    // A hedge shares its reply subject with the original, and the server permits only one reply on that subject.
+    if (isHedge(headers) && this.#hedgeableReplies.has(reply)) return;
     const contentType = contentTypeOf(headers);
     const served = this.#served.get(verb);
     const context: ReplyContext = {
@@ -225,13 +229,15 @@ export class Responder {
       return;
     }
     this.#inFlight++;
+    if (served.any !== undefined) this.#hedgeableReplies.add(context.reply);
     result.then(
-      (value) => this.#finish(() => this.#succeed(context, value)),
-      (error) => this.#finish(() => this.#fail(context, error)),
+      (value) => this.#finish(context, () => this.#succeed(context, value)),
+      (error) => this.#finish(context, () => this.#fail(context, error)),
     );
   }
 
-  #finish(reply: () => void): void {
+  #finish(context: ReplyContext, reply: () => void): void {
+    this.#hedgeableReplies.delete(context.reply);
     this.#inFlight--;
     reply();
     if (this.#inFlight > 0) return;

@@ -58,6 +58,22 @@ test('a caller with a long timeout tolerates a longer silence', async () => {
   expect(await setUp({ takesMs: 1_900, isHung: true }).issue({ timeoutMs: 20_000 })).toEqual({ attempt: 1 });
 });
 
+test('a validator ignores the hedges of a request that it is still handling', async () => {
+  const clock = createVirtualClock();
+  const hub = new MemoryHub({ clock });
+  const common = { cluster: 'lab', clock, random: createSeededRandom(1) };
+  const validator = hub.connect({ ...common, node: 'a', role: 'validator' });
+  let calls = 0;
+  validator.setReady(true);
+  validator.answer('epoch.get', () => {
+    calls++;
+    return delay(clock, 600);
+  });
+  const device = hub.connect({ ...common, node: 'device-1', role: 'device', validators: ['a'] });
+  await Promise.all([device.ask('any', 'epoch.get', {}), clock.advance(700)]);
+  expect(calls).toBe(1);
+});
+
 test('requests alternate between the validators, and count as requests to any', async () => {
   const { issue, received } = setUp({});
   await issue();
