@@ -39,6 +39,7 @@ import {
   type VerbRoute,
 } from './discovery.ts';
 import { BadRequestError, errorReply, UnknownVerbError } from './errors.ts';
+import { timeoutOf } from './failoverRequests.ts';
 import { isHedge } from './hedgedRequests.ts';
 import { anonymousSender, checkDottedName, type SenderReader, type Subjects, senderReader } from './subjects.ts';
 
@@ -94,6 +95,8 @@ export class Responder {
   /** The only verbs that are currently served, or undefined for all. */
   #allowedVerbs: ReadonlySet<string> | undefined;
   #inFlight = 0;
+  /** The reply subjects of the requests in progress that may be hedged. */
+  readonly #hedgeableReplies = new Set<string>();
   #onIdle: (() => void)[] = [];
 
   constructor(options: ResponderOptions) {
@@ -124,12 +127,19 @@ export class Responder {
    * Passes a local request directly to its handler.
    * @throws the errors of `BusCore.askOwn`
    */
-  async askOwn(from: string, verb: string, request: unknown): Promise<unknown> {
+  async askOwn(from: string, verb: string, request: unknown, timeoutMs?: number): Promise<unknown> {
     const served = this.#served.get(verb);
     if (served === undefined) throw new UnknownVerbError(verb);
     const payload = checkRequest(served.spec, request);
     const any = served.spec?.any ? { any: true as const } : undefined;
-    return served.handler({ from, verb, payload, format: 'json', ...any });
+    return served.handler({
+      from,
+      verb,
+      payload,
+      format: 'json',
+      ...any,
+      ...(timeoutMs === undefined ? undefined : { timeoutMs }),
+    });
   }
 
   setReady(ready: boolean): void {
@@ -176,6 +186,8 @@ export class Responder {
     }
     const { from, topic: verb } = sender;
     if (this.#allowedVerbs?.has(verb) === false) return;
+    // A hedge shares its reply subject with the original, and the server permits only one reply on that subject.
+    if (isHedge(headers) && this.#hedgeableReplies.has(reply)) return;
     const contentType = contentTypeOf(headers);
     const served = this.#served.get(verb);
     const context: ReplyContext = {
@@ -202,6 +214,7 @@ export class Responder {
     const { endpoint, format, traceparent } = context;
     const payload = checkRequest(served.spec, decodeFrame(frame, format));
     if (this.#inFlight >= requestsInFlightMax) throw busyError();
+    const timeoutMs = timeoutOf(frame.headers);
     const result = served.handler({
       from,
       verb: served.verb,
@@ -209,19 +222,22 @@ export class Responder {
       format,
       ...(traceparent === undefined ? undefined : { traceparent }),
       ...(endpoint === served.any || isHedge(frame.headers) ? { any: true } : undefined),
+      ...(timeoutMs === undefined ? undefined : { timeoutMs }),
     });
     if (!isThenable(result)) {
       this.#succeed(context, result);
       return;
     }
     this.#inFlight++;
+    if (served.any !== undefined) this.#hedgeableReplies.add(context.reply);
     result.then(
-      (value) => this.#finish(() => this.#succeed(context, value)),
-      (error) => this.#finish(() => this.#fail(context, error)),
+      (value) => this.#finish(context, () => this.#succeed(context, value)),
+      (error) => this.#finish(context, () => this.#fail(context, error)),
     );
   }
 
-  #finish(reply: () => void): void {
+  #finish(context: ReplyContext, reply: () => void): void {
+    this.#hedgeableReplies.delete(context.reply);
     this.#inFlight--;
     reply();
     if (this.#inFlight > 0) return;
