@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync } from 'node:fs';
+import { isIPv6 } from 'node:net';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -334,6 +335,19 @@ const routeRenewalIndex = ({ routes, users }: ServerConfig): number | undefined 
   return turn === last ? undefined : turn;
 };
 
+/**
+ * Leaves only a route to the server itself, which nats-server ignores. The list must not be empty: a reload restarts
+ * JetStream if the server has disabled it, as a removed validator's server does. Without any route that restart fails,
+ * and version 2.15.1 then panics.
+ */
+const withoutPeerRoutes = (config: ServerConfig): ServerConfig => {
+  const { routes, host = '127.0.0.1' } = config;
+  if (routes === undefined) return config;
+  const ownHost = ['0.0.0.0', '::', '[::]'].includes(host) ? '127.0.0.1' : host;
+  const address = `${isIPv6(ownHost) ? `[${ownHost}]` : ownHost}:${routes.port}`;
+  return { ...config, routes: { ...routes, others: [address], later: [] } };
+};
+
 export class ServerReloader {
   readonly #clock: Clock;
   /** Replaces the configuration of the running server. Returns false if that must be retried. */
@@ -388,10 +402,7 @@ export class ServerReloader {
   #reload(): boolean {
     const config = this.#config;
     if (config === undefined) return true;
-    const { routes } = config;
-    const text = confText(
-      routes && this.#areRoutesDropped ? { ...config, routes: { ...routes, others: [], later: [] } } : config,
-    );
+    const text = confText(this.#areRoutesDropped ? withoutPeerRoutes(config) : config);
     const isApplied = text === this.#configText || this.#apply(text);
     if (isApplied) this.#configText = text;
     else this.#schedule(retryAfterMs, () => this.change(config));
