@@ -118,7 +118,8 @@ export const openCsi = async (
   const samples = typeof input === 'string' ? await openSampleSource(source, world) : undefined;
   if (samples === undefined) {
     if (typeof input !== 'string') return openCapture(input, signal);
-    return openCapture(openDevice(source, signal) ?? source, signal);
+    const device = openDevice(source, signal);
+    return device === undefined ? openCapture(source, signal) : openCapture(device, signal, world.headers);
   }
   const { trainingPattern } = world;
   return iqCsi(samples, trainingPattern === undefined ? { correlationMin } : { trainingPattern });

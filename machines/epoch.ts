@@ -38,7 +38,11 @@ export type EpochInput = {
   /**
    * State of the previous incarnation, if it knew the time. It lets the epoch count continue across an actor restart.
    */
-  readonly before: { readonly head: string; readonly aloneSince: number } | null;
+  readonly before: {
+    readonly head: string;
+    readonly aloneSince: number;
+    readonly config?: FeatureConfig | null;
+  } | null;
 };
 
 /** The pending time request. Only a reply to this request is accepted. */
@@ -138,12 +142,11 @@ const initialContext = ({ timing, record, baseMs, before }: EpochInput): EpochCo
     drift: 0,
     rightAtMs: 0,
     beacon: null,
-    config: null,
     heardFrom: null,
     asked: null,
   };
-  const { head = null, aloneSince = null } = before ?? {};
-  return { timing, record, baseMs, head, aloneSince, everSynchronized: before !== null, ...emptyContext };
+  const { head = null, aloneSince = null, config = null } = before ?? {};
+  return { timing, record, baseMs, head, aloneSince, config, everSynchronized: before !== null, ...emptyContext };
 };
 
 /** The two values that determine when every epoch starts. */

@@ -1,6 +1,7 @@
 /** The state of one incarnation of the sampler: its device, its current window and the history of each link. */
 
 import { averageAmplitudes, ChannelHistory } from '../../hardware/csi/amplitudes.ts';
+import type { HeaderStore } from '../../hardware/csi/streamHeader.ts';
 import { isOwnPilot } from '../../hardware/iq/iqCsi.ts';
 import type { SourceWorld } from '../../hardware/iq/open.ts';
 import { type CsiFrame, type CsiSource, SourceError } from '../../hardware/ports.ts';
@@ -11,6 +12,7 @@ import type { FeatureConfig } from '../../protocol/messages.ts';
 import { pilotTimes } from '../../protocol/time/featureConfig.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 import { clusterNow, configFact, epochAnchorOf, membersFact } from '../facts.ts';
+import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { RadioReceiver } from './receiver.ts';
 import { createSimulatedRadio, type Pilots } from './simulated.ts';
@@ -35,6 +37,17 @@ const measurementsByEstimate = new WeakMap<Estimate, Measurements>();
 /** Returns the channel measurements of an estimate. They are kept out of the statechart's context, which is public. */
 export const measurementsOf = (estimate: Estimate | null): Measurements =>
   (estimate && measurementsByEstimate.get(estimate)) ?? {};
+
+const headerKey = 'sampler.header';
+
+/** Persists a source's header, because the program that writes to a pipe can outlive both this actor and the node. */
+const headerStoreOf = (world: NodeActorWorld, source: string): HeaderStore => ({
+  load: () => {
+    const stored = world.store.get(headerKey) as { readonly source: string; readonly header: Uint8Array } | undefined;
+    return stored?.source === source ? stored.header : undefined;
+  },
+  save: (header) => void tryStore(world, () => world.store.put(headerKey, { source, header })),
+});
 
 export class Sampling {
   readonly #world: NodeActorWorld;
@@ -205,7 +218,15 @@ export class Sampling {
     if (!source.startsWith('sim:')) {
       const { version, pilotPlan } = this.#config();
       this.#planVersion = version;
-      return this.#open(source, { clock: this.#world.clock, trainingPattern: pilotPlan.trainingPattern }, signal);
+      return this.#open(
+        source,
+        {
+          clock: this.#world.clock,
+          trainingPattern: pilotPlan.trainingPattern,
+          headers: headerStoreOf(this.#world, source),
+        },
+        signal,
+      );
     }
     const mac = toHex(this.#world.identity.mac);
     return createSimulatedRadio({ where: source, mac, pilots: (ended) => this.#pilots(ended) });

@@ -307,12 +307,12 @@ const epochReply = (world: NodeActorWorld, snapshot: Context): EpochReply => {
 
 // ── Definition ──────────────────────────────────────────────────────────────
 
-/** Recovers the cluster time from this actor's previous incarnation, whose clock offset is still valid. */
+/** Recovers the cluster time and the feature configuration from this actor's previous incarnation. */
 const previousClock = ({ clock, facts }: NodeActorWorld): Pick<EpochInput, 'baseMs' | 'before'> => {
   const last = facts.get(clockFact);
   if (last === undefined || last.head === null) return { baseMs: clock.now() - clock.elapsed(), before: null };
   const aloneSince = last.epoch - (facts.get(holdoverEpochsFact) ?? 0);
-  return { baseMs: last.baseMs, before: { head: last.head, aloneSince } };
+  return { baseMs: last.baseMs, before: { head: last.head, aloneSince, config: facts.get(configFact) ?? null } };
 };
 
 /** Chooses the validator to ask for the time in a forced resync: the last leader first, then the others in turn. */

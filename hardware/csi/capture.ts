@@ -12,9 +12,8 @@
 import { createReadStream } from 'node:fs';
 import { errorText } from '../../protocol/errors.ts';
 import { encodingSniffBytes } from '../../protocol/text.ts';
-import { type CaptureCounts, type CsiFrame, type CsiSource, SourceError } from '../ports.ts';
+import { type CsiFrame, type CsiSource, SourceError } from '../ports.ts';
 import { isArrayFile, openArrayFile } from '../saved/open.ts';
-import { findImplausibility } from './consistency.ts';
 import { binaryFormatHint, type ConvertText, createTextConverter, explainNonCapture } from './firstBytes.ts';
 import { atheros } from './formats/atheros.ts';
 import { esp32 } from './formats/esp32.ts';
@@ -22,14 +21,9 @@ import { feitcsi } from './formats/feitcsi.ts';
 import { intel5300 } from './formats/intel5300.ts';
 import { pcap, pcapng } from './formats/pcap.ts';
 import { picoscenes } from './formats/picoscenes.ts';
-import {
-  type CaptureBytes,
-  type CaptureFormat,
-  type CaptureRecordReader,
-  damagedRecord,
-  type FoundRecord,
-  slackBytes,
-} from './records.ts';
+import type { CaptureBytes, CaptureFormat, CaptureRecordReader } from './records.ts';
+import { ReadBuffer, RecordScanner } from './scanner.ts';
+import { type HeaderListener, type HeaderStore, saveHeadersTo } from './streamHeader.ts';
 
 /** Read size in bytes. Larger reads are no faster. */
 const chunkBytes = 65_536;
@@ -41,11 +35,13 @@ const neverAborted = new AbortController().signal;
 
 /**
  * Opens a capture and reads until its format is recognised. For a live stream, this waits for the first frame.
+ * @param headers stores the header of a live stream, so that the stream can be reopened midway
  * @throws SourceError if it cannot be read or its format is unknown
  */
 export const openCapture = async (
   input: string | ByteStream,
   signal: AbortSignal = neverAborted,
+  headers?: HeaderStore,
 ): Promise<CsiSource> => {
   const name = typeof input === 'string' ? input : 'the stream';
   const file = typeof input === 'string' ? createReadStream(input, { highWaterMark: chunkBytes }) : undefined;
@@ -56,15 +52,16 @@ export const openCapture = async (
   };
   const pending = new ReadBuffer();
   try {
+    const savedHeader = headers?.load();
     while (pending.end < detectionBytesMax && !pending.isAtEnd) {
       const chunk = await chunks.next(signal);
       if (signal.aborted) throw new SourceError('CAPTURE_STOPPED', `${name}: stopped before its format was detected`);
       if (chunk === undefined) pending.isAtEnd = true;
       else pending.append(chunk);
-      const found = detectFormat(pending);
+      const found = savedHeader === undefined ? detectFormat(pending) : detectResumedFormat(pending, savedHeader);
       if (found !== undefined) {
         pending.isAtEnd = false;
-        return new CaptureSource(found, pending, chunks, close);
+        return new CaptureSource(found, pending, chunks, close, headers && saveHeadersTo(headers));
       }
     }
   } catch (error) {
@@ -101,10 +98,16 @@ class CaptureSource implements CsiSource {
   readonly #chunks: ChunkReader;
   readonly #close: () => void;
 
-  constructor({ format, reader }: DetectedFormat, pending: ReadBuffer, chunks: ChunkReader, close: () => void) {
+  constructor(
+    { format, reader }: DetectedFormat,
+    pending: ReadBuffer,
+    chunks: ChunkReader,
+    close: () => void,
+    onHeader?: HeaderListener,
+  ) {
     this.format = format;
     this.#reader = reader;
-    this.#scanner = new RecordScanner(reader, pending);
+    this.#scanner = new RecordScanner(reader, pending, onHeader);
     this.counts = this.#scanner.counts;
     this.#chunks = chunks;
     this.#close = close;
@@ -204,6 +207,26 @@ export const detectFormat = (bytes: CaptureBytes): DetectedFormat | undefined =>
   return undefined;
 };
 
+/** Returns a reader that has already read this header. */
+const readerAfter = (header: Uint8Array): DetectedFormat | undefined => {
+  const bytes = new ReadBuffer();
+  bytes.append(header);
+  const found = detectFormatAtStart(bytes);
+  if (found !== undefined) new RecordScanner(found.reader, bytes).finish();
+  return found;
+};
+
+/** Detects the format of a reopened stream. The saved header is ignored if the writer now uses another format. */
+const detectResumedFormat = (bytes: CaptureBytes, header: Uint8Array): DetectedFormat | undefined => {
+  const detected = detectFormat(bytes);
+  const resumed = readerAfter(header);
+  if (resumed === undefined) return detected;
+  // ESP32 lines are recognised without their header, but may be unreadable without it.
+  if (detected?.format === 'esp32' && resumed.format === 'esp32') return resumed;
+  const frames = new RecordScanner(resumed.reader, new ReadBuffer()).add(bytes.buffer.subarray(0, bytes.end));
+  return frames.length > 0 ? readerAfter(header) : detected;
+};
+
 // ── The stream ───────────────────────────────────────────────────────────────
 
 /** Splits a stream into chunks of at most `chunkBytes`, until the signal aborts. */
@@ -271,129 +294,5 @@ class ChunkReader {
   /** Closes the stream without awaiting `return()`, which never resolves on a silent stream. */
   close(): void {
     this.#iterator.return?.().catch(() => undefined);
-  }
-}
-
-// ── Record scanning across chunk boundaries
-
-/** Maximum record size in bytes: the largest PicoScenes frame, including its samples. */
-export const captureRecordBytesMax = 2 ** 24 + 1024;
-const initialCapacity = 2 ** 12;
-
-/** Buffer of unread bytes. It grows up to the longest record. */
-export class ReadBuffer implements CaptureBytes {
-  buffer = Buffer.alloc(initialCapacity);
-  view = new DataView(this.buffer.buffer, this.buffer.byteOffset, this.buffer.length);
-  at = 0;
-  end = 0;
-  isAtEnd = false;
-
-  append(chunk: Uint8Array): void {
-    if (this.at > 0) {
-      this.buffer.copyWithin(0, this.at, this.end);
-      this.end -= this.at;
-      this.at = 0;
-    }
-    const needed = this.end + chunk.length + slackBytes;
-    if (needed > this.buffer.length) this.#grow(Math.max(needed, 2 * this.buffer.length));
-    this.buffer.set(chunk, this.end);
-    this.end += chunk.length;
-  }
-
-  #grow(capacity: number): void {
-    const larger = Buffer.alloc(capacity);
-    this.buffer.copy(larger, 0, 0, this.end);
-    this.buffer = larger;
-    this.view = new DataView(larger.buffer, larger.byteOffset, larger.length);
-  }
-}
-
-const validateRecord = (found: FoundRecord): FoundRecord => {
-  if (found.kind !== 'frame') return found;
-  const contradiction = findImplausibility(found.frame);
-  return contradiction === undefined ? found : damagedRecord(found.bytes, contradiction);
-};
-
-export class RecordScanner {
-  readonly counts: CaptureCounts = { bytes: 0, frames: 0, others: 0, damaged: {} };
-  readonly #reader: CaptureRecordReader;
-  readonly #pending: ReadBuffer;
-  /** Bytes needed to read the next record. */
-  #bytesNeeded = 0;
-  #isOutOfSync = false;
-  /** A damaged range is counted once, even if several positions in it look like records. */
-  #isInGap = false;
-
-  /** @param pending the bytes read to recognise the format */
-  constructor(reader: CaptureRecordReader, pending: ReadBuffer) {
-    this.#reader = reader;
-    this.#pending = pending;
-    this.counts.bytes = pending.end;
-  }
-
-  /**
-   * Returns the frames that this chunk completes.
-   * @param bytes total read so far, before any text conversion
-   */
-  add(chunk: Uint8Array, bytes = this.counts.bytes + chunk.length): readonly CsiFrame[] {
-    this.counts.bytes = bytes;
-    this.#pending.append(chunk);
-    return this.#read();
-  }
-
-  /** Returns the frames in the remaining bytes at the end of the capture. */
-  finish(): readonly CsiFrame[] {
-    this.#bytesNeeded = 0;
-    this.#pending.isAtEnd = true;
-    return this.#read();
-  }
-
-  #read(): readonly CsiFrame[] {
-    const pending = this.#pending;
-    const frames: CsiFrame[] = [];
-    while (pending.at < pending.end && pending.end - pending.at >= this.#bytesNeeded) {
-      if (this.#isOutOfSync && !this.#resync()) break;
-      const found = validateRecord(this.#reader.read(pending, pending.at));
-      if (found.kind === 'more' && !pending.isAtEnd && found.bytes <= captureRecordBytesMax) {
-        this.#bytesNeeded = found.bytes;
-        break;
-      }
-      this.#bytesNeeded = 0;
-      if (found.kind === 'frame') frames.push(found.frame);
-      this.#countRecord(found);
-    }
-    return frames;
-  }
-
-  #countRecord(found: FoundRecord): void {
-    if (found.kind === 'frame') this.counts.frames++;
-    else if (found.kind === 'other') this.counts.others++;
-    else if (found.kind === 'damaged') this.#countDamage(found.reason);
-    else if (found.kind !== 'head') {
-      // There is no record here. Continue with the next byte, because good records may follow.
-      if (!this.#isInGap) this.#countDamage(found.kind === 'more' ? 'truncated' : found.reason);
-      this.#isOutOfSync = true;
-    }
-    this.#isInGap = this.#isOutOfSync;
-    this.#pending.at += found.kind === 'more' || found.kind === 'lost' ? 1 : found.bytes;
-  }
-
-  #countDamage(reason: string): void {
-    this.counts.damaged[reason] = (this.counts.damaged[reason] ?? 0) + 1;
-  }
-
-  /** Moves to the next position that looks like a record. */
-  #resync(): boolean {
-    const pending = this.#pending;
-    const last = pending.end - this.#reader.headBytes;
-    while (pending.at <= last) {
-      if (this.#reader.begins(pending, pending.at)) {
-        this.#isOutOfSync = false;
-        return true;
-      }
-      pending.at++;
-    }
-    if (pending.isAtEnd) pending.at = pending.end;
-    return false;
   }
 }

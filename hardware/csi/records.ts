@@ -18,7 +18,12 @@ export interface CaptureBytes {
 export const slackBytes = 8;
 
 /** The record at a position of a capture, and its length. */
-export type FoundRecord =
+export type FoundRecord = RecordContent & {
+  /** Set if later records cannot be read without this one. `first` begins a new header, and `next` extends it. */
+  readonly headerPart?: 'first' | 'next';
+};
+
+type RecordContent =
   | { readonly kind: 'frame'; readonly bytes: number; readonly frame: CsiFrame }
   /** A header of the format, which is not counted. */
   | { readonly kind: 'head'; readonly bytes: number }

@@ -6,6 +6,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { octalAddressProblem } from '../../protocol/text.ts';
 import { createChannel } from '../channel.ts';
 import { createTextConverter, isTar } from '../csi/firstBytes.ts';
+import type { HeaderStore } from '../csi/streamHeader.ts';
 import { type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
 import { datatypeOf, parseFileName } from './datatypes.ts';
 import { PipedSource, type RecordedFile, RecordedSource } from './recording.ts';
@@ -20,6 +21,8 @@ export interface SourceWorld {
   readonly channel?: ChannelResponse;
   /** Pattern that a simulated transmitter sends after its preamble. */
   readonly trainingPattern?: Uint8Array;
+  /** Stores the header of a pipe or serial port, whose writer sends it only once. */
+  readonly headers?: HeaderStore;
 }
 
 const invalidOptionError = (field: string, message: string): SourceError =>

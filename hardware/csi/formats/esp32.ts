@@ -243,8 +243,9 @@ class Esp32Reader implements CaptureRecordReader {
     if (text.trim() === '') return headerRecord(totalBytes);
     const found = this.#readText(text);
     if (typeof found === 'object') return { kind: 'frame', bytes: totalBytes, frame: found };
+    if (found === 'header') return { ...otherRecord(recordBytes), headerPart: 'first' };
     const isFound = fault === columnsMissingReason || found === amplitudesOnlyReason || found === listTruncatedReason;
-    const reason = found === 'header' ? undefined : isFound ? found : (fault ?? found);
+    const reason = isFound ? found : (fault ?? found);
     return reason === undefined ? otherRecord(recordBytes) : damagedRecord(recordBytes, reason);
   }
 

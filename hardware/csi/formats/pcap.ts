@@ -151,7 +151,7 @@ class PcapReader extends PacketReader implements CaptureRecordReader {
     [this.#isLittleEndian, this.#ticksPerMicrosecond] = magic;
     this.#linkType = view.getUint32(at + 20, this.#isLittleEndian) & 0xffff;
     this.#lastSeconds = undefined;
-    return headerRecord(fileHeaderBytes);
+    return { ...headerRecord(fileHeaderBytes), headerPart: 'first' };
   }
 
   read(bytes: CaptureBytes, at: number): FoundRecord {
@@ -237,6 +237,8 @@ class PcapngReader extends PacketReader implements CaptureRecordReader {
     if (view.getUint32(at + recordLength - 4, this.#isLittleEndian) !== recordLength) return lostSync('no block');
     const type = view.getUint32(at, this.#isLittleEndian);
     if (type === interfaceBlock && recordLength >= 20) this.#addInterface(view, at, recordLength);
+    if (type === sectionBlock || type === interfaceBlock)
+      return { ...headerRecord(recordLength), headerPart: type === sectionBlock ? 'first' : 'next' };
     if (type === simplePacketBlock && recordLength >= 16) return this.#readSimplePacket(bytes, at, recordLength);
     const isPacket = (type === packetBlock || type === oldPacketBlock) && recordLength >= 32;
     return isPacket ? this.#readBlock(bytes, at, recordLength, type === oldPacketBlock) : headerRecord(recordLength);
