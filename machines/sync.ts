@@ -8,12 +8,18 @@ import { assign, setup } from 'xstate';
 import { type StrategyName, syncRetryMsMax } from '../protocol/ledger/config.ts';
 import { action, task } from '../runtime/core/placeholder.ts';
 
+/** The states that only `sync.start` ends. */
+export type SyncPause = 'stopped' | 'halted';
 export type SyncInput = {
   /** Interval at which peers are polled for their chain tip while this node is up to date. */
   readonly lookIntervalMs: number;
   /** Delay after the first failure. It doubles with each further failure. */
   readonly retryMs: number;
+  /** Maximum delay while too few peers reply. Default: the maximum for other failures. */
+  readonly peerRetryMsMax?: number;
   readonly defaultStrategy: StrategyName;
+  /** The state in which the previous incarnation was paused, until `sync.start` clears it. */
+  readonly initialPause?: SyncPause | null;
 };
 /** A sync request from an operator or an application. Once it is fulfilled, the node follows the chain as usual. */
 export type SyncRequest = {
@@ -47,6 +53,7 @@ export type SyncEvent =
   | { readonly type: 'sync.stop' }
   /** A peer announced a block that this node does not have. */
   | { readonly type: 'head.heard' }
+  | { readonly type: 'peer.returned' }
   /** `code` is the error code, or null if all blocks have arrived. */
   | { readonly type: 'strategy.ended'; readonly strategy: StrategyName; readonly code: string | null };
 
@@ -56,12 +63,14 @@ export type SyncEvent =
  */
 export type PauseParams = { readonly target: number | null };
 export type BeginParams = { readonly strategy: StrategyName | null };
+type StoredPause = { readonly pause: SyncPause | null };
 type SyncPlan = { readonly target: number; readonly current: StrategyName | null };
 type SyncFailure = { readonly code: string };
 type StrategyOutcome = { readonly strategy: StrategyName; readonly code: string | null };
 
 /** Error code for two final blocks at the same height. Neither another peer nor a retry can repair that. */
 const conflictCode = 'LEDGER_CONFLICT';
+const tooFewPeersCode = 'TOO_FEW_PEERS';
 const noRequest: SyncRequest = { to: null, strategy: null };
 
 const sync = setup({
@@ -73,7 +82,13 @@ const sync = setup({
   },
   actors: { pollPeers: task<TipPoll, SyncRequest>() },
   actions: {
-    acceptRequest: assign((_, { to, strategy }: SyncRequest) => ({ to, strategy, failures: 0, reason: null })),
+    acceptRequest: assign((_, { to, strategy }: SyncRequest) => ({
+      to,
+      strategy,
+      failures: 0,
+      reason: null,
+      initialPause: null,
+    })),
     setTarget: assign((_, { target, current }: SyncPlan) => ({ target, current })),
     recordInSync: assign({ ...noRequest, hasSnapshot: false, failures: 0, reason: null }),
     recordSuccess: assign(({ context }) => ({
@@ -89,8 +104,11 @@ const sync = setup({
     pauseConsensus: action<PauseParams>(),
     resumeConsensus: action(),
     clearConflict: action(),
+    storePause: action<StoredPause>(),
+    resetBackoff: assign({ failures: 0 }),
   },
   guards: {
+    wasPaused: ({ context }, { pause }: StoredPause) => context.initialPause === pause,
     hasAllBlocks: (_, { height, target }: TipPoll) => height >= target,
     isConfirmedInSync: (_, { height, target, isCertain }: TipPoll) => height >= target && isCertain,
     isStrategyRequested: ({ context }) => context.strategy !== null,
@@ -103,7 +121,8 @@ const sync = setup({
   },
   delays: {
     pollInterval: ({ context }) => context.lookIntervalMs,
-    retryDelay: ({ context }) => Math.min(context.retryMs * 2 ** Math.max(0, context.failures - 1), syncRetryMsMax),
+    retryDelay: ({ context: { retryMs, failures, reason, peerRetryMsMax = syncRetryMsMax } }) =>
+      Math.min(retryMs * 2 ** Math.max(0, failures - 1), reason === tooFewPeersCode ? peerRetryMsMax : syncRetryMsMax),
   },
 });
 
@@ -145,6 +164,7 @@ const acceptRequest = {
   params: ({ event }: { readonly event: SyncRequest }): SyncRequest => ({ to: event.to, strategy: event.strategy }),
 } as const;
 const pauseConsensus = { type: 'pauseConsensus', params: { target: null } } as const;
+const storePause = (pause: SyncPause | null) => ({ type: 'storePause', params: { pause } }) as const;
 const startTransition = { target: 'looking', reenter: true, actions: acceptRequest } as const;
 
 export const syncMachine = sync.createMachine({
@@ -163,6 +183,14 @@ export const syncMachine = sync.createMachine({
   states: {
     looking: {
       description: 'Polls the peers for their chain tips, and accepts only those with a finality proof.',
+      always: [
+        { guard: { type: 'wasPaused', params: { pause: 'stopped' } }, target: 'stopped' },
+        {
+          guard: { type: 'wasPaused', params: { pause: 'halted' } },
+          target: 'halted',
+          actions: { type: 'recordFailure', params: { code: conflictCode } },
+        },
+      ],
       invoke: {
         id: 'pollPeers',
         src: 'pollPeers',
@@ -176,7 +204,7 @@ export const syncMachine = sync.createMachine({
           {
             guard: { type: 'hasAllBlocks', params: pollResult },
             target: 'waiting',
-            actions: { type: 'recordFailure', params: { code: 'TOO_FEW_PEERS' } },
+            actions: { type: 'recordFailure', params: { code: tooFewPeersCode } },
           },
           { guard: 'isStrategyRequested', ...catchUpTransition(({ strategy }) => strategy) },
           { guard: { type: 'needsSnapshot', params: pollResult }, ...catchUpTransition(() => 'fast') },
@@ -233,20 +261,20 @@ export const syncMachine = sync.createMachine({
       tags: 'paused',
       entry: pauseConsensus,
       after: { retryDelay: 'looking' },
-      on: { 'sync.start': startTransition },
+      on: { 'peer.returned': { target: 'looking', actions: 'resetBackoff' }, 'sync.start': startTransition },
     },
     stopped: {
       description: 'An operator has stopped synchronisation.',
       tags: 'paused',
-      entry: pauseConsensus,
-      on: { 'sync.start': startTransition },
+      entry: [pauseConsensus, storePause('stopped')],
+      on: { 'sync.start': { ...startTransition, actions: [storePause(null), acceptRequest] } },
     },
     halted: {
       description:
         'Two conflicting blocks were finalised at the same height. The proofs are kept, and an operator must intervene.',
       tags: 'paused',
-      entry: pauseConsensus,
-      on: { 'sync.start': { ...startTransition, actions: ['clearConflict', acceptRequest] } },
+      entry: [pauseConsensus, storePause('halted')],
+      on: { 'sync.start': { ...startTransition, actions: [storePause(null), 'clearConflict', acceptRequest] } },
     },
   },
 });

@@ -4,14 +4,15 @@
  * epoch.
  */
 import { z } from 'zod';
-import { fromHex, fromUtf8, toHex, utf8 } from '../../protocol/bytes.ts';
+import { fromUtf8, toHex, utf8 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Block } from '../../protocol/ledger/block.ts';
 import { type LedgerValidator, ValidatorSet } from '../../protocol/ledger/certificate.ts';
+import { ledgerValidatorsOf, validatorsWithKeys } from '../../protocol/ledger/recovery.ts';
 import { decodeDelta, encodeDelta, type StateDelta } from '../../protocol/ledger/state.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
-import { Members, type Snapshot } from '../../protocol/membership/types.ts';
+import { Members } from '../../protocol/membership/types.ts';
 import { verifySnapshot } from '../../protocol/membership/verify.ts';
 import { clusterNow, configFact, currentEpoch, leaderFact } from '../facts.ts';
 import { currentSnapshot, loadSnapshot, type SignedSnapshot } from '../membership/currentSnapshot.ts';
@@ -45,9 +46,6 @@ export const verifyReceivedMembership = ({ config, identity }: NodeActorWorld, e
   envelope,
   snapshot: verifySnapshot(envelope, { systemKey: config.systemKey, clusterId: identity.cluster }),
 });
-
-export const ledgerValidatorsOf = (snapshot: Pick<Snapshot, 'members'>): readonly LedgerValidator[] =>
-  new Members(snapshot).validators.map(({ peerKey }) => ({ key: peerKey, power: 1 }));
 
 const encode = (value: object | number): Uint8Array => utf8(JSON.stringify(value));
 
@@ -111,6 +109,12 @@ export const draftBlock = (
   };
 };
 
+/** Checks whether the last block was drafted in the current epoch. */
+export const hasBlockInEpoch = (world: NodeActorWorld, state: KeyValueMachine): boolean => {
+  const recorded = state.get('epoch');
+  return recorded !== undefined && Number(fromUtf8(recorded)) === currentEpoch(world);
+};
+
 const validatorsSchema = z.array(z.object({ name: z.string(), key: z.string() }));
 
 /** Reads the `validators` entry of a block or of the state. Returns undefined if there is none. */
@@ -119,7 +123,7 @@ export const validatorsInEntries = (entries: {
 }): readonly LedgerValidator[] | undefined => {
   const entry = entries.get('validators');
   if (entry == null) return undefined;
-  return validatorsSchema.parse(JSON.parse(fromUtf8(entry))).map(({ key }) => ({ key: fromHex(key), power: 1 }));
+  return validatorsWithKeys(validatorsSchema.parse(JSON.parse(fromUtf8(entry))).map(({ key }) => key));
 };
 
 /** Returns the current set, or a new one if the membership lists different validators. */

@@ -20,6 +20,7 @@ import {
   type CommitProof,
   findProofFault,
   type ProofFault,
+  type RecoveryLookup,
   type SetLookup,
 } from '../../protocol/ledger/certificate.ts';
 import type { SyncConfig } from '../../protocol/ledger/config.ts';
@@ -163,8 +164,10 @@ const resultOf = (reason: ValidationReason | undefined, height: number): Validat
 export class SyncBlockValidator {
   readonly #chain: string;
   readonly #sets: SetLookup;
+  readonly #recoveries: RecoveryLookup | undefined;
 
-  constructor(chain: string, sets: SetLookup) {
+  constructor(chain: string, sets: SetLookup, recoveries?: RecoveryLookup) {
+    this.#recoveries = recoveries;
     this.#chain = chain;
     this.#sets = sets;
   }
@@ -179,7 +182,7 @@ export class SyncBlockValidator {
 
   /** Checks that the validators have finalised the block. The signatures are in the proof, not in the block. */
   validateBlockSignatures({ header }: Block, proof: CommitProof): ValidationResult {
-    return resultOf(findProofFault(this.#chain, { header, proof }, this.#sets), header.height);
+    return resultOf(findProofFault(this.#chain, { header, proof }, this.#sets, this.#recoveries), header.height);
   }
 
   /** Checks that a block may follow its parent. `parent` is undefined for the first block of the chain. */

@@ -14,6 +14,12 @@ import {
   type SetLookup,
   ValidatorSet,
 } from '../../protocol/ledger/certificate.ts';
+import {
+  RecoveryError,
+  type RecoveryTrust,
+  type RecoveryVoters,
+  verifyRecovery,
+} from '../../protocol/ledger/recovery.ts';
 import type { Store } from '../../storage/store.ts';
 
 /** Maximum number of set changes in one reply. With 1,000 validators, each takes up to 170 KB. */
@@ -24,12 +30,17 @@ const proofCacheMax = 16;
 export class KnownSets {
   readonly #store: Store;
   readonly #prefix: string;
+  readonly #trust: RecoveryTrust | undefined;
   readonly #sets: ValidatorSet[];
   readonly #changes: SetChange[] = [];
   readonly #proofCache: { readonly bytes: Uint8Array; readonly proven: ProvenHeader }[] = [];
 
-  /** @param first the trusted set that signs block 1, or undefined for a chain with its own signatures */
-  constructor(store: Store, first: readonly LedgerValidator[] | undefined, prefix = 'ledger') {
+  /**
+   * @param first the trusted set that signs block 1, or undefined for a chain with its own signatures
+   * @param trust the key that recoveries must trace back to; without it, no recovery is accepted
+   */
+  constructor(store: Store, first: readonly LedgerValidator[] | undefined, prefix = 'ledger', trust?: RecoveryTrust) {
+    this.#trust = trust;
     this.#store = store;
     this.#prefix = prefix;
     this.#sets = first === undefined ? [] : [new ValidatorSet(0, first)];
@@ -69,6 +80,18 @@ export class KnownSets {
 
   readonly lookup: SetLookup = (number) => this.#sets[number];
 
+  /** Returns the voters that an authorisation puts in place of a set at this height, or undefined if it is invalid. */
+  readonly recoveryVoters = (recovery: Uint8Array, set: ValidatorSet, height: number): RecoveryVoters | undefined => {
+    if (this.#trust === undefined) return undefined;
+    try {
+      const voters = verifyRecovery(recovery, set, this.#trust);
+      return height > voters.afterHeight ? voters : undefined;
+    } catch (error) {
+      if (error instanceof RecoveryError) return undefined;
+      throw error;
+    }
+  };
+
   proved(bytes: Uint8Array): ProvenHeader | undefined {
     return this.#proofCache.find((one) => equalBytes(one.bytes, bytes))?.proven;
   }
@@ -88,7 +111,7 @@ export class KnownSets {
    */
   learn(chain: string, change: SetChange): string | undefined {
     if (change.set.number < this.#sets.length) return undefined;
-    const fault = findSetChangeFault(chain, change, this.lookup);
+    const fault = findSetChangeFault(chain, change, this.lookup, this.recoveryVoters);
     if (fault !== undefined) return fault;
     this.#store.put(this.#keyOf(change.set.number), encodeSetChanges([change]));
     this.#append(change);

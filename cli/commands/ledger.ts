@@ -1,7 +1,8 @@
-/** `isochron ledger status|show|start|stop` inspects the ledger and controls how validators sync it. */
+/** `isochron ledger status|show|start|stop|recover` inspects the ledger and controls how validators sync it. */
 import { askVerb } from '../../bus/requester.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../cluster/connect.ts';
 import { UsageError } from '../../cluster/errors.ts';
+import { commandFor } from '../../cluster/findCluster.ts';
 import { findReadyValidator } from '../../cluster/status/gather.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { StrategyName } from '../../protocol/ledger/config.ts';
@@ -66,6 +67,9 @@ const stateLabels: Readonly<Record<LedgerStatus['state'], string>> = {
   halted: 'halted',
 };
 
+const needsRecovery = (status: LedgerStatus | undefined): boolean =>
+  status?.votes === true && status.nextSet?.needsRecovery === true;
+
 const stateText = ({ status, error, behind }: Row): string => {
   if (status === undefined) return error?.code === 'UNKNOWN_VERB' ? 'no ledger yet' : `not responding (${error?.code})`;
   if (status.reason !== null && status.state !== 'inStep') return `${stateLabels[status.state]} (${status.reason})`;
@@ -98,7 +102,11 @@ const status: Action = async (context, args) => {
   const { output } = context;
   const connection = await connectOperator(context);
   const validators = selectedValidators(connection, args);
-  const linesOf = (rows: readonly Row[]) => tableLines(columns, rows, output);
+  const recoveryHint = `Too few of the ledger's validator keys remain for a quorum. Run: ${commandFor(context, connection.dir, ['ledger', 'recover'])}`;
+  const linesOf = (rows: readonly Row[]) => [
+    ...tableLines(columns, rows, output),
+    ...(rows.some((row) => needsRecovery(row.status)) ? [recoveryHint] : []),
+  ];
   const documentOf = (rows: readonly Row[]) => ({
     cluster: connection.cluster,
     nodes: rows.map(({ node, behind, error, status: found }) =>
@@ -180,6 +188,7 @@ const controlSync =
 const actions: Readonly<Record<string, Action>> = {
   status,
   show,
+  recover: async (context, args) => (await import('./ledgerRecover.ts')).recoverLedger(context, args),
   start: controlSync('ledger.start'),
   stop: controlSync('ledger.stop'),
 };

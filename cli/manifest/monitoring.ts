@@ -11,7 +11,7 @@ import {
   text,
   type UngroupedSpec,
 } from '../command.ts';
-import { keyOption, monitorOption, optionalId, requiredId } from './shared.ts';
+import { adminKeyOption, deputyOption, keyOption, monitorOption, optionalId, requiredId } from './shared.ts';
 
 const linesMax = 1_000_000;
 
@@ -58,6 +58,15 @@ const ledgerSubcommands: readonly SubcommandSpec[] = [
     json: '{node, done} for each validator',
     args: [validatorArgument],
     examples: { 'isochron ledger stop validator-2': 'pause one validator' },
+  },
+  {
+    name: 'recover',
+    summary: 'continue the ledger after validators were removed or got new keys',
+    description:
+      'Signs an authorisation for the current validators to continue a ledger that has too few of its validator keys left for a quorum, and waits until they have committed a block. Every validator must be running. If no recovery is needed, nothing changes.',
+    json: '{cluster, recovered, height}',
+    options: [adminKeyOption, deputyOption],
+    examples: { 'isochron ledger recover': 'resume the ledger after replace --revoke' },
   },
 ];
 

@@ -75,7 +75,7 @@ export class LedgerMonitor implements Monitor {
     if (!this.#isLeader) return;
     const { context, value } = await askVerb(localBus, name, 'actor.snapshot', { id: `${name}/ledger` });
     // During a round the context still has the result of the previous one.
-    if (stateText(value) !== 'leading.idle') return;
+    if (!['leading.idle', 'leading.retrying'].includes(stateText(value))) return;
     this.#proposalError = proposerContextSchema.parse(context).reason ?? this.#proposalError;
   }
 
@@ -134,14 +134,14 @@ export class LedgerMonitor implements Monitor {
       return this.#notVotingResult(`it cannot catch up (${status.reason})`, retry);
     }
     if (status?.votes !== true) return unknown('catching up');
+    if (status.nextSet?.needsRecovery === true) {
+      const reason = 'the ledger cannot commit blocks: too many of its validators were removed or have new keys';
+      return problem('failed', reason, { advice: 'authorise the current validators', command: ['ledger', 'recover'] });
+    }
     if (!this.#isLeader || !this.#notCommitting.isPresent) return ok(`height ${status.height}`);
     if (!this.#notCommitting.isConfirmed) return unknown(`retrying block ${status.height + 1}`);
     const reason = `the ledger is stalled at height ${status.height}: the leader's proposals fail (${this.#proposalError})`;
-    return problem(
-      'failed',
-      reason,
-      statusFix('bring validators that are not voting or were just removed back online; see'),
-    );
+    return problem('failed', reason, statusFix('bring validators that are not voting back online; see'));
   }
 
   /**

@@ -7,6 +7,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { compareSnapshots } from '../../protocol/membership/successor.ts';
 import { validatorNamesOf } from '../../protocol/membership/types.ts';
+import type { Verb } from '../../protocol/verbs.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 import { callerName, type OperatorConnection } from '../connect.ts';
 import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership } from '../files/clusterFiles.ts';
@@ -75,31 +76,32 @@ export interface ReplaceResult {
 }
 
 /**
- * Ensures that the server permits membership changes. After an upgrade, a single shared server may still have the
+ * Ensures that the server permits an RPC method. After an upgrade, a single shared server may still have the
  * previous version's permissions.
  * @throws ServerOutdatedError if that server runs elsewhere
  */
-const ensureChangePermissions = async (
+export const ensurePermission = async (
   caller: Caller,
   { connection, files, present }: Omit<Membership, 'time'>,
+  method: Verb,
 ): Promise<void> => {
   if (connection === undefined || files.config.nats.servers !== undefined) return;
   const { bus } = connection;
-  if ((await findDeniedMethods(bus, ['membership.push'])).length === 0) return;
+  if ((await findDeniedMethods(bus, [method])).length === 0) return;
   if (await renewPermissions({ bus, clock: caller.clock }, files, present.snapshot)) return;
   throw new ServerOutdatedError(commandFor(caller, files.dir, ['upgrade']));
 };
 
 /**
  * Writes the next membership and all related files, and pushes it to the nodes.
- * @throws what `ensureChangePermissions` throws; the nodes' error if none accepts it, in which case the files are rolled back
+ * @throws what `ensurePermission` throws; the nodes' error if none accepts it, in which case the files are rolled back
  */
 export const replaceMembership = async (
   caller: Caller,
   { connection, files, present }: Membership,
   { drafts, envelope, routeSecret, snapshot }: SignedMembership,
 ): Promise<ReplaceResult> => {
-  await ensureChangePermissions(caller, { connection, files, present });
+  await ensurePermission(caller, { connection, files, present }, 'membership.push');
   const servers = singleServerDrafts(files, snapshot);
   const hasNewSecret = routeSecret !== undefined && routeSecret !== readRouteSecret(files.dir, present.snapshot);
   const allDrafts = [...drafts, ...membershipDrafts(files.dir, snapshot, envelope, drafts, routeSecret), ...servers];

@@ -111,6 +111,8 @@ export interface Certificate extends Ballot {
   readonly signers: Uint8Array;
   /** The signatures, in signer order. */
   readonly signatures: readonly Uint8Array[];
+  /** A recovery authorisation (`recovery.ts`). If it is present, `signers` refers to the voters that it lists. */
+  readonly recovery?: Uint8Array;
 }
 
 /** Proves that a block and all blocks before it are final. */
@@ -139,7 +141,13 @@ export type ProofFault =
 
 export type SetLookup = (number: number) => ValidatorSet | undefined;
 
+/** Returns the voters that an authorisation puts in place of a set at this height, or undefined if it is invalid. */
+export type RecoveryLookup = (recovery: Uint8Array, set: ValidatorSet, height: number) => ValidatorSet | undefined;
+
 // ── Encoding ──
+
+/** The first byte of a certificate with a recovery authorisation. Other certificates start with their phase. */
+const recoveryMarker = 3;
 
 const ballotBytes = ({ phase, set, view, height, block }: Ballot): Uint8Array =>
   concatBytes(Uint8Array.of(phases[phase]), u32Bytes(set), u64Bytes(view), u64Bytes(height), block);
@@ -148,15 +156,17 @@ const ballotBytes = ({ phase, set, view, height, block }: Ballot): Uint8Array =>
 export const votedBytes = (chain: string, ballot: Ballot): Uint8Array =>
   signedBytes('ledger_vote', chain, ballotBytes(ballot));
 
-/** Encodes the ballot, followed by `length u8, signers length, signature 64 × signers`. */
+/**
+ * Encodes the ballot, followed by `length u8, signers length, signature 64 × signers`. A recovery authorisation
+ * precedes the ballot, as `marker u8, length u32, authorisation`.
+ */
 export const encodeCertificate = (certificate: Certificate): Uint8Array => {
-  const { signers, signatures } = certificate;
-  return concatBytes(ballotBytes(certificate), Uint8Array.of(signers.length), signers, ...signatures);
+  const { signers, signatures, recovery } = certificate;
+  const prefix = recovery === undefined ? [] : [Uint8Array.of(recoveryMarker), u32Bytes(recovery.length), recovery];
+  return concatBytes(...prefix, ballotBytes(certificate), Uint8Array.of(signers.length), signers, ...signatures);
 };
 
-const readPhase = (reader: WireReader): Phase => {
-  const { offset } = reader;
-  const found = reader.u8('phase');
+const phaseOf = (found: number, offset: number): Phase => {
   if (found === phases.prepare) return 'prepare';
   if (found === phases.commit) return 'commit';
   throw new WireError('WIRE_FIELD', 'phase', offset, `${found}, expected 1 or 2`);
@@ -170,7 +180,9 @@ const signerIndexes = (signers: Uint8Array): readonly number[] =>
 
 /** @throws WireError */
 export const readCertificate = (reader: WireReader): Certificate => {
-  const phase = readPhase(reader);
+  const first = reader.u8('phase');
+  const recovery = first === recoveryMarker ? reader.bytes(reader.u32('recovery'), 'recovery') : undefined;
+  const phase = phaseOf(recovery === undefined ? first : reader.u8('phase'), reader.offset - 1);
   const ballot = {
     phase,
     set: reader.u32('set'),
@@ -180,7 +192,7 @@ export const readCertificate = (reader: WireReader): Certificate => {
   };
   const signers = reader.bytes(reader.u8('signers'), 'signers');
   const signatures = signerIndexes(signers).map(() => reader.bytes(signatureBytes, 'signature'));
-  return { ...ballot, signers, signatures };
+  return { ...ballot, signers, signatures, ...(recovery && { recovery }) };
 };
 
 const proofKinds = { double: 1, consecutive: 2 } as const;
@@ -244,13 +256,16 @@ export const isVoteValid = (chain: string, { ballot, voter, signature }: Vote, s
 
 // ── Verifying proofs ──
 
-/** Returns undefined if a quorum of the certificate's set has signed it. */
+/** Returns undefined if a quorum of the certificate's set has signed it, or all voters of its recovery. */
 export const findCertificateFault = (
   chain: string,
   certificate: Certificate,
   sets: SetLookup,
+  recoveries?: RecoveryLookup,
 ): ProofFault | undefined => {
-  const set = sets(certificate.set);
+  const { recovery, height } = certificate;
+  const regular = sets(certificate.set);
+  const set = regular && recovery ? recoveries?.(recovery, regular, height) : regular;
   if (set === undefined) return 'unknown_set';
   const voters = signerIndexes(certificate.signers);
   if (voters.some((voter) => set.validators[voter] === undefined)) return 'bad_signer';
@@ -276,6 +291,7 @@ export const findProofFault = (
   chain: string,
   { header, proof }: ProvenHeader,
   sets: SetLookup,
+  recoveries?: RecoveryLookup,
 ): ProofFault | undefined => {
   const { prepared } = proof;
   const { view } = prepared;
@@ -286,8 +302,8 @@ export const findProofFault = (
       ? findBallotFault(proof.committed, header, 'commit', view)
       : (findChildFault(header, proof.child, view) ??
         findBallotFault(proof.childPrepared, proof.child, 'prepare', view + 1))) ??
-    findCertificateFault(chain, prepared, sets) ??
-    findCertificateFault(chain, second, sets)
+    findCertificateFault(chain, prepared, sets, recoveries) ??
+    findCertificateFault(chain, second, sets, recoveries)
   );
 };
 
@@ -337,7 +353,8 @@ export const findSetChangeFault = (
   chain: string,
   { proven, set }: SetChange,
   sets: SetLookup,
+  recoveries?: RecoveryLookup,
 ): ProofFault | undefined => {
   if (set.number !== proven.header.set + 1 || !equalBytes(set.hash, proven.header.nextSet)) return 'unknown_set';
-  return findProofFault(chain, proven, sets);
+  return findProofFault(chain, proven, sets, recoveries);
 };

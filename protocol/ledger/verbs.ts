@@ -1,6 +1,7 @@
 /** The ledger's RPC methods (docs/ledger.md). The byte layouts are described in docs/wire.md, section 8. */
 import { z } from 'zod';
 import { allRoles, callerSchema, emptySchema, hex, nodeName, operatorRoles, type Verbs } from '../declaration.ts';
+import { envelopeSchema } from '../membership/envelope.ts';
 import { strategies } from './config.ts';
 
 const height = z.int().min(0);
@@ -129,6 +130,14 @@ export const ledgerStatusSchema = z.object({
   votes: z.boolean().describe('Whether this validator is currently voting.'),
   hash: hex(32).nullable().describe('Hash of the last block.'),
   progress: syncProgressSchema,
+  nextSet: z
+    .object({
+      number: height,
+      keys: z.array(hex(32)),
+      needsRecovery: z.boolean().describe('Whether the membership has too few of these keys for a quorum.'),
+    })
+    .nullish()
+    .describe('The validator set that votes on the next block. Null until it is known, and absent up to version 0.5.'),
 });
 export type LedgerStatus = z.infer<typeof ledgerStatusSchema>;
 
@@ -178,6 +187,16 @@ export const ledgerVerbs = {
   'ledger.stop': {
     summary: 'Stops fetching blocks and voting until `ledger.start` is called.',
     request: z.object({ by: callerSchema }),
+    reply: emptySchema,
+    askedBy: operatorRoles,
+    answeredBy: ['validator'],
+    any: false,
+    audited: true,
+  },
+  'ledger.recover': {
+    summary:
+      "Stores an administrator's authorisation for the current validators to continue a ledger without a quorum.",
+    request: z.object({ envelope: envelopeSchema, by: callerSchema }),
     reply: emptySchema,
     askedBy: operatorRoles,
     answeredBy: ['validator'],

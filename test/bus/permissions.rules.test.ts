@@ -88,6 +88,7 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
       'delivery.name',
       'ledger.start',
       'ledger.stop',
+      'ledger.recover',
     ],
   ],
   [

@@ -35,7 +35,7 @@ export const applyAnnounced = (
   const { header } = proven;
   if (header.height <= blocks.height) return 'known';
   if (header.height > blocks.height + 1 || header.set > sets.newest.number) return 'ahead';
-  const fault = findProofFault(chain, proven, sets.lookup);
+  const fault = findProofFault(chain, proven, sets.lookup, sets.recoveryVoters);
   if (fault !== undefined) throw new PeerFaultError('bad_proof', `${fault} at height ${header.height}`);
   const block = decodeBlock(bytes);
   if (!equalBytes(blockHash(block.header), blockHash(header))) {

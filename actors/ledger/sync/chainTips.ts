@@ -56,7 +56,8 @@ export const findTarget = async (context: SyncContext, read: ReadTip, signal: Ab
     (best, tip) => (best === undefined || tip.header.height > best.header.height ? tip : best),
     undefined,
   );
-  const isSoleValidator = context.consensus !== undefined && context.sets.isSole;
+  const isSoleValidator =
+    (context.consensus !== undefined && context.sets.isSole) || context.isOnlyValidator?.() === true;
   return { target, isCertain: isSoleValidator || (tips.length > 0 && tips.length * 3 > peers.all.length) };
 };
 
@@ -102,7 +103,7 @@ export const verifyProvenBlock = async (
     return blocks.proven;
   const last = proof.kind === 'consecutive' ? proof.child.set : header.set;
   while (sets.newest.number < last) await fetchValidatorSets(context, peer, signal);
-  const fault = findProofFault(chain, proven, sets.lookup);
+  const fault = findProofFault(chain, proven, sets.lookup, sets.recoveryVoters);
   if (fault !== undefined) throw new PeerFaultError('bad_proof', `${fault} at height ${header.height}`);
   sets.noteProved(bytes, proven);
   return proven;

@@ -13,8 +13,8 @@ import { chainTipOf } from '../blockFormat.ts';
 import { BlockStore } from '../blockStore.ts';
 import type { BlockFormat, ConsensusLink, Database, PeerLink, StateMachine } from '../chain.ts';
 import { blockBytesOf } from '../errors.ts';
-import { votesKey } from '../rounds.ts';
 import { KnownSets } from '../validatorSets.ts';
+import { votesKey } from '../voter.ts';
 import { DatabaseFeed } from './feed.ts';
 import { SyncPeerManager } from './peers.ts';
 import { Downloads, SyncPerformanceMonitor, type SyncProgress, SyncProgressTracker } from './progress.ts';
@@ -25,6 +25,8 @@ export interface ChainOptions {
   readonly chain: string;
   /** The validators of the first block. Later sets are learned from the chain. A chain with a `format` needs none. */
   readonly validators?: readonly LedgerValidator[];
+  /** A cluster's public system key (`U…`). It is needed to follow that cluster's ledger past a recovery. */
+  readonly systemKey?: string | undefined;
   /** Describes how to read the blocks of an existing chain that carry their own signatures. */
   readonly format?: BlockFormat | undefined;
   /**
@@ -66,6 +68,8 @@ export interface ChainWorld {
 type SharedOption = 'chain' | 'link' | 'state' | 'format' | 'consensus' | 'prepare' | 'onApplied';
 
 export interface SyncContext extends Omit<ChainWorld, 'metrics'>, Pick<ChainOptions, SharedOption> {
+  /** Checks whether all other validators have left the cluster, so that no peer can confirm the chain tip. */
+  readonly isOnlyValidator?: () => boolean;
   readonly config: SyncConfig;
   readonly blocks: BlockStore;
   readonly sets: KnownSets;
@@ -95,11 +99,12 @@ const guardCallback = <A extends readonly unknown[]>(log: Log, callback: string,
 /** @throws SyncConfigError, WireError for an invalid validator set */
 export const createContext = (options: ChainOptions, world: ChainWorld): SyncContext => {
   const { chain, link, state, format, after, validators = [], database, compression, consensus } = options;
-  const { onProgress, onApplied } = options;
+  const { onProgress, onApplied, systemKey } = options;
   const { clock, random, store, log, metrics } = world;
   const config = parseSyncConfig(options.config);
   const blocks = new BlockStore(store, originOf(chain));
-  const sets = new KnownSets(store, format === undefined ? validators : undefined);
+  const trust = systemKey === undefined ? undefined : { chain, systemKey };
+  const sets = new KnownSets(store, format === undefined ? validators : undefined, 'ledger', trust);
   if (format !== undefined && after !== undefined && blocks.height === 0) {
     blocks.restart(chainTipOf(format, blockBytesOf('after', after)));
   }
@@ -145,8 +150,14 @@ export const createContext = (options: ChainOptions, world: ChainWorld): SyncCon
 export const isStateAtLastBlock = ({ blocks: { last }, state }: Pick<SyncContext, 'blocks' | 'state'>): boolean =>
   last === undefined || state === undefined || equalBytes(last.stateRoot, state.root);
 
-/** Deletes a corrupt ledger, except for the voting state, because a validator that lost it could vote twice. */
+/** The store key that records whether a validator's ledger is stopped or halted. */
+export const pauseKey = 'ledger.paused';
+
+/**
+ * Deletes a corrupt ledger. The voting state remains, because a validator that lost it could vote twice. A stopped or
+ * halted ledger stays that way.
+ */
 export const dropLedger = ({ store, log }: Pick<SyncContext, 'store' | 'log'>, reason: string): void => {
   log.error('ledger_damaged', { reason });
-  for (const key of store.keys('ledger.')) if (key !== votesKey) store.delete(key);
+  for (const key of store.keys('ledger.')) if (key !== votesKey && key !== pauseKey) store.delete(key);
 };

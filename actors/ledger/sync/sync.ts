@@ -5,7 +5,7 @@
 import { fastSyncMachine } from '../../../machines/fastSync.ts';
 import { incrementalSyncMachine } from '../../../machines/incrementalSync.ts';
 import { parallelSyncMachine, type ReportParams } from '../../../machines/parallelSync.ts';
-import { type SyncInput, type SyncRequest, syncMachine, type TipPoll } from '../../../machines/sync.ts';
+import { type SyncInput, type SyncPause, type SyncRequest, syncMachine, type TipPoll } from '../../../machines/sync.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { type BlockHeader, blockHash } from '../../../protocol/ledger/block.ts';
@@ -185,16 +185,31 @@ export type GetSyncRun = (world: ActorWorld) => SyncRun;
 
 const strategyActors = { fast: 'fastSync', incremental: 'incrementalSync', parallel: 'parallelSync' } as const;
 
-export type SyncTiming = Pick<SyncInput, 'lookIntervalMs' | 'retryMs'>;
+export type SyncTiming = Pick<SyncInput, 'lookIntervalMs' | 'retryMs' | 'peerRetryMsMax'>;
 
 export type SyncHandlers = (world: ActorWorld) => AnswersOf<typeof syncMachine>;
 
-const defineSync = (runOf: GetSyncRun, timing: SyncTiming, answers: SyncHandlers) =>
+/** What the cluster's ledger adds to the `sync` actor. */
+interface SyncExtensions {
+  readonly answers?: SyncHandlers;
+  readonly loadPause?: (world: ActorWorld) => SyncPause | null;
+  readonly storePause?: (world: ActorWorld, pause: SyncPause | null) => void;
+}
+
+const defineSync = (
+  runOf: GetSyncRun,
+  timing: SyncTiming,
+  { answers = () => ({}), loadPause, storePause }: SyncExtensions,
+) =>
   defineActor({
     answers,
     name: 'sync',
     machine: syncMachine,
-    input: (world) => ({ ...timing, defaultStrategy: runOf(world).context.config.defaultStrategy }),
+    input: (world) => ({
+      ...timing,
+      defaultStrategy: runOf(world).context.config.defaultStrategy,
+      initialPause: loadPause?.(world) ?? null,
+    }),
     effects: (world) => {
       const run = runOf(world);
       const { consensus, store, blocks, config } = run.context;
@@ -212,6 +227,7 @@ const defineSync = (runOf: GetSyncRun, timing: SyncTiming, answers: SyncHandlers
           if (target === null || target - blocks.height > config.maxBehindBlocks) consensus?.pause();
         },
         resumeConsensus: () => run.end(),
+        storePause: ({ pause }) => storePause?.(world, pause),
         clearConflict: () => store.delete(evidenceKey),
       };
     },
@@ -242,7 +258,7 @@ const createStages = (world: ActorWorld, run: SyncRun, strategy: StrategyName) =
 export const syncActors = (
   runOf: GetSyncRun,
   timing: SyncTiming,
-  answers: SyncHandlers = () => ({}),
+  extensions: SyncExtensions = {},
 ): readonly AnyDefinition[] => [
   anyDefinition(
     defineActor({
@@ -270,5 +286,5 @@ export const syncActors = (
       effects: (world) => createStages(world, runOf(world), 'incremental'),
     }),
   ),
-  anyDefinition(defineSync(runOf, timing, answers)),
+  anyDefinition(defineSync(runOf, timing, extensions)),
 ];

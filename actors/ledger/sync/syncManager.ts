@@ -309,7 +309,8 @@ export class SyncManager {
   verifyBlockChain(blocks: readonly Block[]): boolean {
     const { own: formatSync } = this.#run;
     if (formatSync !== undefined) return formatSync.isRow(blocks.map(({ payload }) => payload));
-    return new SyncBlockValidator(this.context.chain, this.context.sets.lookup).validateBlockChain(blocks).isValid;
+    const { chain, sets } = this.context;
+    return new SyncBlockValidator(chain, sets.lookup, sets.recoveryVoters).validateBlockChain(blocks).isValid;
   }
 
   // ── State ─────────────────────────────────────────────────────────────────

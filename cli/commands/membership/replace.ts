@@ -21,7 +21,7 @@ import type { FileDraft } from '../../../cluster/files/write.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
 import { memberNamed, withUpdatedMember } from '../../../protocol/membership/successor.ts';
-import type { Member, Snapshot } from '../../../protocol/membership/types.ts';
+import type { Member } from '../../../protocol/membership/types.ts';
 import type { Arguments, Context } from '../../command.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import { confirmAndReplace, loadAdministrator, type MembershipChange, rejectIfOutdated, sign } from './signedChange.ts';
@@ -40,7 +40,6 @@ export const replaceNode = async (context: Context, args: Arguments): Promise<Ex
   if (role === 'client') throw new UsageError(`${name} is a client application, not a node`);
   const isRevoked = args.flag('revoke');
   const material = loadOrGenerateKeys(files, snapshot, { name, role, mac, hasNewKeys: isRevoked }, context.random);
-  warnIfLedgerWouldStall(context, present.snapshot, member, material.member.publicKey);
   const relocation = await relocateServer(context, membership, member, args.text('server'));
   const next = { ...toPublicMember(material), addresses: relocation?.server.addresses ?? addresses };
   const change = withUpdatedMember(snapshot, next, isRevoked);
@@ -63,22 +62,6 @@ export const replaceNode = async (context: Context, args: Arguments): Promise<Ex
       `copy ${dir}/ to ${name}'s machine, replacing its old directory; add machine-specific settings, such as health ports, to its isochron.json`,
     ),
   });
-};
-
-/** Minimum number of validators for the ledger to keep its quorum while one validator's key is replaced. */
-const keyChangeValidatorsMin = 4;
-
-const warnIfLedgerWouldStall = (
-  { output }: Context,
-  { members }: Snapshot,
-  { name, peerId, role }: Member,
-  key: string,
-): void => {
-  const validators = members.filter((one) => one.role === 'validator').length;
-  if (role !== 'validator' || key === peerId || validators >= keyChangeValidatorsMin || validators === 1) return;
-  output.warn(
-    `${name} will get a new key. With fewer than ${keyChangeValidatorsMin} validators, this stops the ledger permanently, although everything else keeps working. If you have a copy of its member.nk, cancel now and restore that first`,
-  );
 };
 
 /** Changes the address of a validator's nats-server. */

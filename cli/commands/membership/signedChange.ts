@@ -9,6 +9,7 @@ import {
   type SignedMembership,
   signNextMembership,
 } from '../../../cluster/files/nextMembership.ts';
+import { commandFor } from '../../../cluster/findCluster.ts';
 import {
   ClockOffError,
   listOutdatedNodes,
@@ -17,6 +18,8 @@ import {
 } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { problemSentences } from '../../../cluster/status/view.ts';
+import { ValidatorSet } from '../../../protocol/ledger/certificate.ts';
+import { ledgerValidatorsOf, needsRecovery } from '../../../protocol/ledger/recovery.ts';
 import { diffMemberships, type MembershipDiff } from '../../../protocol/membership/successor.ts';
 import type { ExtensionField, Snapshot, SnapshotFields } from '../../../protocol/membership/types.ts';
 import { issuerClockSkewMs } from '../../../protocol/membership/verify.ts';
@@ -114,6 +117,14 @@ const adminLines = (before: Snapshot, after: Snapshot): readonly string[] => {
   return [`  ~ signed by ${after.issuerPeerId}${isHandOver ? '; all earlier administrator keys become invalid' : ''}`];
 };
 
+const recoveryLines = (context: Context, dir: string, before: Snapshot, after: Snapshot): readonly string[] => {
+  const previous = ledgerValidatorsOf(before);
+  if (previous.length === 0 || !needsRecovery(new ValidatorSet(0, previous), ledgerValidatorsOf(after))) return [];
+  return [
+    `When every validator is running, resume the ledger with: ${commandFor(context, dir, ['ledger', 'recover'])}`,
+  ];
+};
+
 /** Shows the difference, asks for confirmation, writes the files and sends the membership to all nodes. */
 export const confirmAndReplace = async (
   context: Context,
@@ -149,6 +160,7 @@ export const confirmAndReplace = async (
         { ...next, next: [...(next.next ?? []), ...(hasOldServer ? [serverHint(files.dir)] : [])] },
         hasHost,
       ).map((line) => output.hint(line)),
+      ...recoveryLines(context, files.dir, present.snapshot, next.snapshot),
     ].join('\n'),
   );
   return pushExitCode(nodes);

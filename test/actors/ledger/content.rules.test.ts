@@ -1,13 +1,14 @@
 /** Tests each check that a validator applies to the content of a proposed block. */
 
 import { expect, test } from 'vitest';
-import { draftBlock, ledgerValidatorsOf, validateBlock } from '../../../actors/ledger/content.ts';
+import { draftBlock, validateBlock } from '../../../actors/ledger/content.ts';
 import { KeyValueMachine } from '../../../actors/ledger/keyValue.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
 import { toHex, utf8 } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
 import { type BlockHeader, noStateRoot, originOf } from '../../../protocol/ledger/block.ts';
 import { ValidatorSet } from '../../../protocol/ledger/certificate.ts';
+import { ledgerValidatorsOf } from '../../../protocol/ledger/recovery.ts';
 import { decodeDelta, encodeDelta } from '../../../protocol/ledger/state.ts';
 import { filled, firstSnapshot, startMs, TestNode } from '../../support/cluster/testNode.ts';
 

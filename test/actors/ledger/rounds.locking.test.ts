@@ -1,8 +1,9 @@
 /** The locking rule of the ledger's rounds, against a malicious leader and a malicious voter. */
 import { expect, test } from 'vitest';
-import { Proposer, Voter } from '../../../actors/ledger/rounds.ts';
+import { Proposer } from '../../../actors/ledger/rounds.ts';
 import { applyAnnounced } from '../../../actors/ledger/sync/apply.ts';
 import { createContext } from '../../../actors/ledger/sync/context.ts';
+import { Voter } from '../../../actors/ledger/voter.ts';
 import { toHex, utf8 } from '../../../protocol/bytes.ts';
 import { createSigner, sha256 } from '../../../protocol/crypto.ts';
 import type { Signer } from '../../../protocol/cryptoTypes.ts';

@@ -1,9 +1,10 @@
 /** Tests each voting rule alone and after a restart, and the quorum that a leader needs in each step. */
 
 import { expect, test } from 'vitest';
-import { Proposer, Voter } from '../../../actors/ledger/rounds.ts';
+import { Proposer } from '../../../actors/ledger/rounds.ts';
 import { applyAnnounced } from '../../../actors/ledger/sync/apply.ts';
 import { createContext, dropLedger } from '../../../actors/ledger/sync/context.ts';
+import { Voter } from '../../../actors/ledger/voter.ts';
 import { createSigner, sha256 } from '../../../protocol/crypto.ts';
 import { type BlockHeader, blockHash, encodeHeader, noStateRoot, originOf } from '../../../protocol/ledger/block.ts';
 import {

@@ -5,11 +5,12 @@
  */
 
 import { KeyValueMachine } from '../../../actors/ledger/keyValue.ts';
-import { Proposer, Voter } from '../../../actors/ledger/rounds.ts';
+import { Proposer } from '../../../actors/ledger/rounds.ts';
 import { applyAnnounced } from '../../../actors/ledger/sync/apply.ts';
 import type { SyncContext } from '../../../actors/ledger/sync/context.ts';
 import { createContext } from '../../../actors/ledger/sync/context.ts';
 import { SyncRun } from '../../../actors/ledger/sync/sync.ts';
+import { Voter } from '../../../actors/ledger/voter.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { createSigner, sha256 } from '../../../protocol/crypto.ts';
 import type { Signer } from '../../../protocol/cryptoTypes.ts';

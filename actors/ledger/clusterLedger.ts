@@ -1,0 +1,205 @@
+/** Connects consensus and sync to a validator's membership, leader, bus and store. */
+import { askVerb } from '../../bus/requester.ts';
+import type { LedgerValidator, ProvenHeader, ValidatorSet } from '../../protocol/ledger/certificate.ts';
+import { ledgerValidatorsOf } from '../../protocol/ledger/recovery.ts';
+import { decodeDelta } from '../../protocol/ledger/state.ts';
+import { type RoundReply, type RoundRequest, termOfView, viewsPerTerm } from '../../protocol/ledger/verbs.ts';
+import { rawDeflate } from '../../runtime/rawDeflate.ts';
+import type { StoreValue } from '../../storage/store.ts';
+import { leaderFact, membersFact } from '../facts.ts';
+import type { SignedSnapshot } from '../membership/currentSnapshot.ts';
+import type { NodeActorWorld } from '../world.ts';
+import type { PeerLink } from './chain.ts';
+import {
+  currentMembership,
+  draftBlock,
+  hasBlockInEpoch,
+  nextValidatorSet,
+  validateBlock,
+  validatorsInEntries,
+  verifyReceivedMembership,
+} from './content.ts';
+import { UselessReplyError } from './errors.ts';
+import { KeyValueMachine } from './keyValue.ts';
+import { activeRecovery } from './recovery.ts';
+import { type Elector, Proposer } from './rounds.ts';
+import { applyAnnounced } from './sync/apply.ts';
+import type { SyncContext } from './sync/context.ts';
+import { createContext } from './sync/context.ts';
+import { SyncRun } from './sync/sync.ts';
+import { Voter } from './voter.ts';
+
+/** Timeout for a vote. It covers sending the block and two disk writes on each validator. */
+const voteTimeoutMs = 3_000;
+/** Timeout for fetching the first membership. A validator that does not reply is asked again at the next poll. */
+const originTimeoutMs = 1_000;
+const originKey = 'ledger.origin';
+
+/** The state that the ledger's actors share. It survives their restarts. */
+export class ClusterLedger {
+  readonly context: SyncContext;
+  readonly run: SyncRun;
+  readonly state: KeyValueMachine;
+  readonly voter: Voter;
+  readonly #world: NodeActorWorld;
+  readonly #proposer: Proposer;
+  /** The validators that have sent their first membership. */
+  readonly #originSources = new Set<string>();
+
+  constructor(world: NodeActorWorld) {
+    this.#world = world;
+    const { identity, store } = world;
+    this.state = new KeyValueMachine(store);
+    const link: PeerLink = {
+      discover: () => this.others(),
+      ask: async (peer, question, options) => {
+        // Checked against the wrong first set, an honest peer's proofs would get it banned.
+        if (this.context.blocks.height === 0 && !this.#originSources.has(peer))
+          throw new UselessReplyError("it has not sent the cluster's first membership");
+        return askVerb(world.bus, peer, 'ledger.fetch', question, { ...options, format: 'cbor' });
+      },
+    };
+    const consensus = {
+      pause: () => {
+        this.voter.participates = false;
+      },
+      resume: () => {
+        const wasPaused = !this.voter.participates;
+        this.voter.participates = true;
+        if (wasPaused) world.actor('ledger').send({ type: 'validator.ready' });
+      },
+    };
+    const options = {
+      link,
+      consensus,
+      chain: identity.cluster,
+      systemKey: world.config.systemKey,
+      state: this.state,
+      compression: rawDeflate,
+      prepare: (signal: AbortSignal) => this.#findValidators(signal),
+      validators: ledgerValidatorsOf(this.origin.snapshot),
+      config: world.config.parameters.ledger,
+    };
+    const isOnlyValidator = (): boolean => world.facts.get(membersFact)?.validators.length === 1;
+    this.context = { ...createContext(options, world), isOnlyValidator };
+    this.run = new SyncRun(this.context);
+    const { blocks, sets, chain } = this.context;
+    const fellBehind = (): void => void world.actor('sync').send({ type: 'head.heard' });
+    this.voter = new Voter({
+      chain,
+      store,
+      blocks,
+      sets,
+      sign: identity.sign,
+      isLeader: (from, view) => {
+        const leader = world.facts.get(leaderFact);
+        return leader?.name === from && leader.term === termOfView(view);
+      },
+      validate: (block, set) => validateBlock(world, this.state, set, block),
+      applyDecided: (decided) =>
+        applyAnnounced(this.context, decided, (proven, payload) =>
+          this.#learnSet(proven, validatorsInEntries(decodeDelta(payload))),
+        ),
+      fellBehind,
+    });
+    this.#proposer = new Proposer({
+      chain,
+      blocks,
+      sets,
+      electors: (set) => this.#electors(set),
+      index: (set) => set.indexOf(this.#ownKey()),
+      recovery: (set) => activeRecovery(world, this.context, set),
+      draft: (set) => draftBlock(world, this.state, set),
+      fellBehind,
+    });
+  }
+
+  others(): readonly string[] {
+    const { facts, identity } = this.#world;
+    return (facts.get(membersFact)?.validators ?? []).flatMap(({ name }) => (name === identity.name ? [] : [name]));
+  }
+
+  /**
+   * Finalises a block if anything has changed.
+   * @returns whether changes may still be pending
+   * @throws RoundError
+   */
+  async decide(term: number): Promise<boolean> {
+    if (!this.voter.participates) return true;
+    const view = Math.max(this.voter.nextView, term * viewsPerTerm);
+    if (!this.#isBlockDue() || termOfView(view) !== term) return false;
+    const decided = await this.#proposer.decide(view);
+    if (decided !== undefined) this.#world.log.info('block_decided', { height: decided.block.header.height });
+    // A block from an interrupted round lacks the changes since then.
+    return this.#isBlockDue();
+  }
+
+  /** Each epoch has at most one new block, except that a recovery does not wait for the next epoch. */
+  #isBlockDue(): boolean {
+    const world = this.#world;
+    const set = this.context.sets.newest;
+    if (this.voter.lock !== undefined) return true;
+    if (hasBlockInEpoch(world, this.state) && activeRecovery(world, this.context, set) === undefined) return false;
+    return draftBlock(world, this.state, set) !== undefined;
+  }
+
+  #ownKey(): Uint8Array {
+    const { facts, identity } = this.#world;
+    return facts.get(membersFact)?.byName(identity.name)?.peerKey ?? new Uint8Array();
+  }
+
+  #electors(set: ValidatorSet): readonly Elector[] {
+    const { facts, identity, bus } = this.#world;
+    const ask = async (name: string, request: RoundRequest): Promise<RoundReply> => {
+      if (name === identity.name) return this.voter.answer(name, request);
+      return askVerb(bus, name, 'ledger.round', request, { timeoutMs: voteTimeoutMs, format: 'cbor' });
+    };
+    // Validators that joined after the last block cannot vote yet, but are notified of the decision.
+    return (facts.get(membersFact)?.validators ?? []).map(({ name, peerKey }) => ({
+      index: set.indexOf(peerKey),
+      ask: (request: RoundRequest) => ask(name, request),
+    }));
+  }
+
+  /** Learns the validator set of the next block, if this block lists one. */
+  #learnSet(proven: ProvenHeader, validators: readonly LedgerValidator[] | undefined): void {
+    const { sets, chain } = this.context;
+    const set = sets.lookup(proven.header.set);
+    if (set === undefined || validators === undefined || sets.following(proven.header) !== undefined) return;
+    sets.learn(chain, { proven, set: nextValidatorSet(set, validators) });
+  }
+
+  /** Determines the validators of the next block. Sync learns only the sets that have already signed a block. */
+  async #findValidators(signal: AbortSignal): Promise<void> {
+    const { height, proven } = this.context.blocks;
+    if (height === 0) await this.#fetchFirstMembership(signal);
+    else if (proven?.header.height === height) this.#learnSet(proven, validatorsInEntries(this.state));
+  }
+
+  /** The membership whose validators sign the first block. */
+  get origin(): SignedSnapshot {
+    const stored = this.#world.store.get(originKey);
+    return stored === undefined ? currentMembership(this.#world) : verifyReceivedMembership(this.#world, stored);
+  }
+
+  /**
+   * Fetches the cluster's first membership, which a validator that joined later does not have. Every membership is
+   * signed by an administrator, so any validator's copy can be trusted. The oldest one is used.
+   */
+  async #fetchFirstMembership(signal: AbortSignal): Promise<void> {
+    const { sets } = this.context;
+    const { bus, store } = this.#world;
+    const ask = async (name: string): Promise<SignedSnapshot> => {
+      const { envelope } = await askVerb(bus, name, 'ledger.origin', {}, { timeoutMs: originTimeoutMs, signal });
+      const origin = verifyReceivedMembership(this.#world, envelope);
+      this.#originSources.add(name);
+      return origin;
+    };
+    const results = await Promise.allSettled(this.others().map(ask));
+    const found = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    const { origin } = this;
+    const first = found.reduce((a, b) => (b.snapshot.seq < a.snapshot.seq ? b : a), origin);
+    if (first !== origin || store.get(originKey) === undefined) store.put(originKey, first.envelope as StoreValue);
+    sets.begin(ledgerValidatorsOf(first.snapshot));
+  }
+}

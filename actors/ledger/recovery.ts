@@ -1,0 +1,77 @@
+/**
+ * Accepts an administrator's authorisation to recover the ledger (docs/ledger-recovery.md). Every validator stores it,
+ * so that the recovery continues after a restart or under another leader.
+ */
+
+import { toHex } from '../../protocol/bytes.ts';
+import { equalBytes } from '../../protocol/crypto.ts';
+import { ValidatorSet } from '../../protocol/ledger/certificate.ts';
+import {
+  encodeRecovery,
+  ledgerValidatorsOf,
+  needsRecovery,
+  RecoveryError,
+  type RecoveryVoters,
+  verifyRecovery,
+} from '../../protocol/ledger/recovery.ts';
+import type { LedgerStatus } from '../../protocol/ledger/verbs.ts';
+import type { Envelope } from '../../protocol/membership/envelope.ts';
+import type { Snapshot } from '../../protocol/membership/types.ts';
+import { clusterNow } from '../facts.ts';
+import type { NodeActorWorld } from '../world.ts';
+import { currentMembership } from './content.ts';
+import type { SyncContext } from './sync/context.ts';
+
+const recoveryKey = 'ledger.recovery';
+const nsPerMs = 1_000_000n;
+
+type Chain = Pick<SyncContext, 'chain' | 'blocks' | 'sets'>;
+
+/** Returns the reason why an authorisation does not apply under this membership, or undefined if it does. */
+const findMismatch = (voters: RecoveryVoters, set: ValidatorSet, membership: Snapshot): string | undefined => {
+  const current = ledgerValidatorsOf(membership);
+  if (!needsRecovery(set, current)) return 'its validators still have a quorum';
+  if (!equalBytes(voters.hash, new ValidatorSet(set.number, current).hash))
+    return 'the authorisation does not list the current validators';
+  const { generation = 0, peerId } = voters.adminProof;
+  const isRevoked = generation < (membership.adminProof.generation ?? 0) || membership.revoked?.includes(peerId);
+  return isRevoked ? 'the authorisation was signed by a former administrator' : undefined;
+};
+
+/**
+ * Verifies and stores an authorisation.
+ * @throws RecoveryError, StoreError
+ */
+export const acceptRecovery = (world: NodeActorWorld, { chain, blocks, sets }: Chain, envelope: Envelope): void => {
+  const set = sets.following(blocks.last);
+  if (set === undefined) throw new RecoveryError('this validator is still catching up');
+  const voters = verifyRecovery(encodeRecovery(envelope), set, { chain, systemKey: world.config.systemKey });
+  if (Number(voters.adminProof.validToNs / nsPerMs) < clusterNow(world))
+    throw new RecoveryError("the administrator's authorisation has expired");
+  const mismatch = findMismatch(voters, set, currentMembership(world).snapshot);
+  if (mismatch !== undefined) throw new RecoveryError(mismatch);
+  world.store.put(recoveryKey, voters.authorisation);
+};
+
+/** Returns the voters that act in place of `set` for the next block, or undefined if the set itself votes. */
+export const activeRecovery = (
+  world: NodeActorWorld,
+  { blocks, sets }: Chain,
+  set: ValidatorSet,
+): RecoveryVoters | undefined => {
+  const stored = world.store.get(recoveryKey);
+  if (!(stored instanceof Uint8Array)) return undefined;
+  const voters = sets.recoveryVoters(stored, set, blocks.height + 1);
+  return voters && findMismatch(voters, set, currentMembership(world).snapshot) === undefined ? voters : undefined;
+};
+
+/** Describes the set that votes on the next block, or returns null until it is known. */
+export const describeNextSet = (world: NodeActorWorld, { blocks, sets }: Chain): LedgerStatus['nextSet'] => {
+  const set = sets.following(blocks.last);
+  if (set === undefined) return null;
+  return {
+    number: set.number,
+    keys: set.validators.map(({ key }) => toHex(key)),
+    needsRecovery: needsRecovery(set, ledgerValidatorsOf(currentMembership(world).snapshot)),
+  };
+};

@@ -1,0 +1,117 @@
+/** `isochron ledger recover` authorises the current validators to continue a ledger that has lost its quorum. */
+import { nextRecoveryStep, type RecoveryPlan } from '../../actors/ledger/recoveryStep.ts';
+import type { Bus } from '../../bus/bus.ts';
+import { askVerb } from '../../bus/requester.ts';
+import { callerName } from '../../cluster/connect.ts';
+import { clusterPaths } from '../../cluster/files/clusterFiles.ts';
+import { type Administrator, extractAdminProof, loadSystemKey } from '../../cluster/files/nextMembership.ts';
+import { ensurePermission, type Membership, openMembership } from '../../cluster/membership/members.ts';
+import { errorText } from '../../protocol/errors.ts';
+import {
+  encodeRecovery,
+  needsSystemKey,
+  RecoveryError,
+  signRecovery,
+  verifyRecovery,
+} from '../../protocol/ledger/recovery.ts';
+import type { Envelope } from '../../protocol/membership/envelope.ts';
+import { validatorNamesOf } from '../../protocol/membership/types.ts';
+import { nkeySigner } from '../../protocol/nkeys.ts';
+import { delay } from '../../runtime/clock/timing.ts';
+import type { Arguments, Context } from '../command.ts';
+import { type ExitCode, exitCodes } from '../exitCodes.ts';
+import { confirm } from '../terminal.ts';
+import { withDeputiesIfAsked } from './membership/membership.ts';
+import { checkedSigningTime, loadAdministrator } from './membership/signedChange.ts';
+
+/** How long to wait for the validators, and then for the block. It allows for a restart and an election. */
+const timeoutMs = 60_000;
+const pollIntervalMs = 1_000;
+
+/**
+ * Signs the authorisation and asks for confirmation. Returns undefined if the user declines.
+ * @throws FileError if the system key is needed but missing; RecoveryError if the key is not an administrator's
+ */
+const authorise = async (
+  context: Context,
+  membership: Membership,
+  admin: Administrator,
+  plan: RecoveryPlan,
+): Promise<Envelope | undefined> => {
+  const { files, present } = membership;
+  const { chain, set, voters, afterHeight } = plan;
+  const remaining = voters.filter(({ key }) => set.indexOf(key) >= 0).length;
+  const names = validatorNamesOf(present.snapshot).join(', ');
+  context.output.message(
+    `The ledger has ${remaining} of its ${set.validators.length} validator keys left. It will continue after block ${afterHeight} with ${names}.`,
+  );
+  const isSystemKeyNeeded = needsSystemKey(set, voters);
+  if (isSystemKeyNeeded)
+    context.output.warn(
+      `the former validators could have committed blocks after block ${afterHeight}, which would be abandoned; this recovery therefore also needs the system key`,
+    );
+  const cosigners = isSystemKeyNeeded ? [nkeySigner(loadSystemKey(files).seed)] : [];
+  const isIssuer = admin.publicKey === present.snapshot.issuerPeerId;
+  const adminProof =
+    (isIssuer ? undefined : admin.proof) ?? extractAdminProof(clusterPaths(files.dir).membership, present.envelope);
+  const fields = { ...plan, adminProof, issuedAtMs: checkedSigningTime(context, membership) };
+  const envelope = signRecovery(fields, [nkeySigner(admin.seed), ...cosigners]);
+  verifyRecovery(encodeRecovery(envelope), set, { chain, systemKey: files.config.systemKey });
+  return (await confirm(context, 'Recover the ledger?')) ? envelope : undefined;
+};
+
+/**
+ * Sends the authorisation to every validator, and returns the first failure. A failure is not final, because a
+ * validator also refuses an authorisation once the recovery has succeeded.
+ */
+const distribute = async (bus: Bus, { present }: Membership, envelope: Envelope): Promise<string | undefined> => {
+  const send = (name: string) =>
+    askVerb(bus, name, 'ledger.recover', { envelope, by: callerName() }).then(
+      () => undefined,
+      (error: unknown) => `${name}: ${errorText(error)}`,
+    );
+  const failures = await Promise.all(validatorNamesOf(present.snapshot).map(send));
+  return failures.find((failure) => failure !== undefined);
+};
+
+export const recoverLedger = async (context: Context, args: Arguments): Promise<ExitCode> => {
+  const { clock, output } = context;
+  const membership = await openMembership(await withDeputiesIfAsked(context, args));
+  const { connection, present } = membership;
+  if (connection === undefined) throw new RecoveryError('the cluster is not running; start its validators first');
+  const admin = loadAdministrator(context, args, membership);
+  await ensurePermission(context, membership, 'ledger.recover');
+  // An interrupted block may introduce another set with lost keys, which then needs its own authorisation.
+  const signed = new Map<number, Envelope>();
+  let deadlineMs = clock.elapsed() + timeoutMs;
+  let lastReason = '';
+  while (clock.elapsed() < deadlineMs) {
+    const step = await nextRecoveryStep(connection.bus, present.snapshot);
+    if (step.type === 'done') {
+      const { height } = step;
+      const recovered = signed.size > 0;
+      output.result({ cluster: connection.cluster, recovered, height }, () =>
+        recovered
+          ? `The ledger has recovered. Every validator has block ${height}.`
+          : 'The ledger does not need recovery.',
+      );
+      return exitCodes.ok;
+    }
+    let reason = step.type === 'wait' ? step.reason : 'the validators have not committed the next block yet';
+    if (step.type === 'authorise') {
+      const { number } = step.plan.set;
+      const envelope = signed.get(number) ?? (await authorise(context, membership, admin, step.plan));
+      if (envelope === undefined) {
+        output.message('cancelled; the ledger still needs recovery');
+        return exitCodes.failure;
+      }
+      if (!signed.has(number)) deadlineMs = clock.elapsed() + timeoutMs;
+      signed.set(number, envelope);
+      reason = (await distribute(connection.bus, membership, envelope)) ?? reason;
+    }
+    if (reason !== lastReason) output.message(`waiting: ${reason}`);
+    lastReason = reason;
+    await delay(clock, pollIntervalMs);
+  }
+  throw new RecoveryError(lastReason);
+};
