@@ -34,6 +34,7 @@ import type { OpenTables } from '../storage/store.ts';
 import { type Lift, type NetworkConditions, operatorName, perfectNetwork, VirtualNetwork } from './network.ts';
 import type { Deed } from './scenario.ts';
 import { MessageSteps, type ProtocolStep, stepOfWrite } from './steps.ts';
+import { MovingShare } from './tokenShares.ts';
 import { Traitor } from './traitor.ts';
 
 /** The start time is arbitrary. A round value makes traces easier to read. */
@@ -111,6 +112,8 @@ export class SimulatedCluster {
   readonly #running = new Map<string, RunningNode>();
   readonly #disks = new Map<string, StoreImage>();
   readonly #clocks = new Map<string, { readonly offsetMs: number; readonly driftPpm: number }>();
+  /** The nodes that were given new keys, each with the membership in its new directory. */
+  readonly #replacements = new Map<string, { readonly node: NodeMaterial; readonly membership: unknown }>();
   readonly #traitors = new Map<string, Traitor>();
   readonly #listeners = new Set<Ear>();
   readonly #stepHooks = new Set<StepHook>();
@@ -182,7 +185,7 @@ export class SimulatedCluster {
    * @throws Error if the node does not exist
    */
   member(name: string): NodeMaterial {
-    const node = this.material.nodes.find((one) => one.name === name);
+    const node = this.#replacements.get(name)?.node ?? this.material.nodes.find((member) => member.name === name);
     if (node === undefined) throw new Error(`no node '${name}'`);
     return node;
   }
@@ -224,6 +227,7 @@ export class SimulatedCluster {
       memberSeed: node.member.seed,
       kexSecret: node.kex.secret,
     });
+    const share = new MovingShare(this.material, node.name);
     const metrics = createMetrics();
     const bus = this.#connect(node.name, node.role, clock);
     const world: NodeWorld = {
@@ -233,7 +237,11 @@ export class SimulatedCluster {
       air: this.#options.air === true ? this.#udpNetwork.connect(name) : undefined,
       store,
       openTables: this.#options.openTables?.(name),
-      identity: { ...identity, sign: withTrustedSignatures(decodeNkeyPublic(identity.peerId), identity.sign) },
+      identity: {
+        ...identity,
+        groupShare: () => share.current,
+        sign: withTrustedSignatures(decodeNkeyPublic(identity.peerId), identity.sign),
+      },
       log: this.#options.log?.(name, clock) ?? silentLog,
       metrics,
       deriveKeys: this.#options.deriveKeys,
@@ -242,7 +250,7 @@ export class SimulatedCluster {
         startedAtMs: clock.elapsed(),
         genesisMs: startsAtMs,
         systemKey: this.material.system.publicKey,
-        membership: this.material.membership,
+        membership: this.#replacements.get(name)?.membership ?? this.material.membership,
         hardware: hardwareOf(this.#options.radio?.(name)),
         start: { number: String(++this.#startCount).padStart(16, '0'), place: name },
       },
@@ -258,6 +266,7 @@ export class SimulatedCluster {
       },
     });
     this.#running.set(name, { system, store, clock, metrics, world, bus });
+    share.follow(system);
     void system.start();
   }
 
@@ -279,6 +288,11 @@ export class SimulatedCluster {
   /** Replaces the disk of a stopped node with an empty one. */
   replaceDisk(name: string): void {
     this.#disks.delete(name);
+  }
+
+  /** Gives a stopped node new keys, and a membership that lists them. */
+  replaceKeys(node: NodeMaterial, membership: unknown): void {
+    this.#replacements.set(node.name, { node, membership });
   }
 
   /** Kills a node during its next disk write. */

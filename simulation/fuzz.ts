@@ -120,13 +120,18 @@ const clockErrorMaxMs = 10_000;
 
 /**
  * Removes disk loss from scenarios with wrong clocks. A node with both faults cannot know the epoch, and no invariant
- * covers that case.
+ * covers that case. At most one disk is destroyed, and never the only validator's, so that the ledger has a copy left.
  */
 const withoutUnrecoverableFaults = (scenario: Scenario): Scenario => {
   const { clocks, faults } = scenario;
   const hasWrongClocks = clocks.skewMs > clockErrorMaxMs || faults.some(({ type }) => type === 'stepClock');
-  if (!hasWrongClocks) return scenario;
-  return { ...scenario, faults: faults.map((fault) => (fault.type === 'crash' ? { ...fault, disk: 'keep' } : fault)) };
+  const firstKeyLoss = faults.find(({ type }) => type === 'keyLoss');
+  const limitDiskLoss = (fault: Fault): Fault => {
+    if (fault.type !== 'crash' && fault.type !== 'keyLoss') return fault;
+    const mayHoldLastCopy = fault.type === 'keyLoss' && (fault !== firstKeyLoss || scenario.validators === 1);
+    return hasWrongClocks || mayHoldLastCopy ? { ...fault, disk: 'keep' } : fault;
+  };
+  return { ...scenario, faults: faults.map(limitDiskLoss) };
 };
 
 /** Fault types that find more bugs are repeated to give them more weight. */
@@ -134,6 +139,7 @@ const weightedFaultTypes: readonly FaultType[] = [
   ...(['crash', 'crash', 'crash', 'partition', 'partition', 'oneWay', 'oneWay', 'killActor', 'killActor'] as const),
   ...(['network', 'slowLink', 'stall', 'suspend', 'stepClock', 'disconnect', 'serverDown', 'fullDisk'] as const),
   'traitor',
+  'keyLoss',
   ...Array.from({ length: 12 }, () => 'interrupt' as const),
 ];
 
@@ -143,6 +149,8 @@ const drawFault = (draw: RandomPicker, type: FaultType, nodes: readonly string[]
   switch (type) {
     case 'crash':
       return { type, atMs, node, forMs, disk: draw.one(['keep', 'keep', 'lose', 'tear']) };
+    case 'keyLoss':
+      return { type, atMs, node, forMs, disk: draw.one(['keep', 'lose', 'lose']) };
     case 'killActor':
       return { type, atMs, node, actor: draw.one(unitsOfNodes) };
     case 'partition':

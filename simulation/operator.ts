@@ -3,14 +3,24 @@
  * that faults hit active protocols and the liveness invariants have progress to check.
  */
 import { keyring } from '../actors/identity/keyring.ts';
+import { nextRecoveryStep } from '../actors/ledger/recoveryStep.ts';
+import type { SignedSnapshot } from '../actors/membership/currentSnapshot.ts';
 import type { Bus } from '../bus/bus.ts';
 import { askVerb } from '../bus/requester.ts';
 import { toHex } from '../protocol/bytes.ts';
+import { ignoreIsochronError } from '../protocol/errors.ts';
 import { matProof } from '../protocol/identity/featureKeys.ts';
+import { needsSystemKey, signRecovery } from '../protocol/ledger/recovery.ts';
 import { generateLocalMac, generateNodeMaterial, toPublicMember } from '../protocol/material.ts';
 import { signSnapshot } from '../protocol/membership/sign.ts';
-import { nextSnapshot, withMember, withoutMember } from '../protocol/membership/successor.ts';
-import type { Member, Snapshot } from '../protocol/membership/types.ts';
+import {
+  nextRank,
+  nextSnapshot,
+  withMember,
+  withoutMember,
+  withUpdatedMember,
+} from '../protocol/membership/successor.ts';
+import { type Member, type Snapshot, type SnapshotFields, validatorNamesOf } from '../protocol/membership/types.ts';
 import { verifySnapshot } from '../protocol/membership/verify.ts';
 import { nkeySigner } from '../protocol/nkeys.ts';
 import type { GivenRequest, Verb, VerbReply } from '../protocol/verbs.ts';
@@ -18,6 +28,8 @@ import { createSeededRandom } from '../runtime/world/random.ts';
 import type { SimulatedCluster } from './cluster.ts';
 import { operatorName } from './network.ts';
 
+/** A cluster with the same seed would generate the same keys, so this one is far from the seeds of ordinary runs. */
+const operatorSeed = 0xfedc_ba98;
 const tokenIdBytes = 16;
 const pseudonymBytes = 12;
 /**
@@ -25,14 +37,18 @@ const pseudonymBytes = 12;
  * from the spare, which never starts.
  */
 const validatorsForSpareMin = 3;
+const spareName = 'spare';
+
+const hasSpare = ({ members }: Snapshot): boolean => members.some(({ name }) => name === spareName);
 
 export class SimulatedOperator {
   readonly validators: readonly string[];
   readonly devices: readonly string[];
   readonly #cluster: SimulatedCluster;
-  readonly #random = createSeededRandom(1);
+  readonly #random = createSeededRandom(operatorSeed);
   #bus: Bus | undefined;
-  #lastSignedMembership: { readonly envelope: unknown; readonly snapshot: Snapshot } | undefined;
+  #lastSignedMembership: Snapshot | undefined;
+  #hasLostKeys = false;
   /** A member that is alternately added and removed. It never starts. */
   #spareMember: Member | undefined;
   #roundRobinIndex = 0;
@@ -44,8 +60,7 @@ export class SimulatedOperator {
   }
 
   ask<V extends Verb>(node: string, verb: V, request: GivenRequest<V>): Promise<VerbReply<V>> {
-    this.#bus ??= this.#cluster.connect(operatorName, 'operator');
-    return askVerb(this.#bus, node, verb, request);
+    return askVerb(this.#connection, node, verb, request);
   }
 
   /** Returns the next validator in round-robin order. */
@@ -81,27 +96,77 @@ export class SimulatedOperator {
    * Adds or removes the spare member, pushes the signed membership to one validator, and returns its sequence number.
    */
   async changeMembership(): Promise<number> {
-    const { admin, adminProof, membership, system } = this.#cluster.material;
-    const expected = { systemKey: system.publicKey };
-    const current = this.#lastSignedMembership?.snapshot ?? verifySnapshot(membership, expected);
+    const current = this.#membership;
     this.#spareMember ??= this.#createSpareMember();
-    const { name } = this.#spareMember;
-    const isListed = current.members.some((member) => member.name === name);
-    const change = isListed ? withoutMember(current, name) : withMember(current, this.#spareMember);
-    // Set the issue time just after the previous one, so that nodes with slow clocks do not reject it as future-dated.
-    const envelope = signSnapshot(nextSnapshot(current, 0, change), adminProof, nkeySigner(admin.seed));
-    const snapshot = verifySnapshot(envelope, expected);
-    this.#lastSignedMembership = { envelope, snapshot };
+    const change = hasSpare(current) ? withoutMember(current, spareName) : withMember(current, this.#spareMember);
+    const { envelope, snapshot } = this.#sign(change);
     await this.ask(this.nextValidator(), 'membership.push', { envelope });
     return snapshot.seq;
   }
 
+  /** Revokes the keys of a stopped node and gives it new ones, as `isochron replace --revoke` does. */
+  replaceKeys(name: string): void {
+    // A recovery needs every validator, so from now on the spare is a device.
+    if (hasSpare(this.#membership)) this.#sign(withoutMember(this.#membership, spareName));
+    this.#spareMember = undefined;
+    this.#hasLostKeys = true;
+    const previous = this.#cluster.member(name);
+    const rank = previous.role === 'validator' ? nextRank(this.#membership) : undefined;
+    const node = generateNodeMaterial({ ...previous, rank }, (length) => this.#random.bytes(length));
+    this.#cluster.replaceKeys(node, this.#publish(withUpdatedMember(this.#membership, toPublicMember(node), true)));
+  }
+
+  /** Removes a member, as `isochron membership remove` does. */
+  removeMember(name: string): void {
+    this.#hasLostKeys = true;
+    this.#publish(withoutMember(this.#membership, name));
+  }
+
+  /** Takes one step of `isochron ledger recover`. It does nothing unless a node was replaced or removed. */
+  async recoverLedger(): Promise<void> {
+    if (!this.#hasLostKeys) return;
+    const step = await nextRecoveryStep(this.#connection, this.#membership);
+    if (step.type !== 'authorise') return;
+    const { admin, adminProof, system } = this.#cluster.material;
+    const cosigners = needsSystemKey(step.plan.set, step.plan.voters) ? [nkeySigner(system.seed)] : [];
+    const fields = { ...step.plan, adminProof, issuedAtMs: this.#cluster.clock.now() };
+    const envelope = signRecovery(fields, [nkeySigner(admin.seed), ...cosigners]);
+    await Promise.all(validatorNamesOf(this.#membership).map((name) => this.ask(name, 'ledger.recover', { envelope })));
+  }
+
+  get #connection(): Bus {
+    this.#bus ??= this.#cluster.connect(operatorName, 'operator');
+    return this.#bus;
+  }
+
+  get #membership(): Snapshot {
+    const { membership, system } = this.#cluster.material;
+    this.#lastSignedMembership ??= verifySnapshot(membership, { systemKey: system.publicKey });
+    return this.#lastSignedMembership;
+  }
+
+  #sign(change: Partial<SnapshotFields>): SignedSnapshot {
+    const { admin, adminProof, system } = this.#cluster.material;
+    // Set the issue time just after the previous one, so that nodes with slow clocks do not reject it as future-dated.
+    const envelope = signSnapshot(nextSnapshot(this.#membership, 0, change), adminProof, nkeySigner(admin.seed));
+    this.#lastSignedMembership = verifySnapshot(envelope, { systemKey: system.publicKey });
+    return { envelope, snapshot: this.#lastSignedMembership };
+  }
+
+  /** Signs a change, pushes it to every node and returns its envelope. Unreachable nodes fetch it later. */
+  #publish(change: Partial<SnapshotFields>): unknown {
+    const { envelope } = this.#sign(change);
+    for (const node of this.#cluster.nodes)
+      void this.ask(node, 'membership.push', { envelope }).catch(ignoreIsochronError);
+    return envelope;
+  }
+
   #createSpareMember(): Member {
     const count = this.validators.length;
-    const role = count >= validatorsForSpareMin ? 'validator' : 'device';
+    const role = count >= validatorsForSpareMin && !this.#hasLostKeys ? 'validator' : 'device';
     const rank = role === 'validator' ? count + 1 : undefined;
     const node = {
-      name: 'spare',
+      name: spareName,
       role,
       rank,
       mac: generateLocalMac(role, 0, new Set()),

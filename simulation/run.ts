@@ -155,6 +155,8 @@ export class Faults {
     switch (fault.type) {
       case 'crash':
         return this.#crash(node, fault.disk);
+      case 'keyLoss':
+        return this.#loseKeys(node, fault.disk);
       case 'killActor':
         // The result is not awaited, because it shows up in the trace.
         void cluster.killActor(node, fault.actor);
@@ -175,6 +177,15 @@ export class Faults {
       case 'traitor':
         return cluster.betray(node, fault.deed);
     }
+  }
+
+  #loseKeys(node: string, disk: 'keep' | 'lose'): Lift {
+    const restart = this.#crash(node, 'keep');
+    return () => {
+      if (disk === 'lose') this.#cluster.replaceDisk(node);
+      this.#watch.operator.replaceKeys(node);
+      restart();
+    };
   }
 
   #crash(node: string, disk: 'keep' | 'lose' | 'tear'): Lift {

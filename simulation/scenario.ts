@@ -50,6 +50,15 @@ export const faultSchema = z.discriminatedUnion('type', [
     forMs: durationSchema,
     disk: z.enum(['keep', 'lose', 'tear']).default('keep'),
   }),
+  /**
+   * The node goes down and loses its keys, and with `lose` also its disk. When the fault ends, the administrator revokes
+   * the keys, starts the node with new ones, and recovers the ledger if necessary.
+   */
+  defineFaultSchema('keyLoss', {
+    node: nodeNameSchema,
+    forMs: durationSchema,
+    disk: z.enum(['keep', 'lose']).default('lose'),
+  }),
   /** Kills one actor, which its supervisor then restarts. */
   defineFaultSchema('killActor', { node: nodeNameSchema, actor: z.enum(unitsOfNodes) }),
   defineFaultSchema('partition', { groups: z.array(nodeListSchema).min(2), forMs: durationSchema }),

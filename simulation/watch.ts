@@ -79,6 +79,7 @@ class LivenessCheck {
 
 export class Watch {
   readonly trace: Trace;
+  readonly operator: SimulatedOperator;
   readonly violations: Violation[] = [];
   /** The terms that had a leader. */
   readonly terms = new Set<number>();
@@ -91,9 +92,10 @@ export class Watch {
   constructor(cluster: SimulatedCluster, { watched = invariants, onEntry = () => {} }: WatchOptions = {}) {
     this.#cluster = cluster;
     this.trace = new Trace(cluster, [(entry) => this.#onEntry(entry), onEntry]);
+    this.operator = new SimulatedOperator(cluster);
     const view: RunView = {
       cluster,
-      operator: new SimulatedOperator(cluster),
+      operator: this.operator,
       nowMs: () => this.trace.nowMs(),
       settleMs: settleMs(cluster.parameters),
       traitors: this.#traitors,

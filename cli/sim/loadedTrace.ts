@@ -117,7 +117,7 @@ export class NodeStates {
     if (phase === 'begins' && hasDuration) this.#activeFaults.push(fault);
     // Mark the node as down immediately. With `lose` or `tear` it really crashes at its next write, but the trace does
     // not record that time.
-    if (phase === 'begins' && fault.type === 'crash')
+    if (phase === 'begins' && (fault.type === 'crash' || fault.type === 'keyLoss'))
       this.#updateNode(fault.node, { isUp: false, head: null, isSynchronized: false });
     if (phase === 'begins') return;
     const text = JSON.stringify(fault);
@@ -132,6 +132,7 @@ export class NodeStates {
 
 const faultLabels: Readonly<Record<Exclude<Fault['type'], 'traitor'>, string>> = {
   crash: 'down',
+  keyLoss: 'keys lost',
   killActor: 'actor killed',
   partition: 'cut off',
   oneWay: 'one-way link',

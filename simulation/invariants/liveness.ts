@@ -1,6 +1,7 @@
 /**
  * Liveness invariants. Once all faults have ended, every part of the cluster must make progress again by a deadline,
- * without operator intervention. The invariants also generate load while the faults are active.
+ * without operator intervention other than `ledger recover` after a key loss.
+ * The invariants also generate load while the faults are active.
  */
 import { clockFact, leaderFact } from '../../actors/facts.ts';
 import { keyring } from '../../actors/identity/keyring.ts';
@@ -11,6 +12,7 @@ import { ignoreIsochronError } from '../../protocol/errors.ts';
 import type { SimulatedCluster } from '../cluster.ts';
 import type { SimulatedOperator } from '../operator.ts';
 import type { Invariant, Watcher } from './invariant.ts';
+import { blocksAreFinal } from './ledger.ts';
 
 /** Calls `work` on every `period`-th call of `look` until the faults end. Its failures are expected and ignored. */
 const repeatDuringFaults = (period: number, work: () => Promise<unknown>): Pick<Watcher, 'look' | 'healed'> => {
@@ -172,6 +174,8 @@ const ledgerGrows: Invariant = {
     const getRevokedIds = createRevoker(cluster, operator);
     let hasGrown = false;
     return {
+      // The administrator also tries during the faults, so that they can interrupt a recovery.
+      look: () => void operator.recoverLedger().catch(ignoreIsochronError),
       missing: async () => {
         const keys = hasGrown ? [] : (await getRevokedIds()).map((id) => `revoked.${id}`);
         const statuses = await Promise.all(validators.map((node) => operator.ask(node, 'ledger.status', {})));
@@ -201,4 +205,5 @@ export const livenessInvariants: readonly Invariant[] = [
   revocationsSpread,
   membershipChanges,
   ledgerGrows,
+  blocksAreFinal,
 ];

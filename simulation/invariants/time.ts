@@ -124,7 +124,7 @@ class DiskTracker {
       else this.#full.delete(node);
       this.#outdated.add(node);
     }
-    return fault.type === 'crash' && (fault.disk !== 'keep' || this.#outdated.has(node));
+    return (fault.type === 'crash' || fault.type === 'keyLoss') && (fault.disk !== 'keep' || this.#outdated.has(node));
   }
 
   /** Records that the node has a new value, which it persists unless its disk is full. */

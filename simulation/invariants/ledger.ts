@@ -1,0 +1,39 @@
+/** The safety invariant of the cluster's ledger. */
+import { toHex } from '../../protocol/bytes.ts';
+import { blockHash, headerAt } from '../../protocol/ledger/block.ts';
+import type { Invariant } from './invariant.ts';
+
+/**
+ * A lost block also violates this invariant, as soon as another block takes its height. Validators are inspected before
+ * every fault, so a block counts even if it was stored only on a disk that is then destroyed.
+ */
+export const blocksAreFinal: Invariant = {
+  promise: 'a committed ledger block is never replaced',
+  watch: ({ cluster, operator }, broken) => {
+    const committed = new Map<number, string>();
+    const record = (node: string, height: number, hash: string): void => {
+      const known = committed.get(height) ?? hash;
+      committed.set(height, known);
+      if (known !== hash) broken(`block ${height} was ${known}, and is now ${hash}`, node);
+    };
+    const inspect = (): void => {
+      for (const node of operator.validators.filter((name) => cluster.isRunning(name))) {
+        const last = cluster.store(node).get('ledger.last');
+        if (!(last instanceof Uint8Array)) continue;
+        const { height, parent } = headerAt(last);
+        record(node, height, toHex(blockHash(last)));
+        record(node, height - 1, toHex(parent));
+      }
+    };
+    return {
+      look: inspect,
+      end: inspect,
+      entry: ({ type }) => {
+        if (type === 'fault') inspect();
+      },
+      handled: ({ actor }) => {
+        if (actor === 'ledger') inspect();
+      },
+    };
+  },
+};

@@ -1,0 +1,32 @@
+/**
+ * Assigns token key shares to simulated validators. A share belongs to a position in rank order, so the shares move
+ * when a replaced validator gets a new rank. A real cluster deals a new key at that point, whereas the simulator
+ * redistributes the original shares.
+ */
+import { membersFact } from '../actors/facts.ts';
+import type { ClusterMaterial } from '../protocol/material.ts';
+import { validatorsOf } from '../protocol/tokens/groupKey.ts';
+import type { System } from '../runtime/system/system.ts';
+
+export class MovingShare {
+  readonly #name: string;
+  readonly #shares: readonly Uint8Array[];
+  current: Uint8Array | undefined;
+
+  constructor({ nodes }: ClusterMaterial, name: string) {
+    this.#name = name;
+    this.#shares = nodes.flatMap(({ groupShare }) => (groupShare === undefined ? [] : [groupShare]));
+    this.current = nodes.find((node) => node.name === name)?.groupShare;
+  }
+
+  /** Restarts the node's token actors whenever its share changes, as a real node does. */
+  follow(system: System): void {
+    system.facts.hear(membersFact, (members) => {
+      if (members?.validators.length !== this.#shares.length) return;
+      const share = this.#shares[validatorsOf(members.all).findIndex(({ name }) => name === this.#name)];
+      if (share === undefined || share === this.current) return;
+      this.current = share;
+      system.supervisor(this.#name).command('command.restart', 'identity');
+    });
+  }
+}
