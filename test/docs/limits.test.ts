@@ -9,7 +9,7 @@ import { fleetBytesMax } from '../../cli/commands/membership/enrol.ts';
 import { manifest } from '../../cli/manifest.ts';
 import { clusterFileBytesMax } from '../../cluster/files/read.ts';
 import { lineBytesMax } from '../../cluster/logs/logReader.ts';
-import { captureRecordBytesMax } from '../../hardware/csi/capture.ts';
+import { captureRecordBytesMax } from '../../hardware/csi/scanner.ts';
 import { secretBytesMax, sharesMax } from '../../protocol/delivery/limits.ts';
 import { payloadBytesMax } from '../../protocol/ledger/block.ts';
 import { membersMax, revokedKeysMax } from '../../protocol/membership/types.ts';

@@ -1,6 +1,6 @@
 /** How checks become the status of a component, and how a validator finds a stalled ledger, in virtual time. */
 import { describe, expect, it, vi } from 'vitest';
-import { votesKey } from '../../../actors/ledger/rounds.ts';
+import { votesKey } from '../../../actors/ledger/voter.ts';
 import type { BusCore } from '../../../bus/core.ts';
 import { DeliveriesMonitor } from '../../../cluster/checks/deliveries.ts';
 import { LedgerMonitor } from '../../../cluster/checks/ledger.ts';
