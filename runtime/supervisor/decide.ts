@@ -218,7 +218,7 @@ const restart = (state: SupervisorState, ended: ExitedChild, resume: boolean, mo
   const delayMs = backoffDelayMs(was.rules.backoff, failures, moment.fraction);
   // A failed start is never retried synchronously, so that a command can break the loop.
   const waits = delayMs > 0 || was.status === 'starting';
-  const group = restartGroupOf(state, was);
+  const group = restartGroupOf(state, was).filter(({ wanted }) => wanted || state.rules.keepsStopped !== true);
   state.children.put({
     ...down,
     failures,

@@ -123,6 +123,8 @@ export interface SupervisorRules {
   readonly intensity: number;
   readonly periodMs: number;
   readonly autoShutdown: AutoShutdown;
+  /** Whether a group restart skips stopped children, which OTP would start again. */
+  readonly keepsStopped?: boolean;
   readonly children: readonly ChildRules[];
 }
 

@@ -152,6 +152,9 @@ export const supervisor = (definition: SupervisorDefinition, options: ChildOptio
 
 // ── Supervisors ────────────────────────────────────────────────────────────────
 
+/** Sets `SupervisorRules.keepsStopped`. It is a symbol because it is not a public option. */
+export const keepsStoppedKey = Symbol('keepsStopped');
+
 /** A validated supervisor with all defaults applied, as returned by `defineSupervisor`. */
 export interface SupervisorDefinition {
   readonly name: string;
@@ -159,6 +162,7 @@ export interface SupervisorDefinition {
   readonly intensity: number;
   readonly periodMs: number;
   readonly autoShutdown: AutoShutdown;
+  readonly [keepsStoppedKey]?: true;
   /** The children, in start order. */
   readonly children: readonly ChildDefinition[];
   /**
@@ -214,7 +218,14 @@ export const rulesOf = (child: ChildDefinition): ChildRules => {
 
 export const supervisorRulesOf = (definition: SupervisorDefinition): SupervisorRules => {
   const { strategy, intensity, periodMs, autoShutdown, children } = definition;
-  return { strategy, intensity, periodMs, autoShutdown, children: children.map(rulesOf) };
+  return {
+    strategy,
+    intensity,
+    periodMs,
+    autoShutdown,
+    children: children.map(rulesOf),
+    ...(definition[keepsStoppedKey] && { keepsStopped: true }),
+  };
 };
 
 // ── A running child ────────────────────────────────────────────────────────────
