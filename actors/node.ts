@@ -14,6 +14,7 @@ import { recordConnection } from './membership/duplicateNodes.ts';
 import { membership } from './membership/membership.ts';
 import { presence } from './membership/presence.ts';
 import { registerTimeMetrics } from './metricsTable.ts';
+import { defineRestartGroup } from './restartGroup.ts';
 import { air } from './time/air.ts';
 import { beacon } from './time/beacon.ts';
 import { election } from './time/election.ts';
@@ -53,7 +54,7 @@ const timeSupervisor = (role: MemberRole, replace: DefinitionOverride): ChildDef
       ? [anyDefinition(epoch), anyDefinition(resync), anyDefinition(election), anyDefinition(beacon)]
       : [anyDefinition(epoch), anyDefinition(resync)];
   const children = definitions.map((definition) => actor(replace(definition)));
-  return supervisor(defineSupervisor({ name: 'time', strategy: 'rest_for_one', children }));
+  return supervisor(defineRestartGroup('time', 'rest_for_one', children));
 };
 
 /**
@@ -73,7 +74,7 @@ const identitySupervisor = (
     ...(role === 'validator' ? [actor(replace(anyDefinition(mat)))] : []),
     ...(usesThresholdSigning ? [actor(replace(anyDefinition(signer)), { isolation: signerIn })] : []),
   ];
-  return supervisor(defineSupervisor({ name: 'identity', strategy: 'rest_for_one', children }));
+  return supervisor(defineRestartGroup('identity', 'rest_for_one', children));
 };
 
 type TreeOptions = Required<Pick<NodeOptions, 'world' | 'role' | 'signerIn' | 'samplerIn'>> &

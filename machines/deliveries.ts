@@ -4,12 +4,14 @@
  *
  * If the cluster has never shared a backup, the validator stays in `idle` and does not load the delivery code.
  */
-import { setup } from 'xstate';
+import { assign, setup } from 'xstate';
 import { action, task } from '../runtime/core/placeholder.ts';
 import type { DeliveryStatus } from './delivery.ts';
 
 export type DeliveriesInput = {
   readonly upkeepMs: number;
+  /** Whether an operator drained a previous incarnation and has not resumed it. */
+  readonly wasDrained?: boolean;
 };
 export type DeliveriesEvent =
   | { readonly type: 'delivery.used' }
@@ -31,10 +33,12 @@ const deliveries = setup({
   actions: {
     checkForStoredShares: action(),
     handOver: action(),
+    clearDrain: assign({ wasDrained: false }),
     rotateKey: action(),
     resumeServing: action(),
     reportFailure: action<FailureParams>(),
   },
+  guards: { wasDrained: ({ context }) => context.wasDrained === true },
   delays: { maintenanceInterval: ({ context }) => context.upkeepMs },
 });
 
@@ -47,6 +51,7 @@ export const deliveriesMachine = deliveries.createMachine({
     idle: {
       description: 'Share delivery has not been used on this node.',
       entry: 'checkForStoredShares',
+      always: { guard: 'wasDrained', target: 'draining', actions: 'handOver' },
       on: { 'delivery.used': 'serving', 'operator.drain': { target: 'draining', actions: 'handOver' } },
     },
     serving: {
@@ -75,7 +80,7 @@ export const deliveriesMachine = deliveries.createMachine({
     },
     draining: {
       description: 'Accepts confirmations but delivers no more shares, so that the node can be replaced.',
-      on: { 'operator.resume': { target: 'idle', actions: 'resumeServing' } },
+      on: { 'operator.resume': { target: 'idle', actions: ['clearDrain', 'resumeServing'] }, 'delivery.used': {} },
     },
   },
 });

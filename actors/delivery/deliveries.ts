@@ -9,6 +9,7 @@ import { deliveryVerbs } from '../../protocol/delivery/verbs.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { AnswersOf, RequestHandler } from '../../runtime/core/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
+import { memo } from '../../runtime/world/memory.ts';
 import { deliveringFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { liveDeliveries } from './liveDeliveries.ts';
@@ -17,6 +18,8 @@ import type { DeliveryPrimary } from './storage/primary.ts';
 const maintenanceIntervalMs = 60_000;
 /** Store key of the flag that is set once this node has served a delivery. */
 const usedKey = 'delivery.used';
+/** A drain survives a crash of this actor. It is not stored, because it ends with the node restart that it prepares. */
+const isDrained = memo('delivery.drained', () => false);
 
 type Machine = typeof deliveriesMachine;
 type Service = typeof import('./service.ts');
@@ -50,7 +53,7 @@ const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
 export const deliveries = defineNodeActor({
   name: 'deliveries',
   machine: deliveriesMachine,
-  input: () => ({ upkeepMs: maintenanceIntervalMs }),
+  input: (world) => ({ upkeepMs: maintenanceIntervalMs, wasDrained: isDrained.of(world) }),
   effects: (world) => ({
     checkForStoredShares: () => {
       if (world.store.get(usedKey) === true) world.self.send({ type: 'delivery.used' });
@@ -65,8 +68,16 @@ export const deliveries = defineNodeActor({
         liveDeliveries.of(world)?.clear();
       });
     },
-    handOver: async () => (await loadService(world)).primary.handOver(),
-    resumeServing: () => loadedServices.get(world)?.primary.resume(),
+    handOver: async () => {
+      isDrained.set(world, true);
+      const { primary } = await loadService(world);
+      // The operator may have resumed this node while the service was loading.
+      if (isDrained.of(world)) await primary.handOver();
+    },
+    resumeServing: () => {
+      isDrained.set(world, false);
+      loadedServices.get(world)?.primary.resume();
+    },
     rotateKey: async () => {
       const { primary, lock } = await loadService(world);
       await lock.beside(async () => {

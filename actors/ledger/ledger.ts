@@ -6,10 +6,10 @@ import { decodeDelta } from '../../protocol/ledger/state.ts';
 import type { BlockSummary, LedgerStatus } from '../../protocol/ledger/verbs.ts';
 import { type AnswersOf, anyDefinition, hears } from '../../runtime/core/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
-import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor, type ChildDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
 import { StoreError } from '../../storage/errors.ts';
 import { clockFact, leaderFact, membersFact, presenceFact } from '../facts.ts';
+import { defineRestartGroup } from '../restartGroup.ts';
 import { defineNodeActor, type NodeActorWorld, type NodeWorld } from '../world.ts';
 import { ClusterLedger } from './clusterLedger.ts';
 import { ledgerPause, storePause, tryStorePause } from './pause.ts';
@@ -186,7 +186,5 @@ export const ledgerChildren = (node: Pick<NodeWorld, 'clock' | 'log' | 'config'>
     anyDefinition(defineLedger(ledgerOf)),
   ];
   const children = definitions.map((definition) => actor(definition));
-  return [
-    supervisor(defineSupervisor({ name: 'chain', strategy: 'one_for_all', children }), { backoff: chainBackoff }),
-  ];
+  return [supervisor(defineRestartGroup('chain', 'one_for_all', children), { backoff: chainBackoff })];
 };
