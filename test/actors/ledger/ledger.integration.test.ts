@@ -49,3 +49,23 @@ it('a validator that was down catches up from the others and votes again', async
     await cli.call('down', dir);
   }
 });
+
+it('after a validator gets new keys, status names `ledger recover`, which continues the same chain', async () => {
+  const cli = createCli();
+  const dir = join(cli.root, 'lab');
+  await cli.call('init', dir, '--validators', '2', '--devices', '0');
+  await cli.run('up', dir, '-d', '--wait');
+  const call = (...words: readonly string[]) => cli.call(...words, '--dir', dir);
+  const firstHash = async () => /^hash +(\w+)/m.exec((await call('ledger', 'show', '1')).stdout)?.[1];
+  const recover = async (): Promise<unknown> => JSON.parse((await call('ledger', 'recover', '--yes', '--json')).stdout);
+  try {
+    const hash = await until('the first block', firstHash);
+    expect(await recover()).toMatchObject({ recovered: false });
+    expect((await call('replace', 'validator-1', '--revoke', '--yes')).stdout).toContain('ledger recover');
+    await until('the advice', async () => (await call('status')).stdout.includes('ledger recover') || undefined);
+    expect(await recover()).toMatchObject({ recovered: true });
+    expect(await until('the first block', firstHash)).toBe(hash);
+  } finally {
+    await cli.call('down', dir);
+  }
+});

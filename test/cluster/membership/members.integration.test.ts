@@ -84,7 +84,7 @@ test('members can be added, joined, removed and revoked while the cluster is run
 
   // A removed validator still has its token key share, so the others get new shares and use them immediately.
   const { pid: leaving } = await unitOf(operator, 'validator-1');
-  // Its server leaves too. Version 2.15.1 can panic before that, if it reloads after losing its JetStream membership.
+  // Its server leaves too.
   const { pid: leavingServer } = await unitOf(operator, 'nats-server');
   expect(before).toEqual(expect.arrayContaining([leaving, leavingServer]));
   const { stderr } = await membership('remove', 'validator-1');
@@ -96,6 +96,7 @@ test('members can be added, joined, removed and revoked while the cluster is run
   await until('the end of its process', async () => !(await pidsOf(operator)).includes(leaving ?? 0) || undefined);
   const staying = before.filter((pid) => pid !== leaving && pid !== leavingServer);
   expect(await pidsOf(operator)).toEqual(expect.arrayContaining(staying));
+  expect(readFileSync(join(dir, 'logs', 'nats-server.ndjson'), 'utf8')).not.toContain('panic:');
   await operator.drain();
 });
 

@@ -1,0 +1,206 @@
+/** Ledger recovery and resumption in simulated clusters. */
+import { describe, expect, test } from 'vitest';
+import { nextRecoveryStep } from '../../../actors/ledger/recoveryStep.ts';
+import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
+import { ValidatorSet } from '../../../protocol/ledger/certificate.ts';
+import { ledgerValidatorsOf, type RecoveryFields, signRecovery } from '../../../protocol/ledger/recovery.ts';
+import type { BlockSummary, LedgerStatus } from '../../../protocol/ledger/verbs.ts';
+import { issueAdminProof } from '../../../protocol/material.ts';
+import { signSnapshot } from '../../../protocol/membership/sign.ts';
+import { nextSnapshot } from '../../../protocol/membership/successor.ts';
+import { nkeySigner } from '../../../protocol/nkeys.ts';
+import type { SimulationOptions } from '../../../simulation/cluster.ts';
+import { SimulatedOperator } from '../../../simulation/operator.ts';
+import { runScenario } from '../../../simulation/run.ts';
+import { parseScenario } from '../../../simulation/scenario.ts';
+import { roundSteps } from '../../../simulation/steps.ts';
+import { ask, running, settled } from '../../support/cluster/tokens.ts';
+
+const survivor = 'validator-1';
+const lost = 'validator-2';
+
+const start = async (options: Partial<SimulationOptions> = {}, forMs = 7_000) => {
+  const cluster = await running({ ledger: true, devices: 0, threshold: 1, ...options }, forMs);
+  const operator = new SimulatedOperator(cluster);
+  const status = (node = survivor) => ask<LedgerStatus>(cluster, node, 'ledger.status', {});
+  const restart = async (node: string, whileDown = (): void => {}): Promise<void> => {
+    cluster.crash(node);
+    whileDown();
+    cluster.start(node);
+    await cluster.clock.advance(8_000);
+  };
+  return {
+    cluster,
+    operator,
+    status,
+    restart,
+    membership: () => currentSnapshot(cluster.world(survivor))!.snapshot,
+    hashAt: async (node: string, height: number) =>
+      (await ask<BlockSummary>(cluster, node, 'ledger.show', { height })).hash,
+    replace: (node: string) =>
+      restart(node, () => {
+        cluster.replaceDisk(node);
+        operator.replaceKeys(node);
+      }),
+    recover: async (): Promise<void> => {
+      await settled(cluster, operator.recoverLedger());
+      await cluster.clock.advance(3_000);
+    },
+    expectGrowth: async (nodes = cluster.nodes): Promise<void> => {
+      const before = await status();
+      await ask(cluster, survivor, 'mat.revoke', { matId: String(before.height).padStart(32, '0') });
+      await cluster.clock.advance(6_000);
+      const { height, hash } = await status();
+      expect(height).toBeGreaterThan(before.height);
+      for (const node of nodes) expect(await status(node)).toMatchObject({ hash, nextSet: { needsRecovery: false } });
+    },
+  };
+};
+
+test('a validator accepts only a necessary authorisation of its validators by its current administrator', async () => {
+  const { cluster, operator, membership } = await start({}, 100);
+  const { admin, adminProof, system } = cluster.material;
+  const signer = nkeySigner(admin.seed);
+  const set = new ValidatorSet(0, ledgerValidatorsOf(membership()));
+  const send = (changes: Partial<RecoveryFields> = {}) => {
+    const fields = { chain: 'sim', set, afterHeight: 0, adminProof, issuedAtMs: cluster.clock.now() };
+    const envelope = signRecovery({ ...fields, voters: ledgerValidatorsOf(membership()), ...changes }, [signer]);
+    return ask(cluster, survivor, 'ledger.recover', { envelope });
+  };
+  await expect(send()).rejects.toThrow('still have a quorum');
+  operator.removeMember(lost);
+  await cluster.clock.advance(10);
+  await expect(send({ voters: set.validators })).rejects.toThrow('does not list the current validators');
+  const appointment = { cluster: 'sim', admin: admin.publicKey, fromNs: 10n ** 18n };
+  await expect(send({ adminProof: issueAdminProof(appointment, system), issuedAtMs: 1e12 })).rejects.toThrow('expired');
+  const newProof = issueAdminProof({ ...appointment, fromNs: membership().issuedAtNs, generation: 1 }, system);
+  await ask(cluster, survivor, 'membership.push', {
+    envelope: signSnapshot(nextSnapshot(membership(), 0, {}), newProof, signer),
+  });
+  await expect(send()).rejects.toThrow('former administrator');
+  await expect(send({ adminProof: newProof })).resolves.toEqual({});
+});
+
+describe('recovery', { tags: 'slow' }, () => {
+  test.each([2, 3])(
+    '%i validators continue once it is authorised, and an empty node verifies it',
+    async (validators) => {
+      const { cluster, status, replace, recover, restart, expectGrowth, hashAt } = await start({ validators });
+      const { height, hash } = await status();
+      await replace(lost);
+      expect(await status()).toMatchObject({ height, nextSet: { needsRecovery: true } });
+      await recover();
+      await restart(lost);
+      await expectGrowth();
+      await restart(survivor, () => cluster.replaceDisk(survivor));
+      await expectGrowth();
+      expect(await hashAt(survivor, height)).toBe(hash);
+    },
+  );
+
+  test('a block that only the lost validator knew to be committed is preserved', async () => {
+    const { cluster, status, replace, recover, expectGrowth, hashAt } = await start();
+    const { height } = await status();
+    const lift = cluster.onStep(({ name }) => name === 'ledger.round:decided' || name === 'ledger.fetch');
+    await ask(cluster, lost, 'mat.revoke', { matId: 'ab'.repeat(16) });
+    await cluster.clock.advance(4_000);
+    const committed = await hashAt(lost, height + 1);
+    expect(await status()).toMatchObject({ height });
+    lift();
+    await replace(lost);
+    await recover();
+    await expectGrowth();
+    expect(await hashAt(lost, height + 1)).toBe(committed);
+  });
+
+  test('the last validator continues alone, and the removed one commits nothing in a partition or after it', async () => {
+    const { cluster, operator, status, recover, restart, expectGrowth } = await start();
+    const { hash } = await status();
+    cluster.crash(lost);
+    operator.removeMember(lost);
+    await cluster.clock.advance(100);
+    const heal = cluster.network.partition([survivor], [lost]);
+    cluster.start(lost);
+    await restart(survivor);
+    await recover();
+    await expectGrowth([survivor]);
+    expect(await status(lost)).toMatchObject({ hash });
+    heal();
+    await cluster.clock.advance(35_000);
+    await expectGrowth([survivor]);
+    const tip = await status(lost);
+    expect(await ask(cluster, survivor, 'ledger.show', { height: tip.height })).toMatchObject({ hash: tip.hash });
+  });
+
+  test('the chain continues after every validator was replaced in turn', async () => {
+    const { status, replace, recover, expectGrowth, hashAt } = await start();
+    const { height, hash } = await status();
+    await replace(lost);
+    await replace(survivor);
+    await recover();
+    await expectGrowth();
+    expect(await hashAt(survivor, height)).toBe(hash);
+  });
+
+  test('the administrator waits for a validator that is stopped or down', async () => {
+    const { cluster, replace, membership } = await start();
+    await replace(lost);
+    const nextStep = () => settled(cluster, nextRecoveryStep(cluster.connect('operator', 'operator'), membership()));
+    await ask(cluster, lost, 'ledger.stop', {});
+    expect(await nextStep()).toEqual({ type: 'wait', reason: `${lost} is not voting (stopped)` });
+    cluster.crash(lost);
+    expect(await nextStep()).toEqual({ type: 'wait', reason: expect.stringContaining('not responding') });
+  });
+
+  test.each(roundSteps)('it survives a power cut at %s', async (step) => {
+    const faults = [
+      { type: 'keyLoss', node: lost, atMs: 6_000, forMs: 500 },
+      { type: 'interrupt', step, effect: 'powerCut', atMs: 10_500, forMs: 8_000, outageMs: 500 },
+    ];
+    const scenario = parseScenario({ preset: 'lab', devices: 0, liveness: true, durationMs: 1, faults });
+    let hasStruck = false;
+    const { violations } = await runScenario(scenario, {
+      onEntry: (entry) => {
+        hasStruck ||= entry.type === 'fault' && entry.value.type === 'crash';
+      },
+    });
+    expect({ hasStruck, violations }).toEqual({ hasStruck: true, violations: [] });
+  });
+});
+
+describe('resumption', { tags: 'slow' }, () => {
+  test.each([
+    ['validator-1', 'crash'],
+    ['validator-2', 'crash'],
+    ['validator-1', 'partition'],
+  ])('a block is committed within seconds when %s returns from a long %s', async (absent, fault) => {
+    const { cluster, status } = await start({ preset: 'field' }, 35_000);
+    const other = absent === survivor ? lost : survivor;
+    const heal = cluster.network.partition([absent], [other]);
+    if (fault === 'crash') cluster.crash(absent);
+    await cluster.clock.advance(207_000);
+    await ask(cluster, other, 'mat.revoke', { matId: 'ab'.repeat(16) });
+    const { height } = await status(other);
+    heal();
+    if (fault === 'crash') cluster.start(absent);
+    await cluster.clock.advance(8_000);
+    expect((await status(absent)).height).toBeGreaterThan(height);
+  });
+
+  test('a stop and a start both survive a restart of the node', async () => {
+    const { cluster, status, restart } = await start({ validators: 1 });
+    await ask(cluster, survivor, 'ledger.stop', {});
+    await restart(survivor);
+    expect(await status()).toMatchObject({ state: 'stopped', votes: false });
+    await ask(cluster, survivor, 'ledger.start', {});
+    await restart(survivor);
+    expect(await status()).toMatchObject({ state: 'inStep', votes: true });
+  });
+
+  test('a stop takes effect on a full disk, and the operator is told that it was not stored', async () => {
+    const { cluster, status } = await start({ validators: 1 });
+    cluster.fillDisk(survivor);
+    await expect(ask(cluster, survivor, 'ledger.stop', {})).rejects.toMatchObject({ code: 'STORE_FULL' });
+    expect(await status()).toMatchObject({ state: 'stopped', votes: false });
+  });
+});

@@ -1,0 +1,117 @@
+/** Each condition under which a node accepts a certificate from a ledger recovery. */
+import { expect, test } from 'vitest';
+import { KnownSets } from '../../../actors/ledger/validatorSets.ts';
+import { fromBase64, utf8 } from '../../../protocol/bytes.ts';
+import type { Signer } from '../../../protocol/cryptoTypes.ts';
+import { generateNkey } from '../../../protocol/identity/identity.ts';
+import {
+  certify,
+  encodeCertificate,
+  findCertificateFault,
+  readCertificate,
+  ValidatorSet,
+  votedBytes,
+} from '../../../protocol/ledger/certificate.ts';
+import {
+  encodeRecovery,
+  needsRecovery,
+  needsSystemKey,
+  type RecoveryFields,
+  signRecovery,
+} from '../../../protocol/ledger/recovery.ts';
+import { issueAdminProof } from '../../../protocol/material.ts';
+import { signEnvelope } from '../../../protocol/membership/envelope.ts';
+import { nkeySigner } from '../../../protocol/nkeys.ts';
+import { WireReader } from '../../../protocol/tlv.ts';
+import { createSeededRandom } from '../../../runtime/world/random.ts';
+import { createMemoryStore } from '../../../storage/memory/store.ts';
+
+const random = createSeededRandom(1);
+const newKey = () => generateNkey((length) => random.bytes(length));
+const newSigner = () => nkeySigner(newKey().seed);
+const validatorsOf = (signers: readonly Signer[]) => signers.map(({ publicKey }) => ({ key: publicKey, power: 1 }));
+
+const chain = 'lab';
+const systemKey = newKey();
+const adminKey = newKey();
+const admin = nkeySigner(adminKey.seed);
+const lost = newSigner();
+const survivor = newSigner();
+const newcomers = [newSigner(), newSigner(), newSigner()];
+const voters = [...newcomers, survivor];
+const set = new ValidatorSet(0, validatorsOf([lost, survivor]));
+const appointment = { cluster: chain, admin: adminKey.publicKey, fromNs: 10n ** 18n };
+const fields: RecoveryFields = {
+  chain,
+  set,
+  afterHeight: 4,
+  voters: validatorsOf(voters),
+  issuedAtMs: 1e12,
+  adminProof: issueAdminProof(appointment, systemKey),
+};
+const trusting = new KnownSets(createMemoryStore(), set.validators, 'ledger', {
+  chain,
+  systemKey: systemKey.publicKey,
+});
+
+const authorise = (changes: Partial<RecoveryFields> = {}, signers: [Signer, ...Signer[]] = [admin]) =>
+  encodeRecovery(signRecovery({ ...fields, ...changes }, signers));
+
+/** Encodes, decodes and verifies a certificate for block 5. */
+const faultOf = (recovery: Uint8Array, signers = voters, sets = trusting) => {
+  const ballot = { phase: 'commit', set: 0, view: 9, height: 5, block: new Uint8Array(32) } as const;
+  const votes = signers.map(({ sign }, voter) => ({ ballot, voter, signature: sign(votedBytes(chain, ballot)) }));
+  const bytes = encodeCertificate({ ...certify(ballot, votes, set), recovery });
+  return findCertificateFault(chain, readCertificate(new WireReader(bytes)), sets.lookup, sets.recoveryVoters);
+};
+
+test('a recovery certificate needs the vote of every authorised voter', () => {
+  expect(faultOf(authorise())).toBeUndefined();
+  expect(faultOf(authorise(), newcomers)).toBe('no_quorum');
+  expect(faultOf(authorise(), [...newcomers, lost])).toBe('bad_signature');
+});
+
+test.each<[string, Partial<RecoveryFields>]>([
+  ['another cluster', { chain: 'other' }],
+  ['another set number', { set: new ValidatorSet(1, set.validators) }],
+  ['a set with other keys', { set: new ValidatorSet(0, validatorsOf([survivor])) }],
+  ['later heights', { afterHeight: 5 }],
+  ['an expired administrator', { issuedAtMs: 2e12 }],
+  ['a self-appointed administrator', { adminProof: issueAdminProof(appointment, adminKey) }],
+  ["another cluster's administrator", { adminProof: issueAdminProof({ ...appointment, cluster: 'other' }, systemKey) }],
+  ['a duplicate voter', { voters: validatorsOf([survivor, survivor]) }],
+  ['no voters', { voters: [] }],
+])('an authorisation that names %s is rejected', (_, changes) => {
+  expect(faultOf(authorise(changes))).toBe('unknown_set');
+});
+
+test('an authorisation is rejected if it is malformed, signed by a validator or signed as another document type', () => {
+  const payload = fromBase64(signRecovery(fields, [admin]).payload);
+  expect(faultOf(utf8('{'))).toBe('unknown_set');
+  expect(faultOf(authorise({}, [survivor]))).toBe('unknown_set');
+  expect(faultOf(encodeRecovery(signEnvelope('text/plain', payload, admin)))).toBe('unknown_set');
+});
+
+test('without a survivor, the system key must sign too', () => {
+  const changes = { voters: validatorsOf(newcomers) };
+  expect(faultOf(authorise(changes), newcomers)).toBe('unknown_set');
+  expect(faultOf(authorise(changes, [admin, nkeySigner(systemKey.seed)]), newcomers)).toBeUndefined();
+});
+
+test('a chain without a system key accepts no recovery', () => {
+  expect(faultOf(authorise(), voters, new KnownSets(createMemoryStore(), set.validators))).toBe('unknown_set');
+});
+
+test.each([
+  [1, 0, true, true],
+  [2, 1, true, false],
+  [3, 2, true, false],
+  [3, 1, true, false],
+  [4, 3, false, false],
+  [4, 2, true, false],
+  [4, 1, true, true],
+])('of %i validators, %i remain: recovery is needed (%s), with the system key (%s)', (size, remaining, ...expected) => {
+  const before = new ValidatorSet(0, validatorsOf(voters.slice(0, size)));
+  const after = before.validators.slice(0, remaining);
+  expect([needsRecovery(before, after), needsSystemKey(before, after)]).toEqual(expected);
+});
