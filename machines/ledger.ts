@@ -61,6 +61,7 @@ export const ledgerMachine = ledger.createMachine({
   id: 'ledger',
   context: { term: 0, reason: null, isPending: false, retries: 0 },
   initial: 'following',
+  on: { 'validator.ready': {}, 'recovery.authorised': {} },
   states: {
     following: {
       description: "Votes on the leader's proposals.",

@@ -179,7 +179,7 @@ export const syncMachine = sync.createMachine({
     reason: null,
   }),
   initial: 'looking',
-  on: { 'sync.stop': '.stopped' },
+  on: { 'sync.stop': '.stopped', 'peer.returned': {} },
   states: {
     looking: {
       description: 'Polls the peers for their chain tips, and accepts only those with a finality proof.',

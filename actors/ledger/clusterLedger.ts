@@ -28,12 +28,16 @@ import type { SyncContext } from './sync/context.ts';
 import { createContext } from './sync/context.ts';
 import { SyncRun } from './sync/sync.ts';
 import { Voter } from './voter.ts';
+import { delay } from '../../runtime/clock/timing.ts';
 
 /** Timeout for a vote. It covers sending the block and two disk writes on each validator. */
 const voteTimeoutMs = 3_000;
-/** Timeout for fetching the first membership. A validator that does not reply is asked again at the next poll. */
-const originTimeoutMs = 1_000;
+/** How long a poll waits for the first membership. A reply that takes longer is used by the next poll. */
+const originWaitMs = 1_000;
 const originKey = 'ledger.origin';
+
+/** Sends an event to one of the ledger's actors. */
+export type Notify = (actor: 'ledger' | 'sync', event: 'validator.ready' | 'head.heard') => void;
 
 /** The state that the ledger's actors share. It survives their restarts. */
 export class ClusterLedger {
@@ -43,10 +47,12 @@ export class ClusterLedger {
   readonly voter: Voter;
   readonly #world: NodeActorWorld;
   readonly #proposer: Proposer;
-  /** The validators that have sent their first membership. */
+  /** The first membership according to each validator that has replied. */
+  readonly #receivedOrigins = new Map<string, SignedSnapshot>();
+  /** The validators whose replies were considered when the first set was chosen. */
   readonly #originSources = new Set<string>();
 
-  constructor(world: NodeActorWorld) {
+  constructor(world: NodeActorWorld, notify: Notify) {
     this.#world = world;
     const { identity, store } = world;
     this.state = new KeyValueMachine(store);
@@ -66,7 +72,7 @@ export class ClusterLedger {
       resume: () => {
         const wasPaused = !this.voter.participates;
         this.voter.participates = true;
-        if (wasPaused) world.actor('ledger').send({ type: 'validator.ready' });
+        if (wasPaused) notify('ledger', 'validator.ready');
       },
     };
     const options = {
@@ -84,7 +90,7 @@ export class ClusterLedger {
     this.context = { ...createContext(options, world), isOnlyValidator };
     this.run = new SyncRun(this.context);
     const { blocks, sets, chain } = this.context;
-    const fellBehind = (): void => void world.actor('sync').send({ type: 'head.heard' });
+    const fellBehind = (): void => notify('sync', 'head.heard');
     this.voter = new Voter({
       chain,
       store,
@@ -187,19 +193,18 @@ export class ClusterLedger {
    * signed by an administrator, so any validator's copy can be trusted. The oldest one is used.
    */
   async #fetchFirstMembership(signal: AbortSignal): Promise<void> {
-    const { sets } = this.context;
-    const { bus, store } = this.#world;
-    const ask = async (name: string): Promise<SignedSnapshot> => {
-      const { envelope } = await askVerb(bus, name, 'ledger.origin', {}, { timeoutMs: originTimeoutMs, signal });
-      const origin = verifyReceivedMembership(this.#world, envelope);
-      this.#originSources.add(name);
-      return origin;
+    const { sets, config } = this.context;
+    const { bus, clock, store } = this.#world;
+    const ask = async (name: string): Promise<void> => {
+      const { envelope } = await askVerb(bus, name, 'ledger.origin', {}, { timeoutMs: config.peerTimeoutMs });
+      this.#receivedOrigins.set(name, verifyReceivedMembership(this.#world, envelope));
     };
-    const results = await Promise.allSettled(this.others().map(ask));
-    const found = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    await Promise.race([Promise.allSettled(this.others().map(ask)), delay(clock, originWaitMs, signal)]);
+    const found = [...this.#receivedOrigins.values()];
     const { origin } = this;
     const first = found.reduce((a, b) => (b.snapshot.seq < a.snapshot.seq ? b : a), origin);
     if (first !== origin || store.get(originKey) === undefined) store.put(originKey, first.envelope as StoreValue);
     sets.begin(ledgerValidatorsOf(first.snapshot));
+    for (const name of this.#receivedOrigins.keys()) this.#originSources.add(name);
   }
 }

@@ -11,7 +11,7 @@ import { StoreError } from '../../storage/errors.ts';
 import { clockFact, leaderFact, membersFact, presenceFact } from '../facts.ts';
 import { defineRestartGroup } from '../restartGroup.ts';
 import { defineNodeActor, type NodeActorWorld, type NodeWorld } from '../world.ts';
-import { ClusterLedger } from './clusterLedger.ts';
+import { ClusterLedger, type Notify } from './clusterLedger.ts';
 import { ledgerPause, storePause, tryStorePause } from './pause.ts';
 import { acceptRecovery, describeNextSet } from './recovery.ts';
 import { dropLedger, isStateAtLastBlock } from './sync/context.ts';
@@ -145,17 +145,17 @@ const defineLedger = (ledgerOf: GetLedger) =>
  * and fetched again from the other validators.
  * @throws StoreError if the disk fails
  */
-const openLedger = (world: NodeActorWorld): ClusterLedger => {
+const openLedger = (world: NodeActorWorld, notify: Notify): ClusterLedger => {
   let reason = 'the state does not match the last block';
   try {
-    const ledger = new ClusterLedger(world);
+    const ledger = new ClusterLedger(world, notify);
     if (isStateAtLastBlock(ledger.context)) return ledger;
   } catch (error) {
     if (!(error instanceof IsochronError) || error instanceof StoreError) throw error;
     reason = error.message;
   }
   dropLedger(world, reason);
-  return new ClusterLedger(world);
+  return new ClusterLedger(world, notify);
 };
 
 /**
@@ -171,9 +171,13 @@ const chainBackoff = { minMs: 15_000, maxMs: 60_000, resetAfterMs: 60_000 };
 export const ledgerChildren = (node: Pick<NodeWorld, 'clock' | 'log' | 'config'>): readonly ChildDefinition[] => {
   const { clock, log, config } = node;
   let ledger: ClusterLedger | undefined;
+  // An incarnation that has exited can no longer send, so events are sent through the one that last used the ledger.
+  let sender: NodeActorWorld | undefined;
+  const notify: Notify = (name, type) => void sender?.actor(name).send({ type });
   const ledgerOf: GetLedger = (world) => {
+    sender = world;
     // Use the node's clock and log, because an actor's own are disposed of when it restarts.
-    ledger ??= openLedger({ ...world, clock, log: log.child({ actor: 'chain' }) });
+    ledger ??= openLedger({ ...world, clock, log: log.child({ actor: 'chain' }) }, notify);
     return ledger;
   };
   const pollIntervalMs = pollEveryEpochs * config.parameters.epochDurationMs;

@@ -187,6 +187,19 @@ describe('resumption', { tags: 'slow' }, () => {
     expect((await status(absent)).height).toBeGreaterThan(height);
   });
 
+  test('after its actors have crashed, a validator still fetches a missed block before its next poll', async () => {
+    const { cluster, status } = await start();
+    await settled(cluster, cluster.killActor(survivor, 'sync'));
+    await cluster.clock.advance(1_000);
+    const { height } = await status();
+    cluster.onStep(({ name }) => name === 'ledger.round:decided');
+    for (const id of ['ab', 'cd']) {
+      await ask(cluster, lost, 'mat.revoke', { matId: id.repeat(16) });
+      await cluster.clock.advance(6_000);
+    }
+    expect((await status()).height).toBeGreaterThan(height);
+  });
+
   test('a stop and a start both survive a restart of the node', async () => {
     const { cluster, status, restart } = await start({ validators: 1 });
     await ask(cluster, survivor, 'ledger.stop', {});
