@@ -2181,6 +2181,32 @@ channels:
           $ref: "#/components/schemas/LedgerStopReply"
       error:
         $ref: "#/components/messages/error"
+  ask.ledger.recover:
+    address: iso.v1.{cluster}.ask.{to}.{from}.ledger.recover
+    summary: Stores an administrator's authorisation for the current validators to continue a ledger without a quorum.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      to:
+        $ref: "#/components/parameters/to"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      request:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/LedgerRecoverRequest"
+  reply.ledger.recover:
+    address: null
+    messages:
+      reply:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/LedgerRecoverReply"
+      error:
+        $ref: "#/components/messages/error"
   ask.ledger.fetch:
     address: iso.v1.{cluster}.ask.{to}.{from}.ledger.fetch
     summary: Returns blocks, proofs and snapshots to a node that is catching up.
@@ -4345,6 +4371,29 @@ operations:
       messages:
         - $ref: "#/channels/reply.ledger.stop/messages/reply"
         - $ref: "#/channels/reply.ledger.stop/messages/error"
+    x-asked-by:
+      - host
+      - operator
+    x-answered-by:
+      - validator
+    x-any: false
+    x-audited: true
+  ledger.recover:
+    action: receive
+    summary: Stores an administrator's authorisation for the current validators to continue a ledger without a quorum.
+    channel:
+      $ref: "#/channels/ask.ledger.recover"
+    messages:
+      - $ref: "#/channels/ask.ledger.recover/messages/request"
+    reply:
+      address:
+        description: The reply subject of the request, which must start with `_INBOX.`.
+        location: $message.header#/reply-to
+      channel:
+        $ref: "#/channels/reply.ledger.recover"
+      messages:
+        - $ref: "#/channels/reply.ledger.recover/messages/reply"
+        - $ref: "#/channels/reply.ledger.recover/messages/error"
     x-asked-by:
       - host
       - operator
@@ -9064,6 +9113,28 @@ components:
             - downloadRate
             - currentStrategy
             - trend
+        nextSet:
+          description: The validator set that votes on the next block. Null until it is known, and absent up to version 0.5.
+          anyOf:
+            - type: object
+              properties:
+                number:
+                  type: integer
+                  minimum: 0
+                keys:
+                  type: array
+                  items:
+                    type: string
+                    pattern: ^[0-9a-f]{64}$
+                    description: 32 bytes, lower-case hex
+                needsRecovery:
+                  type: boolean
+                  description: Whether the membership has too few of these keys for a quorum.
+              required:
+                - number
+                - keys
+                - needsRecovery
+            - type: "null"
       required:
         - state
         - height
@@ -9156,6 +9227,46 @@ components:
           type: string
           maxLength: 128
     LedgerStopReply:
+      type: object
+      properties: {}
+    LedgerRecoverRequest:
+      type: object
+      properties:
+        envelope:
+          type: object
+          properties:
+            payloadType:
+              type: string
+              maxLength: 256
+            payload:
+              type: string
+              maxLength: 1048576
+            signatures:
+              minItems: 1
+              maxItems: 8
+              type: array
+              items:
+                type: object
+                properties:
+                  keyid:
+                    type: string
+                  sig:
+                    type: string
+                    maxLength: 128
+                required:
+                  - keyid
+                  - sig
+          required:
+            - payloadType
+            - payload
+            - signatures
+        by:
+          description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
+          type: string
+          maxLength: 128
+      required:
+        - envelope
+    LedgerRecoverReply:
       type: object
       properties: {}
     LedgerFetchRequest:

@@ -4,6 +4,7 @@ import type { LedgerValidator, ProvenHeader, ValidatorSet } from '../../protocol
 import { ledgerValidatorsOf } from '../../protocol/ledger/recovery.ts';
 import { decodeDelta } from '../../protocol/ledger/state.ts';
 import { type RoundReply, type RoundRequest, termOfView, viewsPerTerm } from '../../protocol/ledger/verbs.ts';
+import { delay } from '../../runtime/clock/timing.ts';
 import { rawDeflate } from '../../runtime/rawDeflate.ts';
 import type { StoreValue } from '../../storage/store.ts';
 import { leaderFact, membersFact } from '../facts.ts';
@@ -28,7 +29,6 @@ import type { SyncContext } from './sync/context.ts';
 import { createContext } from './sync/context.ts';
 import { SyncRun } from './sync/sync.ts';
 import { Voter } from './voter.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 
 /** Timeout for a vote. It covers sending the block and two disk writes on each validator. */
 const voteTimeoutMs = 3_000;

@@ -7,17 +7,18 @@ import { situations } from '../support/cluster/crashes/situations.ts';
 
 /** The statecharts that are not actors in the tree of `actors/node.ts`. */
 const otherMachines = ['supervisor', 'delivery', 'conflictResolver', 'folder', 'replication'];
-/** States that an actor leaves in the same step in which it enters them, so that no crash can find it there. */
-const transientStates = ['mat selectingSigners'];
 
-const leavesOf = (node: AnyStateNode): readonly string[] => {
+const leavesOf = (node: AnyStateNode): readonly AnyStateNode[] => {
   const children = Object.values(node.states);
-  return children.length === 0 ? [node.path.join('.')] : children.flatMap(leavesOf);
+  return children.length === 0 ? [node] : children.flatMap(leavesOf);
 };
+
+/** An actor leaves a transient state in the step in which it enters it, so no crash can find it there. */
+const isTransient = ({ always = [] }: AnyStateNode): boolean => always.some(({ guard }) => guard === undefined);
 
 const allStates = Object.entries(allMachines)
   .filter(([actor]) => !otherMachines.includes(actor))
-  .flatMap(([actor, machine]) => leavesOf(machine.root).map((state) => `${actor} ${state}`));
+  .flatMap(([actor, { root }]) => leavesOf(root).map((node) => ({ name: `${actor} ${node.path.join('.')}`, node })));
 
 const crashedStates = new Set<string>();
 const crashedByRole = new Set<string>();
@@ -45,5 +46,6 @@ for (const situation of situations) {
 }
 
 test(`${crashedStates.size} of ${allStates.length} states are crashed, and the others are transient`, () => {
-  expect(allStates.filter((state) => !crashedStates.has(state))).toEqual(transientStates);
+  const missed = allStates.filter(({ name, node }) => !crashedStates.has(name) && !isTransient(node));
+  expect(missed.map(({ name }) => name)).toEqual([]);
 });
