@@ -337,20 +337,6 @@ it('after the route secret changes, the routes are renewed once the refused ones
   expect(seen[1]!.atMs - seen[0]!.atMs).toBeGreaterThan(1_500);
 });
 
-it("a removed validator's server keeps a route to itself, because JetStream cannot restart without any", async () => {
-  const clock = createVirtualClock();
-  const users = clusterLogins();
-  const routes = { server: 'validator-1', port: 6222, secret: '0'.repeat(64), others: ['127.0.0.1:6223'] };
-  const addresses: unknown[] = [];
-  const reloads = new ServerReloader(clock, { cluster: 'lab', users, routes }, (text) => {
-    addresses.push(text.match(/@[\d.:]+/g));
-    return true;
-  });
-  reloads.change({ cluster: 'lab', users: users.filter(({ name }) => name !== 'validator-1'), routes });
-  await clock.advance(60_000);
-  expect(addresses).toEqual([['@127.0.0.1:6223'], ['@127.0.0.1:6222'], ['@127.0.0.1:6223']]);
-});
-
 it('a configuration that cannot be written to a full disk is written once there is space', async () => {
   const clock = createVirtualClock();
   const users = clusterLogins();

@@ -140,7 +140,7 @@ const identitySituations: readonly Situation[] = [
       stage.isShareReadable = false;
       await requestToken(stage);
       stage.isShareReadable = true;
-      await stage.send(follower, 'signer', 'operator.open');
+      for (const node of stage.watch.operator.validators) await stage.send(node, 'signer', 'operator.open');
     }),
   },
   {
