@@ -95,9 +95,9 @@ export class Faults {
   }
 
   /** Advances the virtual clock to `untilMs` after the start, and applies each fault at its scheduled time. */
-  async play(untilMs: number): Promise<void> {
+  async play(untilMs: number, alreadyElapsedMs = 0): Promise<void> {
     const { clock } = this.#cluster;
-    const startMs = clock.elapsed();
+    const startMs = clock.elapsed() - alreadyElapsedMs;
     for (const step of this.#steps) {
       if (step.atMs > untilMs) break;
       await clock.advance(Math.max(0, startMs + step.atMs - clock.elapsed()));

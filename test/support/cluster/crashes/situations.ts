@@ -3,6 +3,7 @@ import { expect } from 'vitest';
 import { configFact, deliveringFact, resyncFact } from '../../../../actors/facts.ts';
 import { currentSnapshot } from '../../../../actors/membership/currentSnapshot.ts';
 import { revocations } from '../../../../actors/tokens/revocations.ts';
+import { toHex } from '../../../../protocol/bytes.ts';
 import { ignoreIsochronError } from '../../../../protocol/errors.ts';
 import { strategies } from '../../../../protocol/ledger/config.ts';
 import type { SimulationOptions } from '../../../../simulation/cluster.ts';
@@ -147,6 +148,20 @@ const identitySituations: readonly Situation[] = [
     name: 'a long measurement',
     options: withRadios,
     run: afterBoot((stage) => stage.wait(60_000)),
+  },
+  {
+    name: 'keys that an application is using',
+    options: withRadios,
+    run: afterBoot(async (stage) => {
+      const { cluster } = stage;
+      const deviceMac = toHex(cluster.member(device).mac);
+      // The keys are requested an epoch ahead, before any agreement can shape them.
+      for (let round = 0; round < 10; round++) {
+        const request = { deviceMac, epoch: cluster.epochNow(device) + 1 };
+        void cluster.ask(leader, 'keys.derive', request, device).catch(ignoreIsochronError);
+        await stage.wait(cluster.parameters.epochDurationMs);
+      }
+    }),
   },
   ...(['unplugged', 'rare', 'gap', 'noise', 'deadAntenna', 'stalled'] as const).map(
     (fault): Situation => ({

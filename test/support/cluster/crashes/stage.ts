@@ -83,10 +83,11 @@ export class Stage {
     await this.cluster.clock.advance(ms);
   }
 
-  /** Applies faults, and waits until the last one has ended. */
+  /** Applies faults whose times count from now, and waits until the last one has ended. */
   play(...input: NonNullable<ScenarioInput['faults']>): Promise<void> {
-    const faults = input.map((fault) => faultSchema.parse(fault));
-    return new Faults(this.cluster, this.watch, { faults }).play(Math.max(...faults.map(endOf)));
+    const nowMs = this.watch.trace.nowMs();
+    const faults = input.map((fault) => faultSchema.parse({ ...fault, atMs: nowMs + fault.atMs }));
+    return new Faults(this.cluster, this.watch, { faults }).play(Math.max(...faults.map(endOf)), nowMs);
   }
 
   ask<Reply>(node: string, method: Verb, payload: object = {}): Promise<Reply> {
