@@ -30,8 +30,6 @@ export interface BusRequest<Payload = unknown> {
   readonly any?: true;
   /** How long the caller waits for the reply, if it said so. */
   readonly timeoutMs?: number;
-  /** Set if this is an additional copy of a request that another validator may still be handling. */
-  readonly isHedge?: true;
 }
 
 export type MessageHandler = (message: BusMessage) => void;

@@ -219,8 +219,6 @@ export class Responder {
       ...(traceparent === undefined ? undefined : { traceparent }),
       ...(endpoint === served.any || isHedge(frame.headers) ? { any: true } : undefined),
       ...(timeoutMs === undefined ? undefined : { timeoutMs }),
-      // A failover has the same header as a hedge, but also states its timeout.
-      ...(timeoutMs === undefined && isHedge(frame.headers) ? { isHedge: true } : undefined),
     });
     if (!isThenable(result)) {
       this.#succeed(context, result);

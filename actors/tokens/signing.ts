@@ -48,7 +48,7 @@ export interface TokenRequest {
   readonly deviceMac?: string | undefined;
 }
 
-export type TokenCaller = Pick<BusRequest, 'from' | 'isHedge' | 'timeoutMs'>;
+export type TokenCaller = Pick<BusRequest, 'from' | 'timeoutMs'>;
 
 interface PendingReply<T> {
   readonly resolve: (value: T) => void;
@@ -116,7 +116,7 @@ class PendingRequests {
     const signed = new Promise<Uint8Array>((resolve, reject) => this.#tokens.set(call, { resolve, reject, request }));
     const { clock, self } = this.#world;
     const timeoutMs = Math.min(caller.timeoutMs ?? tokenTimeoutMs, tokenTimeoutMs);
-    self.send({ type: 'token.wanted', call, timeoutMs, isHedge: caller.isHedge === true });
+    self.send({ type: 'token.wanted', call, timeoutMs });
     try {
       return await deadline(clock, timeoutMs, () => signed, { what: 'the validators' });
     } catch (error) {
@@ -156,8 +156,10 @@ export const getPendingRequests = (world: NodeActorWorld): PendingRequests => {
 const commitmentsPerRequest = 8;
 /** How long to wait for the remaining validators once enough have provided commitments. */
 const stragglerWaitMs = 100;
-/** Timeout for one validator. A signature share takes 9 to 18 ms, and a batch of commitments about as long. */
+/** Timeout for one validator. A signature share takes 9 to 18 ms. */
 const signerTimeoutMs = 1_500;
+/** This timeout is longer, because it rejects the whole queue, and runs out only if too few validators have replied. */
+const commitmentsTimeoutMs = 3_000;
 
 export class SigningRoundError extends Error implements RoundFailure {
   readonly silent: readonly string[];
@@ -194,7 +196,7 @@ export const collectCommitments = async (world: NodeActorWorld, signal: AbortSig
         type: 'prepare',
         count: commitmentsPerRequest,
       })) as Commitment[];
-    const options = { timeoutMs: signerTimeoutMs };
+    const options = { timeoutMs: commitmentsTimeoutMs };
     const { groupKey, commitments } = await askVerb(
       bus,
       name,

@@ -62,9 +62,9 @@ test('requests alternate between the validators, and count as requests to any', 
   const { issue, received } = setUp({});
   await issue();
   await issue();
-  expect(received.map(({ any, isHedge, node }) => [node, any, isHedge]).sort()).toEqual([
-    ['a', true, undefined],
-    ['b', true, undefined],
+  expect(received.map(({ any, node }) => [node, any]).sort()).toEqual([
+    ['a', true],
+    ['b', true],
   ]);
 });
 
