@@ -31,6 +31,7 @@ export const iqCsiOptions = { trainingPattern: {}, correlationMin: {} };
 export const syncManagerOptions = {
   chain: {},
   validators: {},
+  systemKey: {},
   format: {},
   after: {},
   link: {},
