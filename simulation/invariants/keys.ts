@@ -4,6 +4,7 @@
  * leader, because each side of a partition has its own keys.
  */
 import { clockFact } from '../../actors/facts.ts';
+import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { createServiceMethods } from '../../actors/service/methods.ts';
 import type { BusCore } from '../../bus/core.ts';
 import { toHex } from '../../protocol/bytes.ts';
@@ -29,7 +30,10 @@ const messageDelayMsMax = 100;
 const commonLeader = (cluster: SimulatedCluster): string | undefined => {
   const leaders = cluster.nodes.map((node) => {
     const clock = cluster.isRunning(node) ? cluster.facts(node).get(clockFact) : undefined;
-    return clock?.synchronized ? `${clock.head} ${clock.term}` : undefined;
+    if (!clock?.synchronized) return undefined;
+    // Until a node has learned of another node's new keys, the two cannot decrypt each other's replies.
+    const revokedKeys = currentSnapshot(cluster.world(node))?.snapshot.revoked?.length;
+    return `${clock.head} ${clock.term} ${revokedKeys}`;
   });
   return new Set(leaders).size === 1 ? leaders[0] : undefined;
 };
