@@ -55,6 +55,9 @@ export type {
   RequestOutcome,
 } from './runtime/core/replies.ts';
 export type { Projection, View } from './runtime/core/view.ts';
+export { checkStore } from './runtime/durable/admin/checkStore.ts';
+export type { CheckResult } from './runtime/durable/admin/checkStored.ts';
+export { matchStoredState, type StateMatch } from './runtime/durable/evolution/matchStored.ts';
 export { type KeyedOptions, keyed } from './runtime/durable/keyed/keyed.ts';
 export type {
   KeptLetters,

@@ -111,6 +111,8 @@ export interface RecordSource {
   get(token: string): Promise<Uint8Array | undefined>;
   /** Visits all records on the first call, and afterwards those that changed since the previous call. */
   scan(visitor: RecordVisitor): Promise<void>;
+  /** Visits all records, independently of `scan`, and retains nothing. */
+  scanOnce(visitor: RecordVisitor): Promise<void>;
   /** Reports new versions of a record, possibly skipping some. Returns a function that stops watching. */
   watch(token: string, onChange: (data: Uint8Array) => void): () => void;
 }

@@ -7,6 +7,7 @@ import { argumentWidth, decodeCborExactly, readArgument, skipItem } from '../bus
 import { utf8 } from '../protocol/bytes.ts';
 
 const [numberMajor, bytesMajor, textMajor, mapMajor] = [0, 2, 3, 5];
+const listMajor = 4;
 const infoMask = 0x1f;
 const floatByte = 0xfb;
 const floatBytes = 8;
@@ -57,11 +58,27 @@ export class CborItem {
     return found;
   }
 
+  /** Returns the items of a list. */
+  items(): readonly CborItem[] {
+    const found: CborItem[] = [];
+    let next = contentOffset(this.#bytes, this.#offset);
+    for (let left = this.#hasMajorType(listMajor) ? readLength(this.#bytes, this.#offset) : 0; left > 0; left--) {
+      found.push(new CborItem(this.#bytes, next));
+      next = skipItem(this.#bytes, next);
+    }
+    return found;
+  }
+
   /** Returns the item embedded in a byte string, after its first `skipped` bytes. */
   within(skipped: number): CborItem | undefined {
     return this.#hasMajorType(bytesMajor)
       ? new CborItem(this.#bytes, contentOffset(this.#bytes, this.#offset) + skipped)
       : undefined;
+  }
+
+  /** Whether a string, a list or a map has no content. */
+  get isEmpty(): boolean {
+    return readLength(this.#bytes, this.#offset) === 0;
   }
 
   decode(): unknown {

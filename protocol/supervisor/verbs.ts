@@ -61,6 +61,7 @@ const treeNodeFieldsSchema = z.object({
     .describe('The state the child was in when it failed. Present until the child is running again.'),
   startsInMs: z.number().optional().describe('Time until the child is restarted.'),
   hasKeys: z.boolean().optional().describe('Whether the child is a group of keyed actors, which `actor.keys` lists.'),
+  isSingleton: z.boolean().optional().describe('Whether the child is a singleton.'),
 });
 
 /** State of one child in a supervision tree. */
@@ -70,6 +71,32 @@ export interface TreeNode extends Readonly<z.infer<typeof treeNodeFieldsSchema>>
 export const treeNodeSchema: z.ZodType<TreeNode> = z.lazy(() =>
   treeNodeFieldsSchema.extend({ children: z.array(treeNodeSchema) }),
 );
+
+const pendingWorkSchema = z.object({
+  timers: z.array(
+    z.object({
+      event: z.string().describe('The type of the delayed event.'),
+      child: z.string().describe("The child that receives the event, or '' for the root machine."),
+      dueMs: z.number().describe('Unix ms.'),
+    }),
+  ),
+  children: z.array(
+    z.object({
+      id: z.string().describe('The ids that lead from the root machine to the child, joined with slashes.'),
+      source: z.string().describe('The name of its logic.'),
+      status: z.string().describe('`running`, `retrying` or `failed`.'),
+      value: z.unknown().optional().describe('State value of a child machine.'),
+      retry: z
+        .object({ failures: z.int(), atMs: z.number() })
+        .optional()
+        .describe('The failures so far, and the time of the next attempt in Unix ms.'),
+    }),
+  ),
+  omitted: z.int().describe('Number of timers and children beyond the first 100 of each.'),
+});
+export type PendingWork = z.infer<typeof pendingWorkSchema>;
+
+const keyStatusSchema = z.enum(['active', 'done', 'unreadable']);
 
 const actorSnapshotSchema = z.object({
   id: z.string(),
@@ -84,11 +111,14 @@ const actorSnapshotSchema = z.object({
     .describe(
       'Present only for the stored state of a keyed actor. `done` means that the actor has reached a final state.',
     ),
+  pending: pendingWorkSchema.optional().describe('The stored timers, tasks and child machines of a durable actor.'),
+  unreadable: z.string().optional().describe('Why the responding process cannot resume this keyed actor.'),
 });
 
 const listedActorSchema = z.object({
   key: z.string(),
   value: z.unknown().describe('State value of the statechart.'),
+  status: keyStatusSchema.optional(),
   fields: z.record(z.string(), z.unknown()).describe('The fields listed in `durable.index`.'),
   atMs: z.number().optional().describe('When the actor last handled an external event, in Unix ms.'),
 });
@@ -119,6 +149,7 @@ const storedDeadLetterSchema = z.object({
   cut: z.literal(true).optional(),
   reason: z.string().describe('`crashed`, `hung`, `deadly` (a poison message) or `invalid`; `failed` for a job.'),
   error: z.string().optional().describe('The error that the actor or job threw.'),
+  isInternal: z.boolean().optional().describe("Whether the event came from the actor's own task or timer."),
 });
 
 const deadLetterNumberSchema = z.int().describe('The `number` of the dead letter.');
@@ -339,18 +370,23 @@ export const supervisorVerbs = {
         .max(400)
         .optional()
         .describe('Returns only actors in this state or in one of its substates, such as `paying.card`.'),
+      status: keyStatusSchema.optional().describe('Returns only actors with this status.'),
       where: z
         .record(z.string(), z.unknown())
         .optional()
         .describe('Returns only actors with these values in the fields listed in `durable.index`.'),
       search: z.string().max(128).optional().describe('Returns only keys that contain this text, ignoring case.'),
-      details: z.boolean().optional().describe('Whether to include `actors` and `states`.'),
+      details: z.boolean().optional().describe('Whether to include `actors`, `states` and `statuses`.'),
     }),
     reply: z.object({
       total: z.int().describe('Number of matching actors across all pages.'),
       keys: z.array(z.string()),
       actors: z.array(listedActorSchema).optional().describe('The listed actors with their states.'),
       states: z.record(z.string(), z.int()).optional().describe('Number of actors in each state, ignoring filters.'),
+      statuses: z
+        .record(z.string(), z.int())
+        .optional()
+        .describe('Number of actors with each status, ignoring filters.'),
     }),
     ...readOnlyMethodOptions,
   },

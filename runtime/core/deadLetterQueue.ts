@@ -19,6 +19,8 @@ export interface KeptLetter {
   readonly reason: DeadReason;
   /** The message of the error that the actor or the job threw. */
   readonly error?: string | undefined;
+  /** Whether the event came from the actor's own task or timer. `accepts` does not apply when it is resent. */
+  readonly isInternal?: boolean | undefined;
 }
 
 export interface LettersPage {
@@ -37,7 +39,7 @@ export interface LettersAsked {
   readonly limit?: number | undefined;
 }
 
-export interface FailedEvent extends Pick<KeptLetter, 'event' | 'reason' | 'error'> {
+export interface FailedEvent extends Pick<KeptLetter, 'event' | 'reason' | 'error' | 'isInternal'> {
   /** Deduplicates the dead letter if its event is retried. */
   readonly id: string;
 }

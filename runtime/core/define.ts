@@ -17,6 +17,7 @@ import type {
 import type { Bus, BusMessage, BusRequest } from '../../bus/bus.ts';
 import type { Topic } from '../../protocol/topics.ts';
 import type { GivenReply, Verb, VerbRequest } from '../../protocol/verbs.ts';
+import { checkRenamedStates } from '../durable/evolution/stateNames.ts';
 import { type CalendarTime, checkSchedules, type Times, type TimesIn } from '../durable/schedules.ts';
 import {
   checkMisplacedOptions,
@@ -38,10 +39,13 @@ import {
   type ActorNameOf,
   type CheckedKeys,
   type CheckedName,
+  type ChildMachinesOf,
   type DelayNameOf,
   eventTypesOf,
+  hasEventType,
   type IsAny,
   type PartsOf,
+  withChildMachines,
 } from './machineNames.ts';
 import { type Placeholder, type PlaceholderKind, placeholderKind } from './placeholder.ts';
 import type { PoolFinder, Recipient } from './recipient.ts';
@@ -124,8 +128,25 @@ export type EffectsOf<M extends AnyStateMachine> = M extends AnyStateMachine
       readonly [S in PartsOf<M>['actor'] as S['logic'] extends Placeholder<'task' | 'activity'>
         ? S['src']
         : never]: EffectOf<S['logic'], M>;
-    }
+    } & ChildEffectsOf<M, ChildMachinesOf<M> | ChildMachinesOf<ChildMachinesOf<M>>>
   : never;
+
+/** The effects of registered child machines, unless the root machine has a part with the same name. */
+type ChildEffectsOf<M, Child> = [Child] extends [never]
+  ? unknown
+  : IsAny<PartsOf<M>['actor']> extends true
+    ? unknown
+    : {
+        readonly [A in PartsOf<Child>['action'] as ChildEffectName<M, A['type']>]?: (params: A['params']) => void;
+      } & {
+        readonly [S in PartsOf<Child>['actor'] as S['logic'] extends Placeholder<'task' | 'activity'>
+          ? ChildEffectName<M, S['src']>
+          : never]?: EffectOf<S['logic'], Extract<Child, AnyStateMachine>>;
+      };
+
+type ChildEffectName<M, Name> = string extends Name
+  ? never
+  : Exclude<Name, PartsOf<M>['action']['type'] | PartsOf<M>['actor']['src']>;
 
 /** The rejection of a decoded message. Rejections are counted by reason and logged once per burst. */
 export interface Refusal {
@@ -317,7 +338,10 @@ interface DefineActorOptions<M extends AnyStateMachine, W, Work extends string, 
   readonly input?: (world: W, key: string) => InputFrom<NoInfer<M>>;
   /** Returns one function for each placeholder of the machine. Omit it if the machine has no placeholders. */
   readonly effects?: (world: W, key: string) => EffectsOf<M>;
-  readonly restore?: Pick<RestoreOptions<ContextFrom<NoInfer<M>>, InputFrom<NoInfer<M>>>, 'renew'> & {
+  readonly restore?: Pick<
+    RestoreOptions<ContextFrom<NoInfer<M>>, InputFrom<NoInfer<M>>>,
+    'renew' | 'attempts' | 'backoff' | 'concurrency'
+  > & {
     readonly delays?: CheckedKeys<Delay, DelayNameOf<NoInfer<M>>, RestorePolicy>;
     readonly idempotent?: true | readonly CheckedName<Work, ActorNameOf<NoInfer<M>>>[];
   };
@@ -433,9 +457,7 @@ const checkDefinition = (definition: AnyDefinition): void => {
   checkOptions(definition.name, definition, optionTable.defineActor);
   const fault = machineProblem(definition.machine);
   if (fault !== undefined) throw new DefinitionError(definition.name, 'machine', fault);
-  const known = new Set(eventTypesOf(definition.machine));
-  const isKnown = (type: string): boolean =>
-    known.has(type) || [...known].some((name) => name.endsWith('*') && `${type}.`.startsWith(name.slice(0, -1)));
+  const isKnown = (type: string): boolean => hasEventType(definition.machine, type);
   for (const field of ['operable', 'defers'] as const) {
     const unknown = definition[field]?.find((type) => !isKnown(type));
     if (unknown !== undefined)
@@ -453,10 +475,23 @@ const checkDefinition = (definition: AnyDefinition): void => {
       'every',
       'needs `durable`, because missed schedule times are tracked in the store',
     );
-  checkSchedules(definition.name, definition.every as Times | undefined, [...known]);
-
+  checkSchedules(definition.name, definition.every as Times | undefined, eventTypesOf(definition.machine));
+  checkRenamedStates(definition.name, definition.machine, definition.durable?.renamed);
   checkRestoreOptions(definition.name, definition.machine, definition.restore as RestoreOptions);
   registerDefinition(definition);
+};
+
+const effectNameCache = new WeakMap<AnyStateMachine, ReadonlySet<string>>();
+
+/** The placeholders of child machines may have effects too. They need one only if they run. */
+const effectNamesOf = (machine: AnyStateMachine): ReadonlySet<string> => {
+  const names =
+    effectNameCache.get(machine) ??
+    new Set(
+      [...withChildMachines(machine)].map(placeholdersOf).flatMap(({ actions, actors }) => [...actions, ...actors]),
+    );
+  effectNameCache.set(machine, names);
+  return names;
 };
 
 /** @throws DefinitionError naming the first placeholder without an effect, or effect without a placeholder */
@@ -465,7 +500,7 @@ export const checkEffects = (definition: AnyDefinition, effects: object): void =
   const isMissing = (name: string): boolean => typeof (effects as Record<string, unknown>)[name] !== 'function';
   const missing = actions.find(isMissing) ?? actors.find(isMissing);
   if (missing !== undefined) throw new DefinitionError(definition.name, missing, 'is a placeholder without an effect');
-  const extra = Object.keys(effects).find((name) => !actions.includes(name) && !actors.includes(name));
+  const extra = Object.keys(effects).find((name) => !effectNamesOf(definition.machine).has(name));
   if (extra !== undefined) throw new DefinitionError(definition.name, extra, 'is an effect without a placeholder');
 };
 

@@ -11,6 +11,7 @@
 import type {
   ActorScope,
   AnyActor,
+  AnyActorLogic,
   AnyActorRef,
   AnyEventObject,
   AnyStateMachine,
@@ -20,28 +21,41 @@ import type {
 import { errorText } from '../../protocol/errors.ts';
 import { isPromiseLike } from '../clock/timing.ts';
 import type { DispatchCause } from '../durable/state/crashRecovery.ts';
+import { applyRepair, planRepair, type Repair } from '../durable/state/failedTasks.ts';
 import { MachineState } from '../durable/state/machineState.ts';
-import { Restoration, rootSnapshotOf, type StateToRestore } from '../durable/state/restoration.ts';
-import { UnrestorableError } from '../durable/state/restore.ts';
+import {
+  Restoration,
+  type RestorationHost,
+  rootSnapshotOf,
+  type StateToRestore,
+} from '../durable/state/restoration.ts';
+import { type IdempotentTasks, UnrestorableError } from '../durable/state/restore.ts';
+import type { TaskSlots } from '../durable/state/taskSlots.ts';
 import { type EventPreview, previewEvent } from '../observability/preview.ts';
 import { board } from '../watchdog/activityBoard.ts';
 import type { Clock } from '../world/world.ts';
 import { type AnyDefinition, placeholdersOf } from './define.ts';
 import { guardedCopyOf } from './guardedMachine.ts';
-import { isMachine } from './machineNames.ts';
+import { hasEventType, isMachine } from './machineNames.ts';
 import { brandPlaceholder, placeholderKind } from './placeholder.ts';
 import type { Scope } from './scope.ts';
 import type { MachineView } from './view.ts';
 import { createActor } from './xstate.ts';
 import {
+  afterEventPrefix,
   collectMicrosteps,
   delayedSendsOf,
   interceptEvents,
   isHandledIn,
   isPromiseLogic,
   logicOf,
+  onActorStart,
+  parentActorOf,
   type Relay,
+  rejectionEventOf,
+  replaceLogic,
   runningActorsOf,
+  sendToParent,
   stopDescendants,
   type TakenTransition,
   trackActors,
@@ -53,7 +67,7 @@ export type Effects = Readonly<Record<string, (...args: readonly unknown[]) => u
 export interface EngineHost {
   /** The event being handled, for crash reports. The engine sets it and the host clears it. */
   handling: AnyEventObject | undefined;
-  /** The effect that is running synchronously, before its first `await`: the invoke id, or `''` for an action. */
+  /** The effect that is running synchronously, before its first `await`: the task's path, or `''` for an action. */
   effect: string | undefined;
   /** An XState inspector, which also sees events inside child actors. */
   readonly inspect: ((event: object) => void) | undefined;
@@ -70,6 +84,8 @@ export interface EngineHost {
   deliver(event: AnyEventObject, activity?: AnyActorRef): unknown;
   /** Reports an interrupted task that cannot be retried and has no `onError` handler. */
   abandoned(event: AnyEventObject): void;
+  /** Reports a restored timer whose `after` is no longer in the machine. */
+  orphaned(event: AnyEventObject): void;
   /** Reports a result or event from an effect that has already been aborted. */
   late(): void;
   /** Reports an event for which no active state has a transition. */
@@ -95,6 +111,8 @@ export class Engine {
   #restoration: Restoration | undefined;
   /** The event that started the current dispatch. It is only set if the state is saved, and the host clears it. */
   cause: DispatchCause | undefined;
+  /** Whether a task that starts now continues a stored one. */
+  isResuming = false;
   /** Events queued while the engine is paused. */
   #queued: Parameters<Relay>[] | undefined;
   #relay: Relay | undefined;
@@ -143,6 +161,7 @@ export class Engine {
     else if (!this.#host.isDispatching) this.#host.guard(() => this.#onInterceptedEvent(...relayed));
     else {
       this.cause ??= { source, target, event };
+      if (source === target && isOrphanedTimer(target, event)) this.#host.orphaned(event);
       this.#relay?.(source, target, event);
     }
   }
@@ -161,35 +180,70 @@ export class Engine {
   /** Restarts the tasks that were running in the restored state, or reports their interruption to the machine. */
   resumeWork(): void {
     const restoration = this.#restoration;
-    const step = (cause: DispatchCause, run: () => void): void => {
-      if (this.view().status !== 'active') return;
-      const outer = this.#restoration;
+    const host: RestorationHost = {
+      step: (cause, run) => this.#step(cause, true, run),
       // A delayed retry also continues the stored task, so it must get the same idempotency key.
-      this.#restoration = restoration;
-      this.#host.guard(() => {
-        this.cause = cause;
-        run();
-      });
-      this.#restoration = outer;
+      stepAfter: (delayMs, cause, run) => this.#stepAfter(delayMs, cause, true, run),
+      abandoned: (event) => this.#host.abandoned(event),
     };
-    // No task may start while the engine is paused.
-    const stepAfter = (delayMs: number, cause: DispatchCause, run: () => void): void =>
-      void this.#clock.after(delayMs, () =>
-        this.#queued === undefined ? step(cause, run) : stepAfter(delayMs, cause, run),
-      );
-    restoration?.resumeWork({ step, stepAfter, abandoned: (event) => this.#host.abandoned(event) }, this.#clock.now());
+    restoration?.resumeWork(host, this.#clock.now());
     this.#restoration = undefined;
+  }
+
+  #step(cause: DispatchCause | undefined, isResuming: boolean, run: () => void): void {
+    if (this.view().status !== 'active') return;
+    const outer = this.isResuming;
+    this.isResuming = isResuming;
+    this.#host.guard(() => {
+      this.cause = cause;
+      run();
+    });
+    this.isResuming = outer;
+  }
+
+  /** No task may start while the engine is paused. */
+  #stepAfter(delayMs: number, cause: DispatchCause | undefined, isResuming: boolean, run: () => void): void {
+    this.#clock.after(delayMs, () => {
+      if (this.#queued === undefined) this.#step(cause, isResuming, run);
+      else this.#stepAfter(pausedPollMs, cause, isResuming, run);
+    });
+  }
+
+  /** Makes tasks wait for a slot before they start. `onQueued` receives the path of a new task that has to wait. */
+  limitTasks(slotsOf: (task: AnyActorRef) => TaskSlots | undefined, onQueued: (path: string) => void): void {
+    onActorStart(this.#actor, (task) => {
+      const logic = logicOf(task);
+      const slots = isTaskLogic(logic) ? slotsOf(task) : undefined;
+      if (slots === undefined) return;
+      const start: AnyActorLogic['start'] = (snapshot, scope) => {
+        const { isResuming } = this;
+        const run = (): void => startQueuedTask(logic, task, scope);
+        const onGranted = (): void => this.#stepAfter(0, undefined, isResuming, run);
+        if (slots.acquire(task, this.#host.scope, onGranted)) logic.start?.(snapshot, scope);
+        else if (!isResuming) onQueued(taskPathOf(task));
+      };
+      replaceLogic(task, () => ({ ...logic, start }));
+    });
+  }
+
+  /** Returns what resending a dead letter of a task or a timer would do, or undefined if it would do nothing. */
+  planRepair(event: AnyEventObject, matchesById: boolean, idempotent: IdempotentTasks = []): Repair | undefined {
+    return planRepair(event, { root: this.#actor, state: this.state, idempotent, matchesById });
+  }
+
+  /** Returns false if nothing has changed. */
+  repair(repair: Repair): boolean {
+    let isRepaired = true;
+    this.#step(undefined, 'rerun' in repair, () => {
+      isRepaired = applyRepair(repair);
+    });
+    return isRepaired;
   }
 
   /** @param source the activity that sent the event */
   send(event: AnyEventObject, source?: AnyActorRef): void {
     if (source !== undefined) this.cause ??= { source, target: this.#actor, event };
     this.#actor.send(event);
-  }
-
-  /** Whether a restore is in progress, in which case any task that starts now is a retry. */
-  get isResuming(): boolean {
-    return this.#restoration !== undefined;
   }
 
   /** Enables or disables the forwarding of emitted events to the host. */
@@ -232,13 +286,7 @@ export class Engine {
 
   /** Whether a task or a promise is running at any depth. Unlike a subscription, it ends by itself. */
   get hasTask(): boolean {
-    return runningActorsOf(this.#actor).some((actor) => {
-      const logic = logicOf(actor);
-      const kind = placeholderKind(logic);
-      return kind === undefined
-        ? !isMachine(logic) && logic.start !== undefined && isPromiseLogic(logic)
-        : kind === 'task';
-    });
+    return runningActorsOf(this.#actor).some((actor) => isTaskLogic(logicOf(actor)));
   }
 
   /** The number of pending timers of the machine and its children. */
@@ -274,6 +322,14 @@ export class Engine {
   }
 }
 
+const pausedPollMs = 100;
+
+const isOrphanedTimer = (target: AnyActorRef, { type }: AnyEventObject): boolean => {
+  if (!type.startsWith(afterEventPrefix)) return false;
+  const logic = logicOf(target);
+  return isMachine(logic) && !hasEventType(logic, type);
+};
+
 /** Reported as the event being handled while the machine starts. */
 const initEvent: AnyEventObject = { type: 'xstate.init' };
 
@@ -303,8 +359,14 @@ export const withBoundEffects = ({ machine, durable }: AnyDefinition): AnyStateM
   const copies = boundMachineCache.get(machine) ?? new Map<string | undefined, AnyStateMachine>();
   const known = copies.get(variant);
   if (known !== undefined) return known;
+  const fresh = withEventReporting(guardedCopyOf(machine, unstored, bindPlaceholders));
+  boundMachineCache.set(machine, copies.set(variant, fresh));
+  return fresh;
+};
+
+const bindPlaceholders = (machine: AnyStateMachine) => {
   const { actions, actors, tasks } = placeholdersOf(machine);
-  const withEffects = guardedCopyOf(machine, unstored, {
+  return {
     actions: Object.fromEntries(
       actions.map((name) => [
         name,
@@ -317,10 +379,7 @@ export const withBoundEffects = ({ machine, durable }: AnyDefinition): AnyStateM
         return [name, brandPlaceholder(isTask ? 'task' : 'activity', createEffectLogic(name, isTask))];
       }),
     ),
-  });
-  const fresh = withEventReporting(withEffects);
-  boundMachineCache.set(machine, copies.set(variant, fresh));
-  return fresh;
+  };
 };
 
 type AnySystem = AnyActorRef['system'];
@@ -364,7 +423,7 @@ const runAction = (system: object, name: string, params: unknown): void => {
   const outer = host.effect;
   host.effect = '';
   try {
-    const result: unknown = host.effects[name]?.(params);
+    const result: unknown = effectOf(host, name).call(host.effects, params);
     if (isPromiseLike(result)) host.scope.settle(result.then(undefined, (error: unknown) => host.crash(error)));
   } finally {
     host.effect = outer;
@@ -435,14 +494,16 @@ const startEffect = (
   const { scope } = host;
   const { signal } = controller;
   scope.begin(controller);
+  const path = taskPathOf(self);
   const send = (event: AnyEventObject): void => {
     if (signal.aborted) host.late();
-    else host.deliver(event, self);
+    else if (path === self.id) host.deliver(event, self);
+    else host.guard(() => sendToParent(self, event));
   };
   const outer = host.effect;
-  host.effect = self.id;
+  host.effect = path;
   try {
-    const result = host.effects[name]?.(input, signal, send);
+    const result = effectOf(host, name).call(host.effects, input, signal, send);
     if (isPromiseLike(result)) scope.settle(result);
     return result;
   } catch (error) {
@@ -450,6 +511,33 @@ const startEffect = (
     throw error;
   } finally {
     host.effect = outer;
+  }
+};
+
+/** `checkEffects` covers only the root machine, because a child's placeholders need effects only if they run. */
+const effectOf = ({ effects }: EngineHost, name: string): Effects[string] => {
+  const effect = effects[name];
+  if (effect === undefined) throw new Error(`unprovided effect: add '${name}' to \`effects\`, for a child machine`);
+  return effect;
+};
+
+/** The ids that lead from the root machine to a task, joined with slashes. */
+const taskPathOf = (task: AnyActorRef): string => {
+  const owner = parentActorOf(task);
+  return owner === undefined || parentActorOf(owner) === undefined ? task.id : `${taskPathOf(owner)}/${task.id}`;
+};
+
+const isTaskLogic = (logic: AnyActorLogic): boolean => {
+  const kind = placeholderKind(logic);
+  return kind === undefined ? !isMachine(logic) && logic.start !== undefined && isPromiseLogic(logic) : kind === 'task';
+};
+
+/** XState has started the actor long before, so a synchronous error must be reported to it as a rejection. */
+const startQueuedTask = (logic: AnyActorLogic, task: AnyActorRef, scope: TransitionScope): void => {
+  try {
+    if (task.getSnapshot().status === 'active') logic.start?.(task.getSnapshot(), scope);
+  } catch (error) {
+    task.send(placeholderKind(logic) === 'task' ? { type: effectFailed, error } : rejectionEventOf(error));
   }
 };
 

@@ -18,21 +18,25 @@ const microstepsMax = 1_000;
 
 type Fields = Readonly<Record<string, unknown>>;
 
+type EffectBinder = (machine: AnyStateMachine) => { readonly actions: object; readonly actors: object };
+
 const mapFields = (fields: object, map: (value: unknown, name: string) => unknown): Fields =>
   Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, map(value, name)]));
 
 /**
  * @param unstored the context fields in `durable.except`, or undefined if the actor is not durable
- * @param effects the implementations of the machine's placeholders
+ * @param effectsOf returns the implementations of a machine's placeholders
  */
 export const guardedCopyOf = (
   machine: AnyStateMachine,
   unstored: readonly string[] | undefined,
-  effects?: { readonly actions: object; readonly actors: object },
+  effectsOf?: EffectBinder,
 ): AnyStateMachine => {
   const { actions, actors, delays } = machine.implementations;
-  const guardLogic = <T>(logic: T): T => (isMachine(logic) ? (guardedCopyOf(logic, unstored && []) as T) : logic);
+  const guardLogic = <T>(logic: T): T =>
+    isMachine(logic) ? (guardedCopyOf(logic, unstored && [], effectsOf) as T) : logic;
   const guardAction = <T>(action: T): T => withCheckedDelay(machine, action);
+  const effects = effectsOf?.(machine);
   const copy = machine.provide({
     actions: { ...mapFields(actions, guardAction), ...effects?.actions },
     actors: { ...mapFields(actors, guardLogic), ...effects?.actors },
@@ -43,20 +47,21 @@ export const guardedCopyOf = (
     ...copy.options,
     maxIterations: Math.min(copy.options.maxIterations ?? microstepsMax, microstepsMax),
   };
-  if (unstored !== undefined) separateContexts(copy, unstored);
+  if (unstored !== undefined) separateContexts(copy, unstored, effectsOf);
   originalMachines.set(copy, machine);
   return copy;
 };
 
-const separateContexts = (copy: AnyStateMachine, unstored: readonly string[]): void => {
+const separateContexts = (copy: AnyStateMachine, unstored: readonly string[], effectsOf?: EffectBinder): void => {
+  const guard = (logic: unknown): unknown => guardSpawned(logic, effectsOf);
   const { getInitialSnapshot, restoreSnapshot } = copy;
   copy.config = { ...copy.config, context: ownContext(copy.config.context, unstored) };
   copy.getInitialSnapshot = (scope, input) => {
-    mapLogicOfChildren(scope.self, guardSpawned);
+    mapLogicOfChildren(scope.self, guard);
     return getInitialSnapshot(scope, input);
   };
   copy.restoreSnapshot = (snapshot, scope) => {
-    mapLogicOfChildren(scope.self, guardSpawned);
+    mapLogicOfChildren(scope.self, guard);
     return restoreSnapshot(snapshot, scope);
   };
 };
@@ -64,9 +69,9 @@ const separateContexts = (copy: AnyStateMachine, unstored: readonly string[]): v
 const spawnedCopies = new WeakMap<AnyStateMachine, AnyStateMachine>();
 
 /** A machine that is passed to `spawn` as an object becomes known only when it is spawned. */
-const guardSpawned = (logic: unknown): unknown => {
+const guardSpawned = (logic: unknown, effectsOf?: EffectBinder): unknown => {
   if (!isMachine(logic) || originalMachines.has(logic)) return logic;
-  if (!spawnedCopies.has(logic)) spawnedCopies.set(logic, guardedCopyOf(logic, []));
+  if (!spawnedCopies.has(logic)) spawnedCopies.set(logic, guardedCopyOf(logic, [], effectsOf));
   return spawnedCopies.get(logic);
 };
 

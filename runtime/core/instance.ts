@@ -7,6 +7,7 @@ import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
 import { ScheduleRunner, type Times } from '../durable/schedules.ts';
+import type { Repair } from '../durable/state/failedTasks.ts';
 import { finalStateOf, lostOutputEvent, storeFirstStorable, withoutOutput } from '../durable/state/finished.ts';
 import type { StateToRestore } from '../durable/state/restoration.ts';
 import { UnrestorableError } from '../durable/state/restore.ts';
@@ -35,7 +36,7 @@ import {
 import type { PersistedState } from './persistedState.ts';
 import type { HeldResources, Scope, ScopeOwner } from './scope.ts';
 import { type Subscriber, Subscriptions } from './subscriptions.ts';
-import { validateEvent } from './validateEvent.ts';
+import { markScheduled, validateEvent } from './validateEvent.ts';
 import type { MachineView } from './view.ts';
 
 /**
@@ -103,8 +104,8 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     this.id = id;
     this.definition = definition;
     const log = world.log.child({ actor: id.slice(id.indexOf('/') + 1) });
-    const { inbox, key, keyFor, reach, storesResult, isTransactional = false } = options;
-    this.#environment = { world, log, inbox, key, keyFor, reach, storesResult, isTransactional };
+    const { inbox, key, keyFor, forgetKey, reach, storesResult, isTransactional = false } = options;
+    this.#environment = { world, log, inbox, key, keyFor, forgetKey, reach, storesResult, isTransactional };
     this.#hooks = hooks;
     this.#saver = createSaver(this, this.#environment, hooks, options);
     if (key === undefined) this.#deferred = DeferredEvents.open(definition, this.#saver?.durable, isTransactional);
@@ -190,7 +191,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   #startSchedules(times: Times): void {
     const { store } = this.#environment.world;
     this.#scheduleRunner = new ScheduleRunner(times, this, { clock: this.#parts.scope, store }, (event) =>
-      this.accept(event),
+      this.accept(markScheduled(event)),
     );
     this.guard(() => this.#scheduleRunner?.look());
   }
@@ -201,10 +202,41 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
    */
   deliver(given: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
     if (!this.#isOpen) return this.#reportDeadLetter(given, 'stopped');
+    if (this.#rerunsTask(given)) return this.redeliver(given);
     const event = validateEvent(this.definition, given, this.#environment.log, listener);
     if (event !== undefined) return this.#dispatch(event, activity, listener);
     this.#environment.world.tracing?.fail?.('the event does not match the schema in `accepts`');
     return this.#reportDeadLetter(given, 'invalid');
+  }
+
+  get #storesDeadLetters(): boolean {
+    return this.#environment.key !== undefined || this.#environment.isTransactional === true;
+  }
+
+  /** A plain actor has no stored dead letters, so the dead letter of its failed task is resent like any other event. */
+  #rerunsTask(event: AnyEventObject): boolean {
+    if (!this.isSaved || this.#storesDeadLetters || !event.type.startsWith('xstate.error.')) return false;
+    return 'rerun' in (this.#planRepair(event) ?? {});
+  }
+
+  /**
+   * Delivers the resent dead letter of a task or a timer, to which `accepts` does not apply. Returns false if the machine
+   * is no longer waiting for it.
+   */
+  redeliver(event: AnyEventObject): boolean {
+    if (!this.#isOpen) return this.#reportDeadLetter(event, 'stopped');
+    const repair = this.#planRepair(event);
+    if (repair !== undefined) return this.#parts.engine.repair(repair);
+    return this.#isOpen && this.#deferred?.defers(event) === true && this.#dispatch(event);
+  }
+
+  /** Planning evaluates the guards of `onError`, which may throw. */
+  #planRepair(event: AnyEventObject): Repair | undefined {
+    let repair: Repair | undefined;
+    this.guard(() => {
+      repair = this.#parts.engine.planRepair(event, !this.#storesDeadLetters, this.definition.restore?.idempotent);
+    });
+    return repair;
   }
 
   #dispatch(event: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
@@ -411,6 +443,10 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   abandoned(event: AnyEventObject): void {
     this.#environment.log.error('work_abandoned', { child: String(event.actorId) });
     this.#reportDeadLetter(event, 'crashed', errorText(event.error));
+  }
+
+  orphaned(event: AnyEventObject): void {
+    this.#reportDeadLetter(event, 'crashed', 'the machine no longer has the `after` of this timer');
   }
 
   get watched(): boolean {

@@ -2,6 +2,7 @@
 import type { AnyEventObject } from 'xstate';
 import { type StateToRestore, withRenewedContext } from '../durable/state/restoration.ts';
 import { StateSaver } from '../durable/state/stateSaver.ts';
+import { slotsFor } from '../durable/state/taskSlots.ts';
 import type { UnitHooks } from '../supervisor/tree.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Log } from '../world/world.ts';
@@ -46,15 +47,17 @@ export interface StartOptions {
   /** The key of a keyed actor. */
   readonly key?: string | undefined;
   /**
-   * Returns the idempotency key for an action, or for the task with the invoke id `work`. `isRetry` is true if the task
+   * Returns the idempotency key for an action, or for the task with the path `work`. `isRetry` is true if the task
    * had already started before a restart.
    */
   readonly keyFor?: ((work: string | undefined, isRetry: boolean) => Promise<string>) | undefined;
+  /** Discards the key of an earlier run, which a queued task would otherwise take for its own after a restart. */
+  readonly forgetKey?: ((work: string) => void) | undefined;
 }
 
 /** The environment in which an incarnation runs. */
 export interface InstanceEnvironment
-  extends Pick<StartOptions, 'inbox' | 'key' | 'keyFor' | 'reach' | 'storesResult' | 'isTransactional'> {
+  extends Pick<StartOptions, 'inbox' | 'key' | 'keyFor' | 'forgetKey' | 'reach' | 'storesResult' | 'isTransactional'> {
   readonly world: RuntimeWorld;
   readonly log: Log;
 }
@@ -101,6 +104,11 @@ export const createParts = (
       const machine = withBoundEffects(definition);
       const from = restoring && withRenewedContext({ ...definition, machine }, restoring, input);
       const engine = new Engine(machine, input, scope, owner, from);
+      if (definition.restore?.concurrency !== undefined)
+        engine.limitTasks(
+          (task) => slotsFor(definition, environment.world.random, task),
+          (path) => environment.forgetKey?.(path),
+        );
       if (owner.wantsEmitted) engine.listen(true);
       return { scope, world, effects, engine };
     });

@@ -1,6 +1,6 @@
 /** The interface of a child that hosts keyed actors, which `durable/` implements. */
 import type { AnyEventObject } from 'xstate';
-import type { PastStep } from '../../protocol/supervisor/verbs.ts';
+import type { PastStep, PendingWork } from '../../protocol/supervisor/verbs.ts';
 import type { Liveness } from '../../storage/actorStorage.ts';
 import type { Observer } from '../world/runtimeWorld.ts';
 import type { EventOutcome, StoredDeadLetters } from './deadLetterQueue.ts';
@@ -90,11 +90,25 @@ export interface KeyedActorTarget {
 /** Reads stored actors without activating them. */
 export interface StoredActors {
   peek(token: string): Promise<MachineView | undefined>;
+  /** @internal Like `peek`, with what the actor is waiting for. */
+  inspect(token: string): Promise<InspectedActor | undefined>;
+  /** @internal The number of actors with each status, as of the last call to `keys`. */
+  readonly statuses: Readonly<Record<KeyStatus, number>>;
   history(token: string, query: HistoryWanted): Promise<readonly PastStep[] | undefined>;
   keys(query: KeysWanted): Promise<KeysFound>;
   /** The number of actors in each state, as of the last call to `keys`. */
   readonly states: Readonly<Record<string, number>>;
 }
+
+export interface InspectedActor {
+  readonly view: MachineView;
+  readonly pending?: PendingWork;
+  /** Why this process cannot resume the actor. */
+  readonly unreadable?: string;
+}
+
+/** An `unreadable` actor has a stored state from which this process's definition cannot resume. */
+export type KeyStatus = 'active' | 'done' | 'unreadable';
 
 /** Selects the newest steps of a history. */
 export interface HistoryWanted {
@@ -108,6 +122,8 @@ export interface HistoryWanted {
 export interface KeysWanted {
   /** A state such as `paying`. Its substates match too. */
   readonly state?: string | undefined;
+  /** `active`, `done`, or `unreadable` if this process cannot resume the actor. */
+  readonly status?: KeyStatus | undefined;
   /** Values of context fields. The definition must list these fields in `durable.index`. */
   readonly where?: Readonly<Record<string, unknown>> | undefined;
   /** Text that the key must contain, ignoring case. */
@@ -124,6 +140,8 @@ export interface KeyFound {
   readonly key: string;
   /** The actor's state value. */
   readonly value: unknown;
+  /** `active`, `done`, or `unreadable` if this process cannot resume the actor. */
+  readonly status?: KeyStatus;
   /** The context fields that are listed in `durable.index`. */
   readonly fields: Readonly<Record<string, unknown>>;
   /** When the actor last received an external event, in Unix milliseconds. */

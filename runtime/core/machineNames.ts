@@ -14,6 +14,15 @@ export const eventTypesOf = ({ root }: AnyStateMachine): readonly string[] => [
   ...new Set(stateNodesOf(root).flatMap(({ transitions }) => [...transitions.keys()])),
 ];
 
+const eventTypeCache = new WeakMap<AnyStateMachine, ReadonlySet<string>>();
+
+/** Whether any state has a transition for this event type, possibly through a wildcard. */
+export const hasEventType = (machine: AnyStateMachine, type: string): boolean => {
+  const known = eventTypeCache.get(machine) ?? new Set(eventTypesOf(machine));
+  eventTypeCache.set(machine, known);
+  return known.has(type) || [...known].some((name) => name.endsWith('*') && `${type}.`.startsWith(name.slice(0, -1)));
+};
+
 const eventlessCache = new WeakMap<AnyStateMachine, boolean>();
 
 export const hasEventlessTransitions = (machine: AnyStateMachine): boolean => {
@@ -97,7 +106,7 @@ type PathsIn<Value> = Value extends string
 export type StatePathOf<M extends AnyStateMachine> =
   IsAny<SnapshotFrom<M>['value']> extends true ? string : PathsIn<SnapshotFrom<M>['value']>;
 
-type ChildMachinesOf<M> = PartsOf<M>['actor'] extends infer Actor
+export type ChildMachinesOf<M> = PartsOf<M>['actor'] extends infer Actor
   ? Actor extends { readonly logic: infer Logic extends AnyStateMachine }
     ? Logic
     : never

@@ -22,6 +22,8 @@ export interface DelayedEvent {
   readonly leftMs: number;
   /** Among timers with the same deadline, the one with the lower number fires first. */
   readonly order?: number;
+  /** Identifies the `after` that started it. It is empty for another delayed event that its receiver handles. */
+  readonly origin?: string;
   readonly retry?: RetryState;
 }
 
@@ -43,6 +45,23 @@ export interface InvokedWork {
   /** Whether it has crashed its actor or its process. It does not run again. */
   readonly hasFailed?: boolean;
   readonly retry?: RetryState;
+  /** Identifies the `invoke` that started it, even after the machine has changed. */
+  readonly origin?: string;
+  /** The signature of inline logic that was spawned. */
+  readonly logic?: string;
+  readonly failure?: TaskFailure;
+  /** The task's idempotency key, which a migration must keep. */
+  readonly idempotencyKey?: string | undefined;
+}
+
+/** What is needed to run an abandoned task again. */
+export interface TaskFailure {
+  /** The event type of its dead letter. */
+  readonly letter: string;
+  /** Whether the task itself failed, as opposed to the handling of its result. */
+  readonly isIncomplete: boolean;
+  readonly hasInput: boolean;
+  readonly input?: unknown;
 }
 
 /** The saved state of a machine, from which another incarnation or process can resume. */
@@ -55,6 +74,10 @@ export interface PersistedState {
   readonly delayed: readonly DelayedEvent[];
   /** The ids of the active states in the order of their entry, if `always` transitions in parallel regions depend on it. */
   readonly entryOrder?: readonly string[];
+  /** The signature of the machine's initial context fields. Releases up to 0.5 wrote neither this nor `spent`. */
+  readonly fields?: string;
+  /** The timers and invokes of the active states that are over. A migration lists a new one here to skip it. */
+  readonly spent?: readonly { readonly id: string; readonly origin?: string }[];
   /** The children that were running. */
   readonly invoked: readonly InvokedWork[];
   /** The children that have finished and that the machine can still address. */

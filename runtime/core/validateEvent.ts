@@ -7,6 +7,14 @@ import type { Log } from '../world/world.ts';
 import { callerOf, withCaller } from './caller.ts';
 import type { AnyDefinition } from './define.ts';
 
+const scheduledEvents = new WeakSet<AnyEventObject>();
+
+/** Marks an event from `every`. It passes through the mailbox, but the schema need not list it. */
+export const markScheduled = (event: AnyEventObject): AnyEventObject => {
+  scheduledEvents.add(event);
+  return event;
+};
+
 /** Returns the event as parsed by the schema. An invalid event is logged, and the result is undefined. */
 export const validateEvent = (
   { accepts }: AnyDefinition,
@@ -22,6 +30,7 @@ export const validateEvent = (
     if (isPromiseLike(parsed)) throw new TypeError('the schema in `accepts` must validate synchronously');
     return withCaller(parsed as AnyEventObject, caller);
   } catch (error) {
+    if (scheduledEvents.has(event)) return event;
     log.warn('event_refused', { event: event.type, error: errorText(error) });
     listener?.invalid(error);
     return undefined;

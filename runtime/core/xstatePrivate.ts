@@ -113,7 +113,9 @@ export const takenTransitionsOf = ({ snapshot, _transitions }: InspectedMicroste
  * Returns whether an active state lists this event type, regardless of guards. XState's internal events always count.
  */
 export const isHandledIn = (snapshot: unknown, type: string): boolean =>
-  type.startsWith('xstate.') ||
+  type.startsWith('xstate.') || hasTransitionIn(snapshot, type);
+
+export const hasTransitionIn = (snapshot: unknown, type: string): boolean =>
   (snapshot as AnyMachineSnapshot)._nodes.some(
     ({ transitions }) => transitions.has(type) || hasWildcard(transitions, type),
   );
@@ -128,7 +130,12 @@ const hasWildcard = (transitions: ReadonlyMap<string, unknown>, type: string): b
 
 // ── States ──────────────────────────────────────────────────────────────────
 
-interface Invocation {
+/** The event of an `after` has the type `xstate.after.<delay>.<state id>`. */
+export const afterEventPrefix = 'xstate.after.';
+
+export const activeStatesOf = ({ _nodes }: AnyMachineSnapshot): AnyMachineSnapshot['_nodes'] => _nodes;
+
+export interface Invocation {
   readonly src: string;
   readonly input?: unknown;
   readonly systemId?: string | undefined;
@@ -257,6 +264,9 @@ const finishesOnResolve = (logic: AnyActorLogic): boolean => {
 export const isPromiseResult = (event: AnyEventObject | undefined): boolean =>
   event?.type.startsWith('xstate.promise.') === true;
 
+/** The event with which `fromPromise` fails. */
+export const rejectionEventOf = (error: unknown): AnyEventObject => ({ type: 'xstate.promise.reject', data: error });
+
 export const isObservableSnapshot = (snapshot: object): boolean => '_subscription' in snapshot;
 
 /** Whether a child reports its snapshots to its parent, for `onSnapshot`. */
@@ -270,7 +280,7 @@ export const resumeSnapshotSync = (child: AnyActorRef): void => {
   internalsOf(child)._syncSnapshot = true;
   const next = (snapshot: Snapshot<unknown>): void => {
     const event = { type: `xstate.snapshot.${child.id}`, snapshot };
-    if (snapshot.status === 'active' && child._parent) systemOf(child)._relay(child, child._parent, event);
+    if (snapshot.status === 'active') sendToParent(child, event);
   };
   // XState reports the error of a child to its parent. Without a handler here it would also throw it as an uncaught error.
   child.subscribe({ next, error: () => {} });
@@ -343,6 +353,20 @@ export const trackActors = (root: AnyActorRef): void => {
   system._register = register;
   system._unregister = unregister;
 };
+
+/** Calls `listener` for each actor that starts, before its logic does. */
+export const onActorStart = (root: AnyActorRef, listener: (actor: AnyActorRef) => void): void => {
+  const system = systemOf(root);
+  const { _register } = system;
+  system._register = (sessionId, actor) => {
+    listener(actor);
+    return _register.call(system, sessionId, actor);
+  };
+};
+
+/** Sends an event from a child to its parent, as `sendParent` does. */
+export const sendToParent = (child: AnyActorRef, event: AnyEventObject): void =>
+  child._parent && systemOf(child)._relay(child, child._parent, event);
 
 const logicHookSymbol = Symbol('logicHook');
 

@@ -111,6 +111,12 @@ interface FinalState {
   readonly output?: unknown;
   /** When the final state expires, in Unix milliseconds. */
   readonly untilMs?: number | undefined;
+  /** When the actor finished. Releases up to 0.5 drop this and the following fields. */
+  readonly atMs?: number | undefined;
+  /** The version of the definition. */
+  readonly version?: number | undefined;
+  /** See `PersistedState.fields`. */
+  readonly fields?: string | undefined;
 }
 
 export interface HandledBatch extends EncodedOutcomes {
@@ -139,6 +145,9 @@ const recordSchema = z.object({
       output: z.unknown().optional(),
       // Releases up to 0.5 stored whatever an invalid `keepMs` produced. Such a state never expires.
       untilMs: z.number().optional().catch(undefined),
+      atMs: z.number().optional(),
+      version: z.number().optional(),
+      fields: z.string().optional(),
     })
     .optional(),
 });

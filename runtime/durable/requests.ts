@@ -10,7 +10,7 @@ import { type MachineView, publicView } from '../core/view.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import type { DeadReason } from '../system/deadLetters.ts';
-import { syntheticSenderId } from './activation/outcomes.ts';
+import { resendingSenderId, syntheticSenderId } from './activation/outcomes.ts';
 import { decodeView } from './keyed/remoteViews.ts';
 import { tokenOf } from './record.ts';
 import { valueFromBytes } from './state/valueBytes.ts';
@@ -136,7 +136,7 @@ export class KeptLetters {
   /**
    * Resends a dead letter, optionally corrected by `mend`, and removes it if the event is handled. The event is handled
    * at most once, even if several processes resend it. For a singleton on NATS, `handled` means that the event is in its
-   * inbox, and another failure creates a new dead letter.
+   * inbox, and another failure creates a new dead letter. For a failed task, it means that the task has started again.
    * @throws an error with the code `NOT_FOUND`
    */
   async resend(number: number, mend: Mend = identityTransform): Promise<ResendOutcome> {
@@ -146,11 +146,12 @@ export class KeptLetters {
     return this.#resend(letter, mend(letter.event));
   }
 
-  async #resend({ number, atMs, key }: KeptLetter, event: AnyEventObject): Promise<ResendOutcome> {
+  async #resend(letter: KeptLetter, event: AnyEventObject): Promise<ResendOutcome> {
+    const { number, key } = letter;
     checkEvent(event);
     const actors = this.#find();
     const { letters, definition } = actors;
-    const id = syntheticSenderId('letter', `${number}/${atMs}`);
+    const id = resendingSenderId(letter);
     const found = outcomeOf(await actors.request(tokenOf(definition.name, key), key, event, id));
     if (found.outcome === 'handled') await letters.remove(number);
     return found;
@@ -164,8 +165,11 @@ export class KeptLetters {
     checkOptions('resendAll', options, optionTable.resendAll);
     const { key, mend = identityTransform } = options;
     let handled = 0;
+    // A task that fails again adds a new dead letter, which must not prolong this loop.
+    let remaining = (await this.list({ key, limit: 1 })).total;
     for (let after = 0; ; ) {
-      const { letters } = await this.list({ key, after });
+      const letters = (await this.list({ key, after })).letters.slice(0, remaining);
+      remaining -= letters.length;
       for (const letter of letters) {
         const { outcome } = await this.#resend(letter, mend(letter.event));
         if (outcome === 'handled') handled++;

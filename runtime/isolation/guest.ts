@@ -211,16 +211,17 @@ class Guest {
    * Delivers an event from the host. Each incarnation has its own connection, but the incarnation number is checked
    * anyway, because delivering to the wrong incarnation would be a serious error.
    */
-  #receiveEvent({ incarnation, event }: Extract<ToGuest, { readonly type: 'event' }>): void {
+  #receiveEvent({ incarnation, event, isResent }: Extract<ToGuest, { readonly type: 'event' }>): void {
     if (incarnation !== this.#spec.incarnation)
       this.#guestWorld.metrics.count('late_messages_total', { actor: this.#spec.name });
     else if (this.#instance === undefined) this.#eventsBeforeStart.push(event);
-    else this.#deliver(event);
+    else this.#deliver(event, isResent);
   }
 
-  #deliver(event: AnyEventObject): void {
+  #deliver(event: AnyEventObject, isResent = false): void {
     this.#isHandling = true;
-    this.#instance?.deliver(event);
+    const isHandled = isResent ? this.#instance?.redeliver(event) : this.#instance?.deliver(event);
+    if (isHandled === false && this.#spec.isTransactional && this.#isHandling) this.#port.send({ type: 'unhandled' });
     if (!this.#hasExited && this.#isHandling) this.#port.send({ type: 'handled' });
     this.#isHandling = false;
   }

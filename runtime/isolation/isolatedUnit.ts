@@ -257,12 +257,21 @@ export class IsolatedUnit implements Unit {
 
   /** Sends an event to the guest. If the guest is exiting, the event goes to `hooks.undelivered`. */
   deliver(event: AnyEventObject): void {
+    this.#deliver({ type: 'event', incarnation: this.#options.incarnation, event });
+  }
+
+  redeliver(event: AnyEventObject): void {
+    this.#deliver({ type: 'event', incarnation: this.#options.incarnation, event, isResent: true });
+  }
+
+  #deliver(message: Extract<ToGuest, { readonly type: 'event' }>): void {
+    const { event } = message;
     if (this.#phase !== 'running') {
       this.#options.hooks.undelivered?.(event, 'stopped');
       return;
     }
     // This throws if the event cannot be cloned, in which case it does not count as delivered.
-    this.#send({ type: 'event', incarnation: this.#options.incarnation, event });
+    this.#send(message);
     this.#inFlight.put(event);
   }
 
@@ -368,6 +377,9 @@ export class IsolatedUnit implements Unit {
       case 'applied':
         this.#isApplied = true;
         hooks.applied?.();
+        break;
+      case 'unhandled':
+        hooks.unhandled?.();
         break;
       case 'returned':
         this.#deferredEvents = message.events;

@@ -63,7 +63,7 @@ export interface GuestSpec {
 
 export type ToGuest =
   | { readonly type: 'start'; readonly order: GuestSpec }
-  | { readonly type: 'event'; readonly incarnation: number; readonly event: AnyEventObject }
+  | { readonly type: 'event'; readonly incarnation: number; readonly event: AnyEventObject; readonly isResent?: true }
   | { readonly type: 'stop' }
   | { readonly type: 'watch'; readonly on: boolean }
   /** Requests the machine's state, or a preview of an event. */
@@ -108,6 +108,8 @@ export type ToHost =
   | { readonly type: 'handled' }
   /** See `UnitHooks.applied`. */
   | { readonly type: 'applied' }
+  /** See `UnitHooks.unhandled`. */
+  | { readonly type: 'unhandled' }
   /** The events that were still deferred when the actor exited. */
   | { readonly type: 'returned'; readonly events: readonly AnyEventObject[] }
   | {

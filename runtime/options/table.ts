@@ -109,6 +109,7 @@ const durable = {
   fields: {
     version: required(count),
     migrate: lenient(callback),
+    renamed: object,
     except: lenient(textList, Array.isArray),
     index: lenient(textList),
     unreadable: oneOf('restart', 'refuse'),
@@ -119,6 +120,9 @@ const durable = {
 const restore = group({
   delays: lenient(object),
   idempotent: rule('must be true or a list of actor names', (value) => value === true || Array.isArray(value)),
+  attempts: count,
+  backoff: { ...object, fields: { minMs: duration, maxMs: duration } },
+  concurrency: count,
   renew: callback,
 });
 
@@ -288,6 +292,7 @@ export const optionTable = {
   stop: { withinMs },
   keys: {
     state: anything,
+    status: lenient(oneOf('active', 'done', 'unreadable')),
     where: lenient(object),
     search: lenient(text),
     order: lenient(oneOf('oldest', 'newest')),

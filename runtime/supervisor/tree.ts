@@ -244,6 +244,8 @@ export interface Unit {
    * `UnitHooks.undelivered`. If the child crashes during this call, the mailbox records the dead letter itself.
    */
   deliver?(event: AnyEventObject): unknown;
+  /** @internal Like `deliver`, for the resent dead letter of a task or a timer. */
+  redeliver?(event: AnyEventObject): unknown;
   /**
    * The number of events that were passed to another thread or process and not handled yet. See `UnitHooks.handled`.
    */
@@ -264,6 +266,8 @@ export interface Unit {
   look?(): MachineView | Promise<MachineView>;
   /** @internal The machine's final state, if it is stored outside this process. */
   readonly finalView?: MachineView | undefined;
+  /** @internal The machine's last committed state, if it is stored outside this process. */
+  readonly storedState?: PersistedState | undefined;
   /** Sets the observer of the machine's transitions. */
   watch?(observer: Observer | undefined): void;
   /** The keyed actors that the child hosts. */
@@ -306,6 +310,8 @@ export interface UnitHooks {
   dispatched?(): void;
   /** @internal The current event has taken effect, and is not to blame if a deferred event now fails. */
   applied?(): void;
+  /** @internal A singleton in another thread or process has ignored the event being delivered. */
+  unhandled?(): void;
   /**
    * @internal Reports that the last dispatch failed, whether or not the child exits.
    */

@@ -118,6 +118,7 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     ...(lastExit?.type === 'killed' && child.killedBy !== undefined && { killedBy: child.killedBy }),
     ...(unit === undefined && restartInfoOf(child, lastExit)),
     ...(definition.kind === 'program' && definition.definition.hasKeys && { hasKeys: true }),
+    ...(definition.kind === 'program' && definition.definition.isSingleton && { isSingleton: true }),
     children: isGroup(unit) ? unit.children() : stoppedChildren(definition, child.directory.idOf),
   };
 };

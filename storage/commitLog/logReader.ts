@@ -94,6 +94,11 @@ export class LogReader implements RecordSource {
     return this.#watchers.watch(token, onChange);
   }
 
+  scanOnce(visitor: RecordVisitor): Promise<void> {
+    const reader = new LogReader(this.#context);
+    return reader.scan(visitor).finally(() => reader.close());
+  }
+
   async scan(visitor: RecordVisitor): Promise<void> {
     await this.#context.watermarks.refresh();
     const scanPair = async (pair: number): Promise<void> => {

@@ -44,6 +44,10 @@ export class LocalRecordReader implements RecordSource {
     };
   }
 
+  scanOnce(visitor: RecordVisitor): Promise<void> {
+    return new LocalRecordReader(this.#store, this.#clock, this.#prefix).scan(visitor);
+  }
+
   async scan(visitor: RecordVisitor): Promise<void> {
     this.#sliceEndMs = this.#clock.elapsed() + timeSliceMs;
     while (this.#cursor !== undefined) {

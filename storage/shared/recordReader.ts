@@ -40,6 +40,7 @@ export class RecordReader implements RecordSource {
   readonly #broker: Broker;
   readonly #address: ActorAddress;
   readonly #clock: BusClock;
+  readonly #createReader: () => RecordReader;
   readonly #watchers: RecordWatchers;
   readonly #watermarks: Watermarks;
   #shards: readonly ScannedShard[] | undefined;
@@ -53,6 +54,7 @@ export class RecordReader implements RecordSource {
   ) {
     this.#watermarks = watermarks;
     this.#broker = broker;
+    this.#createReader = () => new RecordReader(broker, address, clock, reporter, watermarks);
     this.#address = address;
     this.#clock = clock;
     this.#watchers = new RecordWatchers({
@@ -78,6 +80,11 @@ export class RecordReader implements RecordSource {
 
   watch(token: string, onChange: (data: Uint8Array) => void): () => void {
     return this.#watchers.watch(token, onChange);
+  }
+
+  scanOnce(visitor: RecordVisitor): Promise<void> {
+    const reader = this.#createReader();
+    return reader.scan(visitor).finally(() => reader.close());
   }
 
   async scan(visitor: RecordVisitor): Promise<void> {

@@ -217,3 +217,9 @@ export const wrongOperable = defineActor({
   // @ts-expect-error the machine has no such event
   operable: ['restart'],
 });
+
+// The effects of child machines are typed like those of the root machine.
+const parent = setup({ actors: { child: machine } }).createMachine({});
+defineActor({ name: 'parent', machine: parent, effects: () => ({ fetch: async ({ url }) => url.length }) });
+// @ts-expect-error the child's task must return a number
+defineActor({ name: 'parent', machine: parent, effects: () => ({ fetch: async ({ url }) => url }) });

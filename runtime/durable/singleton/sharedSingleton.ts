@@ -25,6 +25,7 @@ import type { Observer } from '../../world/runtimeWorld.ts';
 import { originsSuffix } from '../activation/actorRecord.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { EmittedCursor, emittedSuffix, missedReason } from '../activation/emittedEvents.ts';
+import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
 import { HangWatchdog } from '../keyed/hangWatch.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
 import { type KeyedRecord, RecordTooLargeError, recordLimitOf } from '../record.ts';
@@ -61,6 +62,7 @@ interface OpenedStorage {
 export class SharedSingleton implements Unit {
   readonly id: string;
   finalView: MachineView | undefined;
+  storedState: PersistedState | undefined;
   deadLetters: DeadLetterSource | undefined;
   readonly #settings: SingletonSettings;
   readonly #name: string;
@@ -234,6 +236,7 @@ export class SharedSingleton implements Unit {
       number: seq,
       events: event ? [event] : [],
       origins: parseOrigins(id),
+      handlers: id.split('.')[2],
       settled: settled.flatMap(parseOrigins),
       traces: [traceparent],
     });
@@ -286,7 +289,8 @@ export class SharedSingleton implements Unit {
 
   async receive({ event, origin, traceparent }: StoredEvent): Promise<boolean | undefined> {
     const settled = this.#takeSettled();
-    const outcome = await this.#enqueue(event, idOf(origin), traceparent ?? '', settled.map(idOf));
+    const id = `${idOf(origin)}.${handlersSignatureOf(this.#settings.definition.machine, event.type)}`;
+    const outcome = await this.#enqueue(event, id, traceparent ?? '', settled.map(idOf));
     if (outcome === true) this.#receivedOrigins.set(origin.from, origin);
     else for (const one of settled) if (!this.#receivedOrigins.has(one.from)) this.#receivedOrigins.set(one.from, one);
     // The sender's outbox retries for as long as the inbox is full, unreachable or lost.
@@ -386,6 +390,7 @@ export class SharedSingleton implements Unit {
       readFinalView(store, name, definition) ??
       (state && viewOfStored(definition.machine, decodeState(state), 'active'));
     if (view === undefined) return;
+    this.storedState = state;
     this.#committedView = view;
     this.#firstView.resolve(view);
     this.#results.committed(record, view);
@@ -399,7 +404,7 @@ export class SharedSingleton implements Unit {
 
 const idOf = ({ from, number }: EventOrigin): string => `${from}.${number}`;
 
-/** An id is `<sender>.<number>`. It has no dot for a resent dead letter, or a plain `send` of releases up to 0.4. */
+/** An id begins `<sender>.<number>`. It has no dot for a resent dead letter, or a plain `send` of releases up to 0.4. */
 export const parseOrigins = (id: string): readonly EventOrigin[] => {
   const [from = '', number] = id.split('.');
   return number === undefined ? [] : [{ from, number: Number(number) }];

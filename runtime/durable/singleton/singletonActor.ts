@@ -25,6 +25,7 @@ import { ActorRecord, type RecordOptions } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
+import { isResentInternalEvent } from '../activation/outcomes.ts';
 import { probationOf } from '../activation/quarantine.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
@@ -67,6 +68,7 @@ interface CurrentDispatch {
   isReturned?: true;
   /** Whether the event has taken effect, even if a deferred event has failed since. */
   isApplied?: true;
+  isUnhandled?: true;
 }
 
 const outboxPollMs = 50;
@@ -105,6 +107,7 @@ export class SingletonActor implements Runner, UnitHooks {
       reach,
       deadLetters,
       undelivered,
+      definition,
       name: definition.name,
       probation: probationOf(world.clock),
     };
@@ -236,7 +239,7 @@ export class SingletonActor implements Runner, UnitHooks {
       return { outcome: this.lastOutcome, error: exit?.type === 'error' ? exit.message : undefined };
     };
     try {
-      const isTaken = unit.deliver(event) !== false;
+      const isTaken = (isResentInternalEvent(id) ? unit.redeliver?.(event) : unit.deliver(event)) !== false;
       if (unit.inFlight === undefined || current.refusal !== undefined) return outcomeOf(isTaken);
     } catch {
       // The event cannot be copied to another thread or process, which the dead letter's reason reports.
@@ -245,7 +248,7 @@ export class SingletonActor implements Runner, UnitHooks {
     }
     return new Promise<void>((resolve) => {
       current.finish = resolve;
-    }).then(() => outcomeOf(true));
+    }).then(() => outcomeOf(current.isUnhandled !== true));
   }
 
   get #eventNotStartedError(): Error {
@@ -292,6 +295,10 @@ export class SingletonActor implements Runner, UnitHooks {
   applied(): void {
     this.record.dispatched();
     if (this.#currentDispatch !== undefined) this.#currentDispatch.isApplied = true;
+  }
+
+  unhandled(): void {
+    if (this.#currentDispatch !== undefined) this.#currentDispatch.isUnhandled = true;
   }
 
   discarded(): void {

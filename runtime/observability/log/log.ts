@@ -287,8 +287,9 @@ const failureMessages: Readonly<Record<string, (fields: LogFields) => string>> =
   storage_lost: ({ unit, error }) => `${unit} refuses the events of the affected actors: ${error}`,
   quorum_lost: ({ server }) =>
     `JetStream cannot commit through the NATS server ${server}, which may be cut off from its cluster. Trying the other servers`,
+  state_mismatch: ({ actor, why }) => `${actor} resumes, but its stored state may not match its machine: ${why}`,
   state_recoverable: ({ actor }) =>
-    `${actor} has a second saved state, which an earlier release archived after a task was interrupted. To choose which state to resume from, use durable: { recover: (setAside, current) => … }`,
+    `${actor} has a second saved state, which was set aside and can be restored again. To choose which state to resume from, use durable: { recover: (setAside, current) => … }`,
   child_not_stored: ({ actor, child, why }) =>
     `could not persist the state of ${actor}'s child '${child}', which will start over after a restart: ${why}`,
   work_abandoned: ({ actor, child }) =>

@@ -251,10 +251,10 @@ describe('the machine', () => {
     expect(told).toEqual(['hello from 2 on node-1', 'hello from 1 on node-1']);
   });
 
-  test('does not provide effects to the placeholders of an invoked machine', () => {
+  test('provides effects to an invoked machine, which fails only when it runs a placeholder without one', () => {
     const told: string[] = [];
     const tell = action();
-    const inner = setup({ actions: { tell } }).createMachine({ entry: 'tell' });
+    const inner = setup({ actions: { tell, other: action() } }).createMachine({ entry: ['tell', 'other'] });
     const machine = setup({ actions: { tell }, actors: { inner } }).createMachine({
       entry: 'tell',
       invoke: { src: 'inner' },
@@ -267,7 +267,7 @@ describe('the machine', () => {
     });
     const { instance, exits } = runInstance(testWorld(), anyDefinition(definition));
     instance.start();
-    expect(told).toEqual(['outer']);
+    expect(told).toEqual(['outer', 'outer']);
     expect(exits).toMatchObject([{ type: 'error', message: expect.stringContaining('unprovided effect') }]);
   });
 

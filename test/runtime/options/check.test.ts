@@ -100,7 +100,7 @@ test.each([
   ['keyed', { backoff: { min: 1 } }, 'backoff.minMs'],
   ['request', { idempotencyKey: 'a' }, 'id'],
   ['createSystem', { storage: 'a.db' }, 'store'],
-  ['keys', { status: 'done' }, 'state'],
+  ['keys', { states: 'done' }, 'state'],
 ] as const)('%s with %o suggests %s', (name, options, nearest) => {
   const warnings = captureWarnings();
   expect(findOptionFaults<object>('suggestion', options, optionTable[name])).toEqual([]);

@@ -60,12 +60,17 @@ export const fieldRows = {
   errors: { works: [{ later: () => ({ code: 'CLOSED' }) }], refused: [{ later: 1 }] },
   'durable.version': { works: [Number.MAX_SAFE_INTEGER], refused: [0, 1.5, Number.NaN, '1'] },
   'durable.migrate': { works: [(old) => old], warns: [{}] },
+  'durable.renamed': { works: [{ shut: 'closed' }], refused: ['closed', { shut: 'gone' }, { open: 'closed' }] },
   'durable.except': { works: [[], ['scratch']], refused: ['scratch'] },
   'durable.index': { works: [[], ['items']] },
   'durable.unreadable': { works: ['restart', 'refuse'], refused: ['ignore'] },
   'durable.recover': { works: [(setAside) => setAside], warns: [true] },
   'restore.delays': { works: [{ '*': 'deadline' }, { '*': 'remaining' }], refused: [{ '*': 'never' }] },
   'restore.idempotent': { works: [true, []], refused: [false, ['unknown']] },
+  'restore.attempts': { works: [1], refused: [0, Number.NaN, '3'] },
+  'restore.backoff.minMs': { works: [0], refused: [-1, Number.NaN] },
+  'restore.backoff.maxMs': { works: [0], refused: [-1, Number.POSITIVE_INFINITY] },
+  'restore.concurrency': { works: [1], refused: [0, 1.5, Number.NaN] },
   'restore.renew': { works: [(context) => ({ ...context, scratch: 1 })], refused: [{}] },
 };
 
@@ -79,13 +84,15 @@ export const jobRows = {
 
 export const valuesOf = ({ works = [], warns = [], refused = [] }) => [...works, ...warns, ...refused];
 
+const withField = (object, [name, ...rest], value) => ({
+  ...object,
+  [name]: rest.length === 0 ? value : withField(object?.[name], rest, value),
+});
+
 export const withChoices = (base, rows, choices) => {
-  const result = { ...base };
-  for (const [path, index] of Object.entries(choices)) {
-    const [name, field] = path.split('.');
-    const value = valuesOf(rows[path])[index];
-    result[name] = field === undefined ? value : { ...result[name], [field]: value };
-  }
+  let result = { ...base };
+  for (const [path, index] of Object.entries(choices))
+    result = withField(result, path.split('.'), valuesOf(rows[path])[index]);
   return result;
 };
 
@@ -95,8 +102,16 @@ export const describeSubject = (machine, name, kind, choices) => {
   const module = new URL(`?${new URLSearchParams({ subject: JSON.stringify([name, kind, choices]) })}`, url).href;
   if (kind.endsWith('job'))
     return withChoices({ name, module, run: (input) => (input === 'fail' ? fail() : input) }, jobRows, choices);
+  const limitsTasks = Object.keys(choices).some((path) => /^restore\.(attempts|backoff|concurrency)/.test(path));
   return withChoices(
-    { name, module, machine, effects, ...(kind !== 'actor' && { durable: { version: 1 } }) },
+    {
+      name,
+      module,
+      machine,
+      effects,
+      ...(kind !== 'actor' && { durable: { version: 1 } }),
+      ...(limitsTasks && { restore: { idempotent: true } }),
+    },
     fieldRows,
     choices,
   );
