@@ -4666,6 +4666,9 @@ components:
         hasKeys:
           description: Whether the child is a group of keyed actors, which `actor.keys` lists.
           type: boolean
+        isSingleton:
+          description: Whether the child is a singleton.
+          type: boolean
         children:
           type: array
           items:
@@ -5640,6 +5643,69 @@ components:
           enum:
             - active
             - done
+        pending:
+          description: The stored timers, tasks and child machines of a durable actor.
+          type: object
+          properties:
+            timers:
+              type: array
+              items:
+                type: object
+                properties:
+                  event:
+                    type: string
+                    description: The type of the delayed event.
+                  child:
+                    type: string
+                    description: The child that receives the event, or '' for the root machine.
+                  dueMs:
+                    type: number
+                    description: Unix ms.
+                required:
+                  - event
+                  - child
+                  - dueMs
+            children:
+              type: array
+              items:
+                type: object
+                properties:
+                  id:
+                    type: string
+                    description: The ids that lead from the root machine to the child, joined with slashes.
+                  source:
+                    type: string
+                    description: The name of its logic.
+                  status:
+                    type: string
+                    description: "`running`, `retrying` or `failed`."
+                  value:
+                    description: State value of a child machine.
+                  retry:
+                    description: The failures so far, and the time of the next attempt in Unix ms.
+                    type: object
+                    properties:
+                      failures:
+                        type: integer
+                      atMs:
+                        type: number
+                    required:
+                      - failures
+                      - atMs
+                required:
+                  - id
+                  - source
+                  - status
+            omitted:
+              type: integer
+              description: Number of timers and children beyond the first 100 of each.
+          required:
+            - timers
+            - children
+            - omitted
+        unreadable:
+          description: Why the responding process cannot resume this keyed actor.
+          type: string
       required:
         - id
         - actor
@@ -5674,6 +5740,13 @@ components:
           description: Returns only actors in this state or in one of its substates, such as `paying.card`.
           type: string
           maxLength: 400
+        status:
+          description: Returns only actors with this status.
+          type: string
+          enum:
+            - active
+            - done
+            - unreadable
         where:
           description: Returns only actors with these values in the fields listed in `durable.index`.
           type: object
@@ -5685,7 +5758,7 @@ components:
           type: string
           maxLength: 128
         details:
-          description: Whether to include `actors` and `states`.
+          description: Whether to include `actors`, `states` and `statuses`.
           type: boolean
       required:
         - id
@@ -5709,6 +5782,12 @@ components:
                 type: string
               value:
                 description: State value of the statechart.
+              status:
+                type: string
+                enum:
+                  - active
+                  - done
+                  - unreadable
               fields:
                 type: object
                 propertyNames:
@@ -5724,6 +5803,13 @@ components:
               - fields
         states:
           description: Number of actors in each state, ignoring filters.
+          type: object
+          propertyNames:
+            type: string
+          additionalProperties:
+            type: integer
+        statuses:
+          description: Number of actors with each status, ignoring filters.
           type: object
           propertyNames:
             type: string
@@ -5906,6 +5992,9 @@ components:
               error:
                 description: The error that the actor or job threw.
                 type: string
+              isInternal:
+                description: Whether the event came from the actor's own task or timer.
+                type: boolean
             required:
               - number
               - atMs

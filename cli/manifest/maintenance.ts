@@ -33,8 +33,8 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
     name: 'check',
     summary: 'check that stored actor state is compatible with new code',
     description:
-      'Tests whether the given modules can load each stored keyed actor, checking migrations, states and delays. It changes nothing, so the application can keep running. Exits 1 if an actor could not be resumed.',
-    json: '{ok, actors: [{actor, total, stuck: [{why, count, keys}]}], notChecked}',
+      'Tests whether the given modules can load each stored actor, checking migrations, states, timers, invokes, child machines and context fields. It changes nothing, so the application can keep running. Exits 1 if an actor could not be resumed.',
+    json: '{ok, actors: [{actor, total, stuck: [{why, count, keys}], warnings}], notChecked}',
     args: [
       {
         name: 'files',

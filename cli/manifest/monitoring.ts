@@ -79,6 +79,11 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       },
       { name: 'state', summary: 'with --keyed: show only actors in this state', value: text('state') },
       {
+        name: 'status',
+        summary: 'with --keyed: show only actors with this status',
+        value: choice('active', 'done', 'unreadable'),
+      },
+      {
         name: 'where',
         summary: 'with --keyed: show only actors whose `durable.index` fields have these values',
         value: text('json'),

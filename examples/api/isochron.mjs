@@ -3,12 +3,16 @@
  * examples/api/isochron.mjs`.
  */
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import {
   action,
   activity,
   actor,
   ask,
   callerOf,
+  checkStore,
   checkTree,
   createClock,
   createLog,
@@ -28,6 +32,7 @@ import {
   httpHandler,
   jobs,
   keyed,
+  matchStoredState,
   noticesOf,
   now,
   program,
@@ -203,6 +208,20 @@ const meter = defineActor({
 });
 await house.startChild('house', keyed(meter));
 assert.equal(await house.actor(meter, 'Hill Road 7').send({ type: 'read', kWh: 3 }), true);
+
+// ── matchStoredState
+const storedState = { value: {}, context: {}, history: {}, delayed: [], invoked: [] };
+assert.deepEqual(matchStoredState(meter, { version: 1, state: storedState }).state?.context, { sum: 0 });
+
+// ── checkStore
+const meterFolder = mkdtempSync(join(tmpdir(), 'meters-'));
+const meterStore = join(meterFolder, 'meters.db');
+const meterTree = defineSupervisor({ name: 'meters', strategy: 'one_for_one', children: [keyed(meter)] });
+const meters = await createSystem({ tree: meterTree, store: meterStore });
+await meters.actor(meter, 'Hill Road 7').send({ type: 'read', kWh: 3 });
+await meters.stop();
+assert.deepEqual((await checkStore([meter], meterStore)).checked, [{ actor: 'meter', total: 1, stuck: [] }]);
+rmSync(meterFolder, { recursive: true });
 
 // ── httpHandler
 const handler = httpHandler(house, { meter }, { authorize: ({ action }) => action === 'read' });

@@ -16,7 +16,8 @@ import type { Clock, Metrics } from '../world/world.ts';
  * - `crashed`: the actor crashed or was killed while handling the message, or its task failed.
  * - `unsendable`: the message cannot be stored, exceeds 1 MB or cannot be copied to the actor's thread or process, or
  * the child accepts no messages.
- * - `invalid`: the message does not match the schema in `accepts`.
+ * - `invalid`: the message does not match the schema in `accepts`, or it was already acknowledged and then reached a
+ * version of the machine that does not handle it.
  * - `failed`: a job with an `id` failed.
  *
  * These reasons apply only to keyed actors and singletons:

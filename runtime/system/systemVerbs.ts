@@ -14,9 +14,11 @@ import { NoStateError, NotOperableError, UnitStateError } from '../core/errors.t
 import { Instance } from '../core/instance.ts';
 import type { KeyFound } from '../core/keyedActors.ts';
 import type { MachineView } from '../core/view.ts';
+import type { StateEntry } from '../durable/evolution/matchStored.ts';
 import { initialViewOf } from '../durable/keyed/initialView.ts';
 import { idPartOf, tokenOf } from '../durable/record.ts';
 import { KeptLetters, LetterNotFoundError } from '../durable/requests.ts';
+import { pendingWorkOf } from '../durable/state/pendingWork.ts';
 import { isPlainObject } from '../durable/state/values.ts';
 import { IsolatedUnit } from '../isolation/isolatedUnit.ts';
 import { audit } from '../observability/audit.ts';
@@ -76,6 +78,7 @@ export const serveSystemMethods = (
         keys,
         actors: actors.map((actor) => ({ ...actor, fields: toPlainData(actor.fields) as KeyFound['fields'] })),
         states: tree.actorsOf(id).reading.states,
+        statuses: tree.actorsOf(id).reading.statuses,
       };
     },
     'actor.history': async ({ payload: { id, key, ...wanted } }) => {
@@ -172,12 +175,30 @@ const handleSnapshot = async (
     operable: [...operable],
   });
   const destination = destinationOf(tree, id, key);
-  if (key === undefined || wakes === true) return shown(await destination.snapshot());
-  const stored = await destination.peek();
-  if (stored !== undefined) return { ...shown(stored), status: stored.status === 'done' ? 'done' : 'active' };
+  if (key === undefined) return { ...shown(await destination.snapshot()), ...pendingWorkOfChild(tree, world, id) };
+  if (wakes === true) return shown(await destination.snapshot());
+  const stored = await tree.actorsOf(id).reading.inspect(tokenOf(name, key));
+  if (stored !== undefined) {
+    const { view, pending, unreadable } = stored;
+    const status = view.status === 'done' ? 'done' : 'active';
+    return {
+      ...shown(view),
+      status,
+      ...(pending && { pending }),
+      ...(unreadable && { unreadable: withoutSecrets(unreadable) }),
+    };
+  }
   const initial = wakes === undefined ? initialViewOf(tree.actorsOf(id).definition, key, world) : undefined;
   if (initial === undefined) throw new NoStateError(id, key);
   return shown(initial);
+};
+
+/** Reads the stored state, which is in this process even if the machine runs in another thread or process. */
+const pendingWorkOfChild = (tree: RunningTree, { store }: World, id: string) => {
+  if (tree.destination(id).definition?.durable === undefined) return {};
+  const state =
+    tree.child(id).current?.unit?.storedState ?? (store.get(`actor.${id}`) as Partial<StateEntry> | undefined)?.state;
+  return state === undefined ? {} : { pending: pendingWorkOf(state) };
 };
 
 const toShown = <T>(value: T): T => toBoundedPlainData(value, historyBytesMax).value as T;

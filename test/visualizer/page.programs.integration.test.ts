@@ -242,6 +242,7 @@ it.concurrent('lists keyed actors on a plain NATS server, and shows the opened o
     types: {} as { context: { kWh: number }; events: { type: 'read'; kWh: number } },
   }).createMachine({
     context: { kWh: 0 },
+    after: { 3600000: {} },
     on: { read: { actions: assign({ kWh: ({ event }) => event.kWh }) } },
   });
   const meter = defineActor({ name: 'meter', machine, effects: () => ({}), durable: { version: 1 } });
@@ -253,10 +254,15 @@ it.concurrent('lists keyed actors on a plain NATS server, and shows the opened o
   const page = await open(String((await viz.line('console')).console));
   await page.getByRole('link', { name: 'meter' }).click();
   await expectAccessible(page, 'keys');
+  await page.getByLabel('Status', { exact: true }).selectOption('done');
+  await page.getByText('No actors match').waitFor();
+  await page.getByLabel('Status', { exact: true }).selectOption('active');
   await page.getByRole('link', { name: 'Hill Road 7/north' }).click();
   await page.getByText(/kWh\s*3/).waitFor();
   await send(2 ** 20);
   await page.getByText(/kWh\s*1048576/).waitFor();
+  await page.getByRole('button', { name: 'Pending' }).click();
+  await page.getByLabel('Pending').getByText('xstate.after.3600000').waitFor();
   viz.signal('SIGTERM');
   await Promise.all([page.close(), viz.ended, system.stop()]);
 });

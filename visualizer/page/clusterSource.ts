@@ -2,6 +2,7 @@
 import { askVerb } from '../../bus/requester.ts';
 import type { LogLine } from '../../cluster/status/view.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
+import type { PendingWork } from '../../protocol/supervisor/verbs.ts';
 import type { PageBus } from './bus.ts';
 import type { ClusterWatch } from './overview/clusterWatch.svelte.ts';
 import type {
@@ -89,9 +90,21 @@ export class ClusterSource implements ActorDataSource {
       if (last === undefined) throw current.error;
       return { ...about, operable: [], snapshot: { ...last, tags: [] }, past: stepsToEnvelopes(steps) };
     }
-    const { value, tags, context, operable } = current;
+    const { value, tags, context, operable, pending, unreadable } = current;
     const past = key === undefined ? stepsToEnvelopes(steps) : withCurrentState(steps, value, context);
-    return { ...about, operable, snapshot: { value, tags, context, status: 'active' }, past };
+    return {
+      ...about,
+      operable,
+      snapshot: { value, tags, context, status: 'active' },
+      past,
+      isStored: pending !== undefined,
+      unreadable,
+    };
+  }
+
+  async pending(id: string): Promise<PendingWork | undefined> {
+    const { node, child, key } = parseActorId(id);
+    return (await askVerb(this.#bus, node, 'actor.snapshot', { id: child, key })).pending;
   }
 
   livenessOf(id: string): ActorLiveness {

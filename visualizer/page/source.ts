@@ -1,5 +1,6 @@
 /** The interface through which the actor view reads actors, implemented for clusters and for inspected programs. */
 import type { LogLine } from '../../cluster/status/view.ts';
+import type { PendingWork } from '../../protocol/supervisor/verbs.ts';
 import type { ReportedTransition } from '../chart/activity.ts';
 
 /** An actor's state at one point in time. */
@@ -53,6 +54,10 @@ export interface ActorInfo {
   /** The event types that an operator may send. */
   readonly operable: readonly string[];
   readonly snapshot: ActorSnapshot;
+  /** Whether the actor has a stored state, for which `pending` returns something. */
+  readonly isStored?: boolean;
+  /** Why the actor's stored state cannot be resumed. */
+  readonly unreadable?: string | undefined;
   /** Whether the machine is simulated from a file, so that it can be restarted with different input. */
   readonly isSimulated?: boolean;
   /** The most recent steps, oldest first, if the source keeps a history. */
@@ -104,6 +109,8 @@ export interface ActorDataSource {
   send(id: string, event: ActorEvent): Promise<void>;
   /** Returns the log lines of an actor or a node since a time, oldest first. Programs have no logs. */
   logs?(id: string, sinceMs: number): Promise<readonly LogLine[]>;
+  /** Returns the timers, tasks and child machines in a durable actor's stored state. */
+  pending?(id: string): Promise<PendingWork | undefined>;
   /** Resolves with undefined if the actor does not support previews. */
   preview(id: string, event: ActorEvent): Promise<EventPreview | undefined>;
 }

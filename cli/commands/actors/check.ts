@@ -1,10 +1,10 @@
-/** `isochron check` tests whether passivated keyed actors can be resumed by a new version of their application. */
+/** `isochron check` tests whether stored actors can be resumed by a new version of their application. */
 import { resolve } from 'node:path';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { importFile } from '../../../cluster/machineFile.ts';
 import type { AnyDefinition } from '../../../runtime/core/define.ts';
-import { type CheckResult, checkStoredActors } from '../../../runtime/durable/admin/checkStored.ts';
-import { openItemSource } from '../../../runtime/durable/admin/stores.ts';
+import { checkStore } from '../../../runtime/durable/admin/checkStore.ts';
+import type { CheckResult, IncompatibleActors } from '../../../runtime/durable/admin/checkStored.ts';
 import { withLoadingFlag } from '../../../runtime/isolation/builtModule.ts';
 import { isActorName } from '../../../runtime/options/table.ts';
 import type { Arguments, Context } from '../../command.ts';
@@ -25,33 +25,29 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode> 
   // Jobs have no stored state that could be incompatible.
   const jobs = new Set(exported.filter(isJob).map(({ name }) => name));
   const { place, login } = resolveStoreLocation(context, location);
-  const storage = await openItemSource(place, login).catch(throwWithLoginAdvice);
-  try {
-    const { checked, unknown } = await checkStoredActors(definitions, storage.items());
-    const missing = unknown.filter((name) => !jobs.has(name));
-    const hasIncompatible = checked.some(({ stuck }) => stuck.length > 0);
-    output.result({ ok: !hasIncompatible, actors: checked, notChecked: missing }, () =>
-      [
-        ...checked.flatMap(formatCheckResult),
-        ...missing.map((name) => `${plain(name)}: not checked, because no exported definition has this name`),
-      ].join('\n'),
-    );
-    return hasIncompatible ? exitCodes.failure : exitCodes.ok;
-  } finally {
-    await storage.close();
-  }
+  const { checked, unknown } = await checkStore(definitions, place, login).catch(throwWithLoginAdvice);
+  const missing = unknown.filter((name) => !jobs.has(name));
+  const hasIncompatible = checked.some(({ stuck }) => stuck.length > 0);
+  output.result({ ok: !hasIncompatible, actors: checked, notChecked: missing }, () =>
+    [
+      ...checked.flatMap(formatCheckResult),
+      ...missing.map((name) => `${plain(name)}: not checked, because no exported definition has this name`),
+    ].join('\n'),
+  );
+  return hasIncompatible ? exitCodes.failure : exitCodes.ok;
 };
 
-const formatCheckResult = ({ actor, total, stuck }: CheckResult): readonly string[] => {
-  const incompatible = stuck.reduce((sum, one) => sum + one.count, 0);
-  if (incompatible === 0)
-    return [`${actor}: ${total === 0 ? 'nothing is stored' : `${count(total, 'actor')} can be resumed`}`];
+const formatGroup = ({ count: total, why, keys }: IncompatibleActors): string =>
+  `${total}: ${plain(why)} (${keys.map(plain).join(', ')}${total > keys.length ? ', …' : ''})`;
+
+const formatCheckResult = ({ actor, total, stuck, warnings = [] }: CheckResult): readonly string[] => {
+  if (total === 0) return [`${actor}: nothing is stored`];
+  const incompatible = stuck.reduce((sum, group) => sum + group.count, 0);
+  const all = count(total, 'actor');
   return [
-    `${actor}: ${incompatible} of ${count(total, 'actor')} cannot be resumed`,
-    ...stuck.map(
-      (one) =>
-        `  ${one.count}: ${plain(one.why)} (${one.keys.map(plain).join(', ')}${one.count > one.keys.length ? ', …' : ''})`,
-    ),
+    incompatible === 0 ? `${actor}: ${all} can be resumed` : `${actor}: ${incompatible} of ${all} cannot be resumed`,
+    ...stuck.map((group) => `  ${formatGroup(group)}`),
+    ...warnings.map((group) => `  warning for ${formatGroup(group)}`),
   ];
 };
 

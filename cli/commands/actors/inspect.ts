@@ -14,7 +14,7 @@ import {
   unknownIdError,
 } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';
-import type { PastStep, TreeNode } from '../../../protocol/supervisor/verbs.ts';
+import type { PastStep, PendingWork, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { toSingleLine } from '../../../protocol/text.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
@@ -24,7 +24,7 @@ import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import type { Output, Paint } from '../../output.ts';
 import { activityOf, colourOf, lastExitText } from '../../render/cluster.ts';
 import { renderTree, type TreeItem } from '../../render/table.ts';
-import { plain, wrapHanging } from '../../render/text.ts';
+import { count, plain, wrapHanging } from '../../render/text.ts';
 import { dateTimeText, formatDuration } from '../../times.ts';
 
 export const run = async (context: Context, args: Arguments): Promise<undefined> => {
@@ -230,12 +230,14 @@ const arrayItemsMax = 50;
 const textCharsMax = 100;
 
 const snapshotLines = (
-  { tags, context, operable }: VerbReply<'actor.snapshot'>,
+  { tags, context, operable, pending, unreadable }: VerbReply<'actor.snapshot'>,
   output: Output,
   paint: Paint,
 ): readonly string[] => [
   labelledLine('tags', tags.length === 0 ? '-' : tags.map(plain).join(', ')),
   labelledLine('accepts', operable.length === 0 ? 'no external events' : operable.map(plain).join(', ')),
+  ...(unreadable === undefined ? [] : [labelledLine('problem', paint('yellow', `unreadable: ${plain(unreadable)}`))]),
+  ...(pending === undefined ? [] : pendingLines(pending, paint)),
   heading('context', paint),
   inspect(context, {
     depth: depthMax,
@@ -246,6 +248,21 @@ const snapshotLines = (
     colors: paint('dim', 'x') !== 'x',
     sorted: false,
   }),
+];
+
+const timerLine = ({ dueMs, event, child }: PendingWork['timers'][number]): string =>
+  `${dateTimeText(dueMs)}  ${plain(event)}${child === '' ? '' : `  in ${plain(child)}`}`;
+
+const childLine = ({ id, source, status, value, retry }: PendingWork['children'][number]): string => {
+  const state = value === undefined ? '' : ` in the state ${stateText(value)}`;
+  const next = retry === undefined ? '' : ` at ${dateTimeText(retry.atMs)}, after ${count(retry.failures, 'failure')}`;
+  return [source, status + state + next, `(${id})`].map(plain).join('  ');
+};
+
+const pendingLines = ({ timers, children, omitted }: PendingWork, paint: Paint): readonly string[] => [
+  ...(timers.length === 0 ? [] : [heading('timers', paint), ...timers.map(timerLine)]),
+  ...(children.length === 0 ? [] : [heading('tasks and child machines', paint), ...children.map(childLine)]),
+  ...(omitted === 0 ? [] : [`… and ${omitted} more`]),
 ];
 
 // ── A statechart as an outline ──────────────────────────────────────────────

@@ -3,6 +3,7 @@ import { type ClusterObserver, connectObserver, connectOperator, requestForActor
 import { messageOf, UsageError } from '../../../cluster/errors.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
 import { every, sleepUnlessAborted } from '../../../runtime/clock/timing.ts';
+import type { KeyStatus } from '../../../runtime/core/keyedActors.ts';
 import { type Arguments, type Context, parseJsonOption } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
@@ -56,6 +57,9 @@ const listKeys = async (context: Context, actor: string, args: Arguments): Promi
   const keys: string[] = [];
   for (let total = 1; keys.length < total; ) {
     const found = await requestForActor(connection, address, 'actor.keys', { ...filter, id, after: keys.at(-1) });
+    // Releases up to 0.5 ignore the filter, and a cleanup script would then get the keys of active actors.
+    if (filter.status !== undefined && found.statuses === undefined)
+      throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --status`);
     total = found.keys.length === 0 ? 0 : found.total;
     keys.push(...found.keys);
   }
@@ -68,7 +72,8 @@ const keyFilterOf = (args: Arguments) => {
   const fields = where === undefined ? undefined : parseJsonOption('--where', where);
   if (fields !== undefined && (typeof fields !== 'object' || fields === null))
     throw new UsageError(`--where: expected a JSON object, such as '{"customer":"Ann"}'`);
-  return { state, search, where: fields as Record<string, unknown> | undefined };
+  const status = args.text('status') as KeyStatus | undefined;
+  return { state, status, details: status !== undefined, search, where: fields as Record<string, unknown> | undefined };
 };
 
 // ── Tree ────────────────────────────────────────────────────────────────────

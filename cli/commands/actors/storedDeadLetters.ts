@@ -62,17 +62,16 @@ class DeadLetterClient {
     return requestForActor(this.#connection, this.#address, 'actor.letters', { id, key: this.#key, after, limit });
   }
 
-  /** Yields the numbers of all stored dead letters. */
+  /** Yields the numbers of the dead letters that are stored now. A resent task that fails again adds a new one. */
   async *all(): AsyncIterable<number> {
-    for (
-      let after = 0, page = await this.page(0, pageSize);
-      page.letters.length > 0;
-      page = await this.page(after, pageSize)
-    )
-      for (const { number } of page.letters) {
-        after = number;
-        yield number;
-      }
+    const numbers: number[] = [];
+    let page = await this.page(0, pageSize);
+    const { total } = page;
+    while (page.letters.length > 0 && numbers.length < total) {
+      numbers.push(...page.letters.map(({ number }) => number));
+      page = await this.page(numbers.at(-1) ?? 0, pageSize);
+    }
+    yield* numbers;
   }
 
   resend(letter: number, event: Readonly<Record<string, unknown>> | undefined) {

@@ -46,6 +46,7 @@ import {
   nodeRow,
 } from '../../render/cluster.ts';
 import { plain } from '../../render/text.ts';
+import { countStuckActors, deadLettersText, unreadableText } from '../../stuckActors.ts';
 import { formatDuration } from '../../times.ts';
 
 export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
@@ -103,11 +104,17 @@ const showProcesses = async (
   const waiting = allRows(view).flatMap(({ id, state }) =>
     unreadableStatusPattern.test(state) ? `${id}: ${state}` : [],
   );
+  const actors = await countStuckActors(
+    connection,
+    view.nodes.flatMap(({ tree }) => tree ?? []),
+  );
+  waiting.push(...actors.flatMap(unreadableText));
   const problems = [...waiting, ...confirmedStorageProblems(storage)];
-  context.output.result({ programs, problems, storage }, (paint) => {
+  context.output.result({ programs, problems, actors, storage }, (paint) => {
     const found = `no cluster, but these processes are running actors: ${programs.map(plain).join(', ')}; list them with: ${commandText(['ps', '--all'])}`;
     const lines = waiting.map((problem) => labelledLine('problem', paint('yellow', plain(problem))));
-    return [found, ...lines, ...storageLines(storage, paint)].join('\n');
+    const notes = actors.flatMap(deadLettersText).map((note) => labelledLine('warning', plain(note)));
+    return [found, ...lines, ...notes, ...storageLines(storage, paint)].join('\n');
   });
   return args.flag('check') && problems.length > 0 ? exitCodes.inactive : exitCodes.ok;
 };

@@ -11,17 +11,19 @@ import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Ownership } from '../../../storage/actorStorage.ts';
 import { type Deferred, deferred } from '../../clock/timing.ts';
 import type { EventOutcome, FailedEvent } from '../../core/deadLetterQueue.ts';
+import type { AnyDefinition } from '../../core/define.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';
 import type { EventResult } from '../../core/keyedActors.ts';
 import type { ActorRouter } from '../../core/recipient.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
+import { lostEventResult } from '../evolution/eventHandlers.ts';
 import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
 import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts';
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
 import { type Batch, eventIdOf } from './batch.ts';
 import type { DeadLetterStore } from './deadLetters.ts';
-import { encodeOutcomes, isResentDeadLetter } from './outcomes.ts';
+import { encodeOutcomes, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
 import { markedCrashesMax, type Probation } from './quarantine.ts';
 import type { TimeSlices } from './timeSlices.ts';
 
@@ -52,6 +54,7 @@ export interface Runner {
 export interface ActivationHost {
   readonly world: Pick<World, 'log' | 'metrics' | 'random' | 'tracing'>;
   readonly name: string;
+  readonly definition: AnyDefinition;
   readonly reach: ActorRouter;
   readonly deadLetters: DeadLetterStore;
   readonly probation: Probation;
@@ -315,14 +318,16 @@ export class Activation<R extends Runner> {
       const id = eventIdOf(batch, index);
       const run = () => this.#dispatch(runner, event, id, batch, index);
       const attempt = before === undefined ? run() : this.#markOrQuarantine(runner, event, id, before, run);
-      return andThen(attempt, ({ outcome, error, result }) => {
+      return andThen(attempt, (dispatch) => {
+        const { outcome, error, result }: DispatchResult =
+          (dispatch.outcome === false && lostEventResult(host.definition.machine, batch, index)) || dispatch;
         // An abort kills the machine, but the event is not to blame, and the next activation will handle it.
         if (this.hasEnded) throw this.#movedError;
         outcomes[index] = outcome;
         if (results !== undefined && result !== undefined) results[index] = result;
         if (typeof outcome !== 'string') return;
         host.undelivered(event, outcome);
-        letters.push({ event, id, reason: outcome, error });
+        letters.push({ event, id, reason: outcome, error, isInternal: isResentInternalEvent(id) });
       });
     });
     return andThen(dispatched, () => {
@@ -409,7 +414,7 @@ export class Activation<R extends Runner> {
   /** Stores a dead letter for something that the actor did by itself, such as a task or a timer that failed. */
   addDeadLetter(letter: FailedEvent): void {
     this.#options.host.undelivered(letter.event, letter.reason);
-    void this.#storeDeadLetters([letter]);
+    void this.#storeDeadLetters([{ ...letter, isInternal: letter.reason !== 'invalid' }]);
   }
 
   #storeDeadLetters(letters: readonly FailedEvent[]): Promise<void> {

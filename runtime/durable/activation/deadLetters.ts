@@ -32,6 +32,7 @@ import { decodeValue, encodeValue, isStorable } from '../state/values.ts';
 export const restartableTag = 'mayBeginAnew';
 
 const storedReasons: ReadonlySet<DeadReason> = new Set(['crashed', 'hung', 'deadly', 'invalid', 'failed', 'overflow']);
+const internalTypePattern = /^(?:xstate|invoke)\./;
 const defaultLimit = 100;
 /** A page must fit into one message. */
 const pageBytesMax = 900_000;
@@ -46,6 +47,7 @@ const deadLetterSchema = z.object({
   event: z.looseObject({ type: z.string() }),
   reason: z.string(),
   error: z.string().optional(),
+  isInternal: z.boolean().optional(),
 });
 
 /** A full store stays full for longer than an actor should wait. */
@@ -79,9 +81,12 @@ export class DeadLetterStore implements StoredDeadLetters {
     const storable = letters.filter(({ reason }) => storedReasons.has(reason));
     if (storable.length === 0) return;
     const limit = recordLimitOf(this.#world);
-    const encoded = storable.map(({ id, event, reason, error }) => {
+    const encoded = storable.map(({ id, event, reason, error, isInternal = false }) => {
       const why = error === undefined ? {} : { error: error.slice(0, errorLengthMax) };
-      return { id, data: encodeCbor({ atMs: clock.now(), key, event: encodedEvent(event, limit), reason, ...why }) };
+      return {
+        id,
+        data: encodeCbor({ atMs: clock.now(), key, event: encodedEvent(event, limit), reason, isInternal, ...why }),
+      };
     });
     await retry(() => this.#storage.add(token, encoded), { clock, withinMs: storeTimeoutMs, isTransient }).catch(
       (error: unknown) =>
@@ -132,6 +137,12 @@ const encodedEvent = (event: AnyEventObject, limit: number): unknown => {
 };
 
 const decodeDeadLetter = ({ number, data }: { readonly number: number; readonly data: Uint8Array }): KeptLetter => {
-  const { event, ...letter } = deadLetterSchema.parse(decodeCborExactly(data)) as Omit<KeptLetter, 'number'>;
-  return { number, ...letter, event: decodeValue(event) as AnyEventObject };
+  const {
+    event,
+    isInternal: isMarked,
+    ...letter
+  } = deadLetterSchema.parse(decodeCborExactly(data)) as Omit<KeptLetter, 'number'>;
+  // Releases up to 0.5 stored no mark. An event that `accepts` has rejected came from outside, whatever its type.
+  const isInternal = isMarked ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
+  return { number, ...letter, ...(isInternal && { isInternal }), event: decodeValue(event) as AnyEventObject };
 };

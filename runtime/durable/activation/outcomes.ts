@@ -7,7 +7,7 @@
 import { toHex } from '../../../protocol/bytes.ts';
 import { sha256Hex } from '../../../protocol/crypto.ts';
 import type { StoreValue } from '../../../storage/store.ts';
-import type { EventOutcome } from '../../core/deadLetterQueue.ts';
+import type { EventOutcome, KeptLetter } from '../../core/deadLetterQueue.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import { decodeValue, isRefinement } from '../state/values.ts';
 import { isIdentified, ScopeRuns, tagOf, unknownTag } from './requestScopes.ts';
@@ -39,6 +39,18 @@ export const syntheticSenderId = (kind: keyof typeof senderPrefixes, id: string)
   senderPrefixes[kind] + sha256Hex(`${kind}/${id}`).slice(0, 2 * hashBytes);
 
 export const isResentDeadLetter = (sender: string): boolean => sender.startsWith(senderPrefixes.letter);
+
+/** Follows the hash in the sender id. It is no hex digit, so releases up to 0.5 ignore it. */
+const internalMark = '!!';
+
+/** The sender id is the one part of a resent event that no caller can choose, so it carries `KeptLetter.isInternal`. */
+export const resendingSenderId = ({ number, atMs, isInternal }: KeptLetter): string =>
+  syntheticSenderId('letter', `${number}/${atMs}`) + (isInternal === true ? internalMark : '');
+
+/** @param eventId an id that begins with the sender id */
+export const isResentInternalEvent = (eventId: string): boolean =>
+  isResentDeadLetter(eventId) && eventId.includes(internalMark);
+
 export const isRequest = (sender: string): boolean =>
   sender.startsWith(senderPrefixes.request) || isResentDeadLetter(sender);
 
@@ -225,7 +237,7 @@ const slide = (list: Buffer, itemBytes: number): Buffer => {
 
 /** Returns the hash in hex. */
 const hashOf = (sender: string): string => sender.slice(1, 1 + 2 * hashBytes);
-const scopeTagOf = (sender: string): string => tagOf(sender.slice(1 + 2 * hashBytes));
+const scopeTagOf = (sender: string): string => tagOf(sender.slice(1 + 2 * hashBytes).replace(internalMark, ''));
 
 /**
  * Returns the hash that is stored if another scope already uses the id, because every release needs unique hashes. For a

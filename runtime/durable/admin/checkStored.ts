@@ -1,9 +1,15 @@
-/** Checks before a deployment which stored keyed actors could not resume with the new definitions. */
-import type { StoredItem } from '../../../storage/actorStorage.ts';
+/** Checks before a deployment which stored actors could not resume with the new definitions. */
+import { decodeCborExactly } from '../../../bus/codec.ts';
+import { errorText } from '../../../protocol/errors.ts';
+import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
+import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { withoutNamespace } from '../../../storage/shared/layout.ts';
-import type { AnyDefinition } from '../../core/define.ts';
-import { findIncompatibility } from '../keyed/storedActor.ts';
-import { keyOf } from '../record.ts';
+import { blockerOf, type Finding } from '../evolution/findings.ts';
+import { matchFinalState, matchStoredState, type StateEntry, type StoredFinalState } from '../evolution/matchStored.ts';
+import { matchRecord, type NamedDefinition } from '../keyed/storedActor.ts';
+import { decodeRecord, keyOf } from '../record.ts';
+import { finishedKey } from '../state/finished.ts';
+import { decodeState } from '../state/values.ts';
 
 export interface IncompatibleActors {
   readonly why: string;
@@ -12,62 +18,111 @@ export interface IncompatibleActors {
   readonly keys: readonly string[];
 }
 
+/** What `checkStore` has found for one definition. */
 export interface CheckResult {
   /** The name of the definition. */
   readonly actor: string;
+  /** The number of stored actors. */
   readonly total: number;
+  /** The actors that would not continue, by reason. */
   readonly stuck: readonly IncompatibleActors[];
+  /** The actors that would continue, although part of their state could not be verified. */
+  readonly warnings?: readonly IncompatibleActors[];
+}
+
+export interface StoreCheck {
+  readonly checked: readonly CheckResult[];
+  /** The names of stored actors for which no definition was given. */
+  readonly unknown: readonly string[];
 }
 
 const keysMax = 10;
 
+type KeysByReason = Map<string, string[]>;
+
 interface ServiceCheckResult {
   total: number;
-  /** The affected keys, by reason. */
-  readonly stuck: Map<string, string[]>;
+  /** The number of actors whose states the machine does not have at all. */
+  unreadable: number;
+  readonly stuck: KeysByReason;
+  readonly warnings: KeysByReason;
 }
 
-/** Checks all stored records of these definitions. `unknown` lists the other definitions that have records. */
+/** A plain durable actor is stored like a singleton. */
+const singletonFindings = (definition: NamedDefinition, data: Uint8Array): readonly Finding[] => {
+  const { name, durable } = definition;
+  const { entries } = decodeCborExactly(data) as SingletonItem;
+  const store = createMemoryStore({ image: new Map(Object.entries(entries)) });
+  const done = store.get(finishedKey(name));
+  if (done !== undefined) return matchFinalState(definition, decodeState(done) as unknown as StoredFinalState).findings;
+  const entry = store.get(`actor.${name}.v${durable?.version}`) ?? store.get(`actor.${name}`);
+  return entry === undefined ? [] : matchStoredState(definition, entry as Partial<StateEntry>).findings;
+};
+
+const findingsOf = (definition: NamedDefinition, { kind, name, data }: StoredItem): readonly Finding[] => {
+  try {
+    return kind === 'record'
+      ? matchRecord(definition, name, decodeRecord(data)).findings
+      : singletonFindings(definition, data);
+  } catch (error) {
+    return [{ severity: 'unreadable', why: errorText(error) }];
+  }
+};
+
+const addActor = (service: ServiceCheckResult, key: string, findings: readonly Finding[]): void => {
+  const add = (byReason: KeysByReason, why: string): void => {
+    const keys = byReason.get(why) ?? [];
+    byReason.set(why, keys);
+    keys.push(key);
+  };
+  const reasons = new Set(findings.flatMap(({ severity, why }) => (severity === 'warning' ? [] : why)));
+  service.total++;
+  if (blockerOf(findings)?.severity === 'unreadable') service.unreadable++;
+  if (reasons.size > 0) add(service.stuck, [...reasons].join('; '));
+  else for (const why of new Set(findings.map((finding) => finding.why))) add(service.warnings, why);
+};
+
+const summarize = (byReason: KeysByReason): readonly IncompatibleActors[] =>
+  [...byReason].map(([why, keys]) => ({ why, count: keys.length, keys: keys.slice(0, keysMax) }));
+
+/** Checks all stored actors of these definitions. */
 export const checkStoredActors = async (
-  definitions: readonly AnyDefinition[],
+  definitions: readonly NamedDefinition[],
   items: AsyncIterable<StoredItem>,
-): Promise<{ readonly checked: readonly CheckResult[]; readonly unknown: readonly string[] }> => {
+): Promise<StoreCheck> => {
   /** The results by definition, and then by qualified name. */
   const found = new Map(definitions.map(({ name }) => [name, new Map<string, ServiceCheckResult>()]));
   const byName = new Map(definitions.map((definition) => [definition.name, definition]));
   const unknown = new Set<string>();
-  for await (const { kind, actor, name, data } of items) {
-    if (kind !== 'record') continue;
+  for await (const item of items) {
+    const { kind, actor, name } = item;
+    if (kind !== 'record' && kind !== 'singleton') continue;
     const own = withoutNamespace(actor);
-    const [definition, services] = [byName.get(own), found.get(own)];
+    const definition = byName.get(own);
+    const services = found.get(own);
     if (definition === undefined || services === undefined) {
       unknown.add(own);
       continue;
     }
-    const one: ServiceCheckResult = services.get(actor) ?? { total: 0, stuck: new Map() };
-    services.set(actor, one);
-    one.total++;
-    const why = findIncompatibility(definition, name, data);
-    if (why === undefined) continue;
-    const keys = one.stuck.get(why) ?? [];
-    one.stuck.set(why, keys);
-    keys.push(keyOf(name));
+    const service = services.get(actor) ?? { total: 0, unreadable: 0, stuck: new Map(), warnings: new Map() };
+    services.set(actor, service);
+    addActor(service, kind === 'record' ? keyOf(name) : own, findingsOf(definition, item));
   }
   const checked = [...found].map(([actor, services]) => {
     const own = withoutUnrelatedServices([...services.values()]);
+    const warnings = own.flatMap((service) => summarize(service.warnings));
     return {
       actor,
       total: own.reduce((sum, { total }) => sum + total, 0),
-      stuck: own.flatMap(({ stuck }) =>
-        [...stuck].map(([why, keys]) => ({ why, count: keys.length, keys: keys.slice(0, keysMax) })),
-      ),
+      stuck: own.flatMap(({ stuck }) => summarize(stuck)),
+      ...(warnings.length > 0 && { warnings }),
     };
   });
   return { checked, unknown: [...unknown] };
 };
 
-/** Leaves out other services that use the same actor name. They are recognised by having no compatible state at all. */
+/** Leaves out other services that use the same actor name. They are recognised by having no readable state at all. */
 const withoutUnrelatedServices = (services: readonly ServiceCheckResult[]): readonly ServiceCheckResult[] => {
-  const compatible = services.filter(({ total, stuck }) => [...stuck.values()].flat().length < total);
-  return compatible.length === 0 ? services : compatible;
+  const related = services.filter(({ total, unreadable }) => unreadable < total);
+  return related.length === 0 ? services : related;
 };

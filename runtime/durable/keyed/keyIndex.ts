@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { RecordVisitor } from '../../../storage/actorStorage.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { DefinitionError } from '../../core/errors.ts';
-import type { KeyFound, KeysFound, KeysWanted } from '../../core/keyedActors.ts';
+import type { KeyFound, KeyStatus, KeysFound, KeysWanted } from '../../core/keyedActors.ts';
 import { matchesState } from '../../core/xstate.ts';
 import { createListReader } from './storedActor.ts';
 
@@ -59,17 +59,18 @@ export class KeyIndex implements RecordVisitor {
       return this.#readListed(name, data);
     } catch {
       // A damaged record is still listed.
-      return { key: name, value: null, fields: {}, atMs: undefined };
+      return { key: name, value: null, status: 'unreadable', fields: {}, atMs: undefined };
     }
   }
 
   /** @throws DefinitionError if a field is not indexed, or if neither the machine nor any stored actor has the state */
-  find({ state, where = {}, search, order, after, limit = defaultLimit }: KeysWanted): KeysFound {
+  find({ state, status, where = {}, search, order, after, limit = defaultLimit }: KeysWanted): KeysFound {
     this.#checkIndexedFields(where);
     this.#sort();
     const text = search?.toLowerCase();
     const fields = Object.entries(where);
-    const matches = ({ key, value, fields: own }: KeyFound): boolean =>
+    const matches = ({ key, value, fields: own, status: ownStatus }: KeyFound): boolean =>
+      (status === undefined || ownStatus === status) &&
       (text === undefined || key.toLowerCase().includes(text)) &&
       (state === undefined || isInState(state, value)) &&
       fields.every(
@@ -77,7 +78,7 @@ export class KeyIndex implements RecordVisitor {
           own[field] === wanted || (typeof wanted === 'object' && isDeepStrictEqual(own[field], wanted)),
       );
     const all =
-      fields.length === 0 && text === undefined && state === undefined ? this.#sorted : this.#sorted.filter(matches);
+      fields.length === 0 && (text ?? state ?? status) === undefined ? this.#sorted : this.#sorted.filter(matches);
     if (all.length === 0 && state !== undefined) this.#checkState(state);
     const ordered = order === undefined ? all : sortByLastEvent(all, order);
     const first = after === undefined ? 0 : order === undefined ? firstAfter(all, after) : indexAfter(ordered, after);
@@ -91,6 +92,12 @@ export class KeyIndex implements RecordVisitor {
     for (const { value } of this.#byToken.values())
       for (const path of topLevelStates(value)) counts.set(path, (counts.get(path) ?? 0) + 1);
     return Object.fromEntries(counts);
+  }
+
+  statuses(): Readonly<Record<KeyStatus, number>> {
+    const counts = { active: 0, done: 0, unreadable: 0 };
+    for (const { status = 'active' } of this.#byToken.values()) counts[status]++;
+    return counts;
   }
 
   #checkIndexedFields(where: object): void {

@@ -38,7 +38,7 @@ export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> exten
   readonly idleMs?: number;
   /**
    * How long a finished actor's final state is retained, in milliseconds. By default, and with `Infinity`, it stays until
-   * `system.forget`.
+   * `system.forget`. A new value also applies to the actors that have already finished.
    */
   readonly keepMs?: number;
   /**

@@ -10,6 +10,7 @@ import { andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { ActorHistory } from '../activation/history.ts';
 import { isRequest } from '../activation/outcomes.ts';
+import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
 import { decodeRecord, encodeRecord, type KeyedRecord, recordLimitOf } from '../record.ts';
 import { decodeBatch } from './decodeBatch.ts';
 import type { DrainableActor } from './draining.ts';
@@ -18,6 +19,7 @@ import { KeyedMachine, type MachineHost } from './keyedMachine.ts';
 import { encodeError } from './pendingReply.ts';
 import type { RecordLoader } from './recordLoader.ts';
 import type { BatchResult } from './rpc.ts';
+import { laterVersionText } from './storedActor.ts';
 
 export interface KeyedHost extends MachineHost {
   /** The id of the supervised child, `<process>/<name>`. */
@@ -112,6 +114,11 @@ export class KeyedActor implements DrainableActor {
     const reply = (answers: readonly EventOutcome[], machine: KeyedMachine | undefined, error?: Error): BatchResult => {
       // A duplicate batch activates the actor without starting its machine, and has taken the place of its wake-up.
       if (this.#startTimer === undefined && machine?.needsStart) this.#scheduleStart(0);
+      if (encoded.origins !== undefined && answers.includes(false))
+        return {
+          answers,
+          handlers: events.map(({ type }) => handlersSignatureOf(this.#host.definition.machine, type)),
+        };
       if (wantsResults !== true) return { answers };
       if (machine === undefined) return { answers, results: answers.map(() => ({ reply: encodeError(error) })) };
       if (fingerprint !== undefined && machine.record.isReused(sender, fingerprint)) return { answers, isReused: true };
@@ -181,9 +188,14 @@ export class KeyedActor implements DrainableActor {
     }
     const storedVersion = machine.stored.open(aheadMs);
     if (storedVersion > version && (partition.isShared || !mayDiscard)) {
-      record.unreadable = `the stored state is of the later version ${storedVersion}, not ${version}`;
+      record.unreadable = laterVersionText(definition, storedVersion);
       partition.requireVersion(storedVersion);
     }
+    // Recovery writes crash marks before the machine starts, and an unreadable record must stay as it is.
+    if (partition.followsCrash && !mayDiscard && machine.dueMs !== undefined)
+      record.unreadable ??= machine.stored.mismatch;
+    if (record.unreadable !== undefined) host.reportUnreadable(this.#id, record.unreadable);
+    machine.stored.applyRetention(host.keepMs);
     this.#committedDueMs = this.#dueMsOf(machine);
     // The machine would be told that the task was interrupted, and might start it a second time.
     if (partition.mayRunElsewhere && machine.stored.hasNonIdempotentTasks)

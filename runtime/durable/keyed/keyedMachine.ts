@@ -7,10 +7,9 @@ import { encodeCbor } from '../../../bus/codec.ts';
 import { compareBytes, randomId } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Partition } from '../../../storage/actorStorage.ts';
-import type { AnyDefinition } from '../../core/define.ts';
 import { crashFields, errorCode, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { Instance } from '../../core/instance.ts';
-import { type MachineView, type VisibleState, viewOfStored } from '../../core/view.ts';
+import type { MachineView, VisibleState } from '../../core/view.ts';
 import { countRestart } from '../../observability/metrics/metricsActor.ts';
 import { type Backoff, backoffDelayMs, describeExit, type ExitReason, isAbnormal } from '../../supervisor/model.ts';
 import type { UnitHooks } from '../../supervisor/tree.ts';
@@ -21,20 +20,27 @@ import type { ActorRecord } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import { restartableTag } from '../activation/deadLetters.ts';
-import { isResentDeadLetter } from '../activation/outcomes.ts';
+import { isResentDeadLetter, isResentInternalEvent } from '../activation/outcomes.ts';
 import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
-import { finalStateOf, lostOutputEvent, storeFirstStorable, withoutOutput } from '../state/finished.ts';
+import {
+  finalStateOf,
+  finalViewOf,
+  lostOutputEvent,
+  storeFirstStorable,
+  versionOf,
+  withoutOutput,
+} from '../state/finished.ts';
 import { decodeValue, encodeValue, stateDepth } from '../state/values.ts';
 import type { HangWatchdog } from './hangWatch.ts';
 import { PendingReply } from './pendingReply.ts';
 import { planRecovery, type Recovery } from './recovery.ts';
 import { encodeView } from './remoteViews.ts';
+import { retentionOf } from './retention.ts';
 import { StoredMachine } from './storedMachine.ts';
 
 /** What all machines of one definition share. */
 export interface MachineHost extends ActivationHost {
   readonly world: RuntimeWorld;
-  readonly definition: AnyDefinition;
   /** How long a final state is retained. */
   readonly keepMs: number | undefined;
   readonly backoff: Backoff;
@@ -176,7 +182,8 @@ export class KeyedMachine implements Runner, UnitHooks {
     const instance = record.done === undefined ? this.#start() : undefined;
     this.#currentDispatch = { id, event, keys: 0 };
     this.#reply = reply;
-    const isHandled = instance?.deliver(event, undefined, reply) === true;
+    const isHandled =
+      (isResentInternalEvent(id) ? instance?.redeliver(event) : instance?.deliver(event, undefined, reply)) === true;
     this.#currentDispatch = this.#reply = undefined;
     if (instance !== undefined && (this.#instance === instance || record.done !== undefined)) {
       this.#consecutiveFailures = 0;
@@ -194,7 +201,7 @@ export class KeyedMachine implements Runner, UnitHooks {
   view(): MachineView {
     const { done } = this.record;
     const { host, id } = this.#options;
-    if (done !== undefined) return viewOfStored(host.definition.machine, decodeValue(done) as VisibleState, 'done');
+    if (done !== undefined) return finalViewOf(host.definition, decodeValue(done));
     const instance = this.#start();
     if (instance === undefined) throw new MachineStartError(id, describeExit(this.#lastExit ?? { type: 'shutdown' }));
     return instance.look();
@@ -243,6 +250,7 @@ export class KeyedMachine implements Runner, UnitHooks {
         reach: record.outbox.reach(() => this.#instance?.effect),
         key: record.key,
         keyFor: (task, isResumed) => this.#idempotencyKey(task, isResumed),
+        forgetKey: (task) => this.stored.forgetIdempotencyKey(task),
         storesResult: (view) => this.#storeResult(view),
       });
       this.#instance = instance;
@@ -343,16 +351,15 @@ export class KeyedMachine implements Runner, UnitHooks {
   #storeResult(view: MachineView): void {
     const { host, id, partition } = this.#options;
     this.#reply?.after(view, true);
-    const { keepMs = Number.POSITIVE_INFINITY } = host;
-    const untilMs = partition.clock.now() + keepMs;
-    const expiry = Number.isFinite(untilMs) ? { untilMs } : {};
+    const atMs = partition.clock.now();
+    const retention = retentionOf({ atMs }, host.keepMs, atMs);
     const state = finalStateOf(host.definition, view);
     const error = storeFirstStorable([state, withoutOutput(state)], (candidate) => {
       const encoded = encodeValue(candidate, '', stateDepth) as VisibleState;
       const { length } = encodeCbor(encoded);
       const limit = recordLimitOf(host.world);
       if (length > limit) throw new RecordTooLargeError(this.record.key, length, limit);
-      this.record.done = { ...encoded, ...expiry };
+      this.record.done = { ...encoded, ...versionOf(host.definition), ...retention };
     });
     if (error === undefined) return;
     host.world.log.error('output_not_stored', { unit: id, why: errorText(error) });

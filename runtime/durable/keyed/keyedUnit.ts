@@ -33,6 +33,7 @@ import { decodeValue, encodeValue } from '../state/values.ts';
 import { interruptedReason, stalledStopMs } from './draining.ts';
 import { Forwarder, type Queueing } from './forwarder.ts';
 import { HangWatchdog } from './hangWatch.ts';
+import { keepingIgnoredEvents } from './ignoredEvents.ts';
 import { openKeyedStorage } from './keyedStorage.ts';
 import { LocalActors } from './localActors.ts';
 import { decodeView } from './remoteViews.ts';
@@ -116,7 +117,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
       hooks.undelivered?.(decodeValue(event) as AnyEventObject, reason);
     const bring: DeliverBatch = (batch, queueing) => this.#route(batch, queueing) as Promise<BatchResult>;
     this.#router = new KeyedRouter(randomId(random), clock, bring, undelivered, settings.capacity);
-    this.#outboxRouter = new KeyedRouter(randomId(random), clock, bring, undelivered);
+    this.#outboxRouter = new KeyedRouter(randomId(random), clock, keepingIgnoredEvents(bring, this), undelivered);
   }
 
   start(): void {
@@ -165,6 +166,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
     );
     const version = definition.durable?.version ?? 1;
     const placement = await storage.join({ ownsPartitions: runsHere, version, listener: actors });
+    actors.startRetentionSweep(placement);
     return {
       actors,
       placement,

@@ -1,5 +1,5 @@
 /** The keyed actors of the partitions that this process owns: it activates them on demand and when they are due. */
-import type { Partition, PartitionOwner, PlacementListener } from '../../../storage/actorStorage.ts';
+import type { Partition, PartitionOwner, Placement, PlacementListener } from '../../../storage/actorStorage.ts';
 import { type FailureReporter, retry } from '../../../storage/retry.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { Fifo } from '../../core/fifo.ts';
@@ -9,6 +9,7 @@ import { createTaskStartPredicate, TaskDrainer } from './draining.ts';
 import { DueTimes, preloadMs } from './dueTimes.ts';
 import { KeyedActor, type KeyedHost } from './keyedActor.ts';
 import { RecordLoader } from './recordLoader.ts';
+import { RetentionSweep } from './retention.ts';
 import { encodeRefusal, type Request, serveForwarded, type WaiterFactory } from './rpc.ts';
 
 /** After a start, thousands of actors may be due at once, and the server could not serve that many reads in time. */
@@ -33,6 +34,7 @@ export class LocalActors implements PlacementListener {
   /** When this process has to be done with all tasks, because it is stopping. */
   #stopDeadlineMs = Number.POSITIVE_INFINITY;
   #runningWakeCount = 0;
+  #sweep: RetentionSweep | undefined;
 
   constructor(host: Omit<KeyedHost, 'onEnded'>, reporter: FailureReporter) {
     this.#host = { ...host, onEnded: (actor, dueMs) => this.#onActorEnded(actor, dueMs) };
@@ -87,7 +89,26 @@ export class LocalActors implements PlacementListener {
     return encodeRefusal(reason);
   }
 
+  /** From now on, finds the finished actors of each acquired partition whose stored expiry is later than `keepMs` allows. */
+  startRetentionSweep(placement: Placement): void {
+    const { keepMs = Number.POSITIVE_INFINITY, world } = this.#host;
+    if (keepMs === Number.POSITIVE_INFINITY) return;
+    this.#sweep = new RetentionSweep({
+      keepMs,
+      clock: world.clock,
+      reporter: this.#reporter,
+      scan: (visitor) => placement.records.scanOnce(visitor),
+      onDue: (token, dueMs) => {
+        const partition = placement.owned(token);
+        const owned = partition && this.#partitions.get(partition);
+        if (owned?.active.has(token) === false) owned.due.setIfEarlier(token, dueMs);
+      },
+    });
+    if (this.#partitions.size > 0) this.#sweep.request();
+  }
+
   acquired(partition: Partition): void {
+    this.#sweep?.request();
     const due = new DueTimes(partition.clock, (token) => {
       this.#due.put([partition, token]);
       if (this.#runningWakeCount < concurrentWakesMax) void this.#wakeAll();
@@ -164,6 +185,7 @@ export class LocalActors implements PlacementListener {
     const owned = this.#partitions.get(partition);
     if (owned === undefined) return [];
     this.#partitions.delete(partition);
+    if (this.#partitions.size === 0) this.#sweep?.cancel();
     owned.due.close();
     const actors = [...owned.active.values()];
     this.#draining.set(partition, actors);

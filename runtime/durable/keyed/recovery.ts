@@ -8,7 +8,8 @@ import type { Ownership } from '../../../storage/actorStorage.ts';
 import { deferred } from '../../clock/timing.ts';
 import type { Activation, Runner } from '../activation/activation.ts';
 import { markedCrashesMax, type Probation } from '../activation/quarantine.ts';
-import { type StoredMachine, taskEventPrefix } from './storedMachine.ts';
+import { taskEventPrefix } from '../state/storedTree.ts';
+import type { StoredMachine } from './storedMachine.ts';
 
 /** By then, a machine that has just started has received its overdue timers. */
 const settleMs = 5;

@@ -20,6 +20,8 @@ export interface BatchResult {
   readonly results?: readonly EventResult[] | undefined;
   /** Whether the request's id was first used for another event, to which the outcome belongs. */
   readonly isReused?: boolean | undefined;
+  /** If an outbox event was ignored, the owner's `handlersSignatureOf` each event. Releases up to 0.5 omit it. */
+  readonly handlers?: readonly string[] | undefined;
 }
 
 interface Address {
@@ -68,6 +70,7 @@ type Reply =
       readonly why?: EncodedOutcomes['why'];
       readonly results?: BatchResult['results'];
       readonly isReused?: BatchResult['isReused'];
+      readonly handlers?: BatchResult['handlers'];
       /** The result is valid only once the write with this name is durable. */
       readonly storedAs?: string;
     }
@@ -101,12 +104,13 @@ export const forwardRequest = async (
   if ('bytes' in reply) throw new RecordTooLargeError(request.key, reply.bytes);
   if ('overtaken' in reply) throw new StaleFenceError(reply.overtaken);
   if (reply.storedAs !== undefined) await placement.committed(reply.storedAs);
-  const { result, why, results, isReused } = reply;
+  const { result, why, results, isReused, handlers } = reply;
   if (request.do !== 'handle') return result;
   return {
     answers: decodeOutcomes({ answer: result as readonly boolean[], why }),
     results,
     isReused,
+    handlers,
   } satisfies BatchResult;
 };
 
@@ -144,11 +148,11 @@ export const serveForwarded = async (
 };
 
 /** Views travel as embedded CBOR, because many callers never read them and then need not decode them. */
-const replyOf = ({ answers, results, isReused }: BatchResult): Reply => {
+const replyOf = ({ answers, results, isReused, handlers }: BatchResult): Reply => {
   const { answer: result, why } = encodeOutcomes(answers);
-  if ((why ?? results ?? isReused) === undefined) return { result };
+  if ((why ?? results ?? isReused ?? handlers) === undefined) return { result };
   const packed = results?.map(({ reply, view }) => ({ reply, view: view === undefined ? view : encodePlain(view) }));
-  return { result, why, results: packed, isReused };
+  return { result, why, results: packed, isReused, ...(handlers && { handlers }) };
 };
 
 /** The replies of a batch always fit into a message. Views that do not fit are left out, and their callers read the state. */

@@ -1,15 +1,24 @@
 /** Reads the state of a keyed actor from its record, without running its machine. */
-import { errorText } from '../../../protocol/errors.ts';
+import { isDeepStrictEqual } from 'node:util';
 import { CborItem, toByteString } from '../../../storage/cborItem.ts';
 import { checksumBytes, decodeEntry } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/define.ts';
+import type { KeyStatus } from '../../core/keyedActors.ts';
 import type { PersistedState } from '../../core/persistedState.ts';
 import { type MachineView, type VisibleState, viewOfStored } from '../../core/view.ts';
-import { createActor, getStateNodes } from '../../core/xstate.ts';
+import { blockerOf, type Finding } from '../evolution/findings.ts';
+import {
+  type MatchedDefinition,
+  matchFinalState,
+  matchStoredState,
+  type StateEntry,
+  type StateMatch,
+  type StoredFinalState,
+} from '../evolution/matchStored.ts';
+import { type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
 import { decodeRecord, type KeyedRecord } from '../record.ts';
-import { validateAndMigrate } from '../state/durable.ts';
-import { Restoration, rootSnapshotOf } from '../state/restoration.ts';
+import { versionOf } from '../state/finished.ts';
 import { decodeState, decodeValue, undefinedField } from '../state/values.ts';
 
 export interface StoredActor extends VisibleState {
@@ -19,14 +28,13 @@ export interface StoredActor extends VisibleState {
   readonly atMs: number | undefined;
 }
 
-interface StoredEntry {
-  readonly version?: number;
-  readonly state?: PersistedState;
+export interface NamedDefinition extends MatchedDefinition {
+  readonly name: string;
 }
 
 /** Returns the entry of a record whose key has this suffix. */
 export const entryOf = (
-  { name }: AnyDefinition,
+  { name }: NamedDefinition,
   token: string,
   { entries }: KeyedRecord,
   suffix = '',
@@ -35,8 +43,38 @@ export const entryOf = (
   const entry = entries[key];
   return entry && decodeEntry(key, entry, () => {});
 };
-const stateEntryOf = (...of: readonly [AnyDefinition, string, KeyedRecord]) =>
-  entryOf(...of) as StoredEntry | undefined;
+
+/** A record's state in the current version or, if it has a blocking finding, as it is stored. */
+export interface RecordMatch {
+  readonly findings: readonly Finding[];
+  readonly running?: PersistedState | undefined;
+  readonly done?: VisibleState;
+}
+
+export const matchRecord = (definition: NamedDefinition, token: string, record: KeyedRecord): RecordMatch => {
+  if (record.done !== undefined) {
+    const { state, findings } = matchFinalState(definition, decodeValue(record.done) as StoredFinalState);
+    return { done: state, findings };
+  }
+  const readEntry = () => entryOf(definition, token, record) as Partial<StateEntry> | undefined;
+  const unreadable = (why: string): StateMatch => ({ state: undefined, findings: [{ severity: 'unreadable', why }] });
+  const entry = readEntry();
+  if (entry === undefined)
+    return `actor.${definition.name}/${token}` in record.entries
+      ? unreadable('the stored state is damaged')
+      : { findings: [] };
+  const keys = entryOf(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
+  const later = laterVersionText(definition, entry.version ?? 0);
+  const { state, findings } = later === undefined ? matchStoredState(definition, entry, keys) : unreadable(later);
+  // A failed migration may have changed the entry in place, so it is decoded again.
+  return { running: state ?? decodeState(readEntry()?.state), findings };
+};
+
+/** Explains that a stored version is too new. A keyed actor is never migrated backwards. */
+export const laterVersionText = ({ durable }: MatchedDefinition, stored: number): string | undefined => {
+  const { version = 0 } = durable ?? {};
+  return stored > version ? `the stored state is of the later version ${stored}, not ${version}` : undefined;
+};
 
 /**
  * Returns the stored state, migrated to the definition's version if possible. It returns undefined if the record holds
@@ -47,14 +85,12 @@ export const toStoredActor = (
   token: string,
   record: KeyedRecord,
 ): StoredActor | undefined => {
-  const { key, done, senders } = record;
+  const { key, senders } = record;
   const times = Object.values(senders).map(({ atMs }) => atMs);
   const atMs = times.length === 0 ? undefined : Math.max(...times);
-  if (done !== undefined) return { ...(decodeValue(done) as VisibleState), key, status: 'done', atMs };
-  const entry = stateEntryOf(definition, token, record);
-  if (entry?.state === undefined) return undefined;
-  const { value, context } = migrateIfPossible(definition, entry.state, entry);
-  return { key, status: 'active', value, context, atMs };
+  const { done, running } = matchRecord(definition, token, record);
+  if (done !== undefined) return { ...done, key, status: 'done', atMs };
+  return running && { key, status: 'active', value: running.value, context: running.context, atMs };
 };
 
 /** Like `toStoredActor`, but returns the state as callers see it. */
@@ -65,6 +101,7 @@ export const storedView = (definition: AnyDefinition, token: string, record: Key
 
 /** The fields of an actor that appear in a list. */
 export interface ListedActor extends Pick<StoredActor, 'key' | 'value' | 'atMs'> {
+  readonly status: KeyStatus;
   /** The context fields that are listed in `durable.index`. */
   readonly fields: Readonly<Record<string, unknown>>;
 }
@@ -77,7 +114,9 @@ export const createListReader = (
   definition: AnyDefinition,
 ): ((token: string, data: Uint8Array) => ListedActor | undefined) => {
   const { name, durable } = definition;
-  const { index = [], version } = durable ?? {};
+  const { index = [] } = durable ?? {};
+  /** Thousands of actors share an outline, and only the first of them has to be matched against the machine. */
+  const unchangedOutlines = new Set<string>();
   const prefix = `actor.${name}/`;
   const names = index.map((field) => [field, toByteString(field)] as const);
   return (token, data) => {
@@ -90,17 +129,62 @@ export const createListReader = (
     const key = token.includes('=') ? String(record.field('key')?.decode()) : token;
     const atMs = lastEventTimeMs(record);
     const fields: Record<string, unknown> = {};
-    if (done === undefined && version !== undefined && entry.field('version')?.decode() !== version) {
-      const stored = entry.decode() as Required<StoredEntry>;
-      const { value, context } = migrateIfPossible(definition, stored.state, stored);
-      for (const field of index) fields[field] = (context as Readonly<Record<string, unknown>> | undefined)?.[field];
-      return { key, value, fields, atMs };
-    }
+    const value = state.field('value')?.decode();
+    const status = done === undefined ? 'active' : 'done';
     const context = state.field('context');
     for (const [field, inRecord] of names)
       fields[field] = decodeContextField(state, field, context?.field(inRecord)?.decode());
-    return { key, value: state.field('value')?.decode(), fields, atMs };
+    const listed: ListedActor = { key, value, status, fields, atMs };
+    const outline = outlineOf(entry, state, listed);
+    if (unchangedOutlines.has(outline)) return listed;
+    const matched = { ...listed, ...matchListed(definition, token, data) };
+    const isUnchanged = isCurrent(definition, entry, state) && isDeepStrictEqual(matched, listed);
+    if (isUnchanged && unchangedOutlines.size < outlinesMax) unchangedOutlines.add(outline);
+    return matched;
   };
+};
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const matchListed = (definition: AnyDefinition, token: string, data: Uint8Array): Partial<ListedActor> => {
+  const { findings, running, done } = matchRecord(definition, token, decodeRecord(data));
+  const { value = null, context } = done ?? running ?? {};
+  const fields: Record<string, unknown> = {};
+  for (const field of definition.durable?.index ?? []) fields[field] = (context as Fields | undefined)?.[field];
+  return { value, fields, ...(blockerOf(findings) && { status: 'unreadable' }) };
+};
+
+const outlinesMax = 10_000;
+const outlineParts = ['history', 'invoked', 'finished', 'timers', 'spent'];
+const actorData = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'retry']);
+
+/** Returns everything in a state on which its match depends, provided that `isCurrent` holds. */
+const outlineOf = (entry: CborItem, state: CborItem, { status, value, fields }: ListedActor): string => {
+  const absent = Object.keys(fields).filter((field) => fields[field] === undefined);
+  let outline = `${status} ${entry.field('version')?.decode()} ${JSON.stringify(value)} ${absent}`;
+  outline += state.field('fields')?.decode() ?? '';
+  // Most actors have nothing but timers, and decoding those in full would take several times as long.
+  for (const timer of state.field('delayed')?.items() ?? [])
+    outline += ` ${timer.field('origin')?.decode() || timer.field('event')?.field('type')?.decode()}`;
+  for (const name of outlineParts) {
+    const part = state.field(name);
+    if (part !== undefined && !part.isEmpty) outline += name + JSON.stringify(part.decode(), withoutActorData);
+  }
+  return outline;
+};
+
+const withoutActorData = (name: string, part: unknown): unknown => {
+  if (name === 'event') return (part as Fields).type;
+  if (name === 'context') return Object.keys(part ?? {});
+  return actorData.has(name) || typeof part === 'bigint' ? undefined : part;
+};
+
+/** Whether neither a migration nor a new field makes the match depend on the actor's context. */
+const isCurrent = (definition: AnyDefinition, entry: CborItem, state: CborItem): boolean => {
+  const { version, fields } = versionOf(definition);
+  return (
+    (entry.field('version')?.decode() ?? version) === version && (state.field('fields')?.decode() ?? fields) === fields
+  );
 };
 
 /** The `undefined` fields inside an object are listed at the top of its state. */
@@ -115,46 +199,4 @@ const lastEventTimeMs = (record: CborItem): number | undefined => {
   for (const sender of record.field('senders')?.values() ?? [])
     lastMs = Math.max(lastMs ?? 0, Number(sender.field('atMs')?.decode()));
   return lastMs;
-};
-
-const migrateIfPossible = ({ durable }: AnyDefinition, state: PersistedState, entry: StoredEntry): PersistedState => {
-  if (durable === undefined || entry.version === durable.version) return decodeState(state);
-  try {
-    return validateAndMigrate(durable, entry);
-  } catch {
-    return decodeState(state);
-  }
-};
-
-/** Returns why a stored actor could not resume with this definition, or undefined if it could. */
-export const findIncompatibility = (definition: AnyDefinition, token: string, data: Uint8Array): string | undefined => {
-  const { durable = { version: 0 }, machine, restore } = definition;
-  try {
-    const record = decodeRecord(data);
-    const entry = record.done === undefined ? stateEntryOf(definition, token, record) : undefined;
-    if (entry === undefined) return undefined;
-    const { version = 0 } = entry;
-    if (version > durable.version) return `the stored state is of the later version ${version}, not ${durable.version}`;
-    const state = validateAndMigrate(durable, entry);
-    const { idempotent = [] } = restore ?? {};
-    const root = createActor(machine, { snapshot: rootSnapshotOf(machine, state) });
-    const { status, error } = root.getSnapshot() as MachineView;
-    if (status === 'error') return errorText(error);
-    // This checks the states of the child machines, and starts nothing.
-    new Restoration(root, { state, delays: {}, idempotent });
-    return findMissingDelay(definition, state);
-  } catch (error) {
-    return errorText(error);
-  }
-};
-
-/** A delay that was added after the actor entered its state never starts, so the actor would silently wait forever. */
-const findMissingDelay = ({ machine }: AnyDefinition, { value, delayed }: PersistedState): string | undefined => {
-  const running = new Set(delayed.map(({ event }) => event.type));
-  // A delay with a guard or without a target may already have fired.
-  for (const node of getStateNodes(machine.root, value as never))
-    for (const { delay, eventType, guard, target } of node.after)
-      if (guard === undefined && target !== undefined && !running.has(eventType))
-        return `the delay '${String(delay)}' of the state '${node.path.join('.')}' would never end: it is new, so add it to \`delayed\``;
-  return undefined;
 };

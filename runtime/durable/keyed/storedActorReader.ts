@@ -4,12 +4,14 @@ import { coalesced } from '../../../bus/waiting.ts';
 import type { PastStep } from '../../../protocol/supervisor/verbs.ts';
 import type { HistoryLog, RecordSource } from '../../../storage/actorStorage.ts';
 import type { AnyDefinition } from '../../core/define.ts';
-import type { HistoryWanted, KeysFound, KeysWanted, StoredActors } from '../../core/keyedActors.ts';
+import type { HistoryWanted, InspectedActor, KeysFound, KeysWanted, StoredActors } from '../../core/keyedActors.ts';
 import type { MachineView } from '../../core/view.ts';
 import { decodeSteps, historySuffix } from '../activation/history.ts';
+import { blockerOf } from '../evolution/findings.ts';
 import { decodeRecord } from '../record.ts';
+import { pendingWorkOf } from '../state/pendingWork.ts';
 import { KeyIndex } from './keyIndex.ts';
-import { entryOf, storedView } from './storedActor.ts';
+import { entryOf, matchRecord, storedView } from './storedActor.ts';
 
 const defaultLimit = 200;
 
@@ -34,6 +36,15 @@ export class StoredActorReader implements StoredActors {
     return data && storedView(this.#definition, token, decodeRecord(data));
   }
 
+  async inspect(token: string): Promise<InspectedActor | undefined> {
+    const data = await this.#records.get(token);
+    const view = data && storedView(this.#definition, token, decodeRecord(data));
+    if (data === undefined || view === undefined) return undefined;
+    const { running, findings } = matchRecord(this.#definition, token, decodeRecord(data));
+    const blocker = blockerOf(findings);
+    return { view, ...(running && { pending: pendingWorkOf(running) }), ...(blocker && { unreadable: blocker.why }) };
+  }
+
   /** Returns the actor's history, oldest step first, or undefined if it has none. */
   async history(
     token: string,
@@ -49,6 +60,10 @@ export class StoredActorReader implements StoredActors {
   /** The number of actors in each state, as of the last call to `keys`. */
   get states(): Readonly<Record<string, number>> {
     return this.#index.states();
+  }
+
+  get statuses(): StoredActors['statuses'] {
+    return this.#index.statuses();
   }
 
   async keys(wanted: KeysWanted): Promise<KeysFound> {

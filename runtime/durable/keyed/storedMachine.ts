@@ -9,23 +9,26 @@ import type { AnyDefinition } from '../../core/define.ts';
 import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
 import type { Clock } from '../../world/world.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
+import { blockerOf } from '../evolution/findings.ts';
+import { matchStoredState, type StateEntry } from '../evolution/matchStored.ts';
+import { taskKeysSuffix } from '../evolution/taskKeys.ts';
 import { triedByKey } from '../record.ts';
 import { dueScheduledEvent, nextScheduledMs, skipScheduledEvent, type Times } from '../schedules.ts';
 import type { StagingStore } from '../state/durable.ts';
-import { collectTimers, mapTimers, runningTasksOf, withTasksMarkedFailed } from '../state/storedTree.ts';
+import {
+  collectTimers,
+  mapTimers,
+  runningTasksOf,
+  taskEventPrefix,
+  withoutTimers,
+  withTasksMarkedFailed,
+} from '../state/storedTree.ts';
 import { decodeState, decodeValue, encodeState } from '../state/values.ts';
+import { retentionOf } from './retention.ts';
 
-/** The type prefix of the pseudo-event that stands for running tasks in crash marks and dead letters. */
-export const taskEventPrefix = 'invoke.';
-const idempotencyKeysSuffix = '.works';
 const inputSuffix = '.input';
 /** Clocks that differ by less than this count as equal. */
 const skewMinMs = 1_000;
-
-interface StateEntry {
-  readonly version: number;
-  readonly state: PersistedState;
-}
 
 export class StoredMachine {
   /** The store for the machine and its effects. */
@@ -70,6 +73,22 @@ export class StoredMachine {
     return version;
   }
 
+  /** Makes a final state expire according to the current `keepMs`. */
+  applyRetention(keepMs: number | undefined): void {
+    const { done, senders } = this.#record;
+    if (done === undefined) return;
+    const lastEventMs = Math.max(0, ...Array.from(senders.values(), ({ atMs }) => atMs));
+    const retention = retentionOf(done, keepMs, this.#clock.now(), lastEventMs);
+    if (retention.untilMs !== done.untilMs) this.#record.done = { ...done, ...retention };
+  }
+
+  /** Why the machine could not start from the stored state. */
+  get mismatch(): string | undefined {
+    const entry = this.#entry;
+    if (entry.state === undefined || this.#record.done !== undefined) return undefined;
+    return blockerOf(matchStoredState(this.#definition, entry, this.idempotencyKeys).findings)?.why;
+  }
+
   #put(key: string, value: StoreValue, bytesMax: number | undefined): void {
     const isState = key === this.#record.stateKey;
     const dueMs = isState ? earliestDueMs((value as unknown as StateEntry).state) : undefined;
@@ -87,7 +106,13 @@ export class StoredMachine {
     if (Math.abs(aheadMs) < skewMinMs) return;
     const record = this.#record;
     this.#offsetMs -= aheadMs;
-    if (record.done?.untilMs !== undefined) record.done = { ...record.done, untilMs: record.done.untilMs - aheadMs };
+    const { done } = record;
+    if (done !== undefined && (done.atMs ?? done.untilMs) !== undefined)
+      record.done = {
+        ...done,
+        atMs: done.atMs && done.atMs - aheadMs,
+        untilMs: done.untilMs && done.untilMs - aheadMs,
+      };
     if (this.#stateDueMs) this.#stateDueMs -= aheadMs;
     const { state, ...rest } = this.#entry;
     const shifted = state && mapTimers(state, (timer) => ({ ...timer, dueMs: timer.dueMs - aheadMs }));
@@ -141,18 +166,23 @@ export class StoredMachine {
     if (encoded === undefined) return;
     const state = decodeState(encoded);
     const amended = type.startsWith(taskEventPrefix)
-      ? withTasksMarkedFailed(state, this.#isRestartable)
-      : mapTimers(state, (timer) => (timer.dueMs > nowMs || timer.event.type !== type ? timer : undefined));
+      ? withTasksMarkedFailed(state, this.#isRestartable, type)
+      : withoutTimers(state, (timer) => timer.dueMs <= nowMs && timer.event.type === type);
     this.store.put(this.#record.stateKey, { version, state: encodeState(amended) });
   }
 
-  /** The idempotency keys of tasks, by the id of the invocation. */
+  /** The idempotency keys of tasks, by task path. */
   get idempotencyKeys(): Readonly<Record<string, string>> {
-    return (this.store.get(this.#record.stateKey + idempotencyKeysSuffix) ?? {}) as Readonly<Record<string, string>>;
+    return (this.store.get(this.#record.stateKey + taskKeysSuffix) ?? {}) as Readonly<Record<string, string>>;
   }
 
   set idempotencyKeys(keys: Readonly<Record<string, string>>) {
-    this.store.put(this.#record.stateKey + idempotencyKeysSuffix, keys);
+    this.store.put(this.#record.stateKey + taskKeysSuffix, keys);
+  }
+
+  forgetIdempotencyKey(task: string): void {
+    const { [task]: key, ...others } = this.idempotencyKeys;
+    if (key !== undefined) this.idempotencyKeys = others;
   }
 
   /** The encoded input of the request that created the actor. */

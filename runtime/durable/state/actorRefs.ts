@@ -9,6 +9,8 @@ import { isPlainObject, mapChildren } from './values.ts';
 /** The ids of the children that lead from the root machine to an actor. The path of the root is empty. */
 export type ActorPath = readonly string[];
 
+export const pathKey = (path: ActorPath): string => JSON.stringify(path);
+
 export interface StoredRef {
   readonly xstate$$type: 1;
   readonly id: string;
@@ -61,6 +63,14 @@ export const serializeRefs = <T>(value: T, store: (ref: AnyActorRef) => StoredRe
 
 /** For a view that leaves its process: each ref keeps only its id. */
 export const withoutLiveRefs = <T>(value: T): T => serializeRefs(value, (ref) => toStoredRef(ref));
+
+/** Updates the stored refs to children whose ids have changed. */
+export const moveRefs = <T>(value: T, move: (path: ActorPath) => ActorPath): T =>
+  deepReplace(value, (ref) => {
+    if (!isStoredRef(ref) || ref.path === undefined) return undefined;
+    const path = move(ref.path);
+    return { ...ref, id: path.at(-1) ?? ref.id, path };
+  });
 
 export const restoreRefs = <T>(value: T, restore: (ref: StoredRef) => AnyActorRef): T =>
   deepReplace(value, (one) => (isStoredRef(one) ? restore(one) : undefined));

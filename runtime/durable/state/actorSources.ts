@@ -9,10 +9,16 @@ export const unnamedSource = 'inline';
 /** The runtime runs copies of child machines. This leads from a copy to the machine that the user wrote. */
 export const originalMachines = new WeakMap<object, AnyStateMachine>();
 
+export const originalOf = (machine: AnyStateMachine): AnyStateMachine =>
+  originalMachines.get(machine.root.machine) ?? machine;
+
+/** Whether a source names inline logic by its position in the machine. */
+export const isInlineSource = (source: string): boolean => source.startsWith('xstate.');
+
 const logicByNameCache = new WeakMap<AnyStateMachine, ReadonlyMap<string, AnyActorLogic>>();
 
 /** The registered actors, and the inline logic of `invoke` and `spawnChild`, which is named after its position. */
-const logicByName = (machine: AnyStateMachine): ReadonlyMap<string, AnyActorLogic> => {
+export const logicByName = (machine: AnyStateMachine): ReadonlyMap<string, AnyActorLogic> => {
   const known = logicByNameCache.get(machine);
   if (known !== undefined) return known;
   const named = new Map(Object.entries(machine.implementations.actors as Record<string, AnyActorLogic>));

@@ -7,8 +7,9 @@ import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { isMachine } from '../../core/machineNames.ts';
 import { placeholderKind } from '../../core/placeholder.ts';
 import { errorEventOf, isPromiseResult, logicOf } from '../../core/xstatePrivate.ts';
-import { type CapturedChild, type CapturedState, isActive, isIdempotent, type MachineState } from './machineState.ts';
-import { type IdempotentTasks, nextRetry } from './restore.ts';
+import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
+import type { MachineState } from './machineState.ts';
+import { nextRetry, nextTaskRetry, type RestoreOptions } from './restore.ts';
 
 /** What triggered a dispatch: an event between actors, or a restoration step for the child `target`. */
 export interface DispatchCause {
@@ -34,8 +35,8 @@ export interface CrashVerdict {
   readonly deadLetter?: AnyEventObject;
 }
 
-/** Each attempt repeats a side effect, so the limit is low. */
-const taskAttemptsMax = 3;
+/** Each attempt repeats a side effect, so the default is low. */
+const defaultTaskAttempts = 3;
 /**
  * With backoff, these attempts span about a minute, which outlasts a short outage of a service that an action needs.
  */
@@ -49,7 +50,7 @@ export const assignBlame = (
   state: MachineState,
   taken: CapturedState,
   crash: Crash,
-  idempotent: IdempotentTasks,
+  { idempotent = [], attempts = defaultTaskAttempts, backoff }: RestoreOptions = {},
 ): CrashVerdict | undefined => {
   const { cause, isUnstorable, nowMs } = crash;
   const timer = taken.delayed.find(({ send }) => send.event === cause.event && send.source === cause.source);
@@ -64,14 +65,28 @@ export const assignBlame = (
     (one) => isRunningTask(one) && (one.actor === cause.source || one.actor === cause.target),
   );
   if (child === undefined) return undefined;
-  const retry = nextRetry(state.retries.get(child.actor), nowMs);
-  const fate = chooseRecovery(child, crash, isIdempotent(child, taken, idempotent) && retry.failures < taskAttemptsMax);
-  if (fate === 'retry' || fate === 'resubscribe') state.retries.set(child.actor, retry);
-  else state.fail(taken, child, fate);
+  const { actor } = child;
+  const last = state.retries.get(actor);
+  const taskRetry = nextTaskRetry(last, nowMs, backoff);
+  const fate = chooseRecovery(child, crash, isIdempotent(child, taken, idempotent) && taskRetry.failures < attempts);
+  const deadLetter = deadLetterOf(child, crash);
+  if (fate === 'report' || fate === 'drop') {
+    state.fail(taken, child, fate, deadLetter.type);
+    return { taken, deadLetter };
+  }
+  const retry = fate === 'retry' ? taskRetry : nextRetry(last, nowMs);
+  state.retries.set(actor, retry);
   // A subscription is never given up, so only the first of its consecutive failures becomes a dead letter.
-  if (fate === 'retry' || (fate === 'resubscribe' && retry.failures > 1)) return { taken };
-  const handled = isUnstorable ? undefined : crash.handling;
-  return { taken, deadLetter: handled ?? errorEventOf(child.path[0] ?? child.actor.id, crash.error) };
+  return fate === 'retry' || retry.failures > 1 ? { taken } : { taken, deadLetter };
+};
+
+const deadLetterOf = ({ actor, path }: CapturedChild, { error, handling, isUnstorable }: Crash): AnyEventObject => {
+  const failure = errorEventOf(path[0] ?? actor.id, error);
+  if (isUnstorable) return failure;
+  const { status, output } = actor.getSnapshot();
+  // The root sees only that its child machine has failed, but the workflow continues from the task's result.
+  const isResultLost = status === 'done' && path.length > 1 && handling?.type === failure.type;
+  return isResultLost ? { type: `xstate.done.actor.${path.join('/')}`, output } : (handling ?? failure);
 };
 
 const isRunningTask = (child: CapturedChild): boolean => isActive(child) && !isMachine(logicOf(child.actor));

@@ -1,7 +1,7 @@
 /**
  * Stores the state of a durable actor after each dispatch that changes it, so that the next incarnation resumes from
- * there (docs/durable.md). If a state cannot be restored, the actor starts from scratch, logs the reason, and keeps the
- * old state under another key.
+ * there (docs/durable.md). If a state cannot be restored, the actor either refuses to start, or starts from scratch and
+ * keeps the old state under another key.
  *
  * Format: the entry `actor.<id>` holds `{version, state}`. `version` is that of the definition, and `state` is a
  * `PersistedState` (restore.ts), encoded as values.ts describes. Earlier releases wrote only its fields `value`,
@@ -12,13 +12,17 @@
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import type { Store, StoreValue } from '../../../storage/store.ts';
+import type { AnyDefinition } from '../../core/define.ts';
 import { DefinitionError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/persistedState.ts';
 import type { VisibleState } from '../../core/view.ts';
 import type { World } from '../../world/world.ts';
-import { finishedKey } from './finished.ts';
+import { blockerOf, type Finding } from '../evolution/findings.ts';
+import { matchStoredState, type StateEntry, type StateMatch } from '../evolution/matchStored.ts';
+import { currentKeys, type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
+import { finishedKey, versionOf } from './finished.ts';
 import { type DurableOptions, findInvalidStateField } from './restore.ts';
-import { copyState, decodeState, type StateCopy, UnstorableError } from './values.ts';
+import { copyState, type StateCopy, UnstorableError } from './values.ts';
 
 /** An actor's stored state is unusable, and its definition forbids starting from scratch. */
 class StateUnreadableError extends IsochronError {
@@ -42,17 +46,28 @@ export interface StagingStore extends Store {
 
 const isStaging = (store: Store): store is StagingStore => 'stage' in store;
 
-/** The store entry `actor.<id>`. */
-interface DurableEntry {
-  readonly version: number;
-  readonly state: PersistedState;
-}
-
 /** The store entry `actor.<id>.rejected`. */
 interface RejectedEntry {
   readonly why: string;
-  readonly stored: Partial<DurableEntry> | null;
+  readonly stored: Partial<StateEntry> | null;
+  /** Whether it did not match the definition, so that another definition may be able to use it. */
+  readonly isIncompatible?: boolean;
 }
+
+interface RejectOptions extends Pick<RejectedEntry, 'isIncompatible'> {
+  /** The entry that takes the place of the rejected one. */
+  readonly replacement?: StoreValue | undefined;
+}
+
+const reportedFindings = new WeakMap<object, Set<string>>();
+
+/** One finding may apply to thousands of actors. */
+const isFirstReport = ({ machine }: AnyDefinition, why: string): boolean => {
+  const reported = reportedFindings.get(machine) ?? new Set();
+  const isFirst = !reported.has(why);
+  reportedFindings.set(machine, reported.add(why));
+  return isFirst;
+};
 
 /** Matches the reason with which earlier releases set a whole state aside if an interrupted task had no `onError`. */
 const interruptedPattern = /was interrupted when its actor ended/;
@@ -61,16 +76,18 @@ export type DurableWorld = Pick<World, 'store' | 'log' | 'metrics' | 'clock'>;
 
 /** The stored state of one actor. */
 export class DurableState {
-  readonly #actor: string;
+  readonly #definition: AnyDefinition;
   readonly #key: string;
   readonly #options: DurableOptions;
   readonly #world: DurableWorld;
   #isStoreFailing = false;
+  /** The idempotency keys under the current ids of their tasks, to write together with the next state. */
+  #stagedKeys: TaskKeys | undefined;
   /** The deferred events to write together with the next state. */
   #stagedDeferred: readonly StoreValue[] | undefined;
 
-  constructor(actor: string, id: string, options: DurableOptions, world: DurableWorld) {
-    this.#actor = actor;
+  constructor(definition: AnyDefinition, id: string, options: DurableOptions, world: DurableWorld) {
+    this.#definition = definition;
     this.#key = `${keyPrefix}${id}`;
     this.#options = options;
     this.#world = world;
@@ -78,14 +95,34 @@ export class DurableState {
 
   /** Returns the state to resume from, or undefined if there is none or it is incompatible. */
   load(): PersistedState | undefined {
-    let state: PersistedState | undefined;
-    try {
-      state = this.#read();
-    } catch (error) {
-      this.reject(error);
-      return undefined;
-    }
+    const { log, store } = this.#world;
+    const keys = store.get(this.#key + taskKeysSuffix) as TaskKeys | undefined;
+    const { state, findings } = this.#read(keys);
+    const blocker = blockerOf(findings);
+    if (blocker !== undefined) return this.#replaceIncompatibleState(blocker);
+    for (const { why } of findings) if (isFirstReport(this.#definition, why)) log.warn('state_mismatch', { why });
+    if (state !== undefined && keys !== undefined) this.#stagedKeys = currentKeys(state, keys);
     return this.#recoverRejectedState(state) ?? state;
+  }
+
+  /**
+   * After a rollback, the state that the faulty version set aside is usable again, and must not be overwritten.
+   * @throws StateUnreadableError unless the actor may start from scratch
+   */
+  #replaceIncompatibleState({ severity, why }: Finding): PersistedState | undefined {
+    const { unreadable = severity === 'ambiguous' ? 'refuse' : 'restart', version } = this.#options;
+    if (unreadable === 'refuse') throw new StateUnreadableError(this.#key.slice(keyPrefix.length), why);
+    const earlier = this.#recoverableState();
+    this.reject(why, { isIncompatible: true, replacement: earlier && { version, state: this.#copy(earlier).value } });
+    if (earlier !== undefined) this.#world.log.info('state_recovered');
+    return earlier;
+  }
+
+  /** Returns the state that was set aside, if this definition can resume from it. */
+  #recoverableState(): PersistedState | undefined {
+    const rejected = (this.#world.store.get(`${this.#key}.rejected`) ?? {}) as Partial<RejectedEntry>;
+    const { why = '', stored, isIncompatible = interruptedPattern.test(why) } = rejected;
+    return stored && isIncompatible ? matchStoredState(this.#definition, stored).state : undefined;
   }
 
   /**
@@ -96,17 +133,17 @@ export class DurableState {
   #recoverRejectedState(current: PersistedState | undefined): PersistedState | undefined {
     const { clock, log, store } = this.#world;
     const key = `${this.#key}.rejected`;
-    const { why = '', stored } = (store.get(key) ?? {}) as Partial<RejectedEntry>;
-    if (!stored || !interruptedPattern.test(why)) return undefined;
+    const setAside = this.#recoverableState();
+    if (setAside === undefined) return undefined;
     const { recover, version } = this.#options;
     if (recover === undefined) {
       log.warn('state_recoverable', { key });
       return undefined;
     }
-    const state = recover(validateAndMigrate(this.#options, stored), current);
+    const state = recover(setAside, current);
     const fault = findInvalidStateField(state);
     if (fault !== undefined)
-      throw new DefinitionError(this.#actor, 'durable.recover', `returned a value that ${fault}`);
+      throw new DefinitionError(this.#definition.name, 'durable.recover', `returned a value that ${fault}`);
     store.putAll({
       [this.#key]: { version, state: this.#copy(state).value },
       [key]: { why: 'replaced by `recover`', atMs: clock.now(), stored: store.get(this.#key) ?? null },
@@ -121,6 +158,9 @@ export class DurableState {
     const kept = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
     const { value, bytesMax } = this.#copy(kept);
     this.#put(this.#key, { version, state: value }, bytesMax + envelopeBytesMax);
+    if (this.#stagedKeys === undefined) return;
+    this.#put(this.#key + taskKeysSuffix, this.#stagedKeys);
+    this.#stagedKeys = undefined;
   }
 
   /**
@@ -128,7 +168,10 @@ export class DurableState {
    * @throws DefinitionError like `save`
    */
   saveFinal(state: VisibleState): void {
-    this.#put(finishedKey(this.#key.slice(keyPrefix.length)), this.#copy(state).value);
+    this.#put(
+      finishedKey(this.#key.slice(keyPrefix.length)),
+      this.#copy({ ...state, ...versionOf(this.#definition) }).value,
+    );
   }
 
   get #deferredKey(): string {
@@ -196,33 +239,36 @@ export class DurableState {
    * kept for that version, because the application may have been rolled back.
    * @throws StateUnreadableError if the definition forbids starting from scratch
    */
-  reject(why: unknown): void {
+  reject(why: unknown, { isIncompatible = false, replacement }: RejectOptions = {}): void {
     const { clock, log, metrics, store } = this.#world;
     const text = errorText(why);
     if (this.#options.unreadable === 'refuse') throw new StateUnreadableError(this.#key.slice(keyPrefix.length), text);
     log.warn('restore_failed', { why: text, key: `${this.#key}.rejected` });
-    metrics.count('restore_failures_total', { actor: this.#actor });
+    metrics.count('restore_failures_total', { actor: this.#definition.name });
     this.#tryWrite(() => {
       const stored = store.get(this.#key) ?? null;
-      const { version = 0 } = (stored ?? {}) as Partial<DurableEntry>;
+      const { version = 0 } = (stored ?? {}) as Partial<StateEntry>;
       const isLater = stored !== null && version > this.#options.version;
       store.putAll({
-        [`${this.#key}.rejected`]: { why: text, atMs: clock.now(), stored },
+        [`${this.#key}.rejected`]: { why: text, atMs: clock.now(), stored, isIncompatible: isIncompatible && !isLater },
         ...(isLater && { [this.#versionedKey(version)]: stored }),
+        ...(replacement !== undefined && { [this.#key]: replacement }),
       });
-      store.delete(this.#key);
+      if (replacement === undefined) store.delete(this.#key);
     });
   }
 
-  #read(): PersistedState | undefined {
+  #read(keys: TaskKeys | undefined): StateMatch {
     const { store } = this.#world;
-    const stored = this.#recoverRolledBackState() ?? (store.get(this.#key) as Partial<DurableEntry> | undefined);
-    if (stored === undefined) {
+    try {
+      const stored = this.#recoverRolledBackState() ?? (store.get(this.#key) as Partial<StateEntry> | undefined);
+      if (stored !== undefined) return matchStoredState(this.#definition, stored, keys);
       // The store logs a damaged entry, and reads it as undefined.
       if (store.keys(this.#key).includes(this.#key)) throw new Error('the stored state is damaged');
-      return undefined;
+      return { state: undefined, findings: [] };
+    } catch (error) {
+      return { state: undefined, findings: [{ severity: 'unreadable', why: errorText(error) }] };
     }
-    return validateAndMigrate(this.#options, stored);
   }
 
   #versionedKey(version: number): string {
@@ -233,7 +279,7 @@ export class DurableState {
    * Returns this version's state if an earlier version has set it aside since. It takes precedence over what that
    * version stored.
    */
-  #recoverRolledBackState(): Partial<DurableEntry> | undefined {
+  #recoverRolledBackState(): Partial<StateEntry> | undefined {
     const { log, store } = this.#world;
     const key = this.#versionedKey(this.#options.version);
     const kept = store.get(key);
@@ -247,7 +293,7 @@ export class DurableState {
       }),
     });
     store.delete(key);
-    return kept as Partial<DurableEntry>;
+    return kept as Partial<StateEntry>;
   }
 
   #copy(state: object): StateCopy {
@@ -259,7 +305,7 @@ export class DurableState {
   }
 
   #unstorableError(why: string | undefined): DefinitionError {
-    return new DefinitionError(this.#actor, 'durable', `state cannot be stored: ${why}`);
+    return new DefinitionError(this.#definition.name, 'durable', `state cannot be stored: ${why}`);
   }
 
   #reportStoreFailure(error: unknown): void {
@@ -278,32 +324,6 @@ export class DurableState {
     }
   }
 }
-
-/**
- * Returns the state in an entry, migrated to the definition's version.
- * @throws an Error that explains why it is unusable
- */
-export const validateAndMigrate = (options: DurableOptions, entry: Partial<DurableEntry>): PersistedState => {
-  const state = migrateState(options, { ...entry, ...(entry.state && { state: decodeState(entry.state) }) });
-  const fault = findInvalidStateField(state);
-  if (fault !== undefined) throw new Error(`the stored state ${fault}`);
-  return state;
-};
-
-const migrateState = (
-  { version: wanted, migrate }: DurableOptions,
-  { version, state }: Partial<DurableEntry>,
-): PersistedState => {
-  if (version === wanted) return state as PersistedState;
-  if (!Number.isSafeInteger(version)) throw new Error('the stored state has no version');
-  const versions = `of version ${version}, not ${wanted}`;
-  if (migrate === undefined) throw new Error(`the stored state is ${versions}, and the definition has no \`migrate\``);
-  try {
-    return migrate(state as PersistedState, version as number);
-  } catch (error) {
-    throw new Error(`the stored state is ${versions}, and its migration failed: ${errorText(error)}`);
-  }
-};
 
 const omitFields = (context: unknown, fields: readonly string[]): object =>
   Object.fromEntries(Object.entries(context as object).filter(([field]) => !fields.includes(field)));

@@ -1,8 +1,8 @@
 /**
  * The result of a durable actor that has reached its final state, so that no later process runs the workflow again.
  *
- * Format: the entry `actor.<id>.done` of the store holds `{value, context, output}`, encoded as values.ts describes. Earlier
- * releases ignore it.
+ * Format: the entry `actor.<id>.done` of the store holds `{value, context, output, version, fields}`, encoded as
+ * values.ts describes. Releases up to 0.4 ignore it.
  */
 
 import type { Store } from '../../../storage/store.ts';
@@ -10,6 +10,8 @@ import type { AnyDefinition } from '../../core/define.ts';
 import type { CompletionPolicy } from '../../core/persistedState.ts';
 import { type MachineView, type VisibleState, viewOfStored } from '../../core/view.ts';
 import type { Unit, UnitHooks } from '../../supervisor/tree.ts';
+import { fieldsSignatureOf } from '../evolution/contextFields.ts';
+import { matchFinalState, type StoredFinalState } from '../evolution/matchStored.ts';
 import { withoutLiveRefs } from './actorRefs.ts';
 import { decodeState } from './values.ts';
 
@@ -21,6 +23,16 @@ export const finalStateOf = ({ durable }: AnyDefinition, { value, context, outpu
   const fields = Object.entries(context as object).filter(([field]) => !except.includes(field));
   return withoutLiveRefs({ value, context: Object.fromEntries(fields), ...(output !== undefined && { output }) });
 };
+
+/** Returns what is stored with a final state, so that a later definition can migrate it. */
+export const versionOf = ({ machine, durable }: AnyDefinition): Pick<StoredFinalState, 'version' | 'fields'> => ({
+  version: durable?.version,
+  fields: fieldsSignatureOf(machine, durable?.except),
+});
+
+/** @param stored a decoded `StoredFinalState` */
+export const finalViewOf = (definition: AnyDefinition, stored: unknown): MachineView =>
+  viewOfStored(definition.machine, matchFinalState(definition, stored as StoredFinalState).state, 'done');
 
 export const withoutOutput = ({ value, context }: VisibleState): VisibleState => ({ value, context });
 
@@ -46,18 +58,14 @@ export const storeFirstStorable = (
 export const lostOutputEvent = (error: unknown) => ({ type: 'isochron.output', error });
 
 /** Returns an actor's final state, or undefined if it has not finished. */
-export const readFinalView = (
-  store: Store,
-  id: string,
-  { machine, durable }: AnyDefinition,
-): MachineView | undefined => {
-  const stored = durable && store.get(finishedKey(id));
-  return stored ? viewOfStored(machine, decodeState(stored) as unknown as VisibleState, 'done') : undefined;
+export const readFinalView = (store: Store, id: string, definition: AnyDefinition): MachineView | undefined => {
+  const stored = definition.durable && store.get(finishedKey(id));
+  return stored ? finalViewOf(definition, decodeState(stored)) : undefined;
 };
 
 /**
  * Must be called before a durable actor starts. If the actor stays finished, it returns a stand-in that exits at once,
- * so that no thread, effect or migration runs.
+ * so that no thread or effect runs.
  */
 export const applyCompletionPolicy = (
   definition: AnyDefinition,

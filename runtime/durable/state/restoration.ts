@@ -24,6 +24,7 @@ import {
   errorEventOf,
   handlesErrorIn,
   hasStateId,
+  type Invocation,
   inertLogic,
   invocationIn,
   isInvokedIn,
@@ -34,7 +35,9 @@ import {
   sendLater,
   stopChildSilently,
 } from '../../core/xstatePrivate.ts';
-import { type ActorPath, restoreRefs, type StoredRef } from './actorRefs.ts';
+import { fieldsSignatureOf } from '../evolution/contextFields.ts';
+import { isCompleteStateValue } from '../evolution/stateNames.ts';
+import { type ActorPath, pathKey, restoreRefs, type StoredRef } from './actorRefs.ts';
 import { findLogic } from './actorSources.ts';
 import type { DispatchCause } from './crashRecovery.ts';
 import type { MachineState } from './machineState.ts';
@@ -43,15 +46,17 @@ import {
   type RestorePolicies,
   restoredDelayMs,
   retryDelayMs,
+  type TaskBackoff,
   UnrestorableError,
 } from './restore.ts';
-import { childrenOf, collectTimers, hasFinished, isRunningTask, machineSnapshotOf } from './storedTree.ts';
+import { childrenOf, collectTimers, hasFinished, historyOf, isRunningTask, machineSnapshotOf } from './storedTree.ts';
 
 /** A state to restore, with the policies for its timers and tasks. */
 export interface StateToRestore {
   readonly state: PersistedState;
   readonly delays: RestorePolicies;
   readonly idempotent: IdempotentTasks;
+  readonly backoff?: TaskBackoff | undefined;
 }
 
 /** What a restoration needs from the running actor. */
@@ -75,7 +80,6 @@ interface RestoredChild {
 }
 
 const snapshotOf = (actor: AnyActorRef): AnyMachineSnapshot => actor.getSnapshot();
-const pathKey = (path: ActorPath): string => JSON.stringify(path);
 
 export class Restoration {
   readonly #root: AnyActor;
@@ -151,7 +155,8 @@ export class Restoration {
 
   /** Call this after the root has started. It starts the child machines and the timers, and runs no user code. */
   resumeState(state: MachineState, nowMs: number): void {
-    for (const { actor, stored, isPlaceholder } of this.#children) {
+    for (const { actor, stored, path, isPlaceholder } of this.#children) {
+      if (stored.failure !== undefined) state.failures.set(actor, this.#resolveRefs(stored.failure, path));
       if (stored.retry !== undefined) state.retries.set(actor, stored.retry);
       if (hasFinished(stored)) stopChildSilently(actor, {});
       else if (isPlaceholder) state.records.set(actor, stored);
@@ -189,7 +194,8 @@ export class Restoration {
     for (const child of work)
       if (child.stored.hasFailed === true || !this.#isIdempotent(child)) this.#reportInterruption(child, host);
     for (const child of work.filter((one) => this.#isCurrent(one))) {
-      const waitMs = child.stored.hasFailed === true ? 0 : retryDelayMs(child.stored.retry, nowMs);
+      const waitMs =
+        child.stored.hasFailed === true ? 0 : retryDelayMs(child.stored.retry, nowMs, this.#stateToRestore.backoff);
       const cause = { target: child.actor, step: 'restart' } as const;
       const restart = (): void => this.#restart(child, host);
       if (waitMs === 0) host.step(cause, restart);
@@ -263,20 +269,25 @@ const resolveRestorableChild = (
   // A new version may have replaced a promise with a machine, or the reverse.
   if (isMachine(logic) !== (nested !== undefined)) return undefined;
   if (!isMachine(logic) || nested === undefined) return { logic, snapshot: { ...(stored.snapshot as object) } };
-  const { value, historyValue = {}, children: _, ...rest } = nested;
+  const { value, historyValue: _history, children: _, ...rest } = nested;
   if (hasFinished(stored) && !isCompleteStateValue(logic.root, value)) return undefined;
-  const history = Object.entries(historyValue).map(([id, nodes]) => [id, nodes.map((node) => node.id)]);
-  const bare = rootSnapshotOf(logic, { value, history: Object.fromEntries(history) }, `its child '${stored.id}'`);
+  const bare = rootSnapshotOf(logic, { value, history: historyOf(nested) }, `its child '${stored.id}'`);
   return { logic, snapshot: { ...bare, ...rest, context: {} } };
 };
 
 /**
  * Replaces a placeholder with a new child from its `invoke`. The input is computed from the current context. It returns
  * undefined if the child was spawned, or if its input needs the event that entered the state, which is not stored.
+ * @param stored the logic and the input to use instead
  */
-const reinvoke = ({ stored: { id }, owner, actor }: RestoredChild): AnyActorRef | undefined => {
+export const reinvoke = (
+  { owner, actor }: Pick<RestoredChild, 'owner' | 'actor'>,
+  stored?: Invocation,
+): AnyActorRef | undefined => {
+  const { id } = actor;
   const snapshot = snapshotOf(owner);
-  const invocation = invocationIn(snapshot, id);
+  const declared = invocationIn(snapshot, id);
+  const invocation = stored === undefined ? declared : { ...declared, ...stored };
   const logic = invocation && findLogic(snapshot.machine, invocation.src);
   if (invocation === undefined || logic === undefined) return undefined;
   const missingEvent = new Error('the event that entered this state is not stored');
@@ -324,28 +335,6 @@ export const rootSnapshotOf = (
   } as unknown as Snapshot<unknown>;
 };
 
-interface StateNode {
-  readonly type: string;
-  readonly states: Readonly<Record<string, StateNode>>;
-}
-
-/** Accepts only a complete state value: XState also accepts a partial one, and then enters no state for the rest. */
-const isCompleteStateValue = (node: StateNode, value: unknown): boolean => {
-  const names = Object.keys(node.states).filter((name) => node.states[name]?.type !== 'history');
-  if (typeof value === 'string') {
-    return (
-      node.type === 'compound' && names.includes(value) && Object.keys(node.states[value]?.states ?? {}).length === 0
-    );
-  }
-  if (typeof value !== 'object' || value === null) return false;
-  const entries = Object.entries(value);
-  const wanted = node.type === 'parallel' ? names.length : Math.min(names.length, 1);
-  if (entries.length !== wanted) return false;
-  return entries.every(
-    ([name, inner]) => names.includes(name) && isCompleteStateValue(node.states[name] as StateNode, inner),
-  );
-};
-
 /** Adds the context fields that are not stored, and applies `restore.renew` with the new input. */
 export const withRenewedContext = (
   { machine, durable, restore }: AnyDefinition,
@@ -355,9 +344,15 @@ export const withRenewedContext = (
   const { except = [] } = durable ?? {};
   const { state } = restoring;
   let context = state.context as Readonly<Record<string, unknown>>;
-  if (except.length > 0) {
+  // Matching leaves the signature outdated if only the real input can supply the new fields.
+  const mayLackFields = state.fields !== undefined && state.fields !== fieldsSignatureOf(machine, except);
+  if (except.length > 0 || mayLackFields) {
     const fresh: Readonly<Record<string, unknown>> = getInitialSnapshot(machine, input).context;
-    context = { ...context, ...Object.fromEntries(except.map((field) => [field, fresh[field]])) };
+    context = {
+      ...(mayLackFields && fresh),
+      ...context,
+      ...Object.fromEntries(except.map((field) => [field, fresh[field]])),
+    };
   }
   if (restore?.renew !== undefined) context = restore.renew(context, input);
   return context === state.context ? restoring : { ...restoring, state: { ...state, context } };

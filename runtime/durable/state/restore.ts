@@ -6,6 +6,7 @@ import type { AnyStateMachine, MachineContext } from 'xstate';
 import { DefinitionError } from '../../core/errors.ts';
 import { eventTypesOf, stateNodesOf, withChildMachines } from '../../core/machineNames.ts';
 import type { DelayedEvent, PersistedState, RetryState } from '../../core/persistedState.ts';
+import type { RenamedStates } from '../evolution/stateNames.ts';
 
 /**
  * When a delayed event fires after a restore.
@@ -24,6 +25,11 @@ export interface DurableOptions {
   readonly version: number;
   /** Converts a state of `fromVersion` to this version. If it throws, `unreadable` decides what happens. */
   readonly migrate?: (old: PersistedState, fromVersion: number) => PersistedState;
+  /**
+   * The new paths of renamed states, as in `{ charging: 'paying' }`. Their timers, invokes, history and idempotency keys
+   * move with them. For a child machine, put its name or id first: `{ 'reminders/wait': 'waiting' }`.
+   */
+  readonly renamed?: RenamedStates;
   /** Context fields that are not stored, such as progress. After a restore, they have their initial values. */
   readonly except?: readonly string[];
   /**
@@ -32,11 +38,12 @@ export interface DurableOptions {
   readonly index?: readonly string[];
   /**
    * What happens if the stored state is unusable. With `restart`, the actor starts from scratch. With `refuse`, it does
-   * not start, and nothing is changed. The default is `refuse` for keyed actors, and otherwise `restart`.
+   * not start, and nothing is changed. The default is `refuse` for keyed actors, and for timers, children and
+   * context fields that no longer match the machine. Otherwise it is `restart`.
    */
   readonly unreadable?: 'restart' | 'refuse';
   /**
-   * Called once for a state that an earlier release set aside because running work had no `onError`. `current` is the
+   * Called once for a state that was set aside and can be restored again, for example after a rollback. `current` is the
    * state that the actor has reached since. Return the state to continue from: either one, or a merge of both.
    */
   readonly recover?: (setAside: PersistedState, current: PersistedState | undefined) => PersistedState;
@@ -47,6 +54,12 @@ export type RestorePolicies = Readonly<Record<string, RestorePolicy>>;
 
 /** The names of the work that is safe to run twice, or `true` for all work. */
 export type IdempotentTasks = true | readonly string[];
+
+/** The delay before a retry. It starts at `minMs` (default 1,000) and doubles up to `maxMs` (default 30,000). */
+export interface TaskBackoff {
+  readonly minMs?: number;
+  readonly maxMs?: number;
+}
 
 /** How an actor resumes from the state of an earlier incarnation (`durable`, or the remedy `resume`). */
 export interface RestoreOptions<Context = MachineContext, Input = unknown> {
@@ -60,6 +73,15 @@ export interface RestoreOptions<Context = MachineContext, Input = unknown> {
    * Other interrupted work ends in its `onError` with an `InterruptedError`, and runs again if it has no `onError`.
    */
   readonly idempotent?: IdempotentTasks;
+  /** How often an idempotent task without `onError` runs before it becomes a dead letter. The default is 3. */
+  readonly attempts?: number;
+  /** The delay between those attempts. Without this option, the first retry is immediate. */
+  readonly backoff?: TaskBackoff;
+  /**
+   * How many idempotent tasks of each name may run at once in one process, for all actors of this definition. Further
+   * tasks wait in order. By default there is no limit.
+   */
+  readonly concurrency?: number;
   /**
    * Returns the context to resume with, given the stored context and the current input, such as an address that has
    * changed. By default, the stored context is used.
@@ -88,6 +110,9 @@ export const checkRestoreOptions = (
     if (!restorePolicies.includes(policy)) throw bad('delays', `${name} must be one of ${restorePolicies.join(', ')}`);
   }
   if (idempotent === true) return;
+  const unused = (['attempts', 'backoff', 'concurrency'] as const).find((field) => restore[field] !== undefined);
+  if (unused !== undefined && restore.idempotent === undefined)
+    throw bad(unused, 'applies only to the tasks in `restore.idempotent`, which is missing');
   const isKnown = (name: string): boolean => machines.some((one) => Object.hasOwn(one.implementations.actors, name));
   const unknown = idempotent.find((name) => !isKnown(name));
   if (unknown !== undefined) throw bad('idempotent', `'${unknown}' is not invoked by its machine`);
@@ -140,9 +165,21 @@ export const nextRetry = (last: RetryState | undefined, nowMs: number): RetrySta
   };
 };
 
+const longestDelayMs = ({ minMs = 0, maxMs = Math.max(minMs, retryMaxMs) }: TaskBackoff = {}): number => maxMs;
+/** Beyond this, the doubled delay is no longer a finite number. */
+const doublingsMax = 64;
+
+/** The failures of a task always add up, however long it has run or waited for its turn. */
+export const nextTaskRetry = (last: RetryState | undefined, nowMs: number, backoff?: TaskBackoff): RetryState => {
+  if (backoff === undefined) return nextRetry(last && { ...last, atMs: nowMs }, nowMs);
+  const before = last?.failures ?? 0;
+  const delayMs = (backoff.minMs ?? retryBaseMs) * 2 ** Math.min(before, doublingsMax);
+  return { failures: before + 1, atMs: nowMs + Math.min(delayMs, longestDelayMs(backoff)) };
+};
+
 /** The wait is limited, because the wall clock may have been set back. */
-export const retryDelayMs = (retry: RetryState | undefined, nowMs: number): number =>
-  retry === undefined ? 0 : Math.min(Math.max(retry.atMs - nowMs, 0), retryMaxMs);
+export const retryDelayMs = (retry: RetryState | undefined, nowMs: number, backoff?: TaskBackoff): number =>
+  retry === undefined ? 0 : Math.min(Math.max(retry.atMs - nowMs, 0), Math.max(retryMaxMs, longestDelayMs(backoff)));
 
 /** The machine cannot resume from this state. */
 export class UnrestorableError extends Error {}
@@ -179,7 +216,9 @@ export const findInvalidStateField = (state: unknown): string | undefined => {
   if (!isHistory(state.history)) return 'has no history';
   if (!Array.isArray(state.delayed) || !state.delayed.every(isDelayedEvent)) return 'has no list of delayed events';
   if (!Array.isArray(state.invoked) || !state.invoked.every(isInvokedWork)) return 'has no list of invoked work';
-  const { finished = [], timers = [] } = state;
+  const { finished = [], timers = [], spent = [] } = state;
+  if (!Array.isArray(spent) || !spent.every((work) => isRecord(work) && typeof work.id === 'string'))
+    return 'has no list of spent work, such as [{ id }]';
   if (!Array.isArray(finished) || !finished.every(isInvokedWork)) return 'has no list of finished children';
   const isTimer = (timer: Readonly<Record<string, unknown>>): boolean =>
     isDelayedEvent(timer) && Array.isArray(timer.from) && Array.isArray(timer.to);

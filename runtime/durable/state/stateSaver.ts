@@ -9,19 +9,22 @@ import type { Engine } from '../../core/engine.ts';
 import { DefinitionError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/persistedState.ts';
 import type { ActorPath } from './actorRefs.ts';
+import { type CapturedState, differOnlyIn } from './capturedState.ts';
 import { assignBlame, type CrashVerdict } from './crashRecovery.ts';
 import { DurableState, type DurableWorld } from './durable.ts';
-import { type CapturedState, differOnlyIn, type PersistOptions } from './machineState.ts';
 import type { StateToRestore } from './restoration.ts';
 import { type IdempotentTasks, policiesOf, usesRemainingPolicy } from './restore.ts';
+import type { PersistOptions } from './stateWriter.ts';
 import { isStorable } from './values.ts';
 
 /** In a stored state, each level of children nests a snapshot this many levels deeper. */
 const levelsPerChild = 3;
+const noFields: readonly string[] = [];
 
 export class StateSaver {
   readonly durable: DurableState | undefined;
   readonly #definition: AnyDefinition;
+  readonly #except: PersistOptions['except'];
   readonly #world: DurableWorld;
   readonly #notifySupervisor: ((state: PersistedState) => void) | undefined;
   #lastGoodState: CapturedState | undefined;
@@ -36,10 +39,11 @@ export class StateSaver {
     world: DurableWorld,
     notifySupervisor: ((state: PersistedState) => void) | undefined,
   ) {
-    const { name, durable } = definition;
+    const { durable } = definition;
     this.#definition = definition;
     this.#world = world;
-    this.durable = durable && new DurableState(name, id, durable, world);
+    this.durable = durable && new DurableState(definition, id, durable, world);
+    this.#except = durable && (durable.except ?? noFields);
     this.#notifySupervisor = notifySupervisor;
   }
 
@@ -50,7 +54,14 @@ export class StateSaver {
   /** Returns the state to start from: `restore`, or else the stored state. */
   first(restore: PersistedState | undefined): StateToRestore | undefined {
     const state = restore ?? this.durable?.load();
-    return state && { state, delays: policiesOf(this.#definition.restore), idempotent: this.#idempotent };
+    return (
+      state && {
+        state,
+        delays: policiesOf(this.#definition.restore),
+        idempotent: this.#idempotent,
+        backoff: this.#definition.restore?.backoff,
+      }
+    );
   }
 
   /** Reports that the actor cannot start from that state. */
@@ -88,7 +99,7 @@ export class StateSaver {
     if (cause === undefined || this.#lastGoodState === undefined) return undefined;
     const isUnstorable = error !== undefined && error === this.#unstorableError;
     const crash = { error, handling, cause, isUnstorable, nowMs: this.#world.clock.now() };
-    const verdict = assignBlame(engine.state, this.#lastGoodState, crash, this.#idempotent);
+    const verdict = assignBlame(engine.state, this.#lastGoodState, crash, this.#definition.restore);
     if (verdict === undefined) return undefined;
     this.#lastGoodState = verdict.taken;
     this.#save(engine, verdict.taken);
@@ -103,7 +114,10 @@ export class StateSaver {
 
   /** Returns the last good state. */
   persist(engine: Engine): PersistedState | undefined {
-    return this.#lastGoodState && engine.state.persisted(this.#lastGoodState, { idempotent: this.#idempotent });
+    return (
+      this.#lastGoodState &&
+      engine.state.persisted(this.#lastGoodState, { except: this.#except, idempotent: this.#idempotent })
+    );
   }
 
   /**
@@ -123,7 +137,11 @@ export class StateSaver {
           return isIncluded;
         });
       try {
-        const state = engine.state.persisted(taken, { idempotent: this.#idempotent, fits: noting });
+        const state = engine.state.persisted(taken, {
+          except: this.#except,
+          idempotent: this.#idempotent,
+          fits: noting,
+        });
         if (!isStored) this.durable?.save(state);
         this.#notifySupervisor?.(state);
         for (const child of omitted) this.#reportOmitted(child, firstError);

@@ -7,7 +7,7 @@
 import type { DelayedEvent, InvokedWork, PersistedState } from '../../core/persistedState.ts';
 
 /** The snapshot of a child machine, in XState's persisted format. */
-export interface ChildMachineSnapshot {
+export interface ChildMachineSnapshot extends Pick<PersistedState, 'fields' | 'spent'> {
   readonly status: string;
   readonly value: unknown;
   readonly context?: unknown;
@@ -23,6 +23,10 @@ export const machineSnapshotOf = ({ snapshot }: InvokedWork): ChildMachineSnapsh
   typeof snapshot === 'object' && snapshot !== null && 'children' in snapshot && 'value' in snapshot
     ? (snapshot as ChildMachineSnapshot)
     : undefined;
+
+/** Returns a child machine's history in the form that the root machine uses. */
+export const historyOf = ({ historyValue = {} }: ChildMachineSnapshot): PersistedState['history'] =>
+  Object.fromEntries(Object.entries(historyValue).map(([id, nodes]) => [id, nodes.map((node) => node.id)]));
 
 export const nestChildren = (children: readonly InvokedWork[]): ChildMachineSnapshot['children'] =>
   Object.fromEntries(children.map(({ id, source, ...rest }) => [id, { src: source, ...rest }]));
@@ -47,19 +51,69 @@ const collectRunningTasks = (children: readonly InvokedWork[]): readonly Invoked
 /** The work that was running, at any depth. */
 export const runningTasksOf = ({ invoked }: PersistedState): readonly InvokedWork[] => collectRunningTasks(invoked);
 
-/** Marks the chosen work as failed, so that it does not run again. */
+/** Returns all descendants, running or finished, by their ids joined with slashes. A parent precedes its children. */
+export const collectChildren = ({ invoked, finished = [] }: PersistedState): ReadonlyMap<string, InvokedWork> => {
+  const below = (children: readonly InvokedWork[], prefix: string): (readonly [string, InvokedWork])[] =>
+    children.flatMap((child) => [
+      [prefix + child.id, child] as const,
+      ...below(childrenOf(child), `${prefix}${child.id}/`),
+    ]);
+  return new Map(below([...invoked, ...finished], ''));
+};
+
+/** Changes each descendant. `path` is its key in `collectChildren`. */
+export const mapDescendants = (
+  state: PersistedState,
+  change: (child: InvokedWork, path: string) => InvokedWork,
+): PersistedState => {
+  const below = (children: readonly InvokedWork[], prefix: string): readonly InvokedWork[] =>
+    children.map((stored) => {
+      const child = change(stored, prefix + stored.id);
+      const machine = machineSnapshotOf(child);
+      if (machine === undefined) return child;
+      const nested = nestChildren(below(childrenOf(child), `${prefix}${stored.id}/`));
+      return { ...child, snapshot: { ...machine, children: nested } };
+    });
+  return {
+    ...state,
+    invoked: below(state.invoked, ''),
+    ...(state.finished && { finished: below(state.finished, '') }),
+  };
+};
+
+/** The type prefix of the pseudo-event that stands for running tasks in crash marks and dead letters. */
+export const taskEventPrefix = 'invoke.';
+
+/** Marks the chosen work as failed, so that it runs again only if the dead letter of the type `letter` is resent. */
 export const withTasksMarkedFailed = (
   state: PersistedState,
   isChosen: (work: InvokedWork) => boolean,
-): PersistedState => {
-  const mark = (child: InvokedWork): InvokedWork => {
+  letter: string,
+): PersistedState =>
+  mapDescendants(state, (child) => {
+    if (!isRunningTask(child) || !isChosen(child)) return child;
     // Without a snapshot, earlier releases do not run it again either.
-    const { snapshot: _, ...rest } = child;
-    if (isRunningTask(child)) return isChosen(child) ? { ...rest, hasFailed: true } : child;
-    const machine = machineSnapshotOf(child);
-    return machine ? { ...rest, snapshot: { ...machine, children: nestChildren(childrenOf(child).map(mark)) } } : child;
+    const { snapshot, ...rest } = child;
+    const { input } = (snapshot ?? {}) as { readonly input?: unknown };
+    return {
+      ...rest,
+      hasFailed: true,
+      failure: { letter, isIncomplete: true, hasInput: snapshot !== undefined, input },
+    };
+  });
+
+/** Removes the chosen timers, and lists them as spent so that they are not mistaken for new ones. */
+export const withoutTimers = (state: PersistedState, isChosen: (timer: DelayedEvent) => boolean): PersistedState => {
+  const removed = collectTimers(state).filter(isChosen);
+  const withSpent = <T extends Pick<PersistedState, 'spent'>>(machine: T, path: string): T => {
+    const own = removed.flatMap(({ id, origin, from }) => (origin && from.join('/') === path ? { id, origin } : []));
+    return own.length === 0 ? machine : { ...machine, spent: [...(machine.spent ?? []), ...own] };
   };
-  return { ...state, invoked: state.invoked.map(mark) };
+  const remaining = mapTimers(state, (timer) => (isChosen(timer) ? undefined : timer));
+  return mapDescendants(withSpent(remaining, ''), (child, path) => {
+    const machine = machineSnapshotOf(child);
+    return machine === undefined ? child : { ...child, snapshot: withSpent(machine, path) };
+  });
 };
 
 /** All timers of a state, each with its sender and its target. */
@@ -76,13 +130,16 @@ export const collectTimers = ({
 /** Changes each timer, or removes it if `change` returns undefined. */
 export const mapTimers = (
   state: PersistedState,
-  change: <T extends DelayedEvent>(timer: T) => T | undefined,
+  change: <T extends DelayedEvent>(timer: T, from: readonly string[]) => T | undefined,
 ): PersistedState => {
-  const changed = <T extends DelayedEvent>(timers: readonly T[]): T[] => timers.flatMap((timer) => change(timer) ?? []);
+  const changed = <T extends DelayedEvent>(timers: readonly T[], from: readonly string[]): T[] =>
+    timers.flatMap((timer) => change(timer, from) ?? []);
   return {
     ...state,
-    delayed: changed(state.delayed),
-    invoked: state.invoked.map((child) => (child.delayed ? { ...child, delayed: changed(child.delayed) } : child)),
-    ...(state.timers && { timers: changed(state.timers) }),
+    delayed: changed(state.delayed, []),
+    invoked: state.invoked.map((child) =>
+      child.delayed ? { ...child, delayed: changed(child.delayed, [child.id]) } : child,
+    ),
+    ...(state.timers && { timers: state.timers.flatMap((timer) => change(timer, timer.from) ?? []) }),
   };
 };

@@ -20,7 +20,7 @@ import {
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: a generated machine has no static type
-type Untyped = any;
+export type Untyped = any;
 
 /** Running work, by a name that is unique within a run. Calling an entry makes the work produce its next result. */
 export type RunningWork = Map<string, (fails: boolean) => void>;
@@ -31,6 +31,18 @@ export interface Surroundings {
   /** Every custom action that has run, in order. */
   readonly effects: string[];
 }
+
+/** The parts of a machine before it is created. `level` is 0 for the root machine. */
+export interface Draft {
+  readonly config: Untyped;
+  readonly actors: Untyped;
+  readonly delays: Untyped;
+  readonly level: number;
+  readonly outside: Surroundings;
+}
+
+/** Changes a draft in place. */
+export type Revise = (draft: Draft) => void;
 
 export const eventTypes = ['a', 'b', 'c', 'd'];
 /** All delays are multiples of this. */
@@ -131,12 +143,12 @@ class Generator {
     ];
   }
 
-  machine(level: number): Untyped {
+  machine(level: number, revise?: Revise): Untyped {
     const actors: Untyped = logicFor(this.#outside);
-    if (level < 2 && this.#chance(level === 0 ? 0.8 : 0.4)) actors.machine = this.machine(level + 1);
+    if (level < 2 && this.#chance(level === 0 ? 0.8 : 0.4)) actors.machine = this.machine(level + 1, revise);
     const scope = { actors, level };
     const root = this.#state(scope, this.#name('m'), 0, []);
-    return setup({ actors }).createMachine({
+    const config = {
       ...root,
       context: ({ input }: Untyped) => ({
         name: input?.name ?? 'root',
@@ -148,7 +160,10 @@ class Generator {
       }),
       on: { ...root.on, up: { guard: hasFuel, actions: this.#log('up') }, alarm: { actions: this.#log('alarm') } },
       output: ({ context }: Untyped) => ({ count: context.count, at: new Date(context.count), none: undefined }),
-    });
+    };
+    const delays = {};
+    revise?.({ config, actors, delays, level, outside: this.#outside });
+    return setup({ actors, delays }).createMachine(config);
   }
 
   #state(scope: Untyped, id: string, depth: number, targets: readonly string[]): Untyped {
@@ -268,8 +283,8 @@ class Generator {
 }
 
 /** The same seed always gives the same machine. */
-export const randomMachine = (seed: number, outside: Surroundings) => {
+export const randomMachine = (seed: number, outside: Surroundings, revise?: Revise) => {
   const generator = new Generator(seed, outside);
-  const machine = generator.machine(0);
+  const machine = generator.machine(0, revise);
   return { machine, hasOnError: generator.hasOnError };
 };

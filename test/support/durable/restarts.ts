@@ -27,8 +27,10 @@ export const restartable = async (
   const world = run.world as ProgramWorld;
   let system: ActorSystem;
   let definition: AnyDefinition;
-  const settled = async <T>(result: T | Promise<T>): Promise<T> =>
-    (await Promise.all([result, run.clock.advance(settleMs)]))[0];
+  const settled = async <T>(result: T | Promise<T>): Promise<T> => {
+    await Promise.all([Promise.allSettled([result]), run.clock.advance(settleMs)]);
+    return result;
+  };
   const open = async (machine: AnyStateMachine, changes: Partial<AnyDefinition>): Promise<void> => {
     definition = anyDefinition(defineActor({ name: 'it', machine, durable: { version: 1 }, ...changes } as never));
     const child = { durable: actor, singleton, keyed: () => keyed(definition, { shutdown }) }[kind](definition, {

@@ -4,10 +4,12 @@
  */
 import { expect, vi } from 'vitest';
 import { type AnyEventObject, createActor } from 'xstate';
+import { errorText } from '../../../protocol/errors.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { anyDefinition, defineActor } from '../../../runtime/core/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
+import type { DurableOptions } from '../../../runtime/durable/state/restore.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';
 import { type ActorSystem, createSystem } from '../../../runtime/system/createSystem.ts';
@@ -15,18 +17,19 @@ import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { Timer } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';
-import { eventTypes, randomMachine, type Surroundings, tickMs } from './randomMachines.ts';
+import { eventTypes, type Revise, randomMachine, type Surroundings, tickMs } from './randomMachines.ts';
 
 const kinds = ['durable', 'keyed', 'singleton'] as const;
+export const kindOf = (seed: number) => kinds[seed % kinds.length] ?? 'durable';
 const stepCount = 14;
 /** The virtual time that each phase of a step gets for its writes. All steps together take less than one tick. */
-const phaseMs = 10;
+export const phaseMs = 10;
 /** A stop must abandon running tasks within one phase, or it would wait in real time for the clock to advance. */
 const shutdown = phaseMs / 2;
 
-type Step = AnyEventObject | { readonly waitMs: number } | { readonly work: number; readonly fails: boolean };
+export type Step = AnyEventObject | { readonly waitMs: number } | { readonly work: number; readonly fails: boolean };
 
-const stepsOf = (seed: number): readonly Step[] => {
+export const stepsOf = (seed: number): readonly Step[] => {
   const random = createSeededRandom(seed + 1);
   const below = (limit: number): number => Math.floor(random.fraction() * limit);
   return Array.from({ length: stepCount }, () => {
@@ -37,7 +40,7 @@ const stepsOf = (seed: number): readonly Step[] => {
 };
 
 /** Refs are compared by their presence, because generated ids differ, and errors without their stack. */
-const comparable = (value: unknown): unknown => {
+export const comparable = (value: unknown): unknown => {
   if (typeof value !== 'object' || value === null || value instanceof Date) return value;
   if ('sessionId' in value || 'xstate$$type' in value) return 'a ref';
   if (value instanceof Error) return { ...value, class: value.constructor.name, message: value.message };
@@ -46,7 +49,7 @@ const comparable = (value: unknown): unknown => {
   return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, comparable(part)]));
 };
 
-interface Runner {
+export interface Runner {
   readonly outside: Surroundings;
   readonly emitted: unknown[];
   advance(ms: number): Promise<unknown>;
@@ -56,12 +59,12 @@ interface Runner {
   view(): Promise<{ status: string; value: unknown; context: unknown; output?: unknown }>;
 }
 
-const plainRunner = (seed: number): Runner & { readonly failsToStart: boolean } => {
+export const plainRunner = (seed: number, revise?: Revise): Runner & { readonly failsToStart: boolean } => {
   const outside: Surroundings = { work: new Map(), effects: [] };
   const emitted: unknown[] = [];
   const clock = createVirtualClock({ startMs: 0 });
   const timers = clock.clockOf();
-  const running = createActor(randomMachine(seed, outside).machine, {
+  const running = createActor(randomMachine(seed, outside, revise).machine, {
     clock: { setTimeout: (run, ms) => timers.after(ms, run), clearTimeout: (timer: Timer) => timers.cancel(timer) },
   });
   // An error shows in the status of the snapshot.
@@ -79,7 +82,18 @@ const plainRunner = (seed: number): Runner & { readonly failsToStart: boolean } 
   };
 };
 
-const isochronRunner = async (seed: number, kind: (typeof kinds)[number], store?: Store) => {
+/** One version of an application. */
+export interface Release {
+  readonly revise?: Revise;
+  readonly durable?: Partial<DurableOptions>;
+}
+
+export const isochronRunner = async (
+  seed: number,
+  kind: (typeof kinds)[number],
+  store?: Store,
+  first: Release = {},
+) => {
   const outside: Surroundings = { work: new Map(), effects: [] };
   const emitted: unknown[] = [];
   const virtual = createVirtualWorld();
@@ -87,13 +101,16 @@ const isochronRunner = async (seed: number, kind: (typeof kinds)[number], store?
   const world = { ...virtual.world, store: store ?? virtual.store };
   let system: ActorSystem;
   const ref = () => system.actor(kind === 'keyed' ? `node-1/m${seed}/key` : `m${seed}`);
-  const open = async (): Promise<void> => {
+  const definitionOf = ({ revise, durable }: Release) => {
     // A new process has new machine objects, so nothing can be found by identity.
-    const { machine, hasOnError } = randomMachine(seed, outside);
+    const { machine, hasOnError } = randomMachine(seed, outside, revise);
     const restore = hasOnError ? ({ idempotent: true } as const) : ({ delays: { '*': 'deadline' } } as const);
-    const definition = anyDefinition(
-      defineActor({ name: `m${seed}`, machine, durable: { version: 1 }, restore } as never),
+    return anyDefinition(
+      defineActor({ name: `m${seed}`, machine, durable: { version: 1, ...durable }, restore } as never),
     );
+  };
+  const open = async (release = first): Promise<void> => {
+    const definition = definitionOf(release);
     const options = { restart: 'transient', shutdown } as const;
     const child = { durable: actor, singleton, keyed: () => keyed(definition, { idleMs: tickMs / 2, shutdown }) }[kind](
       definition,
@@ -118,15 +135,32 @@ const isochronRunner = async (seed: number, kind: (typeof kinds)[number], store?
     },
     view: () => settled(ref().snapshot()),
   };
-  return { runner, stop: () => settled(system.stop()) };
+  /** Starts a release after `stop`, in two phases. Returns the error if its actor does not resume. */
+  const deploy = async (release: Release): Promise<string | undefined> => {
+    const failure = await settled(open(release).then(() => undefined, errorText));
+    return settled(
+      Promise.resolve(
+        failure ??
+          ref()
+            .snapshot()
+            .then(() => undefined, errorText),
+      ),
+    );
+  };
+  return { runner, deploy, definitionOf, stop: () => settled(system.stop()) };
 };
 
-const observe = async (runner: Runner, step: Step, hasEmits: boolean) => {
-  const { work, effects } = runner.outside;
+export const takeStep = async (runner: Runner, step: Step): Promise<void> => {
+  const { work } = runner.outside;
   if ('type' in step) runner.send(step);
   else if ('waitMs' in step) await runner.advance(step.waitMs);
   else work.get([...work.keys()].sort()[step.work % work.size] ?? '')?.(step.fails);
   await runner.advance(phaseMs);
+};
+
+const observe = async (runner: Runner, step: Step, hasEmits: boolean) => {
+  const { work, effects } = runner.outside;
+  await takeStep(runner, step);
   await runner.restart();
   const { status, value, context, output } = await runner.view();
   return {
@@ -146,7 +180,7 @@ export const muteWarnings = (): (() => void) => {
 
 /** Returns the number of steps that were compared. A run ends early if plain XState finishes or fails. */
 export const compareWithXState = async (seed: number, store?: Store): Promise<number> => {
-  const kind = kinds[seed % kinds.length] ?? 'durable';
+  const kind = kindOf(seed);
   const plain = plainRunner(seed);
   // A few generated machines fail in their initial transition, for example by registering a `systemId` twice.
   if (plain.failsToStart) return 0;

@@ -21,6 +21,7 @@ import type { Step } from './history.ts';
 import LogList from './LogList.svelte';
 import { getOrComputeLayout } from './layouts.ts';
 import Outline from './Outline.svelte';
+import PendingPane from './PendingPane.svelte';
 import QuickEvents from './QuickEvents.svelte';
 import RunStrip from './RunStrip.svelte';
 import { errorSummary, lastStateChangeAt, runningTimers, transitionsBetweenSteps } from './readSteps.ts';
@@ -57,12 +58,13 @@ const views = $derived({
   sequence: 'Sequence',
   ...(runs.length > 1 && { runs: 'Runs' }),
 });
-const panes: Readonly<Record<string, string>> = $derived({
+const panes: Readonly<Record<string, string>> = $derived.by(() => ({
   context: 'Context',
+  ...(hasPendingPane && { pending: 'Pending' }),
   details: 'Details',
   send: 'Send event',
   ...(source.logs === undefined ? {} : { log: 'Log' }),
-});
+}));
 
 let recorder = $state.raw(new StepRecorder());
 /** The machine definition from an opened trace file. */
@@ -88,6 +90,7 @@ $effect(() => {
   return next.follow(source, id);
 });
 const live = $derived(recorder.about);
+const hasPendingPane = $derived(live?.isStored === true && !recorder.isTrace);
 const liveness = $derived.by((): ActorLiveness => {
   const known = source.livenessOf(id);
   const isUnread = known.kind === 'live' && live === undefined && recorder.errorMessage !== '';
@@ -254,6 +257,8 @@ const open = (trace: ActorTrace): void => {
     />
     {#if errorMessage !== '' || (recorder.errorMessage !== '' && isRunning)}
       <p class="bad trouble" role="alert">{errorMessage || recorder.errorMessage}</p>
+    {:else if live?.unreadable !== undefined}
+      <p class="bad trouble" role="alert">This actor cannot be resumed: {live.unreadable}</p>
     {/if}
     {#if quickEventTypes.length > 0}
       <QuickEvents
@@ -359,6 +364,8 @@ const open = (trace: ActorTrace): void => {
           />
         {:else if pane === 'details' && chart !== undefined}
           <Details {chart} {selection} {timers} onselect={selectInChart} ontry={prepareEvent} />
+        {:else if pane === 'pending' && hasPendingPane}
+          <PendingPane {source} {id} />
         {:else if pane === 'log' && source.logs !== undefined}
           <LogList {source} {id} atMs={selectedStep?.atMs} onselect={(atMs) => selectStep({ atMs })} />
         {:else if snapshot !== undefined}
@@ -457,7 +464,12 @@ article > :global(.bar) {
 }
 
 .about > .tabs {
+  flex-wrap: wrap;
   margin: 8px 12px 0;
+}
+
+.about > .tabs button {
+  padding-inline: 4px;
 }
 
 .pane {

@@ -1,11 +1,11 @@
 <script lang="ts">
 /** Lists the instances of a keyed actor with their states. Listing does not activate them, but opening one does. */
-import { errorText } from '../../../protocol/errors.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths } from '../../chart/activity.ts';
 import { flattenStates, readStatechart, type State } from '../../chart/statechart.ts';
 import type { PageAddress } from '../address.svelte.ts';
 import type { PageBus } from '../bus.ts';
+import { poll } from '../poll.ts';
 import { countText, dateTimeText, durationSummary, formatNumber, valueText } from '../text.ts';
 import DeadLetterList from './DeadLetterList.svelte';
 import { KeyedActorClient, type KeysQuery, type KeysReply, type ListedKey } from './keys.ts';
@@ -23,6 +23,7 @@ const refreshMs = 3_000;
 
 let text = $state('');
 let selectedState = $state<string>();
+let status = $state<KeysQuery['status']>();
 let order = $state<KeysQuery['order']>();
 /** The pagination cursors: the last key of each previous page. */
 let cursors = $state.raw<readonly string[]>([]);
@@ -52,36 +53,19 @@ const searchedState = $derived(states.find(({ path, key }) => path !== '' && [pa
 const wanted = $derived<KeysQuery>({
   state: selectedState ?? searchedState?.path,
   search: searchedState === undefined && text.trim() !== '' ? text.trim() : undefined,
+  status,
   order,
   after: cursors.at(-1),
   limit: rowsMax,
 });
 $effect(() => {
   const [asked, next] = [source, wanted];
-  return poll(refreshMs, async () => {
+  const refresh = async (): Promise<void> => {
     const answer = await asked.find(next);
     if (next === wanted) found = answer;
-  });
+  };
+  return poll(refreshMs, refresh, (message) => (errorMessage = message));
 });
-
-/** Polls while the tab is visible. Returns a function that stops polling. */
-const poll = (everyMs: number, ask: () => Promise<void>): (() => void) => {
-  let isClosed = false;
-  let timer: ReturnType<typeof setTimeout>;
-  const again = async (): Promise<void> => {
-    if (!document.hidden)
-      await ask().then(
-        () => (errorMessage = ''),
-        (error) => (errorMessage = errorText(error)),
-      );
-    if (!isClosed) timer = setTimeout(again, everyMs);
-  };
-  timer = setTimeout(again);
-  return () => {
-    isClosed = true;
-    clearTimeout(timer);
-  };
-};
 
 const rows = $derived.by((): readonly ListedKey[] => {
   if (found === undefined) return [];
@@ -135,8 +119,19 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
       oninput={() => (cursors = [])}
       {onkeydown}
     >
+    {#if found?.statuses !== undefined}
+      <select aria-label="Status" bind:value={status} onchange={() => (cursors = [])}>
+        <option value={undefined}>Any status</option>
+        {#each Object.entries(found.statuses) as [name, sum] (name)}
+          <option value={name}>{name} ({formatNumber(sum)})</option>
+        {/each}
+      </select>
+    {/if}
     {#if found !== undefined}
       <span class="dim" role="status">{countText(found.total, 'actor')}</span>
+    {/if}
+    {#if found?.statuses?.unreadable}
+      <span class="bad">{formatNumber(found.statuses.unreadable)} unreadable</span>
     {/if}
     <span class="space"></span>
     {#if found !== undefined && (cursors.length > 0 || found.total > rows.length)}
@@ -156,7 +151,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
     <p class="bad" role="alert">{errorMessage}</p>
   {/if}
   <div class="lists">
-    {#if found?.total === 0 && wanted.state === undefined && wanted.search === undefined}
+    {#if found?.total === 0 && (wanted.state ?? wanted.search ?? status) === undefined}
       <section class="panel empty">
         <h2>No actors yet</h2>
         <p>A keyed actor is created by the first event sent to its key:</p>
@@ -192,14 +187,16 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
             </tr>
           </thead>
           <tbody>
-            {#each rows as { key, value, fields: own, atMs } (key)}
+            {#each rows as { key, value, fields: own, atMs, status: ownStatus } (key)}
               {@const work = invokedIn(value)}
               <tr>
                 <th scope="row"><a href={address.to('actors', `${id}/${key}`)}>{key}</a></th>
                 {#if found.actors !== undefined}
                   <td>
                     {value == null ? 'unreadable' : stateText(value)}
-                    {#if work !== ''}
+                    {#if ownStatus === 'unreadable' && value != null}
+                      <span class="bad">unreadable</span>
+                    {:else if work !== ''}
                       <span class="tag">invokes {work}</span>
                     {/if}
                   </td>

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { AnyEventObject } from 'xstate';
 import { deferred } from '../../../../runtime/clock/timing.ts';
+import { anyDefinition } from '../../../../runtime/core/define.ts';
 import { type ActorRouter, nullRouter } from '../../../../runtime/core/recipient.ts';
 import { Activation, type Runner } from '../../../../runtime/durable/activation/activation.ts';
 import { ActorRecord } from '../../../../runtime/durable/activation/actorRecord.ts';
@@ -11,6 +12,7 @@ import { RequestTable, syntheticSenderId } from '../../../../runtime/durable/act
 import { Probation } from '../../../../runtime/durable/activation/quarantine.ts';
 import type { KeyedRecord } from '../../../../runtime/durable/record.ts';
 import type { Ownership } from '../../../../storage/actorStorage.ts';
+import { counter } from '../../../support/durable/counter.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 
 /** The stored record, which outlives each activation. A write completes when `ready` resolves. */
@@ -56,7 +58,15 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
   };
   const deadLetters = { add: async () => {} } as unknown as DeadLetterStore;
   const activation: Activation<Runner> = new Activation({
-    host: { world, name: 'order', reach, deadLetters, probation: new Probation(clock), undelivered: () => {} },
+    host: {
+      world,
+      name: 'order',
+      definition: anyDefinition(counter),
+      reach,
+      deadLetters,
+      probation: new Probation(clock),
+      undelivered: () => {},
+    },
     id: 'node/order/a',
     token: 'a',
     ownership,

@@ -3,8 +3,9 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { defineActor } from '../../../../runtime/core/define.ts';
+import { blockerOf } from '../../../../runtime/durable/evolution/findings.ts';
 import { KeyIndex } from '../../../../runtime/durable/keyed/keyIndex.ts';
-import { createListReader, toStoredActor } from '../../../../runtime/durable/keyed/storedActor.ts';
+import { createListReader, matchRecord, toStoredActor } from '../../../../runtime/durable/keyed/storedActor.ts';
 import { decodeRecord, encodeRecord, type KeyedRecord, tokenOf } from '../../../../runtime/durable/record.ts';
 import { encodeEntry } from '../../../../storage/entries.ts';
 
@@ -62,14 +63,17 @@ test('a list shows the same fields of each actor as its decoded record', { tags:
     times: fc.array(fc.nat(2e12), { maxLength: 3 }),
   });
   const key = fc.string({ unit: 'binary', minLength: 1, maxLength: 60 }).filter((text) => text.length <= 128);
+  const readListed = createListReader(order);
   const same = (name: string, what: Stored): void => {
     const [token, data] = [tokenOf('order', name), recordOf(name, what)];
     const { context: fields, status: _, ...seen } = toStoredActor(order, token, decodeRecord(data)) ?? { context: {} };
+    const isReadable = blockerOf(matchRecord(order, token, decodeRecord(data)).findings) === undefined;
+    const status = isReadable ? toStoredActor(order, token, decodeRecord(data))?.status : 'unreadable';
     const shown = index.map((field) => [
       field,
       Object.hasOwn(fields as object, field) ? (fields as never)[field] : undefined,
     ]);
-    expect(createListReader(order)(token, data)).toEqual({ ...seen, fields: Object.fromEntries(shown) });
+    expect(readListed(token, data)).toEqual({ ...seen, status, fields: Object.fromEntries(shown) });
   };
   fc.assert(fc.property(key, stored, same), { numRuns: 300, seed: 5 });
 });

@@ -176,8 +176,9 @@ test('a final state that expires is deleted without the secure erasure that forg
   const { start, clock, settle, connect } = deploy();
   const { ref, add, sum, system } = await start({ keepMs: 1_000, idleMs: 500 });
   let fillers = 0;
-  connect().subscribe('iso.v1.local.store.>', ({ subject }) => {
-    if (subject.includes('.filler')) fillers++;
+  connect().subscribe('iso.v1.local.store.>', ({ subject, data }) => {
+    // A read barrier is an empty message on the same subject.
+    if (subject.includes('.filler') && data.length > 0) fillers++;
   });
   await add();
   await settle(ref.send({ type: 'end' }));

@@ -106,7 +106,7 @@ describe('an unusable state is logged, counted and set aside, and the actor star
     });
     const { context, state } = nextOf(world, courier([], durable({ version: 2, migrate })));
     expect(state()).toBe('awake.sending');
-    expect(context()).toEqual({ from: 1 });
+    expect(context()).toEqual({ from: 1, parcels: [], notes: [] });
     expect(world.world.store.get(stateKey)).toMatchObject({ version: 2 });
   });
 });

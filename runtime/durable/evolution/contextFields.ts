@@ -1,0 +1,140 @@
+/**
+ * Finds the context fields that a machine has gained since a state was stored. An actor's input is not stored, so a
+ * context function is called once with a stand-in, which also shows whether the function depends on its arguments.
+ */
+import type { AnyStateMachine } from 'xstate';
+import { deepCopy } from '../../core/deepCopy.ts';
+import { originalOf } from '../state/actorSources.ts';
+import { isPlainObject, isStorable } from '../state/values.ts';
+import type { ReportFinding } from './findings.ts';
+import { signatureOf } from './signature.ts';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+interface InitialContext {
+  /** It is undefined if the context function needs a real input. */
+  readonly values: Fields | undefined;
+  readonly usesArguments: boolean;
+  readonly signature: string;
+}
+
+/** The stand-in is endlessly deep, so a loop over it must be ended. */
+const readsMax = 10_000;
+
+const namesSignature = (names: readonly string[]): string => signatureOf(names.toSorted().join());
+
+/** Returns a value on which every property read and every call succeeds. */
+const createStandIn = (onRead: () => void): unknown => {
+  const get = (_: unknown, name: string | symbol): unknown => {
+    onRead();
+    if (name === Symbol.toPrimitive) return () => 1;
+    if (name === Symbol.iterator) return () => [].values();
+    return typeof name === 'symbol' || name === 'then' ? undefined : standIn;
+  };
+  const standIn: unknown = new Proxy(() => {}, { get, apply: () => standIn });
+  return standIn;
+};
+
+const evaluate = (machine: AnyStateMachine, hasUnstoredFields: boolean): InitialContext => {
+  const context: unknown = originalOf(machine).config.context;
+  const isFunction = typeof context === 'function';
+  const unknown = { values: undefined, usesArguments: true, signature: signatureOf(isFunction ? String(context) : '') };
+  // Unstored fields hold clients and connections, which must not be created from a stand-in.
+  if (isFunction && hasUnstoredFields) return unknown;
+  let reads = 0;
+  const standIn = createStandIn(() => {
+    if (++reads > readsMax) throw new RangeError('the context function does not end');
+  });
+  try {
+    const values: Fields = { ...(isFunction ? context(standIn) : context) };
+    return { values, usesArguments: reads > 0, signature: namesSignature(Object.keys(values)) };
+  } catch {
+    // The function validates its input. `matchContext` reports that it could not compare the fields.
+    return unknown;
+  }
+};
+
+const caches = {
+  complete: new WeakMap<AnyStateMachine, InitialContext>(),
+  partial: new WeakMap<AnyStateMachine, InitialContext>(),
+};
+
+const initialContextOf = (machine: AnyStateMachine, except: readonly string[]): InitialContext => {
+  const cache = except.length === 0 ? caches.complete : caches.partial;
+  const original = originalOf(machine);
+  const known = cache.get(original);
+  if (known !== undefined) return known;
+  const initial = evaluate(original, except.length > 0);
+  cache.set(original, initial);
+  return initial;
+};
+
+/** The value of `PersistedState.fields`. */
+export const fieldsSignatureOf = (machine: AnyStateMachine, except: readonly string[] = []): string =>
+  initialContextOf(machine, except).signature;
+
+/** A child whose context cannot be stored needs no signature, and its context function may have side effects. */
+export const childFieldsSignatureOf = (machine: AnyStateMachine, context: unknown): string | undefined =>
+  caches.complete.has(originalOf(machine)) || isStorable(context) ? fieldsSignatureOf(machine) : undefined;
+
+const literalFieldPattern =
+  /[{,\n]\s*['"]?([\w$]+)['"]?\s*:\s*(?:[-!]?\d[\d_.en]*|true|false|null|undefined|void 0|'[^']*'|"[^"]*"|\[\]|\{\}|new (?:Map|Set)(?:\(\))?)\s*(?=[,}]|\/\/)/g;
+
+/** No stand-in reveals that `input.plan === 'pro'` depends on the input, so only a literal in the source is trusted. */
+const isLiteralField = (machine: AnyStateMachine, name: string): boolean => {
+  const source = String(machine.config.context);
+  const isMentionedOnce = source.split(/[^\w$]+/).filter((word) => word === name).length === 1;
+  return isMentionedOnce && [...source.matchAll(literalFieldPattern)].some(([, field]) => field === name);
+};
+
+const isEmpty = (value: unknown): boolean => !value || (typeof value === 'object' && Object.keys(value).length === 0);
+
+export interface StoredContext {
+  readonly context?: unknown;
+  readonly fields?: string;
+}
+
+export interface ContextOptions {
+  readonly except?: readonly string[] | undefined;
+  /** Whether the actor's real input is available when it is restored, and supplies the fields that are left open here. */
+  readonly hasInput?: boolean;
+}
+
+/** Returns the context with the initial values of new fields. `fields` stays outdated while some may still be missing. */
+export const matchContext = (
+  machine: AnyStateMachine,
+  { context = {}, fields }: StoredContext,
+  { except = [], hasInput = false }: ContextOptions,
+  report: ReportFinding,
+): StoredContext => {
+  const { values, usesArguments, signature } = initialContextOf(machine, except);
+  if (fields === signature || typeof context !== 'object' || context === null || !isPlainObject(context)) return {};
+  if (values === undefined) {
+    if (fields !== undefined && !hasInput)
+      report('warning', 'the context function has changed, and new fields cannot be found without a real input');
+    return {};
+  }
+  const names = Object.keys(values);
+  const missing = names.filter((name) => !Object.hasOwn(context, name) && !except.includes(name));
+  if (missing.length === 0) return fields === undefined ? {} : { fields: signature };
+  const isPureAddition = fields === namesSignature(names.filter((name) => !missing.includes(name)));
+  const removed = isPureAddition ? undefined : Object.keys(context).find((name) => !names.includes(name));
+  // A value such as a random id must differ between actors.
+  const fresh = usesArguments ? values : (evaluate(machine, false).values ?? values);
+  const added: Record<string, unknown> = {};
+  for (const name of missing) {
+    const value = fresh[name];
+    const isConstant = !usesArguments || isLiteralField(machine, name);
+    const field = `the context field '${name}'`;
+    if (fields === undefined) {
+      // Releases up to 0.4 omitted fields that were `undefined`, so the actor may have cleared this one.
+      if (isConstant && isEmpty(value)) added[name] = deepCopy(value);
+      else report('warning', `${field} is not stored: if it is new, set it in \`migrate\``);
+    } else if (removed !== undefined)
+      report('ambiguous', `${field} is new and may replace '${removed}': set it in \`migrate\``);
+    else if (isConstant) added[name] = deepCopy(value);
+    else if (!hasInput) report('ambiguous', `${field} is new and may depend on the input: set it in \`migrate\``);
+  }
+  const isComplete = fields !== undefined && Object.keys(added).length === missing.length;
+  return { context: { ...context, ...added }, ...(isComplete && { fields: signature }) };
+};

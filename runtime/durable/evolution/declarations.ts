@@ -1,0 +1,94 @@
+/**
+ * The timers (`after`) and invokes that states declare. XState derives their ids from delays, positions and state ids,
+ * all of which change when a machine is edited. Stored work therefore also has an *origin*: the signature of its delay
+ * or logic, the signature of its transitions, and the path of its state.
+ */
+import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
+import { stateNodesOf } from '../../core/machineNames.ts';
+import { findLogic, isInlineSource, originalOf } from '../state/actorSources.ts';
+import { logicSignature, signatureLength, signatureOf, transitionsSignature } from './signature.ts';
+
+export interface Origin {
+  /** The signature of the delay or the logic. */
+  readonly name: string;
+  /** The signature of the transitions. */
+  readonly handlers: string;
+  readonly path: string;
+}
+
+export interface Declaration extends Origin {
+  readonly kind: 'timer' | 'invoke';
+  /** The event type of a timer, or the id of an invoked child. */
+  readonly id: string;
+  /** The delay, or the name of the logic. */
+  readonly source: string;
+  /** The stored form of the origin. */
+  readonly origin: string;
+  /** Whether its completion always exits the state, so that an actor in that state must still be waiting for it. */
+  readonly exitsState: boolean;
+  readonly systemId?: string | undefined;
+  readonly syncSnapshot?: boolean;
+}
+
+export const parseOrigin = (origin: string): Origin => ({
+  name: origin.slice(0, signatureLength),
+  handlers: origin.slice(signatureLength, 2 * signatureLength),
+  path: origin.slice(2 * signatureLength),
+});
+
+const declaredBy = (node: AnyStateNode): readonly Declaration[] => {
+  const path = node.path.join('.');
+  const on = (type: string): readonly AnyTransitionDefinition[] => node.transitions.get(type) ?? [];
+  const originOf = (name: string, handlers: string) => ({ name, handlers, path, origin: name + handlers + path });
+  const delays = new Map(node.after.map(({ eventType, delay }) => [eventType, String(delay)]));
+  const timers = [...delays].map(([id, source]) => ({
+    kind: 'timer' as const,
+    id,
+    source,
+    ...originOf(signatureOf(source), transitionsSignature(on(id))),
+    exitsState: alwaysExits(node, on(id)),
+  }));
+  const invokes = node.invoke.map(({ id, src, input, systemId, onSnapshot }) => {
+    const source = String(src);
+    const inline = isInlineSource(source) ? findLogic(node.machine, source) : undefined;
+    const onDone = on(`xstate.done.actor.${id}`);
+    const handlers = transitionsSignature([...onDone, ...on(`xstate.error.actor.${id}`)], input);
+    return {
+      kind: 'invoke' as const,
+      id,
+      source,
+      ...originOf(inline === undefined ? signatureOf(source) : logicSignature(inline), handlers),
+      exitsState: alwaysExits(node, onDone),
+      systemId,
+      syncSnapshot: onSnapshot !== undefined,
+    };
+  });
+  return [...timers, ...invokes];
+};
+
+const alwaysExits = (node: AnyStateNode, branches: readonly AnyTransitionDefinition[]): boolean =>
+  branches.some(({ guard }) => guard === undefined) &&
+  branches.every(({ target = [] }) => target.some((state) => !stateNodesOf(node).includes(state)));
+
+const cache = new WeakMap<AnyStateMachine, ReadonlyMap<string, readonly Declaration[]>>();
+const noDeclarations: readonly Declaration[] = [];
+
+const declarationsByState = (machine: AnyStateMachine): ReadonlyMap<string, readonly Declaration[]> => {
+  const known = cache.get(machine);
+  if (known !== undefined) return known;
+  const states = stateNodesOf(originalOf(machine).root).map((node) => [node.id, declaredBy(node)] as const);
+  const byState = new Map(states.filter(([, declared]) => declared.length > 0));
+  cache.set(machine, byState);
+  return byState;
+};
+
+/** Returns what these states declare. It runs after every event, and usually allocates nothing. */
+export const declarationsOf = (machine: AnyStateMachine, states: readonly AnyStateNode[]): readonly Declaration[] => {
+  const byState = declarationsByState(machine);
+  let found = noDeclarations;
+  for (const { id } of states) {
+    const declared = byState.get(id);
+    if (declared !== undefined) found = found.length === 0 ? declared : [...found, ...declared];
+  }
+  return found;
+};

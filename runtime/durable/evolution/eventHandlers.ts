@@ -1,0 +1,43 @@
+/**
+ * Tells an outbox event that a state ignores by design from one that another version of the machine would have handled.
+ * The sender of an outbox event never learns its outcome, so the second kind becomes a dead letter.
+ */
+import type { AnyStateMachine } from 'xstate';
+import { hasEventType, stateNodesOf } from '../../core/machineNames.ts';
+import { type Batch, eventIdOf } from '../activation/batch.ts';
+import { isResentDeadLetter } from '../activation/outcomes.ts';
+import { signatureOf } from './signature.ts';
+
+export const otherVersionError = 'a process with another version of the machine ignored this event';
+
+const signatures = new WeakMap<AnyStateMachine, ReadonlyMap<string, string>>();
+
+const signaturesOf = ({ root }: AnyStateMachine): ReadonlyMap<string, string> => {
+  const paths = new Map<string, string[]>();
+  for (const { path, transitions } of stateNodesOf(root))
+    for (const type of transitions.keys()) paths.set(type, [...(paths.get(type) ?? []), `/${path.join('.')}`]);
+  const wildcards = [...paths].filter(([type]) => type.endsWith('*')).flat(2);
+  paths.set('*', []);
+  return new Map([...paths].map(([type, states]) => [type, signatureOf([...states, ...wildcards].sort().join())]));
+};
+
+/** Returns a signature of the states that handle an event type. */
+export const handlersSignatureOf = (machine: AnyStateMachine, type: string): string => {
+  const byType = signatures.get(machine) ?? signaturesOf(machine);
+  signatures.set(machine, byType);
+  return byType.get(type) ?? byType.get('*') ?? '';
+};
+
+/** Returns the result that makes an ignored event a dead letter, or undefined if it may be dropped. */
+export const lostEventResult = (machine: AnyStateMachine, batch: Batch, index: number) => {
+  // The sender of any other event receives the refusal.
+  if (batch.origins?.[index] === undefined) return undefined;
+  const { type = '' } = batch.events[index] ?? {};
+  const id = eventIdOf(batch, index);
+  const lost = (error: string) => ({ outcome: 'invalid', error }) as const;
+  // A dead letter is removed as soon as it is in a singleton's inbox.
+  if (isResentDeadLetter(id)) return lost('the actor ignored this event when it was resent');
+  if (!hasEventType(machine, type)) return lost('the machine that received this event does not know its type');
+  const isSameVersion = batch.handlers === undefined || batch.handlers === handlersSignatureOf(machine, type);
+  return isSameVersion ? undefined : lost(otherVersionError);
+};

@@ -1,0 +1,18 @@
+/** What a comparison of a stored state with the current machine has found. */
+export interface Finding {
+  /**
+   * - `unreadable`: the state is damaged, cannot be migrated, or names a state that the machine does not have.
+   * - `ambiguous`: a timer, a child or a context field cannot be carried over without a migration.
+   * - `stalled`: the actor resumes as it did in release 0.5, which stored it, but would wait forever or misroute a result.
+   * - `warning`: the actor resumes, but part of its state could not be verified.
+   */
+  readonly severity: 'unreadable' | 'ambiguous' | 'stalled' | 'warning';
+  readonly why: string;
+}
+
+export type ReportFinding = (severity: Finding['severity'], why: string) => void;
+
+/** Returns the finding that keeps the actor from resuming, if there is one. */
+export const blockerOf = (findings: readonly Finding[]): Finding | undefined =>
+  findings.find(({ severity }) => severity === 'unreadable') ??
+  findings.find(({ severity }) => severity === 'ambiguous');

@@ -1,0 +1,253 @@
+/**
+ * Matches a stored state against the current machine and its child machines, and carries over what is unambiguous.
+ *
+ * Releases up to 0.5 stored neither origins nor spent work, so a new timer looks like one that has fired. Their states
+ * resume whenever those releases would have resumed them, and a mismatch is only reported.
+ */
+import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import { hasEventType, isMachine } from '../../core/machineNames.ts';
+import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
+import { getStateNodes } from '../../core/xstate.ts';
+import { afterEventPrefix } from '../../core/xstatePrivate.ts';
+import { type ActorPath, moveRefs, pathKey } from '../state/actorRefs.ts';
+import { findLogic, isInlineSource, logicByName, unnamedSource } from '../state/actorSources.ts';
+import {
+  childrenOf,
+  collectTimers,
+  hasFinished,
+  historyOf,
+  machineSnapshotOf,
+  mapTimers,
+  nestChildren,
+} from '../state/storedTree.ts';
+import { type ContextOptions, matchContext } from './contextFields.ts';
+import { type Declaration, declarationsOf } from './declarations.ts';
+import type { ReportFinding } from './findings.ts';
+import { pairWork, type StoredWork } from './pairing.ts';
+import { logicSignature } from './signature.ts';
+import { type RenamedStates, StateNames } from './stateNames.ts';
+
+export interface MatchOptions extends ContextOptions {
+  readonly renamed: RenamedStates | undefined;
+  readonly report: ReportFinding;
+}
+
+/** The parts that the stored forms of a root machine and a child machine share. */
+interface MachineParts extends Pick<PersistedState, 'value' | 'history' | 'entryOrder' | 'fields' | 'spent'> {
+  readonly context?: unknown;
+  readonly children: readonly InvokedWork[];
+}
+
+/** One machine in the tree of actors. */
+interface Level {
+  readonly machine: AnyStateMachine;
+  readonly names: StateNames;
+  readonly storedPath: ActorPath;
+  readonly path: ActorPath;
+  /** Whether release 0.5 or earlier stored it. */
+  readonly isLegacy: boolean;
+  readonly report: ReportFinding;
+}
+
+export const matchMachine = (machine: AnyStateMachine, state: PersistedState, options: MatchOptions): PersistedState =>
+  new TreeMatcher(state, options).match(machine);
+
+class TreeMatcher {
+  readonly #state: PersistedState;
+  readonly #options: MatchOptions;
+  /** The stored timers, by the stored path of their receiver. */
+  readonly #timers = new Map<string, ReturnType<typeof collectTimers>>();
+  /** The new paths of children, by their stored path. */
+  readonly #movedChildren = new Map<string, ActorPath>();
+  /** The new event types of timers, by the new path of their machine and their stored type. */
+  readonly #movedTimers = new Map<string, string>();
+
+  constructor(state: PersistedState, options: MatchOptions) {
+    this.#state = state;
+    this.#options = options;
+    for (const timer of collectTimers(state))
+      this.#timers.set(pathKey(timer.to), [...(this.#timers.get(pathKey(timer.to)) ?? []), timer]);
+  }
+
+  match(machine: AnyStateMachine): PersistedState {
+    const { renamed, report } = this.#options;
+    const { invoked, finished, fields } = this.#state;
+    const names = new StateNames(machine, renamed);
+    const level = { machine, names, storedPath: [], path: [], isLegacy: fields === undefined, report };
+    const { children, ...parts } = this.#matchLevel(level, {
+      ...this.#state,
+      children: [...invoked, ...(finished ?? [])],
+    });
+    const state = this.#withMovedChildren({
+      ...this.#state,
+      ...parts,
+      invoked: children.filter((child) => !hasFinished(child)),
+      finished: children.filter(hasFinished),
+    });
+    return mapTimers(state, (timer, from) => {
+      const type = this.#movedTimers.get(pathKey([...from, timer.event.type]));
+      return type === undefined ? timer : { ...timer, id: type, event: { ...timer.event, type } };
+    });
+  }
+
+  #withMovedChildren(state: PersistedState): PersistedState {
+    if (this.#movedChildren.size === 0) return state;
+    const move = (path: ActorPath): ActorPath =>
+      this.#movedChildren.get(pathKey(path)) ??
+      (path.length === 0 ? path : [...move(path.slice(0, -1)), ...path.slice(-1)]);
+    const timers = state.timers?.map((timer) => ({ ...timer, from: move(timer.from), to: move(timer.to) }));
+    return moveRefs({ ...state, ...(timers && { timers }) }, move);
+  }
+
+  #matchLevel(level: Level, stored: MachineParts): MachineParts {
+    const { machine, names, storedPath, isLegacy, report } = level;
+    const isRoot = storedPath.length === 0;
+    const value = names.value(stored.value);
+    if (value === undefined) {
+      const owner = isRoot ? 'the machine' : `its child '${storedPath.at(-1)}'`;
+      this.#options.report('unreadable', `${owner} has no state ${JSON.stringify(stored.value)}`);
+      return stored;
+    }
+    const states = [...new Set<AnyStateNode>(getStateNodes(machine.root, value as never))];
+    const isFinal = typeof value === 'string' && machine.states[value]?.type === 'final';
+    if (isFinal && !stored.spent?.some(({ id }) => id === value))
+      report(isLegacy ? 'stalled' : 'ambiguous', `the state '${value}' is now final, but the actor has not finished`);
+    const entryOrder = stored.entryOrder && matchEntryOrder(names, stored.entryOrder, states);
+    return {
+      ...stored,
+      value,
+      history: matchHistory(level, stored.history),
+      ...(entryOrder && { entryOrder }),
+      ...matchContext(machine, stored, isRoot ? this.#options : {}, report),
+      children: this.#matchWork(level, stored, declarationsOf(machine, states)),
+    };
+  }
+
+  /** Matches the timers and children of one machine, and returns the children. */
+  #matchWork(level: Level, stored: MachineParts, declared: readonly Declaration[]): readonly InvokedWork[] {
+    const timers = this.#stateTimersOf(level);
+    const children = new Map(stored.children.map((child) => [{ ...child, isPending: !hasFinished(child) }, child]));
+    const spent = (stored.spent ?? []).map((work) => ({ ...work, isPending: false }));
+    const recorded = spent.filter(({ origin }) => origin !== undefined);
+    const pairs = pairWork([...timers, ...children.keys(), ...recorded], declared, level.names);
+    const takenIds = new Set([...pairs.values()].map((declaration) => declaration?.id));
+    // Work without an origin keeps its id, and a migration skips a declaration by listing its id as spent.
+    const keptIds = [...children.keys(), ...spent].flatMap((work) => (work.origin || pairs.get(work) ? [] : work.id));
+    for (const [work, declaration] of pairs) if (declaration === undefined && work.isPending) reportOrphan(level, work);
+    for (const declaration of declared)
+      if (!takenIds.has(declaration.id) && !keptIds.includes(declaration.id)) reportUnstarted(level, declaration);
+    for (const timer of timers)
+      this.#movedTimers.set(pathKey([...level.path, timer.id]), pairs.get(timer)?.id ?? timer.id);
+    return [...children].flatMap(([work, child]) => {
+      const declaration = pairs.get(work);
+      const isObsolete = declaration === undefined && !work.isPending && (work.origin || takenIds.has(work.id));
+      if (isObsolete) return [];
+      if (declaration !== undefined) return this.#matchChild(level, asDeclared(child, declaration), child.id);
+      // The result of a removed invoke must not reach the one that has taken its id.
+      const id = takenIds.has(child.id) ? `removed.${child.id}` : child.id;
+      return this.#matchChild(level, withSpawnedSource(level, { ...child, id }), child.id);
+    });
+  }
+
+  /** Returns the `after` timers of a machine, and checks that it still handles its other delayed events. */
+  #stateTimersOf({ machine, storedPath, report }: Level): readonly StoredWork[] {
+    return (this.#timers.get(pathKey(storedPath)) ?? []).flatMap(({ event: { type }, from, origin }) => {
+      if (type.startsWith(afterEventPrefix))
+        return pathKey(from) === pathKey(storedPath) ? { id: type, origin, isPending: true } : [];
+      if (origin !== undefined && !hasEventType(machine, type))
+        report('ambiguous', `the delayed event '${type}' is no longer handled: change or remove it in \`migrate\``);
+      return [];
+    });
+  }
+
+  #matchChild(parent: Level, child: InvokedWork, storedId: string): InvokedWork {
+    const storedPath = [...parent.storedPath, storedId];
+    const path = [...parent.path, child.id];
+    if (child.id !== storedId) this.#movedChildren.set(pathKey(storedPath), path);
+    if (child.snapshot === undefined || child.hasFailed === true || child.source === unnamedSource) return child;
+    const machine = findLogic(parent.machine, child.source);
+    const snapshot = machineSnapshotOf(child);
+    if (!hasFinished(child) && (machine === undefined || isMachine(machine) !== (snapshot !== undefined))) {
+      const why = `the logic '${child.source}' of a running child was removed or replaced: change \`invoked\` in \`migrate\``;
+      parent.report(parent.isLegacy ? 'warning' : 'ambiguous', why);
+    }
+    if (!isMachine(machine) || snapshot === undefined) return child;
+    const names = new StateNames(machine, this.#options.renamed, child.source);
+    if (hasFinished(child))
+      return { ...child, snapshot: { ...snapshot, value: names.value(snapshot.value) ?? snapshot.value } };
+    const report: ReportFinding = (severity, why) => parent.report(severity, `in the child '${child.source}', ${why}`);
+    const level = { machine, names, storedPath, path, isLegacy: snapshot.fields === undefined, report };
+    const stored = { ...snapshot, history: historyOf(snapshot), children: childrenOf(child) };
+    const { history, children, ...parts } = this.#matchLevel(level, stored);
+    const remembered = Object.entries(history).map(([state, ids]) => [state, ids.map((id) => ({ id }))]);
+    const historyValue = Object.fromEntries(remembered);
+    return { ...child, snapshot: { ...parts, historyValue, children: nestChildren(children) } };
+  }
+}
+
+const reportOrphan = ({ isLegacy, report }: Level, { id, source, origin }: StoredWork): void => {
+  const why =
+    source === undefined
+      ? `the pending timer '${id}' matches no \`after\`: change or remove it in \`delayed\``
+      : `the running child '${id}' (${source}) matches no \`invoke\`: change or remove it in \`invoked\``;
+  if (origin !== undefined) report('ambiguous', why);
+  else if (isLegacy) report('warning', why);
+};
+
+const reportUnstarted = ({ isLegacy, report }: Level, { kind, id, source, path, exitsState }: Declaration): void => {
+  if (isLegacy && !exitsState) return;
+  const what = kind === 'timer' ? 'delay' : 'invoke';
+  const list = kind === 'timer' ? 'delayed' : 'invoked';
+  report(
+    isLegacy ? 'stalled' : 'ambiguous',
+    `the ${what} '${source}' of the state '${path}' would never end: it is new, so add it to \`${list}\`, or skip it in \`spent\`, with the id '${id}'`,
+  );
+};
+
+const asDeclared = (child: InvokedWork, { id, source, systemId, syncSnapshot = false }: Declaration): InvokedWork => {
+  const { systemId: _, failure, ...rest } = child;
+  if (!hasFinished(child))
+    return { ...rest, id, source, syncSnapshot, ...(systemId && { systemId }), ...(failure && { failure }) };
+  // The stored input of a failed task does not fit another logic.
+  const isReplaced = child.source !== source && !isInlineSource(source);
+  return { ...rest, id, source, ...(failure && !isReplaced && { failure }) };
+};
+
+/** Inline logic is named after its position in the machine, so it is looked up by its signature first. */
+const withSpawnedSource = ({ machine }: Level, child: InvokedWork): InvokedWork => {
+  if (child.logic === undefined) return child;
+  const matches = new Map([...logicByName(machine)].filter(([, logic]) => logicSignature(logic) === child.logic));
+  const [source = child.source] = matches.keys();
+  return matches.has(child.source) || new Set(matches.values()).size > 1 ? child : { ...child, source };
+};
+
+/** A hand-written migration leaves the old ids here. They stand for the active states that are not listed. */
+const matchEntryOrder = (
+  names: StateNames,
+  order: readonly string[],
+  states: readonly AnyStateNode[],
+): readonly string[] => {
+  const found = order.map((id) => names.byId(id));
+  const unlisted = states.filter((state) => !found.includes(state)).sort((a, b) => a.order - b.order);
+  return order.map((id, index) => {
+    const sameKey = unlisted.findIndex(({ key }) => id.endsWith(`.${key}`));
+    return (found[index] ?? unlisted.splice(Math.max(sameKey, 0), 1)[0])?.id ?? id;
+  });
+};
+
+const matchHistory = (
+  { names, isLegacy, report }: Level,
+  history: PersistedState['history'],
+): PersistedState['history'] => {
+  const currentId = (id: string): readonly string[] => {
+    const state = names.byId(id);
+    if (state !== undefined) return [state.id];
+    const why = `the history refers to the missing state '${id}': list it in \`renamed\`, or remove it from \`history\``;
+    report(isLegacy ? 'warning' : 'ambiguous', why);
+    return [];
+  };
+  const entries = Object.entries(history).flatMap(([id, remembered]) =>
+    currentId(id).map((current) => [current, remembered.flatMap(currentId)] as const),
+  );
+  return Object.fromEntries(entries.filter(([, remembered]) => remembered.length > 0));
+};

@@ -1,0 +1,113 @@
+/**
+ * The one routine that decides whether, and from which state, a stored actor resumes with the current definition.
+ * Restoring, queries and `isochron check` all call it, so they cannot disagree. It starts nothing and writes nothing.
+ */
+import type { AnyStateMachine } from 'xstate';
+import { errorText } from '../../../protocol/errors.ts';
+import { deepCopy } from '../../core/deepCopy.ts';
+import type { PersistedState } from '../../core/persistedState.ts';
+import type { VisibleState } from '../../core/view.ts';
+import type { DurableOptions } from '../state/restore.ts';
+import { decodeState } from '../state/values.ts';
+import { type ContextOptions, matchContext } from './contextFields.ts';
+import { blockerOf, type Finding, type ReportFinding } from './findings.ts';
+import { matchMachine } from './matchMachine.ts';
+import { migrateState, validateState } from './migration.ts';
+import { StateNames } from './stateNames.ts';
+import { attachKeys, migrateWithKeys, type TaskKeys } from './taskKeys.ts';
+
+/** The parts of an actor's definition on which a match depends. */
+export interface MatchedDefinition {
+  readonly machine: AnyStateMachine;
+  readonly durable?: DurableOptions | undefined;
+  readonly restore?: { readonly renew?: unknown } | undefined;
+}
+
+/** A stored state with the `durable.version` that wrote it. */
+export interface StateEntry {
+  readonly version: number;
+  readonly state: PersistedState;
+}
+
+/** The result of `matchStoredState`. */
+export interface StateMatch {
+  /** The state from which the actor resumes, or undefined if it cannot. */
+  readonly state: PersistedState | undefined;
+  /** What does not match, as `{ severity, why }`. `isochron check` fails on any severity except `warning`. */
+  readonly findings: readonly Finding[];
+}
+
+const contextOptionsOf = ({ durable, restore }: MatchedDefinition): ContextOptions => ({
+  except: durable?.except,
+  hasInput: (durable?.except ?? restore?.renew) !== undefined,
+});
+
+/**
+ * Migrates a stored state and matches it against a definition, exactly as a restore and `isochron check` do.
+ * @param keys the idempotency keys of the stored tasks, by task id
+ */
+export const matchStoredState = (
+  definition: MatchedDefinition,
+  stored: Partial<StateEntry>,
+  keys?: TaskKeys,
+): StateMatch => {
+  const { machine, durable = { version: 0 } } = definition;
+  const findings: Finding[] = [];
+  const report: ReportFinding = (severity, why) => void findings.push({ severity, why });
+  try {
+    const { version = Number.NaN } = stored;
+    if (!Number.isSafeInteger(version)) throw new Error('the stored state has no version');
+    const decoded = validateState(decodeState(stored.state));
+    const migrate = (old: PersistedState): PersistedState => migrateState(durable, version, old);
+    const migrated =
+      keys === undefined ? migrate(decoded) : migrateWithKeys(attachKeys(decoded, keys), migrate, report);
+    const state = matchMachine(machine, migrated, {
+      ...contextOptionsOf(definition),
+      renamed: durable.renamed,
+      report,
+    });
+    return { state: blockerOf(findings) === undefined ? state : undefined, findings };
+  } catch (error) {
+    return { state: undefined, findings: [{ severity: 'unreadable', why: errorText(error) }] };
+  }
+};
+
+/** The state of a finished actor. Releases up to 0.5 stored neither `version` nor `fields`. */
+export interface StoredFinalState extends VisibleState {
+  readonly version?: number | undefined;
+  readonly fields?: string | undefined;
+}
+
+/** Migrates a final state for reading. The result of a workflow stays readable, so every finding is a warning. */
+export const matchFinalState = (
+  definition: MatchedDefinition,
+  { value, context, output, version, fields }: StoredFinalState,
+): { readonly state: VisibleState; readonly findings: readonly Finding[] } => {
+  const { machine, durable = { version: 0 } } = definition;
+  const names = new StateNames(machine, durable.renamed);
+  const findings: Finding[] = [];
+  const report: ReportFinding = (_, why) =>
+    void findings.push({ severity: 'warning', why: `it has finished, and ${why}` });
+  const resultOf = (state: VisibleState) => ({
+    state: { value: state.value, context: state.context, ...(output !== undefined && { output }) },
+    findings,
+  });
+  // A migration must not run twice. Without a version, only a missing state proves that the result is outdated.
+  const from = version ?? Math.max(1, durable.version - Number(names.value(value) === undefined));
+  if (from > durable.version) return resultOf({ value, context });
+  try {
+    const copy = from === durable.version ? context : deepCopy(context);
+    const stored = { value, context: copy, history: {}, delayed: [], invoked: [], ...(fields && { fields }) };
+    const state = migrateState(durable, from, stored);
+    const current = names.value(state.value);
+    if (current === undefined) throw new Error(`the machine has no state ${JSON.stringify(state.value)}`);
+    return resultOf({
+      ...state,
+      value: current,
+      ...matchContext(machine, state, contextOptionsOf(definition), report),
+    });
+  } catch (error) {
+    report('warning', errorText(error));
+    return resultOf({ value, context });
+  }
+};

@@ -1,0 +1,39 @@
+/** Runs a definition's `migrate` function on a stored state. */
+import { errorText } from '../../../protocol/errors.ts';
+import type { DelayedEvent, InvokedWork, PersistedState } from '../../core/persistedState.ts';
+import { type DurableOptions, findInvalidStateField } from '../state/restore.ts';
+import { collectChildren, collectTimers, mapDescendants, mapTimers } from '../state/storedTree.ts';
+
+/** @throws an Error that explains why the value is not a state */
+export const validateState = (state: unknown): PersistedState => {
+  const fault = findInvalidStateField(state);
+  if (fault !== undefined) throw new Error(`the stored state ${fault}`);
+  return state as PersistedState;
+};
+
+const identityOf = (work: DelayedEvent | InvokedWork): string =>
+  JSON.stringify([work.id, work.origin, 'event' in work ? work.event.type : work.source]);
+
+/**
+ * Returns the state in the definition's version.
+ * @throws an Error that explains why that is not possible
+ */
+export const migrateState = (options: DurableOptions, version: number, state: PersistedState): PersistedState => {
+  const { version: wanted, migrate, renamed } = options;
+  if (version === wanted || (migrate === undefined && renamed !== undefined && version < wanted)) return state;
+  const versions = `of version ${version}, not ${wanted}`;
+  if (migrate === undefined) throw new Error(`the stored state is ${versions}, and the definition has no \`migrate\``);
+  const unchanged = new Set([...collectTimers(state), ...collectChildren(state).values()].map(identityOf));
+  // Work to which the migration has given an id belongs there, whatever its origin was.
+  const withCurrentOrigin = <T extends DelayedEvent | InvokedWork>(work: T): T => {
+    const { origin: _, ...rest } = work;
+    return unchanged.has(identityOf(work)) ? work : (rest as T);
+  };
+  let migrated: unknown;
+  try {
+    migrated = migrate(state, version);
+  } catch (error) {
+    throw new Error(`the stored state is ${versions}, and its migration failed: ${errorText(error)}`);
+  }
+  return mapTimers(mapDescendants(validateState(migrated), withCurrentOrigin), withCurrentOrigin);
+};

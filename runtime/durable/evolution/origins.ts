@@ -1,0 +1,41 @@
+/** What is stored with a machine's work, so that a later version of the machine can recognise it (pairing.ts). */
+import type { AnyMachineSnapshot, Snapshot } from 'xstate';
+import { hasEventType } from '../../core/machineNames.ts';
+import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
+import { activeStatesOf, afterEventPrefix } from '../../core/xstatePrivate.ts';
+import { findLogic, isInlineSource } from '../state/actorSources.ts';
+import { type Declaration, declarationsOf } from './declarations.ts';
+import { logicSignature } from './signature.ts';
+
+const declaredIn = (snapshot: AnyMachineSnapshot): readonly Declaration[] =>
+  declarationsOf(snapshot.machine, activeStatesOf(snapshot));
+
+export const timerOriginIn = (receiver: Snapshot<unknown>, type: string): string | undefined => {
+  if (!('machine' in receiver)) return undefined;
+  const snapshot = receiver as AnyMachineSnapshot;
+  if (type.startsWith(afterEventPrefix)) return declaredIn(snapshot).find(({ id }) => id === type)?.origin;
+  return hasEventType(snapshot.machine, type) ? '' : undefined;
+};
+
+export const childOriginIn = (owner: AnyMachineSnapshot, child: InvokedWork): Pick<InvokedWork, 'origin' | 'logic'> => {
+  const declaration = declaredIn(owner).find(({ id, source }) => id === child.id && source === child.source);
+  if (declaration !== undefined) return { origin: declaration.origin };
+  const logic = isInlineSource(child.source) ? findLogic(owner.machine, child.source) : undefined;
+  return logic === undefined ? {} : { logic: logicSignature(logic) };
+};
+
+/** Returns the declarations of the active states that are in none of these lists, or undefined if there are none. */
+export const spentIn = (
+  snapshot: AnyMachineSnapshot,
+  ...lists: readonly (readonly { readonly id: string }[] | undefined)[]
+): PersistedState['spent'] => {
+  const { value, machine } = snapshot;
+  // Release 0.5 kept an actor running in a state that had become final, and that actor must stay readable.
+  const isFinal = typeof value === 'string' && machine.states[value]?.type === 'final';
+  let spent: PersistedState['spent'] = isFinal ? [{ id: value }] : undefined;
+  for (const { id, origin } of declaredIn(snapshot)) {
+    const hasId = (work: { readonly id: string }): boolean => work.id === id;
+    if (!lists.some((list) => list?.some(hasId)) && !spent?.some(hasId)) spent = [...(spent ?? []), { id, origin }];
+  }
+  return spent;
+};

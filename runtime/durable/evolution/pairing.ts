@@ -1,0 +1,115 @@
+/**
+ * Pairs the stored timers and invoked children of one machine with the declarations of its active states. Like a
+ * structural diff, it applies rules from the strongest evidence to the weakest, and accepts only one-to-one matches.
+ */
+import { afterEventPrefix } from '../../core/xstatePrivate.ts';
+import { isInlineSource } from '../state/actorSources.ts';
+import { type Declaration, parseOrigin } from './declarations.ts';
+import { signatureOf } from './signature.ts';
+import type { StateNames } from './stateNames.ts';
+
+export interface StoredWork {
+  readonly id: string;
+  /** The name of a child's logic. */
+  readonly source?: string | undefined;
+  /** It is missing if release 0.5 or earlier stored the work, or if a migration has assigned its id. */
+  readonly origin?: string | undefined;
+  /** Whether the machine is still waiting for it. */
+  readonly isPending: boolean;
+}
+
+interface Candidate {
+  readonly work: StoredWork;
+  readonly kind: Declaration['kind'];
+  /** The current path of its state, if that state exists. */
+  readonly path: string | undefined;
+  readonly name: string;
+  readonly handlers?: string;
+}
+
+type Rule = (stored: Candidate, declared: Declaration) => boolean;
+
+/** XState's id for an invoke that has none is `<index>.<state id>`. */
+const generatedIdPattern = /^(\d+)\.(.+)$/s;
+
+/** Returns undefined for a spawned child. */
+const toCandidate = (work: StoredWork, declared: readonly Declaration[], names: StateNames): Candidate | undefined => {
+  const { id, source = '', origin } = work;
+  const kind = id.startsWith(afterEventPrefix) ? 'timer' : 'invoke';
+  if (origin !== undefined) {
+    const parsed = parseOrigin(origin);
+    return { work, kind, ...parsed, path: names.byPath(parsed.path)?.path.join('.') };
+  }
+  const [first = '', ...stateId] = id.replace(afterEventPrefix, '').split('.');
+  const isGenerated = kind === 'timer' || generatedIdPattern.test(id);
+  const state = isGenerated ? names.byId(stateId.join('.')) : undefined;
+  const path = declared.find((declaration) => declaration.id === id)?.path ?? state?.path.join('.');
+  if (kind === 'timer') return { work, kind, path, name: signatureOf(first) };
+  return path === undefined ? undefined : { work, kind, path, name: signatureOf(source) };
+};
+
+const positionOf = (id: string): string => generatedIdPattern.exec(id)?.[1] ?? id;
+
+const sameId: Rule = ({ work }, { id }) => work.id === id;
+const sameState: Rule = ({ kind, path }, declared) => kind === declared.kind && path === declared.path;
+const sameName: Rule = ({ name }, declared) => name === declared.name;
+const sameHandlers: Rule = ({ handlers }, declared) => handlers === declared.handlers;
+const samePosition: Rule = ({ kind, name, work }, declared) =>
+  kind === 'timer' ? name === declared.name : positionOf(work.id) === positionOf(declared.id);
+const hasNoOrigin: Rule = ({ work }) => work.origin === undefined;
+const isPending: Rule = ({ work }) => work.isPending;
+const hasExplicitId: Rule = (_, { kind, id }) => kind === 'invoke' && !generatedIdPattern.test(id);
+/** A number of milliseconds is no name, because it may belong to another transition by now. */
+const isNamed: Rule = (_, { kind, source }) => kind === 'invoke' || Number.isNaN(Number(source));
+const hasLostState: Rule = ({ path }) => path === undefined;
+
+/** The input or snapshot of one named logic must never reach another. */
+const isCompatible: Rule = ({ kind, work: { source, isPending } }, declared) =>
+  kind === declared.kind &&
+  (source === undefined || source === declared.source || !isPending || [source, declared.source].every(isInlineSource));
+
+const isSameLogic: Rule = (stored, declared) =>
+  stored.work.source === undefined || isInlineSource(declared.source) || sameName(stored, declared);
+
+/** Returns the declaration of each piece of work, or undefined if it has none. Spawned children are left out. */
+export const pairWork = (
+  work: readonly StoredWork[],
+  declared: readonly Declaration[],
+  names: StateNames,
+): ReadonlyMap<StoredWork, Declaration | undefined> => {
+  const candidates = work.flatMap((stored) => toCandidate(stored, declared, names) ?? []);
+  const pairs = new Map<Candidate, Declaration>();
+  const free = new Set(declared);
+  const pairBy = (...rules: readonly Rule[]): void => {
+    if (free.size === 0) return;
+    const open = candidates.filter((stored) => !pairs.has(stored));
+    const fits: Rule = (stored, to) => isCompatible(stored, to) && rules.every((rule) => rule(stored, to));
+    const edges = open.flatMap((stored) => [...free].filter((to) => fits(stored, to)).map((to) => ({ stored, to })));
+    for (const { stored, to } of edges) {
+      if (edges.some((other) => (other.stored === stored) !== (other.to.id === to.id))) continue;
+      pairs.set(stored, to);
+      // Several states may declare the same id, but a machine has only one child for it.
+      for (const declaration of free) if (declaration.id === to.id) free.delete(declaration);
+    }
+  };
+  const storedWith = (to: Declaration) => candidates.filter((stored) => sameState(stored, to));
+  const declaredWith = (stored: Candidate) => declared.filter((to) => sameState(stored, to));
+  const isLayoutUnchanged: Rule = (stored, to) =>
+    storedWith(to).every((sibling) =>
+      declaredWith(stored).some((other) => samePosition(sibling, other) && (pairs.get(sibling) ?? other) === other),
+    );
+  const isOnlyOne: Rule = (stored, to) => storedWith(to).length === 1 && declaredWith(stored).length === 1;
+
+  pairBy(sameId, hasNoOrigin, isPending);
+  pairBy(sameState, sameName, sameHandlers, samePosition);
+  pairBy(sameId, hasExplicitId, isSameLogic);
+  pairBy(sameState, sameName, sameHandlers);
+  pairBy(sameState, sameName, isNamed);
+  pairBy(sameState, sameHandlers);
+  pairBy(sameState, samePosition, isSameLogic, isLayoutUnchanged);
+  pairBy(sameState, isPending, isOnlyOne);
+  // A hand-written migration has renamed the state, but not everything that belongs to it.
+  pairBy(hasLostState, sameName, sameHandlers, samePosition);
+  pairBy(hasLostState, sameName, samePosition);
+  return new Map(candidates.map((stored) => [stored.work, pairs.get(stored)]));
+};

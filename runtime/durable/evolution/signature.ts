@@ -1,0 +1,49 @@
+/**
+ * Short checksums of parts of a machine. They include source text, which a build may change, so equal signatures show
+ * that a part has moved, but different ones never prove that it was edited.
+ */
+import type { AnyActorLogic, AnyTransitionDefinition } from 'xstate';
+import { isMachine } from '../../core/machineNames.ts';
+import { isPlainObject } from '../state/values.ts';
+
+export const signatureLength = 4;
+const radix = 36;
+/** This reaches the fields of an `assign` and the parameters of a named action. */
+const depthMax = 4;
+
+/** FNV-1a. Signatures are stored, so this function is part of the format. */
+export const signatureOf = (text: string): string => {
+  let hash = 0x811c9dc5;
+  for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
+  return (hash >>> 0).toString(radix).padStart(signatureLength, '0').slice(-signatureLength);
+};
+
+const describe = (value: unknown, depth = 0): string => {
+  // XState's built-in actions and guards are functions whose fields hold the user's part.
+  const isBuiltIn = typeof value === 'function' && ('resolve' in value || 'check' in value);
+  if (!isBuiltIn && (typeof value !== 'object' || value === null)) return String(value).replace(/\s/g, '');
+  if (depth > depthMax || !(isBuiltIn || Array.isArray(value) || isPlainObject(value))) return '';
+  const fields = Object.entries(value).filter(([name]) => !isBuiltIn || !xstateMethods.includes(name));
+  return `{${fields.map(([name, part]) => `${name}:${describe(part, depth + 1)}`)}}`;
+};
+
+const xstateMethods = ['resolve', 'retryResolve', 'execute', 'check'];
+
+export const transitionsSignature = (transitions: readonly AnyTransitionDefinition[], input?: unknown): string => {
+  const parts = transitions.map(({ target = [], guard, actions }) => [
+    target.map(({ key }) => key),
+    describe(guard),
+    describe(actions),
+  ]);
+  return signatureOf(`${parts} ${describe(input)}`);
+};
+
+const logicSignatures = new WeakMap<AnyActorLogic, string>();
+
+export const logicSignature = (logic: AnyActorLogic): string => {
+  const signature =
+    logicSignatures.get(logic) ??
+    signatureOf(isMachine(logic) ? `${logic.id} ${Object.keys(logic.states)}` : describe(logic.config));
+  logicSignatures.set(logic, signature);
+  return signature;
+};

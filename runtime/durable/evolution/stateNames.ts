@@ -1,0 +1,135 @@
+/** Finds the current states for the state values, paths and ids that an earlier version of a machine has stored. */
+import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import { DefinitionError } from '../../core/errors.ts';
+import { stateNodesOf, withChildMachines } from '../../core/machineNames.ts';
+
+/** New state paths by old path. For a child machine, the old path begins with the machine's name and a slash. */
+export type RenamedStates = Readonly<Record<string, string>>;
+
+type StateIndex = Readonly<Record<'byPath' | 'byId', ReadonlyMap<string, AnyStateNode>>>;
+
+/** XState's id for a machine that has none. */
+const defaultMachineId = '(machine)';
+const indexes = new WeakMap<AnyStateMachine, StateIndex>();
+
+const indexOf = (machine: AnyStateMachine): StateIndex => {
+  const known = indexes.get(machine);
+  if (known !== undefined) return known;
+  const nodes = stateNodesOf(machine.root);
+  const index = {
+    byPath: new Map(nodes.map((node) => [node.path.join('.'), node])),
+    byId: new Map(nodes.map((node) => [node.id, node])),
+  };
+  indexes.set(machine, index);
+  return index;
+};
+
+const parseRenames = (renamed: RenamedStates) =>
+  Object.entries(renamed).map(([key, to]) => {
+    const slash = key.indexOf('/');
+    return { key, child: key.slice(0, Math.max(slash, 0)), from: key.slice(slash + 1), to };
+  });
+
+/** @throws DefinitionError unless each entry leads from a state that is gone to one that exists */
+export const checkRenamedStates = (actor: string, root: AnyStateMachine, renamed: RenamedStates = {}): void => {
+  for (const { key, child, from, to } of parseRenames(renamed)) {
+    const all = [...withChildMachines(root)];
+    const isNamed = (machine: AnyStateMachine): boolean =>
+      machine.id === child || all.some(({ implementations }) => implementations.actors[child] === machine);
+    const machines = child === '' ? [root] : all.slice(1).filter(isNamed);
+    const invalid = (message: string) => new DefinitionError(actor, 'durable.renamed', `'${key}' ${message}`);
+    const has = (path: string) => (machine: AnyStateMachine) => indexOf(machine).byPath.has(path);
+    if (machines.length === 0) throw invalid('does not begin with the name or id of a child machine');
+    if (!machines.some(has(to))) throw invalid(`leads to '${to}', which is not the full path of a state`);
+    if (machines.every(has(from))) throw invalid('is still a state: use `migrate` to move actors between states');
+  }
+};
+
+export class StateNames {
+  readonly #machine: AnyStateMachine;
+  readonly #index: StateIndex;
+  /** The most specific rename comes first. */
+  readonly #renames: readonly { readonly from: string; readonly to: string }[];
+
+  /** @param source the name of a child machine's logic, or undefined for the root machine */
+  constructor(machine: AnyStateMachine, renamed: RenamedStates = {}, source?: string) {
+    const names = source === undefined ? [''] : [source, machine.id];
+    this.#machine = machine;
+    this.#index = indexOf(machine);
+    this.#renames = parseRenames(renamed)
+      .filter(({ child }) => names.includes(child))
+      .sort((a, b) => b.from.length - a.from.length);
+  }
+
+  /** A state and its parent may have been renamed at different times, so several renames can apply. */
+  byPath(path: string, renames = this.#renames): AnyStateNode | undefined {
+    const node = this.#index.byPath.get(path);
+    const rename = renames.find(({ from }) => `${path}.`.startsWith(`${from}.`));
+    if (node !== undefined || rename === undefined) return node;
+    const others = renames.filter((other) => other !== rename);
+    return this.byPath(rename.to + path.slice(rename.from.length), others);
+  }
+
+  /** A generated id is the machine's id, which may have changed too, followed by the state's path. */
+  byId(id: string): AnyStateNode | undefined {
+    const { root } = this.#machine;
+    const node = id === defaultMachineId ? root : this.#index.byId.get(id);
+    if (node !== undefined) return node;
+    const dot = id.startsWith(`${root.id}.`) ? root.id.length : id.indexOf('.');
+    if (dot >= 0) return this.byPath(id.slice(dot + 1));
+    // An explicit id often repeats the name of its state, and is renamed with it.
+    const [rename, another] = this.#renames.filter(({ from }) => `.${from}`.endsWith(`.${id}`));
+    return rename === undefined || another !== undefined ? undefined : this.byPath(rename.to);
+  }
+
+  /** Returns a complete state value of the machine, or undefined if the stored value corresponds to none. */
+  value(stored: unknown): unknown {
+    const { root } = this.#machine;
+    if (isCompleteStateValue(root, stored)) return stored;
+    if (this.#renames.length === 0) return undefined;
+    const active = new Set<AnyStateNode>();
+    for (const path of leafPathsOf(stored)) {
+      const leaf = this.byPath(path.join('.'));
+      if (leaf === undefined) return undefined;
+      for (let node: AnyStateNode | undefined = leaf; node !== undefined; node = node.parent) active.add(node);
+    }
+    const value = stateValueOf(root, active);
+    return isCompleteStateValue(root, value) ? value : undefined;
+  }
+}
+
+const leafPathsOf = (value: unknown): readonly (readonly string[])[] => {
+  if (typeof value === 'string') return [[value]];
+  const regions = Object.entries(value ?? {});
+  if (regions.length === 0) return [[]];
+  return regions.flatMap(([name, inner]) => leafPathsOf(inner).map((path) => [name, ...path]));
+};
+
+const stateValueOf = (node: AnyStateNode, active: ReadonlySet<AnyStateNode>): unknown => {
+  const children = Object.values(node.states).filter((child) => active.has(child));
+  const only = node.type === 'compound' && children.length === 1 ? children[0] : undefined;
+  if (only !== undefined && Object.keys(only.states).length === 0) return only.key;
+  return Object.fromEntries(children.map((child) => [child.key, stateValueOf(child, active)]));
+};
+
+interface StateNode {
+  readonly type: string;
+  readonly states: Readonly<Record<string, StateNode>>;
+}
+
+/** Accepts only a complete state value: XState also accepts a partial one, and then enters no state for the rest. */
+export const isCompleteStateValue = (node: StateNode, value: unknown): boolean => {
+  const names = Object.keys(node.states).filter((name) => node.states[name]?.type !== 'history');
+  if (typeof value === 'string') {
+    return (
+      node.type === 'compound' && names.includes(value) && Object.keys(node.states[value]?.states ?? {}).length === 0
+    );
+  }
+  if (typeof value !== 'object' || value === null) return false;
+  const entries = Object.entries(value);
+  const wanted = node.type === 'parallel' ? names.length : Math.min(names.length, 1);
+  if (entries.length !== wanted) return false;
+  return entries.every(
+    ([name, inner]) => names.includes(name) && isCompleteStateValue(node.states[name] as StateNode, inner),
+  );
+};

@@ -1,0 +1,100 @@
+/**
+ * Applies the current `keepMs` to finished actors. An activation corrects the expiry in its record, which covers a longer
+ * retention, because the actor is activated at its old expiry. For a shorter one, a background scan finds the actors.
+ */
+import type { RecordSource } from '../../../storage/actorStorage.ts';
+import { CborItem } from '../../../storage/cborItem.ts';
+import type { FailureReporter } from '../../../storage/retry.ts';
+import type { Clock, Timer } from '../../world/world.ts';
+
+export interface Retention {
+  /** When the actor finished. Releases up to 0.5 did not store it. */
+  readonly atMs?: number | undefined;
+  readonly untilMs?: number | undefined;
+}
+
+/**
+ * Returns the times of a final state under `keepMs`. An unknown finishing time is estimated so that an unchanged
+ * `keepMs` deletes nothing early.
+ */
+export const retentionOf = (
+  stored: Retention,
+  keepMs: number | undefined,
+  nowMs: number,
+  lastEventMs = 0,
+): Retention => {
+  if (keepMs === undefined || !Number.isFinite(nowMs + keepMs)) return { atMs: stored.atMs, untilMs: undefined };
+  const { untilMs = Number.POSITIVE_INFINITY } = stored;
+  const atMs = stored.atMs ?? Math.min(nowMs, Math.max(lastEventMs, untilMs - keepMs));
+  return { atMs, untilMs: atMs + keepMs };
+};
+
+/** Partitions arrive in bursts, which share a scan. The delay doubles, so that frequent takeovers cause few scans. */
+const firstDelayMs = 1_000;
+const delayMaxMs = 300_000;
+
+export interface SweepOptions {
+  readonly keepMs: number;
+  readonly clock: Clock;
+  readonly reporter: FailureReporter;
+  readonly scan: RecordSource['scanOnce'];
+  /** Receives each finished actor that must be activated before its stored expiry. */
+  readonly onDue: (token: string, dueMs: number) => void;
+}
+
+export class RetentionSweep {
+  readonly #options: SweepOptions;
+  #delayMs = firstDelayMs;
+  #timer: Timer | undefined;
+  #isWanted = false;
+
+  constructor(options: SweepOptions) {
+    this.#options = options;
+  }
+
+  request(): void {
+    this.#isWanted = true;
+    this.#timer ??= this.#options.clock.after(this.#delayMs, () => void this.#run());
+  }
+
+  cancel(): void {
+    if (this.#timer !== undefined) this.#options.clock.cancel(this.#timer);
+    this.#timer = undefined;
+    this.#isWanted = false;
+  }
+
+  async #run(): Promise<void> {
+    this.#timer = undefined;
+    this.#delayMs = Math.min(2 * this.#delayMs, delayMaxMs);
+    try {
+      await this.#options.scan({ set: (token, data) => this.#visit(token, data), remove: () => {} });
+    } catch (error) {
+      if (!this.#isWanted) return;
+      this.#options.reporter.failed('scan', error);
+      this.request();
+    }
+  }
+
+  #visit(token: string, data: Uint8Array): void {
+    const { keepMs, clock, onDue } = this.#options;
+    const stored = readRetention(data);
+    const untilMs = stored && retentionOf(stored, keepMs, clock.now()).untilMs;
+    if (untilMs === undefined || untilMs >= (stored?.untilMs ?? Number.POSITIVE_INFINITY)) return;
+    // An estimated time must be stored now, or every restart would postpone the expiry.
+    onDue(token, stored?.atMs === undefined ? 0 : untilMs);
+  }
+}
+
+const readRetention = (data: Uint8Array): Retention | undefined => {
+  try {
+    const done = new CborItem(data).field('done');
+    const timeOf = (name: string): number | undefined => {
+      const value = done?.field(name)?.decode();
+      return Number.isFinite(value) ? Number(value) : undefined;
+    };
+    return done && { atMs: timeOf('atMs'), untilMs: timeOf('untilMs') };
+  } catch {
+    // A damaged record is preserved, and queries list it as unreadable.
+    return undefined;
+  }
+};

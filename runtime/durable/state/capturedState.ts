@@ -1,0 +1,73 @@
+/** The captured state of a running machine, and the pure functions over it. */
+import { isDeepStrictEqual } from 'node:util';
+import type { AnyActorRef, AnyMachineSnapshot, Snapshot } from 'xstate';
+import { type DelayedSend, isInvokedIn, isObservableSnapshot } from '../../core/xstatePrivate.ts';
+import type { ActorPath } from './actorRefs.ts';
+import { sourceOfChild } from './actorSources.ts';
+import type { IdempotentTasks } from './restore.ts';
+
+/**
+ * A captured state that shares its objects with the machine. It is cheap, and becomes a `PersistedState` only when
+ * needed.
+ */
+export interface CapturedState {
+  readonly snapshot: AnyMachineSnapshot;
+  readonly delayed: readonly CapturedDelay[];
+  /** All descendants. A parent comes before its children. */
+  readonly children: readonly CapturedChild[];
+}
+
+export interface CapturedChild {
+  readonly actor: AnyActorRef;
+  readonly snapshot: Snapshot<unknown>;
+  /** It is undefined for a child of the root machine. */
+  readonly parent: CapturedChild | undefined;
+  readonly path: ActorPath;
+}
+
+export interface CapturedDelay {
+  readonly send: DelayedSend;
+  readonly delayMs: number;
+  /** The due time on the monotonic clock. */
+  readonly dueElapsedMs: number;
+}
+
+export const isActive = ({ snapshot }: Pick<CapturedChild, 'snapshot'>): boolean => snapshot.status === 'active';
+
+/** Whether `idempotent` covers a child, by its own name or by that of an invoked machine around it. */
+export const isIdempotent = (
+  child: CapturedChild,
+  taken: Pick<CapturedState, 'snapshot'>,
+  idempotent: IdempotentTasks,
+): boolean => {
+  if (idempotent === true) return true;
+  for (let one: CapturedChild | undefined = child; one !== undefined; one = one.parent) {
+    const owner = (one.parent ?? taken).snapshot as AnyMachineSnapshot;
+    const counts = one === child || isInvokedIn(owner, one.actor.id);
+    if (counts && idempotent.includes(sourceOfChild(owner.machine, one.actor))) return true;
+  }
+  return false;
+};
+
+/** Whether two states differ only in these context fields. */
+export const differOnlyIn = (fields: readonly string[], a: CapturedState, b: CapturedState): boolean => {
+  const [before, now] = [a.snapshot, b.snapshot];
+  const names = new Set([...Object.keys(before.context), ...Object.keys(now.context)]);
+  return (
+    [...names].every((name) => fields.includes(name) || before.context[name] === now.context[name]) &&
+    isDeepStrictEqual([before.value, Object.keys(before.historyValue)], [now.value, Object.keys(now.historyValue)]) &&
+    sameItems(Object.values(before.historyValue).flat(), Object.values(now.historyValue).flat(), Object.is) &&
+    hasSameTimersAndChildren(a, b)
+  );
+};
+
+export const hasSameTimersAndChildren = (a: CapturedState, b: CapturedState): boolean =>
+  sameItems(a.delayed, b.delayed, Object.is) && sameItems(a.children, b.children, isSameChild);
+
+/** An observable is subscribed again after a restart, so its latest value is not worth a write of its own. */
+const isSameChild = (a: CapturedChild, b: CapturedChild): boolean =>
+  a.actor === b.actor &&
+  (a.snapshot === b.snapshot || (isObservableSnapshot(a.snapshot) && a.snapshot.status === b.snapshot.status));
+
+const sameItems = <T>(a: readonly T[], b: readonly T[], isSame: (a: T, b: T) => boolean): boolean =>
+  a.length === b.length && a.every((item, index) => isSame(item, b[index] as T));

@@ -1,0 +1,243 @@
+import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import { hasEventlessTransitions, isMachine } from '../../core/machineNames.ts';
+import type { DelayedEvent, InvokedWork, PersistedState, RetryState, TaskFailure } from '../../core/persistedState.ts';
+import {
+  entryOrderOf,
+  hasOnErrorIn,
+  isInvokedIn,
+  logicOf,
+  parentActorOf,
+  syncsSnapshots,
+} from '../../core/xstatePrivate.ts';
+import type { Clock } from '../../world/world.ts';
+import { childFieldsSignatureOf, fieldsSignatureOf, type StoredContext } from '../evolution/contextFields.ts';
+import { childOriginIn, spentIn, timerOriginIn } from '../evolution/origins.ts';
+import { type ActorPath, type StoredRef, serializeRefs, toStoredRef } from './actorRefs.ts';
+import { sourceOfChild, unnamedSource } from './actorSources.ts';
+import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
+import type { IdempotentTasks } from './restore.ts';
+import { hasFinished, machineSnapshotOf, nestChildren } from './storedTree.ts';
+
+/** A machine that spawns without ever calling `stopChild` accumulates finished children. Only the newest are stored. */
+const finishedChildrenMax = 32;
+
+export interface PersistOptions {
+  /** The unstored context fields, or undefined if the actor is not durable. */
+  readonly except: readonly string[] | undefined;
+  readonly idempotent: IdempotentTasks;
+  /**
+   * Decides whether the snapshot of a child is included. A child without one is started again from its `invoke`, so this is
+   * never asked for a spawned machine. Default: every snapshot is included.
+   */
+  readonly fits?: ((snapshot: object, path: ActorPath) => boolean) | undefined;
+}
+
+interface WriterOptions extends PersistOptions {
+  readonly records: WeakMap<AnyActorRef, InvokedWork> | undefined;
+  readonly failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
+  readonly retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
+  readonly hasRefs: boolean;
+}
+
+/** Converts one captured state to a `PersistedState`. */
+export class StateWriter {
+  readonly #root: AnyActor;
+  readonly #captured: CapturedState;
+  readonly #options: WriterOptions;
+  readonly #byActor: ReadonlyMap<AnyActorRef, CapturedChild>;
+  /** The children that a stored value refers to. */
+  readonly #referenced = new Set<CapturedChild>();
+
+  constructor(root: AnyActor, taken: CapturedState, options: WriterOptions) {
+    this.#root = root;
+    this.#captured = taken;
+    this.#options = options;
+    this.#byActor = new Map(taken.children.map((child) => [child.actor, child]));
+  }
+
+  write(clock: Clock): PersistedState {
+    const { snapshot } = this.#captured;
+    const context = this.#withStoredRefs(snapshot.context);
+    // Earlier releases read the timers that the root and its direct children send to themselves, in their own lists.
+    const own = new Map<string | undefined, DelayedEvent[]>();
+    const timers: NonNullable<PersistedState['timers']>[number][] = [];
+    for (const { from, to, ...timer } of this.#serializeTimers(clock))
+      if (from === to && from.length <= 1) own.set(from[0], [...(own.get(from[0]) ?? []), timer]);
+      else timers.push({ ...timer, from, to });
+    const { running, finished } = this.#serializeChildren(undefined);
+    const invoked = running.map((child) =>
+      machineSnapshotOf(child) ? { ...child, delayed: own.get(child.id) ?? [] } : child,
+    );
+    const state = rootStateOf(
+      snapshot,
+      { context, delayed: own.get(undefined) ?? [], invoked, finished },
+      this.#options,
+    );
+    if (finished.length + timers.length === 0) return state;
+    return { ...state, ...(finished.length > 0 && { finished }), ...(timers.length > 0 && { timers }) };
+  }
+
+  #serializeTimers(clock: Clock) {
+    const [elapsedMs, nowMs] = [clock.elapsed(), clock.now()];
+    const rootPath: ActorPath = [];
+    const pathOf = (actor: AnyActorRef) => (actor === this.#root ? rootPath : this.#byActor.get(actor)?.path);
+    const { delayed, children } = this.#captured;
+    return delayed.flatMap(({ send: { id, event, source, target }, delayMs, dueElapsedMs }, order) => {
+      const [from, to] = [pathOf(source), pathOf(target)];
+      // An event to a stopped actor has no effect.
+      if (from === undefined || to === undefined) return [];
+      const times = { delayMs, dueMs: nowMs + dueElapsedMs - elapsedMs, leftMs: Math.max(dueElapsedMs - elapsedMs, 0) };
+      const origin = timerOriginIn((this.#byActor.get(target) ?? this.#captured).snapshot, event.type);
+      return [
+        {
+          id,
+          event: this.#withStoredRefs(event),
+          ...times,
+          ...(origin !== undefined && { origin }),
+          ...this.#retryOf(event),
+          ...(children.length > 0 && { order }),
+          from,
+          to,
+        },
+      ];
+    });
+  }
+
+  #serializeChildren(parent: CapturedChild | undefined): Record<'running' | 'finished', readonly InvokedWork[]> {
+    const children = this.#captured.children.filter((child) => child.parent === parent);
+    const active = children.filter(isActive).map((child) => ({
+      ...this.#annotated(child, this.#serializeRunningChild(child)),
+      ...this.#retryOf(child.actor),
+    }));
+    // The running children come first, because their contexts may refer to finished siblings.
+    const finished = children
+      .filter((child) => !isActive(child))
+      .filter((child, index, all) => this.#isNeeded(child) || index >= all.length - finishedChildrenMax);
+    return {
+      running: active.filter((child) => !hasFinished(child)),
+      finished: [
+        ...finished.map((child) => this.#annotated(child, this.#serializeFinishedChild(child))),
+        ...active.filter(hasFinished),
+      ],
+    };
+  }
+
+  #isNeeded(child: CapturedChild): boolean {
+    return this.#referenced.has(child) || isInvokedIn(this.#parentSnapshotOf(child), child.actor.id);
+  }
+
+  /** Adds the child's origin and failure. Those of a restored record are outdated, and its key is stored elsewhere. */
+  #annotated(child: CapturedChild, stored: InvokedWork): InvokedWork {
+    const { origin: _origin, failure: _failure, idempotencyKey: _key, ...rest } = stored;
+    const work = { ...rest, ...childOriginIn(this.#parentSnapshotOf(child), stored) };
+    const failure = this.#withStoredRefs(this.#options.failures?.get(child.actor));
+    if (failure === undefined) return work;
+    const fits = this.#options.fits?.(failure, child.path) !== false;
+    return { ...work, failure: fits ? failure : { ...failure, hasInput: false, input: undefined } };
+  }
+
+  #serializeRunningChild(child: CapturedChild): InvokedWork {
+    const { actor, path } = child;
+    const record = this.#options.records?.get(actor);
+    if (record !== undefined) return record;
+    const { id, systemId } = actor as AnyActor;
+    const owner = this.#parentSnapshotOf(child);
+    const source = sourceOfChild(owner.machine, actor);
+    const about = { id, source, ...(systemId && { systemId }), ...(syncsSnapshots(actor) && { syncSnapshot: true }) };
+    if (source === unnamedSource) return about;
+    const logic = logicOf(actor);
+    const isState = isMachine(logic) || logic.start === undefined;
+    // The input of a task that will not run again is not needed, and may be large or secret.
+    if (!isState && hasOnErrorIn(owner, id) && !isIdempotent(child, this.#captured, this.#options.idempotent))
+      return about;
+    const snapshot = this.#snapshotOf(child);
+    const isRequired = isMachine(logic) && !isInvokedIn(owner, id);
+    if (!isRequired && this.#options.fits?.(snapshot, path) === false) return about;
+    if (!isMachine(logic)) return { ...about, snapshot, ...(isState && { isPassive: true }) };
+    const { running, finished } = this.#serializeChildren(child);
+    const children = [...running, ...finished];
+    const timers = this.#captured.delayed.flatMap(({ send }) => (send.source === actor ? send : []));
+    const spent = spentIn(child.snapshot as AnyMachineSnapshot, timers, children);
+    const fields = this.#options.except && childFieldsSignatureOf(logic, (snapshot as StoredContext).context);
+    return {
+      ...about,
+      snapshot: { ...snapshot, ...(fields && { fields }), ...(spent && { spent }), children: nestChildren(children) },
+    };
+  }
+
+  /** The result of a finished child is stored only if the machine can still reach it through a ref. */
+  #serializeFinishedChild(child: CapturedChild): InvokedWork {
+    const { actor, path } = child;
+    const about = { id: actor.id, source: sourceOfChild(this.#parentSnapshotOf(child).machine, actor) };
+    const snapshot = this.#referenced.has(child) ? this.#snapshotOf(child) : undefined;
+    const isIncluded = snapshot !== undefined && this.#options.fits?.(snapshot, path) !== false;
+    return { ...about, snapshot: isIncluded ? snapshot : { status: child.snapshot.status } };
+  }
+
+  /** The persisted snapshot of a child, without that child's own children. */
+  #snapshotOf({ actor, snapshot }: CapturedChild): object {
+    const logic = logicOf(actor);
+    const bare = isMachine(logic) ? { ...snapshot, context: {}, children: {} } : snapshot;
+    const persisted = logic.getPersistedSnapshot(bare) as object;
+    const whole = isMachine(logic)
+      ? {
+          ...persisted,
+          context: (snapshot as AnyMachineSnapshot).context,
+          ...entryOrderIn(snapshot as AnyMachineSnapshot),
+        }
+      : persisted;
+    return this.#withStoredRefs(Object.fromEntries(Object.entries(whole).filter(([, part]) => part !== undefined)));
+  }
+
+  #retryOf(failed: AnyActorRef | AnyEventObject): { readonly retry?: RetryState } {
+    const retry = this.#options.retries?.get(failed);
+    return retry === undefined ? {} : { retry };
+  }
+
+  #parentSnapshotOf({ parent }: CapturedChild): AnyMachineSnapshot {
+    return (parent ?? this.#captured).snapshot as AnyMachineSnapshot;
+  }
+
+  #withStoredRefs<T>(value: T): T {
+    return this.#options.hasRefs ? serializeRefs(value, (ref) => this.#refTo(ref)) : value;
+  }
+
+  #refTo(ref: AnyActorRef): StoredRef | undefined {
+    if (ref === this.#root) return toStoredRef(ref, { path: [] });
+    if (ref.system !== this.#root.system) return undefined;
+    const child = this.#byActor.get(ref);
+    if (child === undefined) {
+      const parentPath = this.#byActor.get(parentActorOf(ref) ?? ref)?.path ?? [];
+      return toStoredRef(ref, { path: [...parentPath, ref.id], isStopped: true });
+    }
+    if (isActive(child) && sourceOfChild(this.#parentSnapshotOf(child).machine, ref) === unnamedSource)
+      return undefined;
+    this.#referenced.add(child);
+    return toStoredRef(ref, { path: child.path });
+  }
+}
+
+export const rootStateOf = (
+  snapshot: AnyMachineSnapshot,
+  { context, delayed, invoked, finished }: Pick<PersistedState, 'context' | 'delayed' | 'invoked' | 'finished'>,
+  { except }: PersistOptions,
+): PersistedState => {
+  const history: Record<string, readonly string[]> = {};
+  for (const [id, nodes] of Object.entries(snapshot.historyValue)) history[id] = nodes.map((node) => node.id);
+  const state: { -readonly [Field in keyof PersistedState]: PersistedState[Field] } = {
+    value: snapshot.value,
+    context,
+    history,
+    delayed,
+    invoked,
+  };
+  if (except !== undefined) state.fields = fieldsSignatureOf(snapshot.machine, except);
+  const spent = spentIn(snapshot, delayed, invoked, finished);
+  if (spent !== undefined) state.spent = spent;
+  return hasEventlessTransitions(snapshot.machine) ? { ...state, ...entryOrderIn(snapshot) } : state;
+};
+
+const entryOrderIn = (snapshot: AnyMachineSnapshot): Pick<PersistedState, 'entryOrder'> => {
+  const entryOrder = hasEventlessTransitions(snapshot.machine) ? entryOrderOf(snapshot) : undefined;
+  return entryOrder === undefined ? {} : { entryOrder };
+};

@@ -1,0 +1,231 @@
+/** Changes to a machine either continue correctly or leave the stored state for a rollback. */
+import { describe, expect, test } from 'vitest';
+import { type AnyStateMachine, assign, createMachine, fromPromise, raise, setup } from 'xstate';
+import { type ActorWorld, defineActor } from '../../../../runtime/core/define.ts';
+import type { PersistedState } from '../../../../runtime/core/persistedState.ts';
+import { task } from '../../../../runtime/core/placeholder.ts';
+import { fieldsSignatureOf } from '../../../../runtime/durable/evolution/contextFields.ts';
+import { matchFinalState, matchStoredState } from '../../../../runtime/durable/evolution/matchStored.ts';
+import { kinds, restartable } from '../../../support/durable/restarts.ts';
+import { testWorld } from '../../../support/runtime/runtime.ts';
+
+const endless = fromPromise(() => new Promise(() => {}));
+
+/** A plan that enters the state `name` on the event `start`. */
+const plan = (state: object, { name = 'active', context = {} as unknown, actors = {} } = {}): AnyStateMachine =>
+  setup({ actors: { watch: endless, audit: endless, ...actors } }).createMachine({
+    id: 'plan',
+    context,
+    initial: 'new',
+    states: { new: { on: { start: name } }, [name]: state, renewed: {}, blocked: {} },
+  } as never) as unknown as AnyStateMachine;
+
+const storedOf = (parts: Partial<PersistedState>) => ({
+  version: 1,
+  state: { value: 'active', context: {}, history: {}, delayed: [], invoked: [], ...parts },
+});
+const timerOf = (id: string) => ({ id, event: { type: id }, delayMs: 1_000, dueMs: 0, leftMs: 1_000 });
+const match = (machine: AnyStateMachine, parts: Partial<PersistedState>) =>
+  matchStoredState({ machine, durable: { version: 1 } }, storedOf(parts));
+
+describe.each(kinds)('a %s actor', (kind) => {
+  test('keeps each timer with its transition when the delays shift', async () => {
+    const it = await restartable(kind, plan({ after: { 1000: {}, 3000: 'renewed' } }));
+    await it.send('start');
+    await it.run.clock.advance(1_500);
+    await it.restart({ machine: plan({ after: { 3000: {}, 9000: 'renewed' } }) });
+    await it.run.clock.advance(3_000);
+    expect((await it.view()).value).toBe('renewed');
+  });
+
+  test('refuses a new invoke, and continues after a rollback', async () => {
+    const after = { 3000: 'renewed' };
+    const it = await restartable(kind, plan({ after }));
+    await it.send('start');
+    const deployed = it.restart({ machine: plan({ after, invoke: { src: 'watch' } }) });
+    const [result] = await Promise.allSettled([deployed.then(() => it.ref().snapshot())]);
+    expect(result).toMatchObject({ reason: { message: expect.stringContaining("the invoke 'watch'") } });
+    await it.restart();
+    await it.run.clock.advance(3_000);
+    expect((await it.view()).value).toBe('renewed');
+  });
+
+  test('is migrated when it is read after it has finished', async () => {
+    const it = await restartable(kind, plan({ type: 'final' }, { context: { euros: 2 } }));
+    await it.send('start');
+    const migrate = (old: PersistedState) => ({
+      ...old,
+      context: { cents: 100 * (old.context as { euros: number }).euros },
+    });
+    await it.restart({
+      machine: plan({ type: 'final' }, { name: 'paid', context: { cents: 0, credit: 5 } }),
+      changes: { durable: { version: 2, migrate, renamed: { active: 'paid' } } },
+    });
+    expect(await it.view()).toMatchObject({ status: 'done', value: 'paid', context: { cents: 200, credit: 5 } });
+  });
+});
+
+test.each([
+  ['a removed timer', { after: { 9000: 'renewed' } }, {}, 'matches no `after`'],
+  [
+    'a replaced timer among two',
+    { after: { 8000: {}, 9000: 'renewed' } },
+    { after: { 8000: {}, 7000: 'blocked' } },
+    'matches no',
+  ],
+  ['another logic', { invoke: { src: 'watch' } }, { invoke: { src: 'audit' } }, 'matches no `invoke`'],
+  ['a state that became final', {}, { type: 'final' }, 'is now final'],
+  [
+    'a renamed delayed event',
+    { entry: raise({ type: 'due' }, { delay: 9_000 }), on: { due: {} } },
+    {},
+    'no longer handled',
+  ],
+])('%s makes a keyed actor unreadable', async (_, before, after, why) => {
+  const it = await restartable('keyed', plan(before));
+  await it.send('start');
+  await it.restart({ machine: plan(after) });
+  expect((await it.settled(it.system().keys(it.definition(), { status: 'unreadable' }))).total).toBe(1);
+  await expect(it.view()).rejects.toThrow(why);
+});
+
+test('a migration starts one new timer and skips another', async () => {
+  const it = await restartable('durable', plan({}));
+  await it.send('start');
+  const added = { delayed: [timerOf('xstate.after.1000.plan.active')], spent: [{ id: 'xstate.after.5.plan.active' }] };
+  const durable = { version: 2, migrate: (old: PersistedState) => ({ ...old, ...added }) };
+  await it.restart({ machine: plan({ after: { 5: 'blocked', 1000: 'renewed' } }), changes: { durable } });
+  await it.run.clock.advance(1_000);
+  expect((await it.view()).value).toBe('renewed');
+});
+
+test('a rollback resumes from the state that a faulty version has set aside', async () => {
+  const it = await restartable('durable', plan({ entry: assign({ isOriginal: true }) }));
+  await it.send('start');
+  await it.restart({ machine: plan({}, { name: 'running' }) });
+  await it.send('start');
+  await it.restart();
+  expect(await it.view()).toMatchObject({ value: 'active', context: { isOriginal: true } });
+});
+
+const movedTask = { id: '0.plan.paying', source: 'charge' };
+
+test.each([
+  ['`renamed`', { renamed: { active: 'paying' } }],
+  [
+    'a migration',
+    { migrate: (old: PersistedState) => ({ ...old, value: 'paying', invoked: [{ ...old.invoked[0], ...movedTask }] }) },
+  ],
+  [
+    'a migration that rebuilds the task',
+    { migrate: (old: PersistedState) => ({ ...old, value: 'paying', invoked: [movedTask] }) },
+  ],
+])('a task keeps its idempotency key through %s, and through later restarts', async (_, durable) => {
+  const keys: string[] = [];
+  const effects = (world: ActorWorld) => ({
+    charge: async () => {
+      keys.push(await world.idempotencyKey());
+      await new Promise(() => {});
+    },
+  });
+  const machineOf = (name: string) => plan({ invoke: { src: 'charge' } }, { name, actors: { charge: task() } });
+  const it = await restartable('keyed', machineOf('active'), { effects });
+  await it.send('start');
+  const release = { machine: machineOf('paying'), changes: { effects, durable: { version: 2, ...durable } } };
+  await it.restart(release);
+  await it.restart(release);
+  expect(keys).toEqual(Array(3).fill(keys[0]));
+});
+
+test.each([
+  [{ old: 'gone' }, 'not the full path of a state'],
+  [{ new: 'active' }, 'is still a state'],
+  [{ 'child/old': 'active' }, 'name or id of a child machine'],
+])('the declaration %o is rejected', (renamed, message) => {
+  expect(() => defineActor({ name: 'plan', machine: plan({}), durable: { version: 1, renamed } })).toThrow(message);
+});
+
+describe('a new context field', () => {
+  type Args = { input: { id: string; tier: string } };
+  const stored = { context: { id: 'a' }, fields: fieldsSignatureOf(createMachine({ context: { id: '' } })) };
+
+  test.each([
+    ['in an object', { id: '', credit: 5 }],
+    ['in a function without input', () => ({ id: '', credit: Math.max(5, 1) })],
+    ['that is a literal next to the input', ({ input }: Args) => ({ id: input.id, credit: 5 })],
+  ])('%s gets its initial value', (_, context) => {
+    expect(match(plan({}, { context }), stored).state?.context).toEqual({ id: 'a', credit: 5 });
+  });
+
+  test.each([
+    ['may replace', { name: '' }, 'ambiguous'],
+    ['may depend on the input', ({ input }: Args) => ({ id: '', credit: input.tier === 'pro' ? 9 : 5 }), 'ambiguous'],
+    ['cannot be found without a real input', ({ input }: Args) => ({ url: new URL(input.id).href }), 'warning'],
+  ])('that %s is reported', (why, context, severity) => {
+    expect(match(plan({}, { context }), stored).findings).toEqual([{ severity, why: expect.stringContaining(why) }]);
+  });
+
+  test('comes from the real input if the definition has unstored fields', async () => {
+    const changes = { input: () => 5, durable: { version: 1, except: ['client'] } };
+    const it = await restartable('durable', plan({}, { context: () => ({ client: 1 }) }), changes);
+    await it.restart({ machine: plan({}, { context: ({ input }: Args) => ({ client: 1, credit: input }) }) });
+    expect((await it.view()).context).toEqual({ client: 1, credit: 5 });
+  });
+});
+
+describe('a state of release 0.5', () => {
+  const delayed = [timerOf('xstate.after.1000.plan.active')];
+  const invoked = [{ id: '0.plan.active', source: 'watch' }];
+
+  test('carries over its only timer and a moved invoke', () => {
+    const machine = plan({ after: { 2000: 'renewed' }, invoke: [{ src: 'audit' }, { src: 'watch' }] });
+    expect(match(machine, { delayed, invoked }).state).toMatchObject({
+      delayed: [{ event: { type: 'xstate.after.2000.plan.active' } }],
+      invoked: [{ id: '1.plan.active' }],
+    });
+  });
+
+  test.each([
+    ['a timer that may have fired', plan({ after: { 5: {} } }), {}, []],
+    ['a new timer', plan({ after: { 5: 'renewed' } }), {}, ['stalled']],
+    ['a removed timer and invoke', plan({}), { delayed, invoked }, ['warning', 'warning']],
+    ['a field that it may have cleared', plan({}, { context: { coupon: 'WELCOME' } }), {}, ['warning']],
+  ])('resumes unchanged despite %s', (_, machine, parts, severities) => {
+    const { state, findings } = match(machine, parts);
+    expect(state).toEqual({ ...storedOf(parts).state, finished: [] });
+    expect(findings.map(({ severity }) => severity)).toEqual(severities);
+  });
+
+  test('keeps a removed invoke apart from the one that takes its id', () => {
+    const both = [...invoked, { id: '1.plan.active', source: 'audit' }];
+    const { state } = match(plan({ invoke: { src: 'audit' } }), { invoked: both });
+    expect(state?.invoked.map(({ id }) => id)).toEqual(['removed.0.plan.active', '0.plan.active']);
+  });
+
+  test.each([{ type: 'final' }, { after: { 5: 'renewed' } }, { invoke: { src: 'watch', onDone: 'renewed' } }])(
+    'stays readable through later restarts after its state has gained %o',
+    async (state) => {
+      const run = testWorld();
+      run.world.store.put('actor.node-1/it', storedOf({}) as never);
+      const it = await restartable('durable', plan(state), {}, {}, run);
+      await it.restart();
+      expect((await it.view()).value).toBe('active');
+    },
+  );
+
+  test('stays readable with a timer that matches nothing, which becomes a dead letter', async () => {
+    const run = testWorld();
+    run.world.store.put('actor.node-1/it', storedOf({ delayed }) as never);
+    const it = await restartable('durable', plan({}), {}, {}, run);
+    await it.restart();
+    await run.clock.advance(1_000);
+    expect([await it.deadLetters(), run.logged('state_mismatch').length]).toEqual([[delayed[0]?.event], 1]);
+  });
+
+  test('is migrated after it has finished only if its state is gone', () => {
+    const migrate = (old: PersistedState) => ({ ...old, value: 'renewed' });
+    const definition = { machine: plan({}), durable: { version: 2, migrate } };
+    const values = ['blocked', 'gone'].map((value) => matchFinalState(definition, { value, context: {} }).state.value);
+    expect(values).toEqual(['blocked', 'renewed']);
+  });
+});

@@ -1,0 +1,45 @@
+/** A changed `keepMs` applies to the actors that have already finished. */
+import { describe, expect, test } from 'vitest';
+import { createMachine } from 'xstate';
+import { defineActor } from '../../../../runtime/core/define.ts';
+import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import { retentionOf } from '../../../../runtime/durable/keyed/retention.ts';
+import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
+
+const order = defineActor({
+  name: 'order',
+  durable: { version: 1 },
+  machine: createMachine({ initial: 'open', states: { open: { on: { end: 'closed' } }, closed: { type: 'final' } } }),
+});
+const forever = Number.POSITIVE_INFINITY;
+
+describe.each(storageKinds)('on %s', { tags: 'slow' }, (kind) => {
+  test.each([
+    [forever, 20_000, [1, 0]],
+    [600_000, 20_000, [1, 0]],
+    [10_000, 20_000, [1, 0]],
+    [10_000, forever, [1, 1]],
+  ])('a retention of %d ms is replaced by %d ms', async (before, after, expected) => {
+    const { start, settle, clock, server } = createDeployment(kind);
+    server.shardCount = 1;
+    const old = await start([keyed(order, { keepMs: before })]);
+    await settle(old.system.actor(order, 'a').send({ type: 'end' }));
+    await old.stop();
+    await clock.advance(8_000);
+    const { system } = await start([keyed(order, { keepMs: after, idleMs: 500 })]);
+    const countLater = async (): Promise<number> => {
+      await clock.advance(8_000);
+      return (await settle(system.keys(order, { status: 'done' }))).total;
+    };
+    expect([await countLater(), await countLater()]).toEqual(expected);
+  });
+});
+
+test.each([
+  ['an unchanged', 200, 100, 200],
+  ['a shorter', 200, 10, 160],
+  ['a longer', 200, 500, 590],
+  ['a new', undefined, 100, 250],
+])('a final state of release 0.5 gets its expiry from %s retention', (_, untilMs, keepMs, expected) => {
+  expect(retentionOf({ untilMs }, keepMs, 150, 90).untilMs).toBe(expected);
+});
