@@ -202,9 +202,9 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
    */
   deliver(given: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
     if (!this.#isOpen) return this.#reportDeadLetter(given, 'stopped');
-    if (this.#rerunsTask(given)) return this.redeliver(given);
     const event = validateEvent(this.definition, given, this.#environment.log, listener);
-    if (event !== undefined) return this.#dispatch(event, activity, listener);
+    if (event !== undefined)
+      return this.#rerunsTask(event) ? this.redeliver(event) : this.#dispatch(event, activity, listener);
     this.#environment.world.tracing?.fail?.('the event does not match the schema in `accepts`');
     return this.#reportDeadLetter(given, 'invalid');
   }
@@ -215,7 +215,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
 
   /** A plain actor has no stored dead letters, so the dead letter of its failed task is resent like any other event. */
   #rerunsTask(event: AnyEventObject): boolean {
-    if (!this.isSaved || this.#storesDeadLetters || !event.type.startsWith('xstate.error.')) return false;
+    if (!this.isSaved || this.#storesDeadLetters || !String(event.type).startsWith('xstate.error.')) return false;
     return 'rerun' in (this.#planRepair(event) ?? {});
   }
 

@@ -14,7 +14,7 @@ import type { EventOutcome, FailedEvent } from '../../core/deadLetterQueue.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';
 import type { EventResult } from '../../core/keyedActors.ts';
-import type { ActorRouter } from '../../core/recipient.ts';
+import type { ActorRouter, EventOrigin } from '../../core/recipient.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
 import { lostEventResult } from '../evolution/eventHandlers.ts';
@@ -325,9 +325,11 @@ export class Activation<R extends Runner> {
         if (this.hasEnded) throw this.#movedError;
         outcomes[index] = outcome;
         if (results !== undefined && result !== undefined) results[index] = result;
-        if (typeof outcome !== 'string') return;
+        if (typeof outcome !== 'string') return undefined;
         host.undelivered(event, outcome);
         letters.push({ event, id, reason: outcome, error, isInternal: isResentInternalEvent(id) });
+        if (outcome !== 'invalid' || known === undefined) return undefined;
+        return this.#storeBeforeContinuing(record, letters.splice(0), origins.slice(0, index));
       });
     });
     return andThen(dispatched, () => {
@@ -339,6 +341,21 @@ export class Activation<R extends Runner> {
       record.noteBatch(sender, handled, results, batch.fingerprint);
       return letters.length === 0 ? outcomes : this.#storeDeadLetters(letters).then(() => outcomes);
     });
+  }
+
+  /**
+   * Another version may handle an outbox event that is invalid here. Without its dead letter, the batch therefore fails
+   * at that event, and the sender's retry continues from there.
+   */
+  async #storeBeforeContinuing(
+    record: ActorRecord,
+    letters: readonly FailedEvent[],
+    handled: readonly EventOrigin[],
+  ): Promise<void> {
+    const { host, token } = this.#options;
+    record.origins.note(handled);
+    await host.deadLetters.addOrThrow(token, record.key, letters);
+    await this.#whenActive();
   }
 
   /** Marks an event before its dispatch, or quarantines it. See quarantine.ts. */

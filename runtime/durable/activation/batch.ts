@@ -18,8 +18,8 @@ export interface Batch {
   readonly isDivisible?: boolean | undefined;
   /** For events from outboxes, their identity in the sender's record. They may be resent in other batches. */
   readonly origins?: readonly EventOrigin[] | undefined;
-  /** For an outbox event in a singleton's inbox, the sender's `handlersSignatureOf`. */
-  readonly handlers?: string | undefined;
+  /** For events from outboxes, the sender's `handlersSignatureOf` each. Releases up to 0.5 omit and ignore it. */
+  readonly handlers?: readonly string[] | undefined;
   /** Earlier origins that will never be resent. */
   readonly settled?: readonly EventOrigin[] | undefined;
   /** The fencing tokens of the actors that sent the events. */

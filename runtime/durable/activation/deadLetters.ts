@@ -22,6 +22,7 @@ import type {
   LettersPage,
   StoredDeadLetters,
 } from '../../core/deadLetterQueue.ts';
+import { UnitStateError } from '../../core/errors.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
@@ -77,9 +78,19 @@ export class DeadLetterStore implements StoredDeadLetters {
    * Resolves when the dead letters are stored. A lasting failure is only logged, so that it does not block the actor.
    */
   async add(token: string, key: string, letters: readonly FailedEvent[]): Promise<void> {
+    await this.#tryAdd(token, key, letters);
+  }
+
+  /** Like `add`, for events whose sender will deliver them again. @throws if the dead letters are not stored */
+  async addOrThrow(token: string, key: string, letters: readonly FailedEvent[]): Promise<void> {
+    // The storage's own error could make the sender conclude that the event itself is unsendable.
+    if (!(await this.#tryAdd(token, key, letters))) throw new UnitStateError(this.#actor, 'cannot store a dead letter');
+  }
+
+  async #tryAdd(token: string, key: string, letters: readonly FailedEvent[]): Promise<boolean> {
     const { clock, log } = this.#world;
     const storable = letters.filter(({ reason }) => storedReasons.has(reason));
-    if (storable.length === 0) return;
+    if (storable.length === 0) return true;
     const limit = recordLimitOf(this.#world);
     const encoded = storable.map(({ id, event, reason, error, isInternal = false }) => {
       const why = error === undefined ? {} : { error: error.slice(0, errorLengthMax) };
@@ -88,10 +99,13 @@ export class DeadLetterStore implements StoredDeadLetters {
         data: encodeCbor({ atMs: clock.now(), key, event: encodedEvent(event, limit), reason, isInternal, ...why }),
       };
     });
-    await retry(() => this.#storage.add(token, encoded), { clock, withinMs: storeTimeoutMs, isTransient }).catch(
-      (error: unknown) =>
-        log.warn('letters_not_kept', { actor: this.#actor, count: storable.length, error: errorText(error) }),
-    );
+    try {
+      await retry(() => this.#storage.add(token, encoded), { clock, withinMs: storeTimeoutMs, isTransient });
+      return true;
+    } catch (error) {
+      log.warn('letters_not_kept', { actor: this.#actor, count: storable.length, error: errorText(error) });
+      return false;
+    }
   }
 
   async list(token?: string, { after = 0, limit = defaultLimit }: LettersAsked = {}): Promise<LettersPage> {

@@ -84,7 +84,34 @@ const literalFieldPattern =
 const isLiteralField = (machine: AnyStateMachine, name: string): boolean => {
   const source = String(machine.config.context);
   const isMentionedOnce = source.split(/[^\w$]+/).filter((word) => word === name).length === 1;
-  return isMentionedOnce && [...source.matchAll(literalFieldPattern)].some(([, field]) => field === name);
+  const literal = [...source.matchAll(literalFieldPattern)].find(([, field]) => field === name);
+  return isMentionedOnce && literal !== undefined && !isInConditionalObject(source, literal.index);
+};
+
+/** Whether the object literal around this position is an operand, as in `...(input.isTrial && { days: 30 })`. */
+const isInConditionalObject = (source: string, position: number): boolean => {
+  let depth = 0;
+  for (let index = position; index >= 0; index--) {
+    if (source[index] === '}') depth++;
+    else if (source[index] === '{' && depth-- === 0) return /[&|?:][\s(]*$/.test(source.slice(0, index));
+  }
+  return false;
+};
+
+/** Each doubtful name doubles the search, and the chance that a signature matches by accident. */
+const doubtfulNamesMax = 8;
+
+/**
+ * Finds the names that a stored signature covers. A context alone does not tell, because an actor may lack an optional
+ * field, or have gained one through `assign`.
+ */
+const findEarlierNames = (
+  signature: string,
+  certain: readonly string[],
+  [name, ...others]: readonly string[],
+): readonly string[] | undefined => {
+  if (name === undefined) return namesSignature(certain) === signature ? certain : undefined;
+  return findEarlierNames(signature, certain, others) ?? findEarlierNames(signature, [...certain, name], others);
 };
 
 const isEmpty = (value: unknown): boolean => !value || (typeof value === 'object' && Object.keys(value).length === 0);
@@ -115,10 +142,14 @@ export const matchContext = (
     return {};
   }
   const names = Object.keys(values);
-  const missing = names.filter((name) => !Object.hasOwn(context, name) && !except.includes(name));
-  if (missing.length === 0) return fields === undefined ? {} : { fields: signature };
-  const isPureAddition = fields === namesSignature(names.filter((name) => !missing.includes(name)));
-  const removed = isPureAddition ? undefined : Object.keys(context).find((name) => !names.includes(name));
+  const absent = names.filter((name) => !Object.hasOwn(context, name) && !except.includes(name));
+  if (absent.length === 0) return fields === undefined ? {} : { fields: signature };
+  const present = names.filter((name) => !absent.includes(name));
+  const extra = Object.keys(context).filter((name) => !names.includes(name));
+  const doubtful = [...absent, ...extra].slice(0, doubtfulNamesMax);
+  const earlier = fields === undefined ? undefined : findEarlierNames(fields, present, doubtful);
+  const missing = absent.filter((name) => !earlier?.includes(name));
+  const removed = extra.find((name) => earlier?.includes(name) ?? true);
   // A value such as a random id must differ between actors.
   const fresh = usesArguments ? values : (evaluate(machine, false).values ?? values);
   const added: Record<string, unknown> = {};

@@ -38,6 +38,7 @@ export const lostEventResult = (machine: AnyStateMachine, batch: Batch, index: n
   // A dead letter is removed as soon as it is in a singleton's inbox.
   if (isResentDeadLetter(id)) return lost('the actor ignored this event when it was resent');
   if (!hasEventType(machine, type)) return lost('the machine that received this event does not know its type');
-  const isSameVersion = batch.handlers === undefined || batch.handlers === handlersSignatureOf(machine, type);
+  const expected = batch.handlers?.[index];
+  const isSameVersion = expected === undefined || expected === handlersSignatureOf(machine, type);
   return isSameVersion ? undefined : lost(otherVersionError);
 };

@@ -5,7 +5,7 @@
  * resume whenever those releases would have resumed them, and a mismatch is only reported.
  */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
-import { hasEventType, isMachine } from '../../core/machineNames.ts';
+import { hasEventType, isMachine, stateNodesOf } from '../../core/machineNames.ts';
 import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
 import { getStateNodes } from '../../core/xstate.ts';
 import { afterEventPrefix } from '../../core/xstatePrivate.ts';
@@ -236,9 +236,12 @@ const matchEntryOrder = (
 };
 
 const matchHistory = (
-  { names, isLegacy, report }: Level,
+  { machine, names, isLegacy, report }: Level,
   history: PersistedState['history'],
 ): PersistedState['history'] => {
+  // Without any history state, the stored one cannot have been renamed, and nothing will read it.
+  if (Object.keys(history).length === 0 || !stateNodesOf(machine.root).some(({ type }) => type === 'history'))
+    return {};
   const currentId = (id: string): readonly string[] => {
     const state = names.byId(id);
     if (state !== undefined) return [state.id];

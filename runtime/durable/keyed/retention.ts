@@ -47,6 +47,7 @@ export class RetentionSweep {
   #delayMs = firstDelayMs;
   #timer: Timer | undefined;
   #isWanted = false;
+  #isScanning = false;
 
   constructor(options: SweepOptions) {
     this.#options = options;
@@ -66,12 +67,17 @@ export class RetentionSweep {
   async #run(): Promise<void> {
     this.#timer = undefined;
     this.#delayMs = Math.min(2 * this.#delayMs, delayMaxMs);
+    // The running scan may already have passed the records of a partition that has arrived since.
+    if (this.#isScanning) return this.request();
+    this.#isScanning = true;
     try {
       await this.#options.scan({ set: (token, data) => this.#visit(token, data), remove: () => {} });
     } catch (error) {
       if (!this.#isWanted) return;
       this.#options.reporter.failed('scan', error);
       this.request();
+    } finally {
+      this.#isScanning = false;
     }
   }
 

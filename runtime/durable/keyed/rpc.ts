@@ -46,6 +46,7 @@ const requestSchema = z.discriminatedUnion('do', [
     first: z.number().optional(),
     origins,
     settled: origins,
+    handlers: z.array(z.string()).optional(),
     fences: z.record(z.string(), z.number()).optional(),
     wantsResults: z.boolean().optional(),
     fingerprint: z.number().optional(),

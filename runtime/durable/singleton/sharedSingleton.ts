@@ -236,7 +236,7 @@ export class SharedSingleton implements Unit {
       number: seq,
       events: event ? [event] : [],
       origins: parseOrigins(id),
-      handlers: id.split('.')[2],
+      handlers: id.split('.').slice(2),
       settled: settled.flatMap(parseOrigins),
       traces: [traceparent],
     });

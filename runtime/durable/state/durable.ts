@@ -6,12 +6,14 @@
  * Format: the entry `actor.<id>` holds `{version, state}`. `version` is that of the definition, and `state` is a
  * `PersistedState` (restore.ts), encoded as values.ts describes. Earlier releases wrote only its fields `value`,
  * `context`, `history`, `delayed` and `invoked`. `actor.<id>.v<version>` holds the state of a later version after a
- * rollback, and `actor.<id>.rejected` holds the last state that was set aside. `actor.<id>.deferred` lists the deferred
+ * rollback, and setAside.ts describes the states that were set aside. `actor.<id>.deferred` lists the deferred
  * events, each as `{event, attempts}` and encoded like a state.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import type { Store, StoreValue } from '../../../storage/store.ts';
+import { deepCopy } from '../../core/deepCopy.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { DefinitionError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/persistedState.ts';
@@ -22,6 +24,7 @@ import { matchStoredState, type StateEntry, type StateMatch } from '../evolution
 import { currentKeys, type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
 import { finishedKey, versionOf } from './finished.ts';
 import { type DurableOptions, findInvalidStateField } from './restore.ts';
+import { isRecoverable, readSetAside, type SetAsideState, setAsideEntries } from './setAside.ts';
 import { copyState, type StateCopy, UnstorableError } from './values.ts';
 
 /** An actor's stored state is unusable, and its definition forbids starting from scratch. */
@@ -46,18 +49,16 @@ export interface StagingStore extends Store {
 
 const isStaging = (store: Store): store is StagingStore => 'stage' in store;
 
-/** The store entry `actor.<id>.rejected`. */
-interface RejectedEntry {
-  readonly why: string;
-  readonly stored: Partial<StateEntry> | null;
-  /** Whether it did not match the definition, so that another definition may be able to use it. */
-  readonly isIncompatible?: boolean;
+/** A state that was set aside, with the form in which this definition can resume from it. */
+interface UsableState {
+  readonly entry: SetAsideState;
+  readonly state: PersistedState;
 }
 
-interface RejectOptions extends Pick<RejectedEntry, 'isIncompatible'> {
-  /** The entry that takes the place of the rejected one. */
-  readonly replacement?: StoreValue | undefined;
-}
+/** After this time, a state that fits again is no sign of a rollback, and the newer state may be worth more. */
+const rollbackWindowMs = 7 * 24 * 3_600_000;
+
+const storedVersionOf = (stored: StoreValue): number => (stored as Partial<StateEntry> | null)?.version ?? 0;
 
 const reportedFindings = new WeakMap<object, Set<string>>();
 
@@ -68,9 +69,6 @@ const isFirstReport = ({ machine }: AnyDefinition, why: string): boolean => {
   reportedFindings.set(machine, reported.add(why));
   return isFirst;
 };
-
-/** Matches the reason with which earlier releases set a whole state aside if an interrupted task had no `onError`. */
-const interruptedPattern = /was interrupted when its actor ended/;
 
 export type DurableWorld = Pick<World, 'store' | 'log' | 'metrics' | 'clock'>;
 
@@ -110,46 +108,82 @@ export class DurableState {
    * @throws StateUnreadableError unless the actor may start from scratch
    */
   #replaceIncompatibleState({ severity, why }: Finding): PersistedState | undefined {
-    const { unreadable = severity === 'ambiguous' ? 'refuse' : 'restart', version } = this.#options;
-    if (unreadable === 'refuse') throw new StateUnreadableError(this.#key.slice(keyPrefix.length), why);
-    const earlier = this.#recoverableState();
-    this.reject(why, { isIncompatible: true, replacement: earlier && { version, state: this.#copy(earlier).value } });
-    if (earlier !== undefined) this.#world.log.info('state_recovered');
-    return earlier;
+    const { unreadable = severity === 'ambiguous' ? 'refuse' : 'restart' } = this.#options;
+    if (unreadable === 'refuse') throw this.#unreadableError(why);
+    const usable = this.#findUsableState();
+    this.reject(why, true, usable);
+    return usable?.state;
   }
 
-  /** Returns the state that was set aside, if this definition can resume from it. */
-  #recoverableState(): PersistedState | undefined {
-    const rejected = (this.#world.store.get(`${this.#key}.rejected`) ?? {}) as Partial<RejectedEntry>;
-    const { why = '', stored, isIncompatible = interruptedPattern.test(why) } = rejected;
-    return stored && isIncompatible ? matchStoredState(this.#definition, stored).state : undefined;
+  /** Returns the state from before the faulty deployments if this is a rollback, and otherwise the newest that fits. */
+  #findUsableState(): UsableState | undefined {
+    const usable = readSetAside(this.#world.store, this.#key)
+      .filter(isRecoverable)
+      .flatMap((entry) => {
+        // A migration may change its argument, and the entry may be written again.
+        const { state } = matchStoredState(this.#definition, deepCopy(entry.stored) as Partial<StateEntry>);
+        return state === undefined ? [] : { entry, state };
+      });
+    return usable.find(({ entry }) => this.#isRollbackTo(entry)) ?? usable.at(-1);
+  }
+
+  #isRollbackTo({ isOriginal = false, stored, atMs }: SetAsideState): boolean {
+    const isRecent = this.#world.clock.now() - atMs < rollbackWindowMs;
+    return isOriginal && isRecent && storedVersionOf(stored) === this.#options.version;
   }
 
   /**
-   * Only the application can choose between a state that was set aside and the one reached since, so recovery requires
-   * `recover`.
+   * Except in a rollback, only the application can choose between a state that was set aside and the one reached since.
    * @throws what `recover` throws, in which case nothing is changed
    */
   #recoverRejectedState(current: PersistedState | undefined): PersistedState | undefined {
-    const { clock, log, store } = this.#world;
-    const key = `${this.#key}.rejected`;
-    const setAside = this.#recoverableState();
-    if (setAside === undefined) return undefined;
-    const { recover, version } = this.#options;
-    if (recover === undefined) {
-      log.warn('state_recoverable', { key });
-      return undefined;
+    const usable = this.#findUsableState();
+    if (usable === undefined) return undefined;
+    const { recover, unreadable } = this.#options;
+    if (recover !== undefined) {
+      const state = recover(usable.state, current);
+      const fault = findInvalidStateField(state);
+      if (fault !== undefined)
+        throw new DefinitionError(this.#definition.name, 'durable.recover', `returned a value that ${fault}`);
+      this.#setAside('replaced by `recover`', false, { ...usable, state });
+      return state;
     }
-    const state = recover(setAside, current);
-    const fault = findInvalidStateField(state);
-    if (fault !== undefined)
-      throw new DefinitionError(this.#definition.name, 'durable.recover', `returned a value that ${fault}`);
+    if (unreadable !== 'restart' && this.#isRollbackTo(usable.entry)) {
+      this.#setAside('replaced in a rollback', true, usable);
+      return usable.state;
+    }
+    this.#world.log.warn('state_recoverable', { key: `${this.#key}.rejected` });
+    return undefined;
+  }
+
+  /**
+   * Moves the current state aside. The state of a later version is also kept for that version, because the application
+   * may have been rolled back.
+   */
+  #setAside(why: string, mayRecover: boolean, replacement: UsableState | undefined): void {
+    const { clock, log, store } = this.#world;
+    const { version } = this.#options;
+    const stored = store.get(this.#key) ?? null;
+    const isLater = storedVersionOf(stored) > version;
+    const isFromScratch = replacement?.entry.isOriginal === true;
+    const isRecoverable = mayRecover && !isLater;
+    const newest = { why, atMs: clock.now(), stored, isRecoverable, isOriginal: isRecoverable && !isFromScratch };
+    // What the actor has reached since the recovered state must not replace that state at the next start.
+    const earlier = readSetAside(store, this.#key)
+      .filter((entry) => !isDeepStrictEqual(entry, replacement?.entry))
+      .map((entry) => (replacement && entry.atMs >= replacement.entry.atMs ? { ...entry, isOriginal: false } : entry));
     store.putAll({
-      [this.#key]: { version, state: this.#copy(state).value },
-      [key]: { why: 'replaced by `recover`', atMs: clock.now(), stored: store.get(this.#key) ?? null },
+      ...setAsideEntries(this.#key, earlier, newest),
+      ...(isLater && {
+        [this.#versionedKey(storedVersionOf(stored))]: {
+          ...(stored as object),
+          ...(isFromScratch && { isFromScratch }),
+        },
+      }),
+      ...(replacement && { [this.#key]: { version, state: this.#copy(replacement.state).value } }),
     });
-    log.info('state_recovered');
-    return state;
+    if (replacement === undefined) store.delete(this.#key);
+    else log.info('state_recovered');
   }
 
   /** @throws DefinitionError if part of the state cannot be stored, or the state is too large */
@@ -235,27 +269,23 @@ export class DurableState {
   }
 
   /**
-   * Logs why a state is not used, and keeps it under another key for inspection. The state of a later version is also
-   * kept for that version, because the application may have been rolled back.
+   * Logs why a state is not used, and sets it aside.
    * @throws StateUnreadableError if the definition forbids starting from scratch
+   * @throws StoreError if the state cannot be set aside, because the actor would then overwrite the only copy
    */
-  reject(why: unknown, { isIncompatible = false, replacement }: RejectOptions = {}): void {
-    const { clock, log, metrics, store } = this.#world;
+  reject(why: unknown, mayRecover = false, replacement?: UsableState): void {
+    const { log, metrics } = this.#world;
     const text = errorText(why);
-    if (this.#options.unreadable === 'refuse') throw new StateUnreadableError(this.#key.slice(keyPrefix.length), text);
+    if (this.#options.unreadable === 'refuse') throw this.#unreadableError(text);
     log.warn('restore_failed', { why: text, key: `${this.#key}.rejected` });
     metrics.count('restore_failures_total', { actor: this.#definition.name });
-    this.#tryWrite(() => {
-      const stored = store.get(this.#key) ?? null;
-      const { version = 0 } = (stored ?? {}) as Partial<StateEntry>;
-      const isLater = stored !== null && version > this.#options.version;
-      store.putAll({
-        [`${this.#key}.rejected`]: { why: text, atMs: clock.now(), stored, isIncompatible: isIncompatible && !isLater },
-        ...(isLater && { [this.#versionedKey(version)]: stored }),
-        ...(replacement !== undefined && { [this.#key]: replacement }),
-      });
-      if (replacement === undefined) store.delete(this.#key);
-    });
+    const setAside = (): void => this.#setAside(text, mayRecover, replacement);
+    if (this.#options.unreadable === 'restart') this.#tryWrite(setAside);
+    else setAside();
+  }
+
+  #unreadableError(why: string): StateUnreadableError {
+    return new StateUnreadableError(this.#key.slice(keyPrefix.length), why);
   }
 
   #read(keys: TaskKeys | undefined): StateMatch {
@@ -277,23 +307,28 @@ export class DurableState {
 
   /**
    * Returns this version's state if an earlier version has set it aside since. It takes precedence over what that
-   * version stored.
+   * version stored, unless this version had started from scratch and now has the migration that it lacked.
    */
   #recoverRolledBackState(): Partial<StateEntry> | undefined {
-    const { log, store } = this.#world;
+    const { clock, log, store } = this.#world;
     const key = this.#versionedKey(this.#options.version);
-    const kept = store.get(key);
-    if (kept === undefined) return undefined;
-    const between = store.get(this.#key);
-    log.warn('state_resumed', { version: this.#options.version, key: `${this.#key}.rejected` });
+    const entry = store.get(key) as Readonly<Record<string, StoreValue>> | undefined;
+    if (entry === undefined) return undefined;
+    const { isFromScratch, ...kept } = entry;
+    const between = store.get(this.#key) ?? null;
+    const isMigrated =
+      isFromScratch === true &&
+      matchStoredState(this.#definition, deepCopy(between) as Partial<StateEntry>).state !== undefined;
+    const [resumed, stored] = isMigrated ? [between, kept] : [kept, between];
+    const isOriginal = isFromScratch === true && !isMigrated;
+    const newest = { why: 'an earlier version ran', atMs: clock.now(), stored, isRecoverable: isOriginal, isOriginal };
+    if (!isMigrated) log.warn('state_resumed', { version: this.#options.version, key: `${this.#key}.rejected` });
     store.putAll({
-      [this.#key]: kept,
-      ...(between !== undefined && {
-        [`${this.#key}.rejected`]: { why: 'an earlier version ran', atMs: this.#world.clock.now(), stored: between },
-      }),
+      [this.#key]: resumed,
+      ...(stored !== null && setAsideEntries(this.#key, readSetAside(store, this.#key), newest)),
     });
     store.delete(key);
-    return kept as Partial<StateEntry>;
+    return resumed as Partial<StateEntry>;
   }
 
   #copy(state: object): StateCopy {

@@ -1,11 +1,13 @@
 /** An outbox event that reaches an older version of its receiver becomes a dead letter, and is applied when resent. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, createMachine, setup } from 'xstate';
 import { anyDefinition, defineActor } from '../../../../runtime/core/define.ts';
 import { action } from '../../../../runtime/core/placeholder.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
-import { createDeployment } from '../../../support/durable/deployment.ts';
+import { LocalDeadLetterLog } from '../../../../storage/local/deadLetterLog.ts';
+import { SharedDeadLetterLog } from '../../../../storage/shared/deadLetterLog.ts';
+import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
 
 /** An account that stays `open`, and handles refunds in these states. */
 const accountOf = (refundsIn: readonly string[]) => {
@@ -49,5 +51,34 @@ describe.each(['keyed', 'singleton'])('a %s receiver', { tags: 'slow' }, (kind) 
     await settle(letters.resendAll());
     await clock.advance(1_000);
     expect((await settle(system.actor(account, key).snapshot())).context).toEqual({ refunds });
+  });
+});
+
+describe.each(storageKinds)('on %s', { tags: 'slow' }, (storage) => {
+  test.each(['keyed', 'singleton'])('an event to a %s receiver waits until its dead letter is stored', async (kind) => {
+    const { start, settle, clock, server } = createDeployment(storage);
+    server.shardCount = 1;
+    const key = kind === 'keyed' ? 'a' : undefined;
+    const account = accountOf(['open']);
+    const claim = defineActor({
+      name: 'claim',
+      durable: { version: 1 },
+      machine: setup({ actions: { refund: action() } }).createMachine({ on: { approve: { actions: 'refund' } } }),
+      effects: (world) => ({
+        refund: () => {
+          for (const type of ['refund', 'refund', 'bonus', 'refund']) void world.actor(account, key).send({ type });
+        },
+      }),
+    });
+    const { system } = await start([kind === 'keyed' ? keyed(account) : singleton(account), keyed(claim)]);
+    onTestFinished(() => void vi.restoreAllMocks());
+    for (const log of [LocalDeadLetterLog, SharedDeadLetterLog])
+      vi.spyOn(log.prototype, 'add').mockRejectedValue(new Error('the disk is full'));
+    await settle(system.actor(claim, 'a').send({ type: 'approve' }));
+    await clock.advance(2_000);
+    vi.restoreAllMocks();
+    await clock.advance(6_000);
+    expect((await settle(system.deadLettersOf(account).list())).letters).toMatchObject([{ event: { type: 'bonus' } }]);
+    expect((await settle(system.actor(account, key).snapshot())).context).toEqual({ refunds: 3 });
   });
 });

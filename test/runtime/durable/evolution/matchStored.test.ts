@@ -108,6 +108,48 @@ test('a rollback resumes from the state that a faulty version has set aside', as
   expect(await it.view()).toMatchObject({ value: 'active', context: { isOriginal: true } });
 });
 
+describe.each(['durable', 'singleton'] as const)('a %s actor whose state was removed', (kind) => {
+  const original = { value: 'active', context: { isOriginal: true } };
+  const started = async () => {
+    const it = await restartable(kind, plan({ entry: assign({ isOriginal: true }) }));
+    await it.send('start');
+    return it;
+  };
+
+  test('resumes in a rollback, even after two faulty deployments', async () => {
+    const it = await started();
+    await it.restart({ machine: plan({}, { name: 'running' }) });
+    await it.send('start');
+    await it.restart({ machine: plan({}, { name: 'live' }) });
+    await it.restart();
+    await it.restart();
+    expect(await it.view()).toMatchObject(original);
+  });
+
+  test('is migrated by the corrected version that follows a rollback', async () => {
+    const it = await started();
+    const machine = plan({}, { name: 'running' });
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await it.restart({ machine, changes: { durable: { version: 2 } } });
+      await it.restart();
+    }
+    await it.restart({ machine, changes: { durable: { version: 2, renamed: { active: 'running' } } } });
+    expect(await it.view()).toMatchObject({ ...original, value: 'running' });
+  });
+
+  test('keeps its newer state if the old one returns much later', async () => {
+    const it = await started();
+    await it.restart({ machine: plan({}, { name: 'running' }) });
+    await it.restart({ downMs: 8 * 24 * 3_600_000 });
+    expect([(await it.view()).value, it.run.logged('state_recoverable').length]).toEqual(['new', 1]);
+  });
+});
+
+test('removing the only history state needs no migration', () => {
+  const stored = { history: { 'plan.last': ['plan.new'] }, fields: fieldsSignatureOf(plan({})) };
+  expect(match(plan({}), stored).findings).toEqual([]);
+});
+
 const movedTask = { id: '0.plan.paying', source: 'charge' };
 
 test.each([
@@ -160,9 +202,17 @@ describe('a new context field', () => {
   test.each([
     ['may replace', { name: '' }, 'ambiguous'],
     ['may depend on the input', ({ input }: Args) => ({ id: '', credit: input.tier === 'pro' ? 9 : 5 }), 'ambiguous'],
+    ['may depend on the input', ({ input }: Args) => ({ id: '', ...(input.tier && { credit: 5 }) }), 'ambiguous'],
     ['cannot be found without a real input', ({ input }: Args) => ({ url: new URL(input.id).href }), 'warning'],
   ])('that %s is reported', (why, context, severity) => {
     expect(match(plan({}, { context }), stored).findings).toEqual([{ severity, why: expect.stringContaining(why) }]);
+  });
+
+  test('is told apart from an optional field and an assigned one', () => {
+    const before = ({ input }: Args) => ({ ...(input.tier && { tier: input.tier }) });
+    const after = ({ input }: Args) => ({ ...(input.tier && { tier: input.tier }), credit: 5 });
+    const parts = { context: { note: 'a' }, fields: fieldsSignatureOf(plan({}, { context: before })) };
+    expect(match(plan({}, { context: after }), parts).state?.context).toEqual({ note: 'a', credit: 5 });
   });
 
   test('comes from the real input if the definition has unstored fields', async () => {

@@ -1,9 +1,9 @@
 /** A changed `keepMs` applies to the actors that have already finished. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
 import { defineActor } from '../../../../runtime/core/define.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { retentionOf } from '../../../../runtime/durable/keyed/retention.ts';
+import { RetentionSweep, retentionOf } from '../../../../runtime/durable/keyed/retention.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
 
 const order = defineActor({
@@ -42,4 +42,17 @@ test.each([
   ['a new', undefined, 100, 250],
 ])('a final state of release 0.5 gets its expiry from %s retention', (_, untilMs, keepMs, expected) => {
   expect(retentionOf({ untilMs }, keepMs, 150, 90).untilMs).toBe(expected);
+});
+
+test('a takeover during a scan causes one more scan after it', async () => {
+  const { clock } = createDeployment();
+  const scan = vi.fn(() => new Promise<void>((resolve) => clock.after(20_000, resolve)));
+  const sweep = new RetentionSweep({ keepMs: 1, clock, scan, reporter: {} as never, onDue: () => {} });
+  sweep.request();
+  await clock.advance(2_000);
+  sweep.request();
+  await clock.advance(15_000);
+  expect(scan).toHaveBeenCalledTimes(1);
+  await clock.advance(120_000);
+  expect(scan).toHaveBeenCalledTimes(2);
 });

@@ -7,7 +7,7 @@ import { task } from '../../../../runtime/core/placeholder.ts';
 import type { RestoreOptions } from '../../../../runtime/durable/state/restore.ts';
 import { type Kind, kinds, restartable } from '../../../support/durable/restarts.ts';
 
-const accepts = z.looseObject({ type: z.enum(['start', 'cancel']) });
+const accepts = z.looseObject({ type: z.enum(['start', 'cancel', 'xstate.error.actor.0.bill.paying']) });
 
 const billing = async (kind: Kind, { isNested = false, restore = {} as RestoreOptions } = {}) => {
   const provider = { isDown: true, hasBug: false };
@@ -89,6 +89,13 @@ test('a resend during the outage leaves a new dead letter, which is refused once
   expect((await it.resendAll()).handled).toBe(1);
   await it.send('cancel');
   expect([await it.resendAll(), it.calls.length]).toEqual([{ handled: 0, left: 1 }, 2]);
+});
+
+test('`accepts` keeps a sender from running the failed task of a plain actor again', async () => {
+  const it = await billing('durable');
+  await it.start();
+  await it.send('xstate.error.actor.0.bill.charging');
+  expect(it.calls).toHaveLength(1);
 });
 
 test('`accepts` rejects a task result from outside, even when it is resent', async () => {

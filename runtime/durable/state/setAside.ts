@@ -1,0 +1,43 @@
+/**
+ * The states that an actor could not resume from, kept for a rollback or a migration.
+ *
+ * Format: `actor.<id>.rejected` holds the newest `SetAsideState`. `actor.<id>.rejected.earlier` lists older ones that may
+ * still be recovered, oldest first. Releases up to 0.5 ignore that list, and write neither flag.
+ */
+import { encodeCbor } from '../../../bus/codec.ts';
+import type { Store, StoreValue } from '../../../storage/store.ts';
+
+export type SetAsideState = {
+  readonly why: string;
+  readonly atMs: number;
+  /** The entry `{version, state}`, or null if it was damaged. */
+  readonly stored: StoreValue;
+  /** Whether another definition may be able to use it. */
+  readonly isRecoverable?: boolean;
+  /** Whether the actor started from scratch in its place, so that a rollback prefers it to the state reached since. */
+  readonly isOriginal?: boolean;
+};
+
+/** Matches the reason with which earlier releases set a whole state aside if an interrupted task had no `onError`. */
+const interruptedPattern = /was interrupted when its actor ended/;
+/** A singleton writes all its entries with each commit, and they must fit into one message. */
+const earlierBytesMax = 256_000;
+const earlierStatesMax = 8;
+
+export const isRecoverable = (state: SetAsideState): boolean =>
+  state.isRecoverable ?? interruptedPattern.test(state.why);
+
+/** Returns the states that were set aside from the entry `key`, oldest first. */
+export const readSetAside = (store: Store, key: string): readonly SetAsideState[] =>
+  [store.get(`${key}.rejected.earlier`) ?? [], store.get(`${key}.rejected`) ?? []].flat() as SetAsideState[];
+
+/** Returns the entries to write. */
+export const setAsideEntries = (
+  key: string,
+  earlier: readonly SetAsideState[],
+  newest: SetAsideState,
+): Record<string, StoreValue> => {
+  const kept = earlier.filter(isRecoverable).slice(-earlierStatesMax);
+  while (encodeCbor(kept).length > earlierBytesMax) kept.shift();
+  return { [`${key}.rejected`]: newest, [`${key}.rejected.earlier`]: kept };
+};
