@@ -1,6 +1,7 @@
 /** All node and folder sync statecharts by name, for `isochron export`, docs/machines.md and the model-based tests. */
 import { airMachine } from '../machines/air.ts';
 import { beaconMachine } from '../machines/beacon.ts';
+import { conflictResolverMachine } from '../machines/conflictResolver.ts';
 import { deliveriesMachine } from '../machines/deliveries.ts';
 import { deliveryMachine } from '../machines/delivery.ts';
 import { electionMachine } from '../machines/election.ts';
@@ -22,7 +23,7 @@ import { loadReplicationMachines } from '../replication/index.ts';
 import type { AnyDefinition } from '../runtime/core/define.ts';
 import { supervisorMachine } from '../runtime/supervisor/views.ts';
 
-const { conflictResolverMachine, folderMachine, replicationMachine } = await loadReplicationMachines();
+const { folderMachine, replicationMachine } = await loadReplicationMachines();
 
 export const allMachines: Readonly<Record<string, AnyDefinition['machine']>> = {
   air: airMachine,

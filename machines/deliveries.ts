@@ -9,7 +9,7 @@ import { action, task } from '../runtime/core/placeholder.ts';
 import type { DeliveryStatus } from './delivery.ts';
 
 export type DeliveriesInput = {
-  readonly upkeepMs: number;
+  readonly maintenanceIntervalMs: number;
 };
 export type DeliveriesEvent =
   | { readonly type: 'delivery.used' }
@@ -35,7 +35,7 @@ const deliveries = setup({
     resumeServing: action(),
     reportFailure: action<FailureParams>(),
   },
-  delays: { maintenanceInterval: ({ context }) => context.upkeepMs },
+  delays: { maintenanceInterval: ({ context }) => context.maintenanceIntervalMs },
 });
 
 export const deliveriesMachine = deliveries.createMachine({

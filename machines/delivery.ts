@@ -1,8 +1,10 @@
 /**
  * Statechart of the delivery of one secret share to its holder. Each delivery is a table row, and `applyDeliveryEvent`
- * computes the row's next state for an event. Recent deliveries also run as actors, so that they can be watched.
+ * computes the row's next state inside a transaction. The chart's timers are durable: the row stores the deadline of its
+ * state (`timerOf`). Recent deliveries also run as actors, so that they can be watched.
  */
 import { assign, setup, transition } from 'xstate';
+import { deliveryRetriesMax } from '../protocol/delivery/limits.ts';
 
 export type DeliveryContext = {
   /** Number of attempts after the first one. */
@@ -10,21 +12,27 @@ export type DeliveryContext = {
   /** Reason for the most recent failure, or an empty string if no attempt has failed. */
   readonly lastError: string;
 };
+type TimerEvent = { readonly type: `xstate.after.${string}` };
 export type ShareEvent =
   | { readonly type: 'share.requested' }
   /** The client has proved that it can decrypt the share. */
   | { readonly type: 'share.proven' }
   | { readonly type: 'share.rejected'; readonly reason: string }
-  | { readonly type: 'time.over'; readonly reason: string }
-  | { readonly type: 'delivery.retried' };
+  /** The holder was removed. */
+  | { readonly type: 'delivery.cancelled'; readonly reason: string }
+  /** The holder requests the share again after a failure. */
+  | { readonly type: 'retry.requested' }
+  /** An operator starts another attempt, regardless of the retry limit. */
+  | { readonly type: 'retry.forced' }
+  | TimerEvent;
 
 export type DeliveryStatus = 'PENDING' | 'DELIVERED' | 'CONFIRMED' | 'FAILED';
 
-/** The `reason` of `time.over` in each state that expires. */
-export const timeoutReasons = {
-  PENDING: 'nobody asked for it within 30 days',
-  DELIVERED: 'not confirmed within 5 minutes',
-} as const;
+const delays = {
+  // This timeout is long so that offline clients still get their shares.
+  requestTimeout: 30 * 86_400_000,
+  confirmationTimeout: 5 * 60_000,
+};
 
 const delivery = setup({
   types: { context: {} as DeliveryContext, events: {} as ShareEvent },
@@ -32,12 +40,17 @@ const delivery = setup({
     recordError: assign((_, { reason }: { readonly reason: string }) => ({ lastError: reason })),
     countRetry: assign(({ context }) => ({ retryCount: context.retryCount + 1 })),
   },
+  guards: { hasRetriesLeft: ({ context }) => context.retryCount < deliveryRetriesMax },
+  delays,
 });
 
-const failTransition = {
+const failWithEventReason = {
   target: 'FAILED',
   actions: { type: 'recordError', params: ({ event }: { event: { readonly reason: string } }) => event },
 } as const;
+
+const failWith = (reason: string) =>
+  ({ target: 'FAILED', actions: { type: 'recordError', params: { reason } } }) as const;
 
 export const deliveryMachine = delivery.createMachine({
   id: 'delivery',
@@ -45,64 +58,72 @@ export const deliveryMachine = delivery.createMachine({
   initial: 'PENDING',
   states: {
     PENDING: {
-      description: 'The share is waiting for its client to request it.',
-      on: { 'share.requested': 'DELIVERED', 'time.over': failTransition },
+      description: 'The share waits up to 30 days for its client to request it.',
+      on: { 'share.requested': 'DELIVERED', 'delivery.cancelled': failWithEventReason },
+      after: { requestTimeout: failWith('nobody asked for it within 30 days') },
     },
     DELIVERED: {
-      description: 'The share was encrypted for its client and sent. A repeated request returns the same bytes.',
+      description:
+        'The encrypted share was sent, and its client has 5 minutes to confirm it. A repeated request returns the same bytes.',
       on: {
         'share.proven': 'CONFIRMED',
-        'share.rejected': failTransition,
-        'time.over': failTransition,
+        'share.rejected': failWithEventReason,
+        'delivery.cancelled': failWithEventReason,
       },
+      after: { confirmationTimeout: failWith('not confirmed within 5 minutes') },
     },
     CONFIRMED: { description: 'The client has proved that it can decrypt the share. This state is final.' },
     FAILED: {
-      description: 'This attempt failed. A retry starts a new attempt.',
-      on: { 'delivery.retried': { target: 'PENDING', actions: 'countRetry' } },
+      description: `This attempt failed. After ${deliveryRetriesMax} retries, only an operator can start another.`,
+      on: {
+        'retry.requested': { guard: 'hasRetriesLeft', target: 'PENDING', actions: 'countRetry' },
+        'retry.forced': { target: 'PENDING', actions: 'countRetry' },
+      },
     },
   },
 });
 
-/** The effect of one event in one state. */
-interface ShareStep {
+/** Returns the timer that a state starts, if it has one. */
+export const timerOf = (
+  status: DeliveryStatus,
+): { readonly delayMs: number; readonly event: TimerEvent } | undefined => {
+  const timer = deliveryMachine.states[status]?.after[0];
+  if (timer === undefined) return undefined;
+  return {
+    delayMs: delays[timer.delay as keyof typeof delays],
+    event: { type: timer.eventType as TimerEvent['type'] },
+  };
+};
+
+interface DeliveryState {
   readonly value: DeliveryStatus;
-  /** The amount added to `retryCount`. */
-  readonly retries: number;
-  /** Whether the event's reason is recorded as `lastError`. */
-  readonly isFailure: boolean;
+  readonly context: DeliveryContext;
 }
 
-/** Caches the step for each state and event type, because XState creates an actor for every `transition` call. */
-const stepCache = new Map<string, ShareStep>();
-const context: DeliveryContext = { retryCount: 0, lastError: '' };
-const placeholderReason = 'a reason';
+/** Transitions are cached, because XState creates an actor for every `transition` call. */
+const transitionCache = new Map<string, DeliveryState>();
+/** Clients choose their own reasons, so cached transitions use this placeholder to keep the cache small. */
+const reasonPlaceholder = '<reason>';
 
-const computeStep = (value: DeliveryStatus, event: ShareEvent): ShareStep => {
-  const before = deliveryMachine.resolveState({ value, context });
+const computeTransition = (value: DeliveryStatus, retryCount: number, event: ShareEvent): DeliveryState => {
   const [after] = transition(
     deliveryMachine,
-    before,
-    'reason' in event ? { ...event, reason: placeholderReason } : event,
+    deliveryMachine.resolveState({ value, context: { retryCount, lastError: '' } }),
+    'reason' in event ? { ...event, reason: reasonPlaceholder } : event,
   );
-  const { retryCount, lastError } = after.context;
-  return { value: after.value, retries: retryCount, isFailure: lastError === placeholderReason };
+  return { value: after.value, context: after.context };
 };
 
 /** Applies an event to a stored delivery. The state is unchanged if it does not handle the event. */
 export const applyDeliveryEvent = (
   value: DeliveryStatus,
-  { retryCount, lastError }: DeliveryContext,
+  context: DeliveryContext,
   event: ShareEvent,
-): { readonly value: DeliveryStatus; readonly context: DeliveryContext } => {
-  const key = `${value} ${event.type}`;
-  const step = stepCache.get(key) ?? computeStep(value, event);
-  stepCache.set(key, step);
-  return {
-    value: step.value,
-    context: {
-      retryCount: retryCount + step.retries,
-      lastError: step.isFailure && 'reason' in event ? event.reason : lastError,
-    },
-  };
+): DeliveryState => {
+  const key = `${value} ${context.retryCount} ${event.type}`;
+  const next = transitionCache.get(key) ?? computeTransition(value, context.retryCount, event);
+  transitionCache.set(key, next);
+  const { retryCount, lastError: newError } = next.context;
+  const lastError = newError === reasonPlaceholder && 'reason' in event ? event.reason : newError || context.lastError;
+  return { value: next.value, context: { retryCount, lastError } };
 };

@@ -1,4 +1,4 @@
-/** The three statecharts of a replica: `folder`, `replication` and `conflictResolver`. */
+/** The `folder` and `replication` statecharts of a replica. Its third is `machines/conflictResolver.ts`. */
 import { assign, setup } from 'xstate';
 import { action, activity, task } from '../runtime/core/placeholder.ts';
 
@@ -11,7 +11,7 @@ const reportFailure = {
 /**
  * Folder: detects local changes in the synced folder.
  *
- *   scanning ──▶ watching ──disk.touched──▶ debouncing ──▶ scanningChanges ──▶ watching
+ *   scanning ──▶ watching ──disk.changed──▶ debouncing ──▶ scanningChanges ──▶ watching
  *     ▲  │          └──rescanDelay──▶ scanning
  *     └──┴─▶ unavailable (after a failed scan, until the retry)
  */
@@ -20,13 +20,13 @@ type FolderInput = {
   readonly rescanMinMs: number;
   readonly rescanMaxMs: number;
   /** Debounce delay for file system events, in ms. */
-  readonly settleMs: number;
+  readonly debounceMs: number;
 };
-type ScanResult = { readonly tookMs: number };
-export type FolderContext = FolderInput & ScanResult & { readonly isTouched: boolean };
+type ScanResult = { readonly scanDurationMs: number };
+export type FolderContext = FolderInput & ScanResult & { readonly isDirty: boolean };
 type FolderEvent =
   /** The file watcher reported a change. */
-  { readonly type: 'disk.touched' } | { readonly type: 'operator.rescan' };
+  { readonly type: 'disk.changed' } | { readonly type: 'operator.rescan' };
 
 const folderSetup = setup({
   types: { input: {} as FolderInput, context: {} as FolderContext, events: {} as FolderEvent, tags: {} as 'present' },
@@ -34,16 +34,16 @@ const folderSetup = setup({
   actions: {
     notifyScanned: action(),
     reportFailure: action<Failure>(),
-    markDirty: assign({ isTouched: true }),
-    clearDirty: assign({ isTouched: false }),
-    recordScanDuration: assign((_, { tookMs }: ScanResult) => ({ tookMs })),
+    markDirty: assign({ isDirty: true }),
+    clearDirty: assign({ isDirty: false }),
+    recordScanDuration: assign((_, { scanDurationMs }: ScanResult) => ({ scanDurationMs })),
   },
-  guards: { isDirty: ({ context }) => context.isTouched },
+  guards: { isDirty: ({ context }) => context.isDirty },
   delays: {
     // Full scans use at most 2% of the time.
-    rescanDelay: ({ context: { tookMs, rescanMinMs, rescanMaxMs } }) =>
-      Math.min(rescanMaxMs, Math.max(rescanMinMs, 50 * tookMs)),
-    debounceDelay: ({ context }) => context.settleMs,
+    rescanDelay: ({ context: { scanDurationMs, rescanMinMs, rescanMaxMs } }) =>
+      Math.min(rescanMaxMs, Math.max(rescanMinMs, 50 * scanDurationMs)),
+    debounceDelay: ({ context }) => context.debounceMs,
     retryDelay: 2_000,
   },
 });
@@ -52,9 +52,9 @@ const toUnavailable = { target: '#folder.unavailable', actions: [reportFailure] 
 
 export const folderMachine = folderSetup.createMachine({
   id: 'folder',
-  context: ({ input }) => ({ ...input, tookMs: 0, isTouched: false }),
+  context: ({ input }) => ({ ...input, scanDurationMs: 0, isDirty: false }),
   initial: 'available',
-  on: { 'disk.touched': { actions: 'markDirty' } },
+  on: { 'disk.changed': { actions: 'markDirty' } },
   states: {
     available: {
       tags: 'present',
@@ -113,7 +113,7 @@ type ReplicationInput = {
   readonly retryMinMs: number;
   readonly retryMaxMs: number;
   /** Polling interval when no events arrive, in ms. */
-  readonly lookMs: number;
+  readonly pollIntervalMs: number;
   /** Whether the initial scan is complete, or unnecessary because there is no folder. */
   readonly isScanned: boolean;
 };
@@ -121,12 +121,12 @@ export type ReplicationContext = ReplicationInput & {
   /** Number of failures since the last complete round. */
   readonly failures: number;
   /** Whether something changed during this round, so that another one is needed. */
-  readonly isStale: boolean;
+  readonly needsRound: boolean;
 };
 type ReplicationEvent =
-  | { readonly type: 'link.lost' }
+  | { readonly type: 'connection.lost' }
   /** Another replica has published something. */
-  | { readonly type: 'link.news' }
+  | { readonly type: 'remote.changed' }
   /** A local change has been queued. */
   | { readonly type: 'changes.queued' }
   | { readonly type: 'folder.scanned' }
@@ -144,7 +144,7 @@ const replicationSetup = setup({
     tags: {} as 'online' | 'equal',
   },
   actors: {
-    watchLink: activity(),
+    watchConnection: activity(),
     connect: task(),
     fetch: task<StepResult>(),
     detect: task<DetectResult>(),
@@ -157,20 +157,22 @@ const replicationSetup = setup({
     reportRound: action(),
     countFailure: assign(({ context }) => ({ failures: context.failures + 1 })),
     resetFailures: assign({ failures: 0 }),
-    markScanned: assign({ isScanned: true, isStale: true }),
-    markStale: assign({ isStale: true }),
-    startRound: assign({ isStale: false }),
-    markStaleIfUnfinished: assign(({ context }, { isMore }: StepResult) => ({ isStale: context.isStale || isMore })),
+    markScanned: assign({ isScanned: true, needsRound: true }),
+    requestRound: assign({ needsRound: true }),
+    startRound: assign({ needsRound: false }),
+    requestRoundIfUnfinished: assign(({ context }, { isMore }: StepResult) => ({
+      needsRound: context.needsRound || isMore,
+    })),
   },
   guards: {
     isScanned: ({ context }) => context.isScanned,
-    isStale: ({ context }) => context.isStale,
+    needsRound: ({ context }) => context.needsRound,
     hasConflicts: (_, { conflicts }: DetectResult) => conflicts > 0,
   },
   delays: {
     retryDelay: ({ context: { failures, retryMinMs, retryMaxMs } }) =>
       Math.min(retryMaxMs, retryMinMs * 2 ** Math.min(failures, 20)),
-    pollDelay: ({ context }) => context.lookMs,
+    pollDelay: ({ context }) => context.pollIntervalMs,
     /** Timeout for the conflict resolver, longer than any resolution takes. */
     resolveTimeout: 10_000,
   },
@@ -179,19 +181,19 @@ const replicationSetup = setup({
 const toOffline = { target: '#replication.offline', actions: [reportFailure] } as const;
 
 const trackUnfinished = {
-  type: 'markStaleIfUnfinished',
+  type: 'requestRoundIfUnfinished',
   params: ({ event }: { event: { readonly output: StepResult } }) => event.output,
 } as const;
 
 export const replicationMachine = replicationSetup.createMachine({
   id: 'replication',
-  context: ({ input }) => ({ ...input, failures: 0, isStale: false }),
+  context: ({ input }) => ({ ...input, failures: 0, needsRound: false }),
   initial: 'connecting',
   on: {
     'folder.scanned': { actions: 'markScanned' },
-    'changes.queued': { actions: 'markStale' },
-    'link.news': { actions: 'markStale' },
-    'operator.sync': { actions: 'markStale' },
+    'changes.queued': { actions: 'requestRound' },
+    'remote.changed': { actions: 'requestRound' },
+    'operator.sync': { actions: 'requestRound' },
   },
   states: {
     connecting: {
@@ -206,9 +208,9 @@ export const replicationMachine = replicationSetup.createMachine({
     },
     online: {
       tags: 'online',
-      invoke: { id: 'watchLink', src: 'watchLink' },
+      invoke: { id: 'watchConnection', src: 'watchConnection' },
       initial: 'fetching',
-      on: { 'link.lost': 'offline' },
+      on: { 'connection.lost': 'offline' },
       states: {
         fetching: {
           description: '1. Fetches new changes from other replicas.',
@@ -267,66 +269,10 @@ export const replicationMachine = replicationSetup.createMachine({
         inSync: {
           description: 'In sync. Waits for local or remote changes.',
           tags: 'equal',
-          always: { guard: 'isStale', target: 'fetching' },
+          always: { guard: 'needsRound', target: 'fetching' },
           after: { pollDelay: 'fetching' },
         },
       },
-    },
-  },
-});
-
-/**
- * ConflictResolver: chooses the winner when replicas have changed a file concurrently.
- *
- *   idle ──conflicts.found──▶ resolving ──▶ idle (notifyResolved)
- *
- * Unresolved conflicts are stored in the database and the machine starts by checking it, so a crash loses nothing.
- */
-export type ConflictResolverContext = {
-  /** Whether more conflicts were found during the current pass. */
-  readonly isAsked: boolean;
-};
-type ConflictResolverEvent = { readonly type: 'conflicts.found' };
-
-const conflictResolverSetup = setup({
-  types: { context: {} as ConflictResolverContext, events: {} as ConflictResolverEvent },
-  actors: { resolve: task() },
-  actions: {
-    notifyResolved: action(),
-    reportFailure: action<Failure>(),
-    markPending: assign({ isAsked: true }),
-    clearPending: assign({ isAsked: false }),
-  },
-  guards: { hasPendingConflicts: ({ context }) => context.isAsked },
-  delays: { retryDelay: 1_000 },
-});
-
-export const conflictResolverMachine = conflictResolverSetup.createMachine({
-  id: 'conflictResolver',
-  context: { isAsked: false },
-  initial: 'resolving',
-  states: {
-    idle: {
-      description: 'No unresolved conflicts.',
-      on: { 'conflicts.found': 'resolving' },
-    },
-    resolving: {
-      description: 'Applies the conflict strategy to each unresolved conflict.',
-      entry: 'clearPending',
-      on: { 'conflicts.found': { actions: 'markPending' } },
-      invoke: {
-        id: 'resolve',
-        src: 'resolve',
-        onDone: [
-          { guard: 'hasPendingConflicts', target: 'resolving', reenter: true },
-          { target: 'idle', actions: 'notifyResolved' },
-        ],
-        onError: { target: 'failed', actions: reportFailure },
-      },
-    },
-    failed: {
-      description: 'The disk is full or a strategy threw an error. Retries after a delay.',
-      after: { retryDelay: 'resolving' },
     },
   },
 });

@@ -139,7 +139,7 @@ export const removeClient = async (
     const reason = 'the client was removed';
     for (const status of ['PENDING', 'DELIVERED'] as const)
       for (const one of records.list({ clientId, status }, -1))
-        transitionDelivery(server, one, { type: 'time.over', reason });
+        transitionDelivery(server, one, { type: 'delivery.cancelled', reason });
     if (!records.wasRemoved(clientId)) records.removeClient(clientId, now());
     recordEvent(server, { did: 'removed', client_id: clientId, who: by });
     // Cancel any outstanding proof requests to this client.

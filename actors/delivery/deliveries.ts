@@ -41,7 +41,7 @@ const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
   const found = loadedServices.get(world) ?? {
     service,
     lock,
-    primary: service.openKeeping(world, onUsed, (work) => lock.alone(work)),
+    primary: service.openPrimary(world, onUsed, (work) => lock.withWriteLock(work)),
   };
   loadedServices.set(world, found);
   return found;
@@ -50,14 +50,14 @@ const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
 export const deliveries = defineNodeActor({
   name: 'deliveries',
   machine: deliveriesMachine,
-  input: () => ({ upkeepMs: maintenanceIntervalMs }),
+  input: () => ({ maintenanceIntervalMs }),
   effects: (world) => ({
     checkForStoredShares: () => {
       if (world.store.get(usedKey) === true) world.self.send({ type: 'delivery.used' });
     },
     maintenance: async () => {
       const { primary, service, lock } = await loadService(world);
-      await lock.beside(async () => {
+      await lock.withReadLock(async () => {
         await primary.follow();
         const server = await primary.context().catch(ignoreNotPrimary);
         if (server !== undefined) return service.runMaintenance(server);
@@ -69,7 +69,7 @@ export const deliveries = defineNodeActor({
     resumeServing: () => loadedServices.get(world)?.primary.resume(),
     rotateKey: async () => {
       const { primary, lock } = await loadService(world);
-      await lock.beside(async () => {
+      await lock.withReadLock(async () => {
         const server = await primary.context();
         await server.keys.renew(server.now(), true);
         await server.keys.rotateDiskKey();
@@ -103,7 +103,7 @@ export const deliveries = defineNodeActor({
     'delivery.upgrade': async (_, request) => {
       audit(world.log, request, { about: '' });
       const { primary, service, lock } = await loadService(world);
-      return lock.alone(async () => service.upgrade(await primary.context(), () => primary.purgeHistory()));
+      return lock.withWriteLock(async () => service.upgrade(await primary.context(), () => primary.purgeHistory()));
     },
     'delivery.ready': async ({ value }) => {
       if (value === 'draining') throw drainingError();
@@ -140,12 +140,12 @@ const instrumentedHandler =
       if (snapshot.value === 'draining' && !methodsWhileDraining.has(verb)) throw drainingError();
       const { primary, service, lock } = loadedServices.get(world) ?? (await loadService(world));
       if (verb === 'delivery.restore')
-        return await lock.alone(async () => {
+        return await lock.withWriteLock(async () => {
           const reply = await service.handlers[verb](await primary.context(), request.payload);
           if ('restored' in reply) primary.reopen();
           return reply;
         });
-      return await lock.beside(async () => {
+      return await lock.withReadLock(async () => {
         const server = await primary.context();
         server.keys.checkLoss();
         if (verb === 'delivery.deposit') primary.assertUpdated();
@@ -204,7 +204,7 @@ export class ReadWriteLock {
   readonly #running = new Set<Promise<unknown>>();
   #exclusive: Promise<unknown> | undefined;
 
-  async beside<T>(work: () => Promise<T>): Promise<T> {
+  async withReadLock<T>(work: () => Promise<T>): Promise<T> {
     while (this.#exclusive !== undefined) await this.#exclusive;
     const running = work();
     this.#running.add(running);
@@ -212,7 +212,7 @@ export class ReadWriteLock {
   }
 
   /** Runs `work` after all work in progress, and before any work that is submitted later. */
-  alone<T>(work: () => Promise<T>): Promise<T> {
+  withWriteLock<T>(work: () => Promise<T>): Promise<T> {
     const result = Promise.allSettled([this.#exclusive, ...this.#running]).then(work);
     const end = (): void => {
       if (this.#exclusive === exclusive) this.#exclusive = undefined;

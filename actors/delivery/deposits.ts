@@ -61,7 +61,7 @@ export const storeDealing = (
   const { backupId, deliveries, points, sealed, threshold } = dealt;
   records.addBackup(backupId, threshold, deliveries.length, now());
   for (const [at, one] of deliveries.entries()) {
-    records.addSealed({ ...one, backupId, share: at + 1 }, now(), now() + stateTimeoutMs.PENDING);
+    records.addSealed({ ...one, backupId, share: at + 1 }, now(), now() + stateTimeoutMs('PENDING'));
     putSealMetadata(server, one);
   }
   runCommand(tables, 'dealing.add', backupId, points, sealed);

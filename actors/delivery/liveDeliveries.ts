@@ -23,10 +23,15 @@ const idPrefixLength = 8;
 
 export const liveDeliveryName = (deliveryId: string): string => `delivery-${deliveryId.slice(0, idPrefixLength)}`;
 
+/** The row holds the deadline. A second timer could fail a delivery whose confirmation is just being committed. */
+const machineWithoutTimers = deliveryMachine.provide({
+  delays: { requestTimeout: Number.MAX_SAFE_INTEGER, confirmationTimeout: Number.MAX_SAFE_INTEGER },
+});
+
 const recentDeliveries = defineSupervisor({
   name: 'recentDeliveries',
   strategy: 'dynamic',
-  template: actor(defineActor({ name: 'delivery', machine: deliveryMachine })),
+  template: actor(defineActor({ name: 'delivery', machine: machineWithoutTimers })),
 });
 
 /** A delivery as it is stored. */

@@ -1,5 +1,5 @@
 /** Passes the stored progress of deliveries to their live actors (`liveDeliveries.ts`). */
-import { type ShareEvent, timeoutReasons } from '../../machines/delivery.ts';
+import { applyDeliveryEvent, type ShareEvent, timerOf } from '../../machines/delivery.ts';
 import type { DeliveryStep } from '../../protocol/delivery/verbs.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { liveDeliveries, liveDeliveriesMax } from './liveDeliveries.ts';
@@ -10,13 +10,22 @@ interface ProgressSource {
   readonly records: DeliveryRecords;
 }
 
-/** Reconstructs the event that caused the transition between two stored steps. */
+/** Finds an event that leads from one stored step to the next. The history stores only the states. */
 const eventBetween = (before: DeliveryStep, { status, error }: DeliveryStep): ShareEvent => {
-  if (status === 'PENDING') return { type: 'delivery.retried' };
-  if (status === 'DELIVERED') return { type: 'share.requested' };
-  if (status === 'CONFIRMED') return { type: 'share.proven' };
-  const isTimeout = before.status === 'PENDING' || error === timeoutReasons.DELIVERED;
-  return { type: isTimeout ? 'time.over' : 'share.rejected', reason: error };
+  const timer = timerOf(before.status);
+  const candidates: readonly ShareEvent[] = [
+    ...(timer === undefined ? [] : [timer.event]),
+    { type: 'share.requested' },
+    { type: 'share.proven' },
+    { type: 'share.rejected', reason: error },
+    { type: 'retry.requested' },
+    { type: 'retry.forced' },
+  ];
+  const leadsToStep = (event: ShareEvent): boolean => {
+    const next = applyDeliveryEvent(before.status, { retryCount: before.retry_count, lastError: '' }, event);
+    return next.value === status && next.context.lastError === error;
+  };
+  return candidates.find(leadsToStep) ?? { type: 'delivery.cancelled', reason: error };
 };
 
 const eventsOf = (history: readonly DeliveryStep[]): readonly ShareEvent[] =>

@@ -361,7 +361,7 @@ const createNewShares = async (server: ServerContext, one: Reshare): Promise<voi
   const isDone = await tables.write(() => {
     if (queryReshares(tables, 'WHERE reshare_id = ?', one.reshareId)[0]?.nextId !== null) return false;
     records.addBackup(backupId, one.threshold, total, now());
-    for (const delivery of added) records.add(delivery, now(), now() + stateTimeoutMs.PENDING);
+    for (const delivery of added) records.add(delivery, now(), now() + stateTimeoutMs('PENDING'));
     runCommand(tables, 'dealing.add', backupId, next.points, next.sealed);
     runCommand(tables, 'reshare.deliver', backupId, one.reshareId);
     runCommand(tables, 'circle.deliver', backupId, one.reshareId);

@@ -3,7 +3,7 @@
  * function that moves a delivery to its next state. It is loaded on the first request, because most nodes never deliver
  * anything.
  */
-import { applyDeliveryEvent, type DeliveryStatus, type ShareEvent, timeoutReasons } from '../../machines/delivery.ts';
+import { applyDeliveryEvent, type DeliveryStatus, type ShareEvent, timerOf } from '../../machines/delivery.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { type Curve, openCurve } from '../../protocol/delivery/curve.ts';
 import { DeliveryError, ShareError } from '../../protocol/delivery/limits.ts';
@@ -25,16 +25,9 @@ import {
 const dayMs = 86_400_000;
 /** Finished deliveries never expire, because they record who holds a share and who has not fetched one. */
 const neverExpiresMs = 365_000 * dayMs;
-/**
- * How long a delivery may stay in each state. The pending timeout is long so that offline clients still get their
- * shares.
- */
-export const stateTimeoutMs: Readonly<Record<DeliveryStatus, number>> = {
-  PENDING: 30 * dayMs,
-  DELIVERED: 5 * 60_000,
-  CONFIRMED: neverExpiresMs,
-  FAILED: neverExpiresMs,
-};
+
+/** Returns how long a delivery may stay in a state. */
+export const stateTimeoutMs = (status: DeliveryStatus): number => timerOf(status)?.delayMs ?? neverExpiresMs;
 
 export interface ServerContext {
   readonly world: NodeActorWorld;
@@ -145,13 +138,12 @@ export const transitionDelivery = (
 ): Delivery => {
   const { status, retryCount, lastError } = delivery;
   const next = applyDeliveryEvent(status, { retryCount, lastError }, event);
-  if (next.value === status)
-    throw new DeliveryError('WRONG_STATE', `delivery ${delivery.deliveryId} is ${status}`, { status });
+  if (next.value === status) throw new DeliveryError('WRONG_STATE', rejectionText(delivery, event), { status });
   const now = server.now();
   const { context, value: reached } = next;
   server.records.move(
     delivery,
-    { status: reached, context, dueAt: now + stateTimeoutMs[reached], ...(sent && { sent }) },
+    { status: reached, context, dueAt: now + stateTimeoutMs(reached), ...(sent && { sent }) },
     now,
   );
   const did = auditActionNames[reached];
@@ -167,16 +159,16 @@ export const transitionDelivery = (
   return { ...delivery, status: reached, ...context, ...(sent && { ...sent, deliveredAt: now }) };
 };
 
+const rejectionText = ({ deliveryId, retryCount, status }: Delivery, { type }: ShareEvent): string =>
+  type === 'retry.requested'
+    ? `the delivery has failed ${retryCount + 1} times; an operator can restart it: isochron delivery retry ${deliveryId}`
+    : `delivery ${deliveryId} is ${status}`;
+
 /** The action names in the audit log. */
 const auditActionNames: Partial<Record<DeliveryStatus, string>> = {
   DELIVERED: 'delivered',
   CONFIRMED: 'confirmed',
   FAILED: 'failed',
-};
-
-export const expireDelivery = (server: ServerContext, delivery: Delivery): Delivery => {
-  const reason = delivery.status === 'PENDING' ? timeoutReasons.PENDING : timeoutReasons.DELIVERED;
-  return transitionDelivery(server, delivery, { type: 'time.over', reason });
 };
 
 /** Reports a delivery's new state to the log and metrics. Call it after the transaction has committed. */

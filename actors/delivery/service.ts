@@ -2,6 +2,8 @@
  * The entry point of the delivery server, loaded on first use. It has the handler for each RPC method, the operator's
  * queries and repairs, and the maintenance that runs every minute.
  */
+
+import { timerOf } from '../../machines/delivery.ts';
 import { toBase64 } from '../../protocol/bytes.ts';
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
 import { type DeliveryRecord, deliveriesListedMax, type deliveryVerbs } from '../../protocol/delivery/verbs.ts';
@@ -14,13 +16,7 @@ import { deleteAbandonedUploads, handleDeposit, handleSecretRequest, listClientK
 import { refreshLiveDeliveries } from './liveProgress.ts';
 import { countOverdue, listEntryOf, overdueMs, requestProofs } from './proofs.ts';
 import { advanceReshares, contribute, reshare } from './resharing.ts';
-import {
-  expireDelivery,
-  reportDelivery,
-  type ServerContext,
-  stateTimeoutMs,
-  transitionDelivery,
-} from './serverContext.ts';
+import { reportDelivery, type ServerContext, stateTimeoutMs, transitionDelivery } from './serverContext.ts';
 import { createBackup, handleConfirmation, handleStatusQuery, sendShare, sendShares } from './shareTransfer.ts';
 import { backUpIfDue, restoreDeliveries } from './storage/backups.ts';
 import { runCommand } from './storage/commands.ts';
@@ -59,7 +55,7 @@ export const handlers: {
   'delivery.profile': (server) => profile(server),
 };
 
-export { openPrimary as openKeeping } from './storage/primary.ts';
+export { openPrimary } from './storage/primary.ts';
 export { upgrade } from './storage/upgrade.ts';
 export { refreshLiveDeliveries };
 
@@ -105,7 +101,7 @@ const retryDelivery = async (
     const found = server.records.delivery(deliveryId);
     if (found === undefined) throw new DeliveryError('DELIVERY_UNKNOWN', `there is no delivery ${deliveryId}`);
     recordEvent(server, { did: 'retried', backup_id: found.backupId, client_id: found.clientId, who: by });
-    return transitionDelivery(server, found, { type: 'delivery.retried' });
+    return transitionDelivery(server, found, { type: 'retry.forced' });
   });
   reportDelivery(server, retried);
   return deliveryRecordOf(retried);
@@ -243,10 +239,10 @@ const expireBatch = async (server: ServerContext): Promise<number> => {
   const count = await tables.write(() => {
     const expiredDeliveries = records.due(now(), expireBatchSize);
     for (const delivery of expiredDeliveries) {
-      if (delivery.status === 'PENDING' || delivery.status === 'DELIVERED')
-        failed.push(expireDelivery(server, delivery));
+      const timer = timerOf(delivery.status);
+      if (timer !== undefined) failed.push(transitionDelivery(server, delivery, timer.event));
       // Older versions deleted the delivery at this point. It is now retained, because it records who holds a share.
-      else records.extendExpiry(delivery, now() + stateTimeoutMs[delivery.status]);
+      else records.extendExpiry(delivery, now() + stateTimeoutMs(delivery.status));
     }
     return expiredDeliveries.length;
   });

@@ -197,7 +197,7 @@ const prepareShareForClient = (
     );
   }
   assertConfirmed(server, client);
-  const attempt = found.status === 'FAILED' ? startRetry(server, found) : found;
+  const attempt = found.status === 'FAILED' ? transitionDelivery(server, found, { type: 'retry.requested' }) : found;
   return {
     delivery: transitionDelivery(server, attempt, { type: 'share.requested' }, sealForClient(server, attempt, client)),
     isNew: true,
@@ -215,20 +215,6 @@ const unknownDeliveryError = (
     ? new DeliveryError('DELIVERY_UNKNOWN', `'${clientId}' holds no share of backup ${backupId}`)
     : new DeliveryError('BACKUP_UNKNOWN', `there is no backup ${backupId}`);
 };
-
-const startRetry = (server: ServerContext, failed: Delivery): Delivery => {
-  const { deliveryId, retryCount } = failed;
-  if (retryCount >= retriesMax) {
-    const hint = `an operator can restart it: isochron delivery retry ${deliveryId}`;
-    throw new DeliveryError('WRONG_STATE', `the delivery has failed ${retryCount + 1} times; ${hint}`, {
-      status: 'FAILED',
-    });
-  }
-  return transitionDelivery(server, failed, { type: 'delivery.retried' });
-};
-
-/** After this many retries, an operator must intervene. */
-const retriesMax = 5;
 
 const sealForClient = (server: ServerContext, delivery: Delivery, { publicKey }: RegisteredClient) => {
   const { curve, keys, world } = server;

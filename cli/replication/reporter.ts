@@ -118,7 +118,7 @@ interface InspectedEvent {
 
 /** Recognises the context of the `replication` actor. */
 const isReplicationContext = (value: unknown): value is object =>
-  typeof value === 'object' && value !== null && 'lookMs' in value;
+  typeof value === 'object' && value !== null && 'pollIntervalMs' in value;
 
 const summarizeRegions = (site: ReplicaContext, clock: Clock): object => {
   const status = buildRegionStatus(site, clock.now());

@@ -5,7 +5,7 @@
 import { fromBase64, toBase64, toHex } from '../../protocol/bytes.ts';
 import { createSigner, equalBytes } from '../../protocol/crypto.ts';
 import { openCurve } from '../../protocol/delivery/curve.ts';
-import { DeliveryError, type DeliveryRefusal, type Share } from '../../protocol/delivery/limits.ts';
+import { DeliveryError, type DeliveryRefusal, deliveryRetriesMax, type Share } from '../../protocol/delivery/limits.ts';
 import {
   confirmationProof,
   replyBytes,
@@ -184,9 +184,6 @@ export class MockDeliveryServer {
 const wrongStateError = (message: string, { delivery_id, status }: DeliveryRecord): DeliveryError =>
   new DeliveryError('WRONG_STATE', message, { status, ...(status === 'CONFIRMED' ? { delivery_id } : {}) });
 
-/** Maximum number of retries per delivery. */
-const retriesMax = 5;
-
 /**
  * Seals the share for a new delivery attempt.
  * @throws DeliveryError
@@ -196,7 +193,7 @@ const sealForDelivery = (holder: HolderState): NonNullable<HolderState['sent']> 
   const { client_id, retry_count, status } = record;
   if (status === 'CONFIRMED')
     throw wrongStateError(`'${client_id}' has confirmed this share, so the server no longer has it`, record);
-  if (status === 'FAILED' && retry_count >= retriesMax)
+  if (status === 'FAILED' && retry_count >= deliveryRetriesMax)
     throw wrongStateError(`the delivery has failed ${retry_count + 1} times`, record);
   const timestamp = now();
   holder.record = {

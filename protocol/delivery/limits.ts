@@ -23,6 +23,9 @@ export interface Share {
   readonly isReshared?: true;
 }
 
+/** After a holder has retried a delivery this many times, an operator must intervene. */
+export const deliveryRetriesMax = 5;
+
 /** Length of a secp256k1 private key. */
 export const keyBytes = 32;
 /** Length of a compressed public key: 02 or 03, followed by x. */

@@ -9,15 +9,11 @@ import { NodeTables } from '../../storage/sqlite/tables.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
 import type { ChangeEvent, ChangeType } from '../messages/change.ts';
 import { losersOf } from '../messages/versions.ts';
+import { resolveAllConflicts } from '../region/conflicts.ts';
 import { openReplica } from '../region/replica.ts';
 import { scanAll } from '../region/scanning.ts';
 import { createReplicaContext, type ReplicaContext } from '../region/site.ts';
-import {
-  checkJoinable,
-  fetchMessages,
-  mergeFetchedChanges,
-  resolveAllConflicts,
-} from '../region/transfer/receiving.ts';
+import { checkJoinable, fetchMessages, mergeFetchedChanges } from '../region/transfer/receiving.ts';
 import { copyDatabaseToTemp } from './controlApi.ts';
 import { databasePathIn } from './regionFile.ts';
 

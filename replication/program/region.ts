@@ -152,7 +152,7 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
   };
   const stopped = new AbortController();
   const triggerSync = (): void => {
-    system.actor('folder').send({ type: 'disk.touched' });
+    system.actor('folder').send({ type: 'disk.changed' });
     system.actor('replication').send({ type: 'changes.queued' });
   };
   const controlApi = serveControlApi(folder, context, { clock, onChanged: triggerSync, signal: stopped.signal });

@@ -2,12 +2,15 @@
  * The actors of one replica. `folder` detects local changes, `replication` syncs with the server, and
  * `conflictResolver` resolves conflicts.
  */
+
+import { conflictResolverMachine } from '../../machines/conflictResolver.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { type ActorWorld, defineActor } from '../../runtime/core/define.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../runtime/supervisor/tree.ts';
-import { conflictResolverMachine, folderMachine, replicationMachine } from '../machines.ts';
+import { folderMachine, replicationMachine } from '../machines.ts';
 import { pieceBytes } from '../messages/change.ts';
+import { conflictResolverInput, createConflictEffects } from './conflicts.ts';
 import { isDiskFull, Yielder } from './disk.ts';
 import { evictionCandidates, evictVersions } from './history/retention.ts';
 import { mirrorRemoteLocks } from './openDocuments.ts';
@@ -16,7 +19,7 @@ import { type FolderContext, hasDisk, type ReplicaContext } from './site.ts';
 import { exchangeState, isReadOnlyReplica } from './status.ts';
 import { collectGarbage } from './transfer/garbageCollection.ts';
 import { createPeerSource } from './transfer/peerTransfer.ts';
-import { fetchMessages, joinShare, mergeFetchedChanges, resolveAllConflicts } from './transfer/receiving.ts';
+import { fetchMessages, joinShare, mergeFetchedChanges } from './transfer/receiving.ts';
 import { republish } from './transfer/republishing.ts';
 import { pushQueued, uploadMissing } from './transfer/sending.ts';
 import { serveMissing } from './transfer/serving.ts';
@@ -93,17 +96,17 @@ const defineReplicationActor = (context: ReplicaContext) =>
     input: () => ({
       retryMinMs,
       retryMaxMs,
-      lookMs: pollIntervalMs,
+      pollIntervalMs,
       isScanned: context.isScanned || !hasDisk(context),
     }),
     effects: (world) => ({
-      watchLink: (_input, signal, send) => {
-        const notifyIfNew = (isNew: boolean): void => void (isNew && send({ type: 'link.news' }));
+      watchConnection: (_input, signal, send) => {
+        const notifyIfNew = (isNew: boolean): void => void (isNew && send({ type: 'remote.changed' }));
         const stop = context.coordinator.watch(
           (event) => {
             if (event === 'message') context.downloads.hasNews = true;
-            if (event === 'away') send({ type: 'link.lost' });
-            else send({ type: 'link.news' });
+            if (event === 'away') send({ type: 'connection.lost' });
+            else send({ type: 'remote.changed' });
           },
           (announcement) => void handleAnnouncement(world, context, announcement).then(notifyIfNew, () => undefined),
         );
@@ -121,7 +124,7 @@ const defineReplicationActor = (context: ReplicaContext) =>
         // Writing files also rechecks the mounts. If they have changed, trigger a scan, because the watcher does not
         // report changes on a disk that has not been accepted yet.
         if (hasDisk(context) && context.rules !== context.disk.rules)
-          world.actor('folder').send({ type: 'disk.touched' });
+          world.actor('folder').send({ type: 'disk.changed' });
         const isStuck = !isMore && context.replica.records.due('', 1).length > 0;
         if (isStuck) world.clock.after(writeRetryMs, () => void world.self.send({ type: 'changes.queued' }));
         return { isMore: isMore || (hasDisk(context) && (await prefetch(world, context, timeSliceMs, signal))) };
@@ -141,8 +144,9 @@ const defineConflictResolverActor = (context: ReplicaContext) =>
   defineActor({
     name: 'conflictResolver',
     machine: conflictResolverMachine,
+    input: () => conflictResolverInput(context),
     effects: (world) => ({
-      resolve: () => resolveAllConflicts(world, context),
+      ...createConflictEffects(world, context),
       notifyResolved: () => {
         context.failures.delete('conflict_undecided');
         world.actor('replication').send({ type: 'conflicts.resolved' });
@@ -155,7 +159,7 @@ const defineFolderActor = (context: FolderContext, watchDisk: WatchDisk) =>
   defineActor({
     name: 'folder',
     machine: folderMachine,
-    input: () => ({ rescanMinMs: context.rescanMinMs ?? rescanMinMsDefault, rescanMaxMs, settleMs: debounceMs }),
+    input: () => ({ rescanMinMs: context.rescanMinMs ?? rescanMinMsDefault, rescanMaxMs, debounceMs }),
     effects: (world) => {
       const notifyQueued = (): void => {
         context.downloads.hasNews = true;
@@ -165,13 +169,13 @@ const defineFolderActor = (context: FolderContext, watchDisk: WatchDisk) =>
         watchDisk: (_input, signal, send) =>
           watchDisk((path) => {
             context.touched.add(path);
-            send({ type: 'disk.touched' });
+            send({ type: 'disk.changed' });
           }, signal),
         scan: async (_input, signal) => {
           const startMs = world.clock.elapsed();
           await scanAll(world, context, signal);
           await mirrorRemoteLocks(world, context);
-          return { tookMs: world.clock.elapsed() - startMs };
+          return { scanDurationMs: world.clock.elapsed() - startMs };
         },
         scanChanges: async (_input, signal) => {
           await scanChanged(world, context, signal);

@@ -49,7 +49,7 @@ const unreadableCode = 'UNREADABLE';
 /** Schedules a rescan of a path. */
 export const scheduleRescan = (world: ActorWorld, context: ReplicaContext, path: string): void => {
   context.touched.add(path);
-  world.actor('folder').send({ type: 'disk.touched' });
+  world.actor('folder').send({ type: 'disk.changed' });
 };
 
 /**
@@ -58,7 +58,7 @@ export const scheduleRescan = (world: ActorWorld, context: ReplicaContext, path:
 const refreshIgnoreRules = async (world: ActorWorld, context: FolderContext, yielder: Yielder): Promise<boolean> => {
   const haveRulesChanged = await refreshRules(context, yielder);
   const { rulesWaitMs } = context.disk;
-  if (rulesWaitMs > 0) world.clock.after(rulesWaitMs, () => void world.actor('folder').send({ type: 'disk.touched' }));
+  if (rulesWaitMs > 0) world.clock.after(rulesWaitMs, () => void world.actor('folder').send({ type: 'disk.changed' }));
   return haveRulesChanged;
 };
 

@@ -32,6 +32,9 @@ export interface CustomStrategy {
 /** How conflicts are resolved. With `lww` the last writer wins, and with `fork` every version gets its own name. */
 export type ConflictStrategy = 'lww' | 'fork' | CustomStrategy;
 
+export const strategyName = (strategy: ConflictStrategy): string =>
+  typeof strategy === 'string' ? strategy : strategy.name;
+
 /** Progress of a file transfer, for display. */
 export interface TransferProgress {
   readonly doing: 'receiving' | 'writing' | 'sending';

@@ -11,6 +11,8 @@ import { type Walk, walk } from '../machines/models/walk.ts';
 
 /** The equivalent mutants, which behave like the original machine. */
 const equal: Readonly<Record<string, readonly string[]>> = {
+  // This event is only for observers.
+  deliveries: ['on.delivery.changed#0 is missing'],
   // An `always` transition returns immediately if the node was ever synchronised, or still lacks the configuration.
   epoch: [
     'counter.ticking.on.beacon.paired#0 leads to waiting',

@@ -1,21 +1,17 @@
-/** The inbound side of replication: joins the share, fetches and merges remote changes, and resolves conflicts. */
+/** The inbound side of replication: joins the share, and fetches and merges remote changes. */
 import { decodeCbor } from '../../../bus/codec.ts';
 import { ed25519Verify } from '../../../protocol/crypto.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { decodeNkeyPublic } from '../../../protocol/nkeys.ts';
 import type { ActorWorld } from '../../../runtime/core/define.ts';
 import type { DetectResult, StepResult } from '../../machines.ts';
-import { type ChangeEvent, verifyBody } from '../../messages/change.ts';
+import { verifyBody } from '../../messages/change.ts';
 import { ReplicationError } from '../../messages/errors.ts';
-import { isDisposable } from '../../messages/gitFiles.ts';
-import { repositoryOf } from '../../messages/paths.ts';
-import { conflictingVersionsOf, losersOf } from '../../messages/versions.ts';
 import type { ShareEntry, StoredMessage, StreamState } from '../../server/coordinator.ts';
 import { checkNotEncrypted } from '../../server/coordinatorEncrypted.ts';
 import { clockConfirmedKey } from '../history/retention.ts';
-import type { FileRecord } from '../records.ts';
-import { clockSkewMaxMs, type ReceivedChanges, type Replica, type StreamPosition } from '../replica.ts';
-import type { ConflictSide, ConflictStrategy, CustomStrategy, ReplicaContext } from '../site.ts';
+import { clockSkewMaxMs, type ReceivedChanges, type StreamPosition } from '../replica.ts';
+import { type ReplicaContext, strategyName } from '../site.ts';
 import { checkHostDisk, exchangeState, isReadOnlyReplica, refreshHostState } from '../status.ts';
 
 /** Number of messages fetched per round. Each can be up to 1 MB. */
@@ -24,7 +20,6 @@ const messagesPerRound = 32;
 /** Returns the key of the entry that holds a replica's public key. */
 export const regionEntryKey = (region: string): string => `region.${region}`;
 const strategyEntryKey = 'strategy';
-const strategyName = (strategy: ConflictStrategy): string => (typeof strategy === 'string' ? strategy : strategy.name);
 
 /**
  * Creates the share on the server if necessary, and registers this replica under its region name.
@@ -246,82 +241,3 @@ export const mergeFetchedChanges = async (world: ActorWorld, context: ReplicaCon
   if (outcome.changes.length > 0) world.log.info('changes_received', { changes: outcome.changes.length });
   return { isMore: false, conflicts: replica.records.undecided(1).length };
 };
-
-// ── Resolving conflicts
-
-const conflictsPerTransaction = 200;
-
-/** Resolves every open conflict with the configured strategy, so that all replicas converge. */
-export const resolveAllConflicts = async (world: ActorWorld, context: ReplicaContext): Promise<void> => {
-  const { replica, strategy } = context;
-  await closeDisposableGitConflicts(replica);
-  for (;;) {
-    const resolvedRecords = await replica.tables.write(() => {
-      const records = replica.records.undecided(conflictsPerTransaction);
-      for (const record of records) resolveConflict(world, context, record);
-      return records;
-    });
-    for (const { path, versions } of resolvedRecords) {
-      world.metrics.count('conflicts_total', { region: replica.region, strategy: strategyName(strategy) });
-      const losers = losersOf(versions).map(({ region }) => region);
-      world.log.warn('conflict', { path, winner: versions[0].region, losers: losers.join(' ') });
-    }
-    // Repeat until none are left, because conflict copies can cause further conflicts.
-    if (resolvedRecords.length === 0) return;
-  }
-};
-
-/** Closes the conflicts that older releases reported for disposable git files. */
-const closeDisposableGitConflicts = async (replica: Replica): Promise<void> => {
-  const isDisposableConflict = ({ conflict, versions }: FileRecord): boolean =>
-    conflict === 'decided' && losersOf(versions).every(({ file }) => isDisposable(file, versions[0].file));
-  const disposable = replica.records.conflicts(-1).filter(isDisposableConflict);
-  if (disposable.length > 0)
-    await replica.tables.write(() => disposable.forEach((one) => void replica.choose(one, one.versions[0])));
-};
-
-const resolveConflict = (world: ActorWorld, { replica, strategy }: ReplicaContext, record: FileRecord): void => {
-  const { path, versions } = record;
-  const rivals = conflictingVersionsOf(versions);
-  // Custom strategies are also called when an edit conflicts with a metadata-only change. This matches older releases,
-  // which keep no copy of the edit in that case.
-  const hasNothingToFork = strategy === 'fork' && rivals.length === 1;
-  // Deleting or emptying a file applies only to the version that the user saw, so a concurrent edit wins. Git
-  // repositories always use this rule, because their files must keep their names.
-  if (strategy === 'lww' || repositoryOf(path) !== undefined || hasNothingToFork)
-    replica.choose(
-      record,
-      rivals.find(isNonEmpty) ?? rivals.find(({ file }) => file.kind !== 'deleted') ?? versions[0],
-    );
-  else if (strategy === 'fork') replica.fork(record);
-  else {
-    const chosen = runCustomStrategy(world, record, strategy);
-    replica.copyLosers(versions, chosen);
-    // Publish the choice as a new change, so that replicas that see these versions later do not choose again.
-    replica.declare(chosen.file);
-  }
-};
-
-const isNonEmpty = ({ file: { kind, size } }: ChangeEvent): boolean =>
-  kind !== 'deleted' && (kind !== 'file' || size > 0);
-
-const runCustomStrategy = (
-  { log }: ActorWorld,
-  { path, versions }: FileRecord,
-  { choose }: CustomStrategy,
-): ChangeEvent => {
-  const sides = versions.map(toConflictSide);
-  try {
-    const chosen = choose(path, [...sides]);
-    return versions.find((_, at) => sides[at] === chosen) ?? versions[0];
-  } catch (error) {
-    log.warn('strategy_failed', { path, error: errorText(error) });
-    return versions[0];
-  }
-};
-
-const toConflictSide = ({ file: { path: _path, ...file }, region, updatedAt }: ChangeEvent): ConflictSide => ({
-  ...file,
-  region,
-  changedMs: updatedAt.ms,
-});

@@ -15,15 +15,12 @@ import { dirname, join } from 'node:path';
 import Database from 'libsql';
 import { expect, it, vi } from 'vitest';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
+import { resolveAllConflicts } from '../../../replication/region/conflicts.ts';
 import { unpackBranches } from '../../../replication/region/git/repositories.ts';
 import { scanAll } from '../../../replication/region/scanning.ts';
 import type { FolderContext } from '../../../replication/region/site.ts';
 import { listConflicts, resolveManually } from '../../../replication/region/status.ts';
-import {
-  fetchMessages,
-  mergeFetchedChanges,
-  resolveAllConflicts,
-} from '../../../replication/region/transfer/receiving.ts';
+import { fetchMessages, mergeFetchedChanges } from '../../../replication/region/transfer/receiving.ts';
 import { clock, resolvingPair } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { treeOf } from '../../support/trees.ts';

@@ -5,6 +5,7 @@ import { utf8 } from '../../../protocol/bytes.ts';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { hashOf } from '../../../replication/messages/change.ts';
 import type { ScannedFile } from '../../../replication/region/comparing.ts';
+import { resolveAllConflicts } from '../../../replication/region/conflicts.ts';
 import { mirrorRemoteLocks } from '../../../replication/region/openDocuments.ts';
 import { openReplica } from '../../../replication/region/replica.ts';
 import { scanAll } from '../../../replication/region/scanning.ts';
@@ -15,12 +16,7 @@ import {
   type ReplicaContext,
 } from '../../../replication/region/site.ts';
 import { exchangeState } from '../../../replication/region/status.ts';
-import {
-  fetchMessages,
-  joinShare,
-  mergeFetchedChanges,
-  resolveAllConflicts,
-} from '../../../replication/region/transfer/receiving.ts';
+import { fetchMessages, joinShare, mergeFetchedChanges } from '../../../replication/region/transfer/receiving.ts';
 import { republish } from '../../../replication/region/transfer/republishing.ts';
 import { pushQueued, uploadMissing } from '../../../replication/region/transfer/sending.ts';
 import { applyPendingWrites } from '../../../replication/region/writing.ts';

@@ -156,8 +156,12 @@ test('a restore waits for running requests, and later requests wait for the rest
     await Promise.resolve();
     order.push(name);
   };
-  await Promise.all([turns.beside(work('before')), turns.alone(work('restore')), turns.beside(work('after'))]);
-  await expect(turns.alone(() => Promise.reject(new Error('refused')))).rejects.toThrow('refused');
-  await turns.beside(work('last'));
+  await Promise.all([
+    turns.withReadLock(work('before')),
+    turns.withWriteLock(work('restore')),
+    turns.withReadLock(work('after')),
+  ]);
+  await expect(turns.withWriteLock(() => Promise.reject(new Error('refused')))).rejects.toThrow('refused');
+  await turns.withReadLock(work('last'));
   expect(order).toEqual(['before', 'restore', 'after', 'last']);
 });

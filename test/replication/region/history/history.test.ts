@@ -18,6 +18,7 @@ import { NodeDisk } from '../../../../replication/disk/nodeDisk.ts';
 import { hashOf, pieceBytes } from '../../../../replication/messages/change.ts';
 import type { RegionState } from '../../../../replication/messages/regionState.ts';
 import { replicationTree } from '../../../../replication/region/actors.ts';
+import { resolveAllConflicts } from '../../../../replication/region/conflicts.ts';
 import type { Disk } from '../../../../replication/region/disk.ts';
 import { restoreVersions } from '../../../../replication/region/history/restoring.ts';
 import { retentionKey } from '../../../../replication/region/history/retention.ts';
@@ -25,7 +26,6 @@ import { previewRestore, type RestoreRequest } from '../../../../replication/reg
 import { scanAll } from '../../../../replication/region/scanning.ts';
 import type { FolderContext } from '../../../../replication/region/site.ts';
 import { listOldVersions, resolveManually } from '../../../../replication/region/status.ts';
-import { resolveAllConflicts } from '../../../../replication/region/transfer/receiving.ts';
 import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import type { ProgramWorld } from '../../../../runtime/world/programWorld.ts';
 import {

@@ -2,15 +2,11 @@
 import { expect, test } from 'vitest';
 import { encodeCbor } from '../../../../bus/codec.ts';
 import { signBody, toWire } from '../../../../replication/messages/change.ts';
+import { resolveAllConflicts } from '../../../../replication/region/conflicts.ts';
 import { regionSchema } from '../../../../replication/region/records.ts';
 import { Replica } from '../../../../replication/region/replica.ts';
 import { createReplicaContext } from '../../../../replication/region/site.ts';
-import {
-  joinShare,
-  openRegionMessage,
-  regionEntryKey,
-  resolveAllConflicts,
-} from '../../../../replication/region/transfer/receiving.ts';
+import { joinShare, openRegionMessage, regionEntryKey } from '../../../../replication/region/transfer/receiving.ts';
 import type { ActorWorld } from '../../../../runtime/core/define.ts';
 import { admin, adminId, stranger } from '../../../support/cluster/membership.ts';
 import { memoryTables } from '../../../support/memoryTables.ts';

@@ -1,0 +1,173 @@
+/**
+ * Effects of `machines/conflictResolver.ts`. The machine decides one conflict at a time, and its decisions are committed
+ * in batches with optimistic concurrency control: a file that has changed in the meantime is decided again.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import {
+  type ConflictResolverInput,
+  conflictResolverMachine,
+  type FailureParams,
+  type FileConflict,
+  type FileVersion,
+  type VersionChoice,
+} from '../../machines/conflictResolver.ts';
+import { errorText } from '../../protocol/errors.ts';
+import { deferred } from '../../runtime/clock/timing.ts';
+import type { ActorWorld } from '../../runtime/core/define.ts';
+import { createActor, fromPromise } from '../../runtime/core/xstate.ts';
+import type { ChangeEvent } from '../messages/change.ts';
+import { isDisposable } from '../messages/gitFiles.ts';
+import { repositoryOf } from '../messages/paths.ts';
+import { conflictingVersionsOf, losersOf } from '../messages/versions.ts';
+import type { FileRecord } from './records.ts';
+import type { Replica } from './replica.ts';
+import { type ConflictSide, type ReplicaContext, strategyName } from './site.ts';
+
+const conflictsPerTransaction = 200;
+
+interface Decision {
+  /** The record on which the decision was based. */
+  readonly record: FileRecord;
+  readonly winnerIndex: number;
+  readonly apply: (record: FileRecord, winner: ChangeEvent) => void;
+}
+
+const versionAt = ({ versions }: FileRecord, index: number): ChangeEvent => versions[index] ?? versions[0];
+
+class ConflictQueue {
+  readonly #world: ActorWorld;
+  readonly #context: ReplicaContext;
+  readonly #decisions: Decision[] = [];
+  #batch: readonly FileRecord[] = [];
+
+  constructor(world: ActorWorld, context: ReplicaContext) {
+    this.#world = world;
+    this.#context = context;
+  }
+
+  /** The conflict that is being decided. */
+  get current(): FileRecord {
+    const record = this.#batch[this.#decisions.length];
+    if (record === undefined) throw new RangeError('no conflict is being decided');
+    return record;
+  }
+
+  /** The database is read until it has no conflicts left, because conflict copies can cause further conflicts. */
+  async next(): Promise<FileConflict | null> {
+    const { replica } = this.#context;
+    if (this.#decisions.length === 0) this.#batch = replica.records.undecided(conflictsPerTransaction);
+    if (this.#batch.length > 0) return describeConflict(this.current);
+    await closeDisposableGitConflicts(replica);
+    return null;
+  }
+
+  /** Records the decision for the current conflict, and commits the batch if that was its last conflict. */
+  async decide(winnerIndex: number, apply: Decision['apply']): Promise<void> {
+    this.#decisions.push({ record: this.current, winnerIndex, apply });
+    if (this.#decisions.length < this.#batch.length) return;
+    const decisions = this.#decisions.splice(0);
+    const { tables } = this.#context.replica;
+    const applied = await tables.write(() => decisions.filter((decision) => this.#applyIfCurrent(decision)));
+    for (const decision of applied) this.#report(decision);
+  }
+
+  #applyIfCurrent({ record, winnerIndex, apply }: Decision): boolean {
+    const stored = this.#context.replica.records.file(record.path);
+    if (stored?.conflict !== 'undecided' || !isDeepStrictEqual(stored.versions, record.versions)) return false;
+    apply(stored, versionAt(stored, winnerIndex));
+    return true;
+  }
+
+  #report({ record, winnerIndex }: Decision): void {
+    const { log, metrics } = this.#world;
+    const { replica, strategy } = this.#context;
+    const winner = versionAt(record, winnerIndex);
+    const losers = losersOf([winner, ...record.versions]).map(({ region }) => region);
+    metrics.count('conflicts_total', { region: replica.region, strategy: strategyName(strategy) });
+    log.warn('conflict', { path: record.path, winner: winner.region, losers: losers.join(' ') });
+  }
+}
+
+const describeConflict = ({ path, versions }: FileRecord): FileConflict => {
+  const concurrent = conflictingVersionsOf(versions);
+  return {
+    path,
+    isInGitRepository: repositoryOf(path) !== undefined,
+    versions: versions.map((version, index) => ({
+      index,
+      replica: version.region,
+      vectorClock: version.clock,
+      content: contentOf(version),
+      isSuperseded: !concurrent.includes(version),
+    })),
+  };
+};
+
+const contentOf = ({ file: { kind, size } }: ChangeEvent): FileVersion['content'] => {
+  if (kind === 'deleted') return 'deleted';
+  return kind === 'file' && size === 0 ? 'empty' : 'present';
+};
+
+/** Closes the conflicts that older releases reported for disposable git files. */
+const closeDisposableGitConflicts = async (replica: Replica): Promise<void> => {
+  const isDisposableConflict = ({ conflict, versions }: FileRecord): boolean =>
+    conflict === 'decided' && losersOf(versions).every(({ file }) => isDisposable(file, versions[0].file));
+  const disposable = replica.records.conflicts(-1).filter(isDisposableConflict);
+  if (disposable.length > 0)
+    await replica.tables.write(() => disposable.forEach((record) => void replica.choose(record, record.versions[0])));
+};
+
+const toConflictSide = ({ file: { path: _path, ...file }, region, updatedAt }: ChangeEvent): ConflictSide => ({
+  ...file,
+  region,
+  changedMs: updatedAt.ms,
+});
+
+export const conflictResolverInput = ({ strategy }: ReplicaContext): ConflictResolverInput => ({
+  strategy: typeof strategy === 'string' ? strategy : 'custom',
+});
+
+export const createConflictEffects = (world: ActorWorld, context: ReplicaContext) => {
+  const { replica, strategy } = context;
+  const queue = new ConflictQueue(world, context);
+  return {
+    compareNextFile: () => queue.next(),
+    keepWinner: ({ index }: VersionChoice) => queue.decide(index, (record, winner) => replica.choose(record, winner)),
+    keepAllVersions: () => queue.decide(0, (record) => replica.fork(record)),
+    callResolver: async (): Promise<VersionChoice> => {
+      const { path, versions } = queue.current;
+      const sides = versions.map(toConflictSide);
+      const chosen = typeof strategy === 'string' ? undefined : strategy.choose(path, [...sides]);
+      return { index: chosen === undefined ? -1 : sides.indexOf(chosen) };
+    },
+    publishWinner: ({ index }: VersionChoice) =>
+      queue.decide(index, ({ versions }, winner) => {
+        replica.copyLosers(versions, winner);
+        replica.declare(winner.file);
+      }),
+    reportResolverFailure: ({ error }: FailureParams) =>
+      world.log.warn('strategy_failed', { path: queue.current.path, error: errorText(error) }),
+  };
+};
+
+/** Runs the machine without a supervisor until no conflict is left, as a dry run does. It does not retry. */
+export const resolveAllConflicts = async (world: ActorWorld, context: ReplicaContext): Promise<void> => {
+  const { reportResolverFailure, ...tasks } = createConflictEffects(world, context);
+  const outcome = deferred<FailureParams | undefined>();
+  const actors = Object.entries(tasks).map(([name, run]) => [
+    name,
+    fromPromise<unknown, VersionChoice>(({ input }) => run(input)),
+  ]);
+  const machine = conflictResolverMachine.provide({
+    actors: Object.fromEntries(actors),
+    actions: {
+      reportResolverFailure: (_, failure) => reportResolverFailure(failure),
+      reportFailure: (_, failure) => outcome.resolve(failure),
+      notifyResolved: () => outcome.resolve(undefined),
+    },
+  });
+  const actor = createActor(machine, { input: conflictResolverInput(context) }).start();
+  const failure = await outcome.promise;
+  actor.stop();
+  if (failure !== undefined) throw failure.error;
+};
