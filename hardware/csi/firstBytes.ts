@@ -4,6 +4,7 @@
  */
 
 import { detectUtf16 } from '../../protocol/text.ts';
+import { hasLittleEndianLength } from './formats/intel5300.ts';
 import { explainUnknownText } from './otherText.ts';
 
 // ── Text conversion to UTF-8 with LF. PowerShell and Notepad write UTF-16, and some terminals use a bare CR.
@@ -111,6 +112,8 @@ const isText = (text: string): boolean =>
  * not recognised.
  */
 export const explainNonCapture = (head: Buffer): string | undefined => {
+  if (hasLittleEndianLength(head))
+    return 'it is an Intel 5300 log with little-endian record lengths: write each length in big-endian order, as log_to_file does';
   const reason = binaryFormatHint(head);
   if (reason !== undefined) return reason;
   const text = Buffer.from(createTextConverter(head)?.(head) ?? head).toString('utf8');

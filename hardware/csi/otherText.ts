@@ -88,6 +88,10 @@ export const explainUnknownText = (text: string): string => {
     return `it appears to be a text table of amplitudes without the channel values: ${useOriginalHint}`;
   if (lacksEssentialColumns(lines[0] ?? ''))
     return 'it is a table of channel values with neither a mac nor an rssi column: add one of them, or use the original ESP32 log';
+  const isExportedRow = (cells: readonly string[]): boolean =>
+    cells.filter(isComplex).length >= tonesMin && cells.some((cell) => cell !== '' && !isComplex(cell));
+  if (rows.some(isExportedRow))
+    return `it is a table of complex channel values exported by another tool, which is not supported: ${useOriginalHint}`;
   if (rows.some((cells) => cells.filter((cell) => isNumber(cell) || isComplex(cell)).length >= tonesMin))
     return 'it appears to contain channel values without the other columns: use the unmodified output of the device or its tool';
   const isSample = (cells: readonly string[]): boolean =>

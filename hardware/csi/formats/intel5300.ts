@@ -187,6 +187,16 @@ class IntelReader implements CaptureRecordReader {
 /** Used only to recognise the format. */
 const detectionReader = new IntelReader();
 
+/** Whether the first record would be valid if its length were big-endian. Some custom loggers write the host's order. */
+export const hasLittleEndianLength = (head: Buffer): boolean => {
+  const end = detectionReader.headBytes;
+  if (head.length < end) return false;
+  const buffer = Buffer.from(head.subarray(0, end));
+  buffer.writeUInt16BE(head.readUInt16LE());
+  const view = new DataView(buffer.buffer, buffer.byteOffset, end);
+  return detectionReader.begins({ buffer, view, end, isAtEnd: false }, 0);
+};
+
 export const intel5300: CaptureFormat = {
   format: 'intel5300',
   name: 'Intel 5300 (Linux 802.11n CSI Tool)',
