@@ -1,7 +1,7 @@
 /** `isochron ledger status|show|start|stop` inspects the ledger and controls how validators sync it. */
 import { askVerb } from '../../bus/requester.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../cluster/connect.ts';
-import { UsageError } from '../../cluster/errors.ts';
+import { UnknownIdError, UsageError } from '../../cluster/errors.ts';
 import { findReadyValidator } from '../../cluster/status/gather.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { StrategyName } from '../../protocol/ledger/config.ts';
@@ -21,12 +21,13 @@ const barWidth = 12;
 
 /**
  * Returns the validator named in the arguments, or all validators.
- * @throws UsageError for any other name
+ * @throws UnknownIdError; UsageError for a node that is not a validator
  */
 const selectedValidators = (connection: OperatorConnection, args: Arguments): readonly string[] => {
   const all = validatorNames(connection);
   const what = args.text('what');
   if (what === undefined) return all;
+  if (!connection.nodes.some(({ name }) => name === what)) throw new UnknownIdError(what, all);
   if (!all.includes(what)) throw new UsageError(`expected a validator (${all.join(', ')}), got '${what}'`);
   return [what];
 };
