@@ -150,7 +150,7 @@ const statusWithoutFindings = (
   if (pending !== undefined) return { status: 'unknown', detail: `${pending.by}: ${pending.detail ?? 'no result'}` };
   const missing = required.filter(({ name }) => !reports.some(({ by }) => by === name));
   if (missing.length > 0) {
-    const why = missing.some(isResponding) ? '; earlier releases do not report it' : '';
+    const why = missing.some(isResponding) ? ', which may be starting, stopping or on an earlier release' : '';
     return { status: 'unknown', detail: `no report from ${formatNameList(missing.map(({ name }) => name))}${why}` };
   }
   if (reports.length === 0) return { status: 'unknown', detail: 'no validator reports this check' };

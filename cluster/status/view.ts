@@ -302,9 +302,15 @@ export const formatClockOffset = (offMs: number): string => {
 /** The error code for other nodes in a view that a node has gathered without a NATS connection. */
 export const offlineCode = 'NODE_OFFLINE';
 
+/** `host` counts a node as running as soon as its process exists. Its state is `starting` until its actors are up. */
+export const isUp = ({ id, status, state }: TreeNode): boolean =>
+  status === 'running' && (id.includes('/') || state !== 'starting');
+
 /** Explains a node's absence, for example `device-1 is stopped` or `device-1 is not responding (ASK_TIMEOUT)`. */
 export const describeAbsence = (node: NodeView, withCode = true): string => {
   const { name, process, trouble } = node;
+  if (process?.lastExit?.type === 'error' && !isUp(process))
+    return `${name} is down after an error: ${process.lastExit.detail}`;
   if (process !== undefined && process.status !== 'running') return `${name} is ${process.status}`;
   if (isEpochActorDown(node)) return `${name} has no cluster time: ${name}/epoch is not running`;
   // The node is starting, has lost its server connection or is not running.

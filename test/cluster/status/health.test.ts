@@ -31,7 +31,7 @@ describe('a component', () => {
   it('is unknown if a validator of an earlier release does not report it', () => {
     expect(componentOf('ledger', [nodeOf('validator-1'), validator(2)])).toMatchObject({
       status: 'unknown',
-      detail: 'no report from validator-1; earlier releases do not report it',
+      detail: 'no report from validator-1, which may be starting, stopping or on an earlier release',
     });
   });
 
