@@ -1,4 +1,4 @@
-/** `npm run docs`: writes the generated pages of docs/. */
+/** `npm run docs`: writes the generated pages of docs/, and the layouts of the built-in statecharts. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { cliPage } from '../cli/docs.ts';
@@ -8,7 +8,7 @@ import { asyncApiYaml } from './asyncapi.ts';
 import { configurationPage } from './configuration.ts';
 import { deliveryOpenApiYaml } from './deliveryOpenapi.ts';
 import { logPage } from './log.ts';
-import { machineDrawings, machineLayouts } from './machineDrawings.ts';
+import { machineDrawings, machineLayouts, savedLayoutsJson } from './machineDrawings.ts';
 import { machinesPage } from './machines.ts';
 import { metricsPage } from './metrics.ts';
 import { openApiYaml } from './openapi.ts';
@@ -34,4 +34,6 @@ const write = (name: string, text: string): void => {
 };
 for (const [name, generate] of Object.entries(pages)) write(name, generate());
 mkdirSync(`${docs}machines`, { recursive: true });
-for (const [name, text] of machineDrawings(await machineLayouts())) write(`machines/${name}`, text);
+const layouts = await machineLayouts();
+for (const [name, text] of machineDrawings(layouts)) write(`machines/${name}`, text);
+write('../visualizer/chart/savedLayouts.json', savedLayoutsJson(layouts));

@@ -1,7 +1,8 @@
-/** Generates the statechart drawings in docs/machines/. */
+/** Generates the statechart drawings in docs/machines/, and their saved layouts. */
 import Elk from 'elkjs';
 import { chartSvg } from '../visualizer/chart/chartSvg.ts';
 import { type Layout, layOut } from '../visualizer/chart/layOut.ts';
+import { toSavedLayout } from '../visualizer/chart/savedLayouts.ts';
 import { charts } from './machines.ts';
 
 /** Lays out every statechart of a node. There is no timeout, so the result is deterministic. */
@@ -21,3 +22,12 @@ export const machineDrawings = (layouts: readonly Layout[]): ReadonlyMap<string,
       ),
     ),
   );
+
+/** Returns the text of visualizer/chart/savedLayouts.json. Each statechart has one line, which keeps diffs short. */
+export const savedLayoutsJson = (layouts: readonly Layout[]): string => {
+  const lines = charts.flatMap((chart, at) => {
+    const layout = layouts[at];
+    return layout === undefined ? [] : `"${chart.name}": ${JSON.stringify(toSavedLayout(chart, layout))}`;
+  });
+  return `{\n${lines.join(',\n')}\n}\n`;
+};

@@ -183,9 +183,9 @@ const listen = async (options: ConsoleOptions, port: number): Promise<Console> =
     void handleUpgrade(options, request, socket);
   });
   const close = async (): Promise<void> => {
-    const recording = options.programs.close();
+    const programsClosed = options.programs.close();
     await connections.close();
-    await recording;
+    await programsClosed;
   };
   return { url: await listenOnPort(server, host, port), close };
 };
@@ -378,10 +378,10 @@ const pipeSockets = (
   server: Socket,
   { host, port }: WebsocketAddress,
 ): void => {
-  const recording = forwardedHeaders.flatMap((name) =>
+  const headerLines = forwardedHeaders.flatMap((name) =>
     headers[name] === undefined ? [] : [`${name}: ${headers[name]}`],
   );
-  server.write(`${['GET / HTTP/1.1', `host: ${host}:${port}`, ...recording].join('\r\n')}\r\n\r\n`);
+  server.write(`${['GET / HTTP/1.1', `host: ${host}:${port}`, ...headerLines].join('\r\n')}\r\n\r\n`);
   server.on('close', () => client.destroy());
   client.on('close', () => server.destroy());
   client.pipe(server).pipe(client);

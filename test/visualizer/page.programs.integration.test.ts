@@ -260,3 +260,29 @@ it.concurrent('lists keyed actors on a plain NATS server, and shows the opened o
   viz.signal('SIGTERM');
   await Promise.all([page.close(), viz.ended, system.stop()]);
 });
+
+it.concurrent('collapses repeated events, and reloads when another command serves its port', async ({ expect }) => {
+  const file = join(cli.root, 'pulse.mjs');
+  const config = { id: 'pulse', initial: 'up', states: { up: { on: { beat: { actions: 'note' } } } } };
+  writeFileSync(file, `import { createMachine } from '${import.meta.resolve('xstate')}';
+    export const machine = createMachine(${JSON.stringify(config)});`);
+  const dir = join(cli.root, 'stopped');
+  await cli.call('init', dir);
+  const first = cli.start(['viz', '--dir', dir, '--port', '0', '--json']);
+  const { origin, port } = new URL(String((await first.line('console')).console));
+  // `open` would report the refused connections between the two commands as errors.
+  const page = await browser.newPage();
+  await page.goto(`${origin}/#view=cluster`);
+  await expect.poll(() => page.title(), { timeout: 30_000 }).toContain('stopped');
+  first.signal('SIGTERM');
+  await first.ended;
+  const second = cli.start(['viz', file, '--port', port, '--json']);
+  await page.goto(String((await second.line('console')).console));
+  await page.getByRole('link', { name: 'Members' }).waitFor({ state: 'detached' });
+  for (let count = 0; count < 4; count++) await page.getByRole('button', { name: 'beat', exact: true }).click();
+  await page.getByText('×4').waitFor();
+  await page.getByLabel('Collapse').uncheck();
+  expect(await page.locator('[data-step]', { hasText: 'beat' }).count()).toBe(4);
+  second.signal('SIGTERM');
+  await Promise.all([page.close(), second.ended]);
+});

@@ -50,6 +50,8 @@ interface LayoutOptions {
    * Aborting selects the fallback layout. ELK itself cannot be interrupted, so the caller must terminate its worker.
    */
   readonly signal?: AbortSignal;
+  /** Receives the result of the first attempt, which can be shown while better ones are tried. */
+  readonly onFirstLayout?: (layout: Layout) => void;
 }
 
 /** The number of seeds tried for the first layout, and for each layout after edges were turned into text. */
@@ -65,11 +67,17 @@ const elementsMax = 500;
 const correctionRoundsMax = 4;
 
 /** Lays out a statechart. If ELK fails or the statechart is too large, transitions are listed inside their states. */
-export const layOut = async (chart: Statechart, elk: Elk, { signal }: LayoutOptions = {}): Promise<Layout> => {
+export const layOut = async (
+  chart: Statechart,
+  elk: Elk,
+  { signal, onFirstLayout }: LayoutOptions = {},
+): Promise<Layout> => {
   const textEdgeIds = new Set<string>();
   for (let corrections = 0; ; corrections += 1) {
     const plan = buildChartPlan(chart, (id) => textEdgeIds.has(id));
-    const arrangement = await findBestArrangement(plan, elk, corrections === 0 ? seedsMax : retrySeedsMax, signal);
+    const arrangement = await (corrections === 0
+      ? findBestArrangement(plan, elk, seedsMax, signal, onFirstLayout)
+      : findBestArrangement(plan, elk, retrySeedsMax, signal));
     if (arrangement === undefined) break;
     const overlappingEdges = edgesCrossingText(plan.root, arrangement);
     if (overlappingEdges.length === 0 || corrections === correctionRoundsMax)
@@ -85,16 +93,18 @@ const findBestArrangement = async (
   elk: Elk,
   seeds: number,
   signal: AbortSignal | undefined,
+  onFirstLayout?: LayoutOptions['onFirstLayout'],
 ): Promise<Arrangement | undefined> => {
   const parts = flattenBoxes(plan.root).length + plan.links.length;
   const attempts = parts > elementsMax ? 0 : Math.min(seeds, Math.max(1, Math.floor(elementsTotalMax / parts)));
   const arranger = new Arranger(plan, elk);
   const whenAborted = waitForAbort(signal);
   let best: ScoredArrangement | undefined;
-  for (let seed = 1; seed <= attempts; seed += 1) {
+  for (let seed = 1; seed <= attempts && !signal?.aborted; seed += 1) {
     // ELK throws for some combinations of statechart and seed, and another seed usually works.
     const next = await Promise.race([arranger.arrange(seed).catch(() => undefined), whenAborted]);
-    if (signal?.aborted === true) return undefined;
+    if (signal?.aborted) return undefined;
+    if (next !== undefined && best === undefined) onFirstLayout?.(buildLayout(plan, next.arrangement, false));
     if (next !== undefined && (best === undefined || next.cost < best.cost)) best = next;
   }
   return best?.arrangement;
@@ -191,7 +201,7 @@ const flattenBoxes = (box: Box): readonly Box[] => [box, ...box.children.flatMap
 
 // ── Final positions ─────────────────────────────────────────────────────────
 
-const buildLayout = (plan: ChartPlan, arrangement: Arrangement, isSimple: boolean): Layout => {
+export const buildLayout = (plan: ChartPlan, arrangement: Arrangement, isSimple: boolean): Layout => {
   const grids = new Set(isSimple ? [] : selfContainedParallels(plan).map(({ id }) => id));
   const boxes = placedBoxes(plan.root, undefined, arrangement, grids);
   const links = plan.links.flatMap((link): readonly PlacedLink[] => {

@@ -1,5 +1,5 @@
 /** Exports a statechart as a Mermaid state diagram. */
-import { type Box, buildChartPlan } from './plan.ts';
+import { type Box, buildChartPlan, isHistory } from './plan.ts';
 import type { Statechart } from './statechart.ts';
 import type { Line } from './text.ts';
 
@@ -41,22 +41,33 @@ const escapeText = (text: string): string =>
 const lineText = (line: Line): string => escapeText(line.map(({ text }) => text).join(''));
 
 const renderChildStates = (parent: Box, ids: MermaidIds, indent: string): readonly string[] => {
+  const isParallel = parent.state?.type === 'parallel';
   const first = parent.children.find(({ state }) => state !== undefined && state.path === parent.state?.initial);
   const id = ids.get(parent.id);
+  // A history state is not a region, so it gets no separator.
+  const laterRegions = isParallel ? parent.children.filter(({ state }) => !isHistory(state)).slice(1) : [];
   return [
     // A composite state cannot hold text, so its text goes into an extra state.
     ...(parent.rows.length === 0 ? [] : renderStateWithText(`${id}__text`, 'in every state', parent.rows, indent)),
-    ...(first === undefined ? [] : [`${indent}[*] --> ${ids.get(first.id)}`]),
-    ...parent.children.flatMap((box, i) => [
-      ...(i > 0 && parent.state?.type === 'parallel' ? [`${indent}--`] : []),
+    ...(first === undefined || isParallel ? [] : [`${indent}[*] --> ${ids.get(first.id)}`]),
+    ...parent.children.flatMap((box) => [
+      ...(laterRegions.includes(box) ? [`${indent}--`] : []),
       ...renderState(box, ids, indent),
+      ...(box.state?.type === 'final' ? [`${indent}${ids.get(box.id)} --> [*]`] : []),
     ]),
   ];
 };
 
+/** Mermaid has no history states, so their names carry UML's symbols `H` and `H*`. */
+const displayNameOf = ({ state, title }: Box): string => {
+  const titleText = title.map(({ text }) => text).join('');
+  if (state === undefined) return titleText;
+  return isHistory(state) ? `${state.key} (${titleText})` : state.key;
+};
+
 const renderState = (box: Box, ids: MermaidIds, indent: string): readonly string[] => {
   const id = ids.get(box.id) ?? '';
-  const name = box.state?.key ?? box.title.map(({ text }) => text).join('');
+  const name = displayNameOf(box);
   if (box.children.length === 0) return renderStateWithText(id, name, box.rows, indent);
   return [
     `${indent}state "${escapeText(name)}" as ${id} {`,

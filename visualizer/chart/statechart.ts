@@ -55,7 +55,7 @@ export interface Transition {
 
 // ── Reading a definition ─────────────────────────────────────────────────────
 
-/** The placeholder that `plainWithin` leaves for truncated values. */
+/** The placeholder that `toBoundedPlainData` leaves for truncated values. */
 const truncationMark = '…';
 
 /** The maximum nesting depth of states. The limit also stops cycles. */

@@ -37,6 +37,7 @@ export class Session {
 
   constructor() {
     void this.#loadServerInfo();
+    addEventListener('hashchange', () => void this.#reloadIfServerChanged());
   }
 
   /**
@@ -74,10 +75,16 @@ export class Session {
     void connected?.bus.close();
   }
 
+  /** Another command may serve this port now. If its address differs only in the fragment, the browser loads nothing. */
+  async #reloadIfServerChanged(): Promise<void> {
+    // The views report an unreachable server themselves.
+    const current = await fetchServerInfo().catch(() => undefined);
+    if (current && this.about && JSON.stringify(current) !== JSON.stringify(this.about)) location.reload();
+  }
+
   async #loadServerInfo(): Promise<void> {
     try {
-      const response = await fetch('about');
-      this.about = (await response.json()) as ServerInfo;
+      this.about = await fetchServerInfo();
       this.errorMessage = '';
     } catch {
       this.errorMessage = 'The web UI server is not responding. Is isochron still running?';
@@ -85,6 +92,8 @@ export class Session {
     }
   }
 }
+
+const fetchServerInfo = async (): Promise<ServerInfo> => (await (await fetch('about')).json()) as ServerInfo;
 
 const isAuthError = (error: unknown): boolean => /authorization|nkey|seed|checksum/i.test(errorText(error));
 

@@ -13,8 +13,9 @@ import type { Clock } from '../../../runtime/world/world.ts';
 import { activePaths } from '../../../visualizer/chart/activity.ts';
 import { chartSvg } from '../../../visualizer/chart/chartSvg.ts';
 import type { Elk, ElkGraph } from '../../../visualizer/chart/elk.ts';
-import { layOut } from '../../../visualizer/chart/layOut.ts';
+import { type Layout, layOut } from '../../../visualizer/chart/layOut.ts';
 import { renderMermaid } from '../../../visualizer/chart/mermaid.ts';
+import { findSavedLayout } from '../../../visualizer/chart/savedLayouts.ts';
 import { readStatechart, type Statechart } from '../../../visualizer/chart/statechart.ts';
 import { type Arguments, type Context, interactiveTimeout } from '../../command.ts';
 import type { ExportedMachine, ModuleReply } from '../../export/moduleThread.ts';
@@ -122,17 +123,22 @@ const findErrorLocation = (file: string, { stack }: Failure): string => {
 /** Layout timeout. If ELK takes longer than this, it is stuck rather than slowed down by a busy machine. */
 const layoutTimeoutMs = 120_000;
 
+const computeLayout = async (chart: Statechart, clock: Clock): Promise<Layout> => {
+  const elk = startElk();
+  const abort = new AbortController();
+  const timer = clock.after(layoutTimeoutMs, () => abort.abort());
+  const layout = await layOut(chart, elk, abort);
+  clock.cancel(timer);
+  await elk.end();
+  return layout;
+};
+
 const renderSvg = async (
   { clock, output }: Context,
   subject: ExportSubject,
   theme: 'light' | 'dark',
 ): Promise<string> => {
-  const elk = startElk();
-  const abort = new AbortController();
-  const timer = clock.after(layoutTimeoutMs, () => abort.abort());
-  const layout = await layOut(subject.chart, elk, abort);
-  clock.cancel(timer);
-  await elk.end();
+  const layout = findSavedLayout(subject.chart) ?? (await computeLayout(subject.chart, clock));
   if (layout.isSimple) output.message('the chart is too large to draw arrows, so its transitions are listed as text');
   return chartSvg(layout, { theme, active: subject.value === undefined ? [] : activePaths(subject.value) });
 };

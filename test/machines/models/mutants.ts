@@ -63,7 +63,9 @@ const otherTarget = (root: Config, target: string, path: readonly string[]): str
   const prefix = /^(#\w+\.|\.)?/.exec(target)?.[0] ?? '';
   const name = target.slice(prefix.length);
   const depth = path.lastIndexOf('states', path.length);
-  const parent = prefix === '' && depth >= 0 ? path.slice(0, depth) : [];
+  // A target that starts with a dot names a child of the source state.
+  const end = prefix === '.' ? depth + 2 : depth;
+  const parent = prefix.startsWith('#') || depth < 0 ? [] : path.slice(0, end);
   const names = Object.keys((at(root, parent).states ?? {}) as Config);
   const other = names[(names.indexOf(name) + 1) % names.length];
   return other === undefined || other === name ? undefined : `${prefix}${other}`;

@@ -2,14 +2,16 @@
 // @module-tag slow
 import { readdirSync, readFileSync } from 'node:fs';
 import ElkApi from 'elkjs';
-import { beforeAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { allMachines } from '../../../cli/allMachines.ts';
+import { toPlainDefinition } from '../../../runtime/observability/plain.ts';
 import { machineDrawings, machineLayouts } from '../../../scripts/machineDrawings.ts';
 import { chartSvg } from '../../../visualizer/chart/chartSvg.ts';
 import type { Elk, ElkGraph } from '../../../visualizer/chart/elk.ts';
 import { countOverlaps } from '../../../visualizer/chart/geometry.ts';
 import { type Layout, layOut } from '../../../visualizer/chart/layOut.ts';
 import { indent } from '../../../visualizer/chart/plan.ts';
+import { findSavedLayout } from '../../../visualizer/chart/savedLayouts.ts';
 import { flattenStates, readStatechart } from '../../../visualizer/chart/statechart.ts';
 import { widthOf } from '../../../visualizer/chart/text.ts';
 
@@ -128,4 +130,30 @@ test.each([
   );
   expect({ ...overlapsIn(layouted), spilled: spilled(layouted) }).toEqual({ ...none, spilled: [] });
   expect(layouted.width / layouted.height).toBeGreaterThan(0.5);
+});
+
+test.each(Object.entries(allMachines))(
+  'the saved layout of %s is up to date (run npm run docs)',
+  (name, { config }) => {
+    const svgOf = (layout: Layout | undefined) => layout && chartSvg(layout, { theme: 'light' });
+    expect(svgOf(findSavedLayout(readStatechart(config, name)))).toBe(svgOf(layouts.get(name)));
+    // The web UI receives the definition as plain data.
+    expect(findSavedLayout(readStatechart(toPlainDefinition(config), name))).toBeDefined();
+  },
+);
+
+test('a saved layout is not used for another version of its statechart', () => {
+  const config = { ...allMachines.beacon?.config, on: { added: { actions: 'log' } } };
+  expect(findSavedLayout(readStatechart(config, 'beacon'))).toBeUndefined();
+});
+
+test('the first layout is reported after one attempt, and cancelling prevents the others', async () => {
+  const elk: Elk = new ElkApi.default();
+  const layout = vi.fn((graph: ElkGraph) => elk.layout(graph));
+  const request = new AbortController();
+  const onFirstLayout = vi.fn((_: Layout) => request.abort());
+  const chart = readStatechart({ initial: 'a', states: { a: { on: { go: 'b' } }, b: {} } }, 'm');
+  await layOut(chart, { layout }, { signal: request.signal, onFirstLayout });
+  expect(onFirstLayout.mock.calls).toMatchObject([[{ isSimple: false, links: [{ id: 'a → b' }] }]]);
+  expect(layout).toHaveBeenCalledOnce();
 });

@@ -203,3 +203,20 @@ test('Mermaid syntax characters in names are escaped', () => {
     '  a_b --> end_ : x#58;y#59;#37;#37;',
   ]);
 });
+
+test('Mermaid marks history and final states, and a history state is not a region', () => {
+  const states = { last: { type: 'history' }, heat: {}, fan: {}, all: { type: 'history', history: 'deep' } };
+  const chart = readStatechart({ states: { on: { type: 'parallel', states }, off: { type: 'final' } } }, 'oven');
+  expect(renderMermaid(chart).split('\n')).toEqual([
+    'stateDiagram-v2',
+    '  state "on" as on {',
+    '    state "last (H)" as on_last',
+    '    state "heat" as on_heat',
+    '    --',
+    '    state "fan" as on_fan',
+    '    state "all (H*)" as on_all',
+    '  }',
+    '  state "off" as off',
+    '  off --> [*]',
+  ]);
+});

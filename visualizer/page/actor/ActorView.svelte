@@ -19,7 +19,7 @@ import Details from './Details.svelte';
 import { eventChoicesOf } from './eventDraft.ts';
 import type { Step } from './history.ts';
 import LogList from './LogList.svelte';
-import { getOrComputeLayout } from './layouts.ts';
+import { requestLayout } from './layouts.ts';
 import Outline from './Outline.svelte';
 import QuickEvents from './QuickEvents.svelte';
 import RunStrip from './RunStrip.svelte';
@@ -84,7 +84,10 @@ let nowMs = $state.raw(Date.now());
 $effect(() => {
   const next = new StepRecorder();
   recorder = next;
-  [traced, layout, selection, errorMessage, eventType] = [undefined, undefined, undefined, '', ''];
+  traced = undefined;
+  selection = undefined;
+  errorMessage = '';
+  eventType = '';
   return next.follow(source, id);
 });
 const live = $derived(recorder.about);
@@ -111,14 +114,17 @@ const chart = $derived.by((): Statechart | undefined => {
     return undefined;
   }
 });
+const layoutKey = $derived(JSON.stringify([about?.actor, about?.definition]));
+// This depends on the key alone, so that reading the same definition again does not restart the layout.
 $effect(() => {
-  const drawn = chart;
+  const key = layoutKey;
+  const drawn = untrack(() => chart);
   layout = undefined;
-  if (drawn === undefined) return;
-  void getOrComputeLayout(JSON.stringify([about?.actor, about?.definition]), drawn).then((done) => {
-    if (drawn === chart) layout = done;
-  });
+  return drawn && requestLayout(key, drawn, (next) => (layout = next));
 });
+/** A machine without states has no state changes that repeated events could hide. */
+const hasStates = $derived((chart?.root.children.length ?? 0) > 0);
+let collapsesRepeats = $derived(hasStates);
 
 const names = $derived(
   chart === undefined
@@ -272,6 +278,7 @@ const open = (trace: ActorTrace): void => {
           steps={recorder.steps}
           selected={selectedStep}
           onselect={selectStep}
+          {collapsesRepeats}
           {source}
           rows={rows.filter((row) => row.id !== id)}
         />
@@ -334,6 +341,7 @@ const open = (trace: ActorTrace): void => {
           steps={recorder.steps}
           selected={selectedStep}
           onselect={selectStep}
+          bind:collapsesRepeats
           bind:filterText
           bind:matchingRows
         />

@@ -3,6 +3,7 @@
 import type { ReportedTransition } from '../../chart/activity.ts';
 import { isTaken } from '../../chart/activity.ts';
 import type { PlacedBox, PlacedLink } from '../../chart/layOut.ts';
+import { dateTimeText, durationSummary } from '../text.ts';
 import type { RunningTimer } from './readSteps.ts';
 
 interface Props {
@@ -56,12 +57,14 @@ const delays = $derived(
     return position === undefined || timer.path === '' ? [] : [{ timer, position }];
   }),
 );
-const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
-/** Shows the remaining time if it is known, and otherwise the elapsed time. */
-const runningText = ({ totalMs, part, elapsedMs, isLonger }: RunningTimer): string =>
-  totalMs !== undefined && part !== undefined
-    ? seconds(totalMs * part)
-    : `${isLonger ? '>' : '+'}${seconds(elapsedMs)}`;
+/** A shorter countdown is easier to read than a time of day. */
+const countdownMsMax = 60_000;
+const countdownText = (ms: number): string => (ms < countdownMsMax ? `${(ms / 1_000).toFixed(1)} s` : durationSummary(ms));
+/** Shows the deadline or the remaining time if they are known, and otherwise the elapsed time. */
+const runningText = ({ dueMs, remainingMs = 0, elapsedMs, isLonger }: RunningTimer): string => {
+  if (dueMs === undefined) return `${isLonger ? '>' : '+'}${countdownText(elapsedMs)}`;
+  return remainingMs < countdownMsMax ? countdownText(remainingMs) : `due ${dateTimeText(dueMs)}`;
+};
 </script>
 
 <svg class="names" width="1" height="1" aria-hidden="true">

@@ -122,11 +122,11 @@ const flash = (element: Element): void => {
 
 // ── Viewport ────────────────────────────────────────────────────────────────
 
-/** The layout that was last fitted. A resize fits it again, unless the user has panned or zoomed. */
+/** The layout that was last fitted. A resize or a better layout is fitted again, unless the user has panned or zoomed. */
 let placed: Layout | undefined;
 
 $effect(() => {
-  if (viewport.window.width === 0 || (placed === layout && viewport.isMoved)) return;
+  if (viewport.window.width === 0 || (placed?.name === layout.name && viewport.isMoved)) return;
   viewport.place(fitCamera(layout, viewport.window));
   placed = layout;
   viewport.isMoved = false;

@@ -1,7 +1,7 @@
 <script lang="ts">
 /** Shows the definition of the selected state or transition. */
 import { flattenStates, type Statechart, type Transition } from '../../chart/statechart.ts';
-import { durationText, guardText, triggerText } from '../text.ts';
+import { dateTimeText, durationText, guardText, triggerText } from '../text.ts';
 import type { RunningTimer } from './readSteps.ts';
 import type { Selection } from './viewport.svelte.ts';
 
@@ -30,6 +30,10 @@ const sourceStates = $derived(
       ),
 );
 const running = $derived(timers.filter(({ path }) => path === state?.path));
+const timerText = ({ dueMs, remainingMs = 0, elapsedMs, isLonger }: RunningTimer): string => {
+  if (dueMs !== undefined) return `due in ${durationText(remainingMs)}, at ${dateTimeText(dueMs)}`;
+  return `${durationText(elapsedMs)}${isLonger ? ' or more' : ''} so far`;
+};
 const lists = $derived([
   { title: 'Entry', names: state?.entry ?? [] },
   { title: 'Invokes', names: state?.invokes ?? [] },
@@ -60,12 +64,8 @@ const lists = $derived([
   {#if state?.description !== undefined}
     <p>{state.description}</p>
   {/if}
-  {#each running as { key, name, elapsedMs, totalMs, isLonger } (key)}
-    <p class="warn">
-      after {name}: {durationText(elapsedMs)}{isLonger ? ' or more' : ''}{totalMs === undefined
-        ? ' so far'
-        : ` of ${durationText(totalMs)}`}
-    </p>
+  {#each running as timer (timer.key)}
+    <p class="warn">after {timer.name}: {timerText(timer)}</p>
   {/each}
   <dl>
     {#each lists.filter(({ names }) => names.length > 0) as { title, names } (title)}

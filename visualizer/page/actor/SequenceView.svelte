@@ -16,6 +16,7 @@ import {
   unknownSender,
 } from './readSteps.ts';
 import { StepRecorder } from './recorder.svelte.ts';
+import { type Counted, collapseRepeats } from './repeats.ts';
 
 interface Props {
   readonly name: string;
@@ -23,11 +24,12 @@ interface Props {
   readonly steps: readonly Step[];
   readonly selected: Step | undefined;
   readonly onselect: (step: Step) => void;
+  readonly collapsesRepeats: boolean;
   readonly source: ActorDataSource;
   /** The actors that can be added to the diagram. */
   readonly rows: readonly ActorRow[];
 }
-const { name, chart, steps, selected, onselect, source, rows }: Props = $props();
+const { name, chart, steps, selected, onselect, collapsesRepeats, source, rows }: Props = $props();
 
 /** The columns are narrow, so actors on the same node are labelled without the node name. */
 const labelOf = (participant: string): string => {
@@ -102,7 +104,10 @@ const ownLifeline = $derived(middle(name));
 $effect(() => {
   diagram?.scrollTo({ left: ownLifeline + columnWidthMin * 0.6 - width });
 });
-const selectedMessage = $derived(selected && messages.find(({ step }) => step === selected));
+const repeatKeyOf = ({ before, from, isIgnored, kind, step, text, to }: SequenceMessage): string | undefined =>
+  collapsesRepeats && before === step.snapshot.value ? JSON.stringify([kind, from, to, text, isIgnored]) : undefined;
+const collapsed = $derived(collapseRepeats(shown, repeatKeyOf, ({ step }) => step === selected));
+const selectedMessage = $derived(selected && collapsed.find(({ step }) => step === selected));
 </script>
 
 <div class="diagram sideways" bind:this={diagram} bind:clientWidth={width}>
@@ -137,7 +142,7 @@ const selectedMessage = $derived(selected && messages.find(({ step }) => step ==
         <i class="life" style:left={`${timeWidth + columnWidth * (i + 0.5)}px`}></i>
       {/each}
       <Rows
-        rows={shown}
+        rows={collapsed}
         {rowHeight}
         keyOf={({ key }) => key}
         selected={selectedMessage}
@@ -153,7 +158,9 @@ const selectedMessage = $derived(selected && messages.find(({ step }) => step ==
           kind,
           before,
           isIgnored,
-        }: SequenceMessage)}
+          count,
+        }: Counted<SequenceMessage>)}
+          {@const label = count > 1 ? `${count}× ${text}` : text}
           {@const [start, end] = [middle(from), middle(to)]}
           {@const state = ['start', 'stop'].includes(kind) ? '' : enteredStatesText(before, step.snapshot.value)}
           {@const fields = kind === 'event' && step.event !== undefined ? eventFieldsText(step.event, 80) : ''}
@@ -176,12 +183,12 @@ const selectedMessage = $derived(selected && messages.find(({ step }) => step ==
                 class="text over"
                 style:left={`${Math.min(start, end) + 12}px`}
                 style:width={`${Math.abs(end - start) - 24}px`}
-                >{text} <span class="dim">{fields}</span></span
+                >{label} <span class="dim">{fields}</span></span
               >
               <span class="unseen">from {from} to {to}</span>
             {:else if kind !== 'begin'}
               <i class="loop" style:left={`${start}px`}></i>
-              <span class="text" style:left={`${start + 26}px`}>{text}</span>
+              <span class="text" style:left={`${start + 26}px`}>{label}</span>
             {/if}
             {#if state}
               <span

@@ -5,6 +5,7 @@ import { eventFieldsText, eventText, preciseTimeText, valueText } from '../text.
 import type { Step } from './history.ts';
 import Rows from './Rows.svelte';
 import { createStepFilter, enteredStatesText, fieldAt, stepOutcomeOf, stripParentStates } from './readSteps.ts';
+import { type Counted, collapseRepeats } from './repeats.ts';
 
 interface Props {
   readonly chart: Statechart | undefined;
@@ -14,10 +15,19 @@ interface Props {
   readonly onselect: (step: Step) => void;
   /** The filter text. A word such as `.total` shows only the changes of that context field. */
   filterText: string;
+  collapsesRepeats: boolean;
   /** Receives the rows that match the filter. */
   matchingRows: readonly { readonly step: Step }[];
 }
-let { chart, steps, selected, onselect, filterText = $bindable(), matchingRows = $bindable() }: Props = $props();
+let {
+  chart,
+  steps,
+  selected,
+  onselect,
+  filterText = $bindable(),
+  collapsesRepeats = $bindable(),
+  matchingRows = $bindable(),
+}: Props = $props();
 
 interface Row {
   readonly step: Step;
@@ -34,7 +44,7 @@ $effect.pre(() => {
   if (!isScrolledUp || selected !== undefined) shown = steps;
 });
 
-const rows = $derived.by((): readonly Row[] => {
+const filteredRows = $derived.by((): readonly Row[] => {
   const field = /(?:^| )\.([^ ]+)/.exec(filterText)?.[1];
   const matches = createStepFilter(filterText.replace(/(^| )\.[^ ]*/g, ' '));
   return shown.flatMap((step, i) => {
@@ -49,8 +59,15 @@ const rows = $derived.by((): readonly Row[] => {
   });
 });
 $effect(() => {
-  matchingRows = rows;
+  matchingRows = filteredRows;
 });
+const repeatKeyOf = ({ before, change, step }: Row): string | undefined => {
+  const { event, refusal, snapshot, source, taken } = step;
+  const isUnchanged = before?.snapshot.value === snapshot.value && before?.snapshot.status === snapshot.status;
+  if (!collapsesRepeats || !isUnchanged || change !== '') return undefined;
+  return JSON.stringify([event?.type, source, taken, refusal, step.dropped > 0]);
+};
+const rows = $derived(collapseRepeats(filteredRows, repeatKeyOf, ({ step }) => step === selected));
 /** A line below this step separates the flight recorder's steps from the live ones. */
 const lastRecorded = $derived(rows.findLast(({ step }) => step.isRecorded)?.step.number);
 const selectedRow = $derived(selected && rows.find(({ step }) => step === selected));
@@ -69,6 +86,10 @@ const hide = (type: string): void => {
     bind:value={filterText}
   >
   <label><input type="checkbox" bind:checked={isStateChangesOnly}> State changes</label>
+  <label title="Show an event that repeats within a state only once"
+    ><input type="checkbox" bind:checked={collapsesRepeats}>
+    Collapse</label
+  >
 </div>
 {#if rows.length === 0}
   <p class="dim">{steps.length === 0 ? 'Waiting for the first event…' : 'No events match the filter.'}</p>
@@ -86,7 +107,8 @@ const hide = (type: string): void => {
     step,
     before,
     change,
-  }: Row)}
+    count,
+  }: Counted<Row>)}
     {@const state = enteredStatesText(before?.snapshot.value, step.snapshot.value)}
     {@const { event, dropped, atMs } = step}
     {@const outcome = stepOutcomeOf(chart, before, step)}
@@ -104,6 +126,9 @@ const hide = (type: string): void => {
         <span class={event === undefined || event.type.startsWith('xstate.') ? 'inner' : 'event'}
           >{event === undefined && step.isRecorded ? 'started' : eventText(event)}</span
         >
+        {#if count > 1}
+          <span class="tag" title="This event occurred {count} times in this state">×{count}</span>
+        {/if}
         {#if outcome.text !== ''}
           <span class="outcome" title={outcome.text}>{outcome.text}</span>
         {/if}

@@ -2,6 +2,7 @@
 import ElkApi from 'elkjs/lib/elk-api.js';
 import type { Elk, ElkGraph } from '../../chart/elk.ts';
 import { type Layout, layOut } from '../../chart/layOut.ts';
+import { findSavedLayout } from '../../chart/savedLayouts.ts';
 import type { Statechart } from '../../chart/statechart.ts';
 
 /** A layout that takes longer than this is considered hung, even on a busy machine. */
@@ -24,7 +25,7 @@ class ElkThread implements Elk {
   }
 }
 
-const layoutCache = new Map<string, Promise<Layout>>();
+const layoutCache = new Map<string, Layout>();
 let thread: ElkThread | undefined;
 
 /** The worker starts after the first render, so that it is ready when a statechart is opened. */
@@ -35,20 +36,35 @@ const ensureThread = (): ElkThread => {
 };
 setTimeout(ensureThread, startDelayMs);
 
-/** @param key the serialised definition; equal definitions share a layout */
-export const getOrComputeLayout = (key: string, chart: Statechart): Promise<Layout> => {
-  const layout = layoutCache.get(key) ?? computeLayout(chart);
-  layoutCache.delete(key);
-  layoutCache.set(key, layout);
-  for (const oldest of layoutCache.keys()) if (layoutCache.size > layoutsMax) layoutCache.delete(oldest);
-  return layout;
+/**
+ * Calls `show` with the first usable layout, and again with the final one. The returned function cancels the remaining
+ * attempts, so that they do not delay the next statechart.
+ * @param key the serialised definition; equal definitions share a layout
+ */
+export const requestLayout = (key: string, chart: Statechart, show: (layout: Layout) => void): (() => void) => {
+  const request = new AbortController();
+  const finish = (layout: Layout): void => {
+    if (request.signal.aborted) return;
+    layoutCache.delete(key);
+    layoutCache.set(key, layout);
+    for (const oldest of layoutCache.keys()) if (layoutCache.size > layoutsMax) layoutCache.delete(oldest);
+    show(layout);
+  };
+  const known = layoutCache.get(key) ?? findSavedLayout(chart);
+  if (known === undefined) void computeLayout(chart, request.signal, show).then(finish);
+  else finish(known);
+  return () => request.abort();
 };
 
-const computeLayout = async (chart: Statechart): Promise<Layout> => {
+const computeLayout = async (
+  chart: Statechart,
+  cancelled: AbortSignal,
+  onFirstLayout: (layout: Layout) => void,
+): Promise<Layout> => {
   const usedThread = ensureThread();
-  const signal = AbortSignal.timeout(layoutTimeoutMs);
-  const layout = await layOut(chart, usedThread, { signal });
-  if (signal.aborted && thread === usedThread) {
+  const timeout = AbortSignal.timeout(layoutTimeoutMs);
+  const layout = await layOut(chart, usedThread, { signal: AbortSignal.any([cancelled, timeout]), onFirstLayout });
+  if (timeout.aborted && thread === usedThread) {
     usedThread.end();
     thread = undefined;
   }

@@ -111,28 +111,36 @@ export interface RunningTimer {
   readonly isLonger: boolean;
   /** The duration. It is undefined for a named delay until that delay has expired once. */
   readonly totalMs: number | undefined;
+  /** When the timer fires, in Unix ms on the actor's clock. It is undefined if the start or the duration is unknown. */
+  readonly dueMs: number | undefined;
+  readonly remainingMs: number | undefined;
   /** The remaining fraction, from 1 down to 0. */
   readonly part: number | undefined;
 }
 
-/** Returns the timers running at `nowMs`, which is a time on the actor's clock. */
+/**
+ * Returns the timers running at `nowMs`, which is a time on the actor's clock.
+ * @param deadlines the stored deadlines of a durable actor, by event type
+ */
 export const runningTimers = (
   chart: Statechart,
   steps: readonly Step[],
   index: number,
   nowMs: number,
+  deadlines?: ReadonlyMap<string, number>,
 ): readonly RunningTimer[] => {
   const step = steps[index];
   if (step === undefined || step.snapshot.status !== 'active') return [];
   const active = new Set(activePaths(step.snapshot.value));
   return flattenStates(chart.root)
     .filter(({ path }) => active.has(path))
-    .flatMap((state) => delaysOf(state).map((delay) => runningTimerOf(chart, steps, index, nowMs, state, delay)));
+    .flatMap((state) => delaysOf(state).map((delay) => runningTimerOf(chart, steps, index, nowMs, state, { ...delay, storedDueMs: deadlines?.get(delay.event) })));
 };
 
 interface Delay {
   readonly event: string;
   readonly text: string;
+  readonly storedDueMs?: number | undefined;
 }
 
 /** Returns a state's delays without duplicates, because branches with different guards share one timer. */
@@ -148,16 +156,19 @@ const runningTimerOf = (
   index: number,
   nowMs: number,
   { path }: State,
-  { event, text }: Delay,
+  { event, text, storedDueMs }: Delay,
 ): RunningTimer => {
   const entry = lastEntryIndex(chart, steps, index, path);
-  const elapsedMs = Math.max(0, nowMs - (steps[entry]?.atMs ?? nowMs));
+  const startMs = steps[entry]?.atMs ?? nowMs;
+  const elapsedMs = Math.max(0, nowMs - startMs);
   const isLonger = !entersState(chart, steps, entry, path);
   const totalMs = /^xstate\.after\.\d+\./.test(event)
     ? Number(event.split('.')[2])
     : lastDurationOf(chart, steps, entry, path, event);
-  const part = totalMs === undefined || isLonger ? undefined : Math.max(0, 1 - elapsedMs / totalMs);
-  return { key: `${path} ${event}`, path, name: text, elapsedMs, isLonger, totalMs, part };
+  const dueMs = storedDueMs ?? (totalMs === undefined || isLonger ? undefined : startMs + totalMs);
+  const remainingMs = dueMs === undefined ? undefined : Math.max(0, dueMs - Math.max(nowMs, startMs));
+  const part = remainingMs === undefined || !totalMs ? undefined : Math.min(1, remainingMs / totalMs);
+  return { key: `${path} ${event}`, path, name: text, elapsedMs, isLonger, totalMs, dueMs, remainingMs, part };
 };
 
 /** Returns how long a named delay took the last time it expired. */

@@ -27,8 +27,15 @@ test('a timer counts from state entry, and restarts on re-entry', () => {
   const elapsed = (index: number) => runningTimers(chart, steps, index, 1_600).map(({ elapsedMs }) => elapsedMs);
   expect(elapsed(2)).toEqual([600, 600]);
   expect(elapsed(3)).toEqual([100, 100]);
-  expect(runningTimers(chart, steps, 3, 1_600)[0]).toMatchObject({ path: 'waiting', totalMs: 1_000, part: 0.9 });
+  expect(runningTimers(chart, steps, 3, 1_600)[0]).toMatchObject({ path: 'waiting', totalMs: 1_000, part: 0.9, dueMs: 2_500 });
   expect(reenters(chart, { event: 'ask', from: '', to: ['waiting'] }, 'idle')).toBe(true);
+});
+
+test('a timer that started before the first known step has a deadline only if one is stored', () => {
+  const steps = stepsOf(step('start', 'waiting'));
+  expect(runningTimers(chart, steps, 0, 100)[0]?.dueMs).toBeUndefined();
+  const deadlines = new Map([['xstate.after.1000.asker.waiting', 400]]);
+  expect(runningTimers(chart, steps, 0, 100, deadlines)[0]).toMatchObject({ dueMs: 400, remainingMs: 300, part: 0.3 });
 });
 
 test('a named delay counts down once its duration has been observed', () => {

@@ -1,0 +1,47 @@
+/**
+ * Precomputed layouts of the built-in statecharts, which `npm run docs` writes to `savedLayouts.json`. They are looked up
+ * by a digest of the diagram, so a statechart from another version is simply laid out again.
+ */
+import { toHex, utf8 } from '../../protocol/bytes.ts';
+import { sha256 } from '../../protocol/crypto.ts';
+import type { Rect, Route } from './geometry.ts';
+import { buildLayout, type Layout } from './layOut.ts';
+import { type Box, buildChartPlan } from './plan.ts';
+import savedLayouts from './savedLayouts.json' with { type: 'json' };
+import type { Statechart } from './statechart.ts';
+
+interface SavedLayout {
+  readonly digest: string;
+  readonly width: number;
+  readonly height: number;
+  readonly boxes: readonly (Rect & { readonly id: string })[];
+  /** An edge without a route is listed as text. */
+  readonly routes: readonly (Route & { readonly id: string })[];
+}
+
+const shapeOf = ({ id, state, rows, children }: Box): unknown => [id, state?.type, rows, children.map(shapeOf)];
+
+/** The digest omits the title, which is the actor's id if the statechart belongs to a running actor. */
+const digestOf = (chart: Statechart): string => {
+  const { root, links } = buildChartPlan(chart);
+  return toHex(sha256(utf8(JSON.stringify([shapeOf(root), links.map(({ id, label }) => [id, label])]))));
+};
+
+export const toSavedLayout = (chart: Statechart, layout: Layout): SavedLayout => ({
+  digest: digestOf(chart),
+  width: layout.width,
+  height: layout.height,
+  boxes: layout.boxes.map(({ box, x, y, width, height }) => ({ id: box.id, x, y, width, height })),
+  routes: layout.links.map(({ id, route }) => ({ id, ...route })),
+});
+
+export const findSavedLayout = (chart: Statechart): Layout | undefined => {
+  const digest = digestOf(chart);
+  const saved = Object.values<SavedLayout>(savedLayouts).find((layout) => layout.digest === digest);
+  if (saved === undefined) return undefined;
+  const boxes = new Map(saved.boxes.map(({ id, ...rect }) => [id, rect]));
+  const routes = new Map(saved.routes.map(({ id, ...route }) => [id, route]));
+  const plan = buildChartPlan(chart, (id) => !routes.has(id));
+  const isTitleTooWide = plan.root.width > saved.width;
+  return isTitleTooWide ? undefined : buildLayout(plan, { ...saved, boxes, routes }, false);
+};
