@@ -128,6 +128,8 @@ export interface ArgumentSpec {
 export interface OptionSpec {
   /** The kebab-case name without leading dashes, which is also its key in `Arguments`. */
   readonly name: string;
+  /** The names that other commands use for the same thing, which are accepted too. */
+  readonly aliases?: readonly string[];
   /** One letter, without the dash. */
   readonly short?: string;
   readonly summary: string;
@@ -161,7 +163,7 @@ export const globalOptions: readonly OptionSpec[] = [
 /** All of a command's external dependencies, so that tests can call commands as functions. */
 export interface Context extends Caller {
   readonly output: Output;
-  readonly stdin: NodeJS.ReadableStream & { readonly isTTY?: boolean };
+  readonly stdin: NodeJS.ReadableStream & { readonly isTTY?: boolean; readonly fd?: number };
   /**
    * Aborts on the first SIGINT, SIGTERM or SIGHUP. `main` then exits with 130, unless the command sets `endsBySignal`
    * and handles the shutdown itself. A second signal terminates the process immediately.

@@ -192,7 +192,7 @@ const buildCommand = (spec: CommandSpec, onCall: (call: CommandCall) => void): C
     if (variadic !== true && name !== 'action') argument.argParser(createValueParser(`<${name}>`, value));
     command.addArgument(argument);
   }
-  for (const option of options) command.addOption(buildOption(option));
+  for (const option of options.flatMap(withAliases)) command.addOption(buildOption(option));
   if (spec.hidden === true) command.allowUnknownOption();
   return command.action(() => {
     const values = collectOptionValues(options, command.opts());
@@ -226,6 +226,12 @@ const resolveSubcommand = (spec: CommandSpec, word: string | undefined, values: 
   return subcommand.name;
 };
 
+/** An alias has no default, which would override a value given under the option's own name. */
+const withAliases = (spec: OptionSpec): readonly OptionSpec[] => {
+  const { aliases = [], default: _default, short: _short, ...shared } = spec;
+  return [spec, ...aliases.map((name) => ({ ...shared, name }))];
+};
+
 const buildOption = (spec: OptionSpec): Option => {
   const option = new Option(optionFlags(spec), spec.summary);
   if (spec.value === undefined) return option;
@@ -253,9 +259,10 @@ const collectOptionValues = (
   options: Readonly<Record<string, Value | undefined>>,
 ): Map<string, Value> => {
   const values = new Map<string, Value>();
-  for (const { name } of specs) {
+  for (const { name, aliases = [] } of specs) {
+    const given = [...aliases, name].map((word) => options[toCamelCase(word)]).find((value) => value !== undefined);
     // commander stores `--no-x` as `x`, which is true until the option is given.
-    const value = name.startsWith('no-') ? options[toCamelCase(name.slice(3))] === false : options[toCamelCase(name)];
+    const value = name.startsWith('no-') ? options[toCamelCase(name.slice(3))] === false : given;
     if (value !== undefined) values.set(name, value);
   }
   return values;

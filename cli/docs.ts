@@ -8,7 +8,7 @@ import {
   takesOnlySubcommands,
 } from './command.ts';
 import { exitCodes } from './exitCodes.ts';
-import { argumentText, optionFlags } from './help.ts';
+import { argumentText, optionFlags, optionSummary } from './help.ts';
 import { manifest } from './manifest.ts';
 
 const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {
@@ -31,7 +31,7 @@ const escapeProse = (text: string): string => text.replaceAll('<', '\\<');
 
 const optionRow = (option: OptionSpec): string => {
   const shown = option.default === undefined ? '' : ` (default: ${option.default})`;
-  return `| \`${escapeCell(optionFlags(option))}\` | ${escapeCell(option.summary)}${shown} |`;
+  return `| \`${escapeCell(optionFlags(option))}\` | ${escapeCell(optionSummary(option))}${shown} |`;
 };
 
 const usage = (path: string, { args = [], options = [] }: HelpTopic): string =>
@@ -76,7 +76,7 @@ export const cliPage = (): string =>
     '',
     'Results go to stdout and messages to stderr. A command looks for its cluster in this order: `--dir`, `--nats`, the current directory, and the only running cluster. If several clusters are running, it lists them. Commands that print a list also accept the word `list`, as in `isochron servers list`. Flags override environment variables (`ISOCHRON_DIR`, `ISOCHRON_NATS`, `NATS_URL`, `ISOCHRON_LOG_LEVEL`, `ISOCHRON_HARDWARE`), which override configuration files ([configuration](configuration.md)).',
     '',
-    'A command that needs confirmation asks whenever stdin is a terminal, even if its output is redirected. Without a terminal it proceeds, except for `delivery` subcommands that can expose or destroy a secret, which require `--yes`.',
+    'A command that needs confirmation asks whenever stdin is a terminal, even if its output is redirected. Without a terminal it proceeds, unless the next line of stdin is `n` or `no` and arrives within half a second. Scripts should pass `--yes`, which leaves stdin unread. Commands that can expose or destroy a secret or stored data require it.',
     '',
     "Control characters in names are printed as `\\u001b`, and in suggested commands as `$'\\033'`, which bash and zsh understand. IPv4 addresses with leading zeros are rejected, because some programs read them as octal.",
     '',

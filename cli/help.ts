@@ -46,7 +46,7 @@ const topicHelp = (name: string, { args = [], description, options = [] }: HelpT
   const command = new Command(name).description(description).helpCommand(false).helpOption(false);
   for (const spec of args) command.addArgument(new Argument(argumentText(spec), spec.summary));
   for (const spec of options) {
-    const option = new Option(optionFlags(spec), spec.summary);
+    const option = new Option(optionFlags(spec), optionSummary(spec));
     command.addOption(spec.default === undefined ? option : option.default(spec.default, spec.default));
   }
   return command.usage(['[options]', ...args.map(argumentText)].join(' '));
@@ -72,6 +72,9 @@ export const argumentText = ({ name, required, variadic }: ArgumentSpec): string
 /** Formats an option as `-d, --detach` or `--for <time>`. */
 export const optionFlags = ({ name, short, value }: OptionSpec): string =>
   `${short === undefined ? '' : `-${short}, `}--${name}${value === undefined ? '' : ` <${placeholderOf(value)}>`}`;
+
+export const optionSummary = ({ summary, aliases }: OptionSpec): string =>
+  aliases === undefined ? summary : `${summary}; also ${aliases.map((alias) => `--${alias}`).join(', ')}`;
 
 const placeholderOf = (value: ValueSpec): string => {
   switch (value.kind) {

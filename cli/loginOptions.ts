@@ -29,6 +29,10 @@ export const loginFlagsOf = (parsed: ParsedOptions): LoginFlags =>
     loginOptions.map((one) => [one.field, 'value' in one ? parsed.text(one.name) : parsed.flag(one.name)]),
   );
 
+/** Returns the file given with a command's own `--ca`, for which the global `--tlsca` is accepted too. */
+export const caFileOf = ({ login }: GlobalOptions, args: ParsedOptions): string | undefined =>
+  args.text('ca') ?? login?.tlsca;
+
 /** Returns the options as they were typed, for a command that this one installs as a service. */
 export const loginArguments = ({ login = {} }: GlobalOptions): readonly string[] =>
   loginOptions.flatMap((one) => {

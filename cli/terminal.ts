@@ -8,6 +8,7 @@ import { sleepUnlessAborted } from '../runtime/clock/timing.ts';
 import type { Context } from './command.ts';
 import { type ExitCode, exitCodes } from './exitCodes.ts';
 import { escapeKeepingColours } from './output.ts';
+import { parseAnswer, readPipedAnswer } from './pipedAnswer.ts';
 import { clip, displayWidth, plain } from './render/text.ts';
 
 /** The part of a terminal stream that a screen uses. It reads the size at every frame. */
@@ -187,22 +188,24 @@ const openPromptStream = (): NodeJS.WritableStream =>
       });
 
 /**
- * Asks for confirmation whenever stdin is a terminal, even if the output is redirected. With `--yes`, or without a
- * terminal, it returns true without asking.
+ * Asks for confirmation whenever stdin is a terminal, even if the output is redirected. Without a terminal, it
+ * returns true unless the next line of stdin says no. With `--yes`, stdin is not read.
  */
 export const confirm = async (
-  { stdin, globals, signal }: Context,
+  context: Context,
   question: string,
   prompts: NodeJS.WritableStream = openPromptStream(),
 ): Promise<boolean> => {
-  if (globals.yes || stdin.isTTY !== true) return true;
+  const { stdin, globals, signal } = context;
+  if (globals.yes) return true;
+  if (stdin.isTTY !== true) return (await readPipedAnswer(context)) ?? true;
   // The prompt bypasses `output.message`, which --quiet would suppress.
   const lines = createInterface({ input: stdin, output: prompts });
   try {
     return await new Promise((resolve) => {
       lines.on('close', () => resolve(false));
       lines.on('SIGINT', () => process.kill(process.pid, 'SIGINT'));
-      lines.question(`${plain(question)} [y/N] `, { signal }, (answer) => resolve(/^y(es)?$/i.test(answer.trim())));
+      lines.question(`${plain(question)} [y/N] `, { signal }, (answer) => resolve(parseAnswer(answer) === true));
     });
   } finally {
     lines.close();

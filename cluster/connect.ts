@@ -315,9 +315,10 @@ const explainError = async (
   verb: Verb,
 ): Promise<unknown> => {
   if (!(error instanceof IsochronError)) return error;
-  if (error.code === 'NOT_FOUND') return explainNotFound(await fetchTree(bus, to), id) ?? error;
+  if (error.code === 'NOT_FOUND')
+    return (await suggestActorId({ bus, nodes }, id)) ?? explainNotFound(await fetchTree(bus, to), id) ?? error;
   if (error.code !== 'NO_RESPONDERS') return error;
-  if (to === 'host') return hostRequiredError(nodes, [id], verb);
+  if (to === 'host') return (await suggestActorId({ bus, nodes }, id)) ?? hostRequiredError(nodes, [id], verb);
   const names = nodes.map(({ name }) => name);
   if (!names.includes(to)) return new UnknownIdError(id, names);
   const node = findInTree(await fetchTree(bus, 'host'), to);
@@ -343,6 +344,13 @@ const explainNotFound = (tree: TreeNode | undefined, id: string): IsochronError 
 export const unknownIdError = (tree: TreeNode, id: string): UnknownIdError => {
   const [, ...descendants] = flattenTree(tree).map((child) => child.id);
   return new UnknownIdError(id, descendants);
+};
+
+/** If an unknown ID is an actor's name without its node, returns an error that suggests the complete ID. */
+export const suggestActorId = async ({ bus, nodes }: Connection, id: string): Promise<UnknownIdError | undefined> => {
+  const node = id.includes('/') ? undefined : nodes[0]?.name;
+  const actor = node === undefined ? undefined : findInTree(await fetchTree(bus, node), `${node}/${id}`);
+  return actor && new UnknownIdError(id, [actor.id]);
 };
 
 export const findInTree = (tree: TreeNode | undefined, id: string): TreeNode | undefined =>

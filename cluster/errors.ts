@@ -88,7 +88,8 @@ const closestKnownId = (id: string, known: readonly string[]): string | undefine
     .map((one) => ({ one, errors: editDistance(short, one) }))
     .filter(({ errors }) => errors <= Math.ceil(name.length / charsPerTypo))
     .sort((a, b) => a.errors - b.errors);
-  return best?.one;
+  // An actor's name may have been given without its node.
+  return known.find((candidate) => candidate.endsWith(`/${id}`)) ?? best?.one;
 };
 
 /** An actor is not running because its node or supervisor is down. Exit code 3. */

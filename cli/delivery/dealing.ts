@@ -2,7 +2,7 @@
  * `isochron delivery create` splits a secret locally. The secret leaves this machine only as shares encrypted for their
  * holders.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Dealer, type HolderKey } from '../../client/delivery/dealer.ts';
 import { Dealings } from '../../client/delivery/dealings.ts';
@@ -67,17 +67,28 @@ export const createDealer = (context: Context, args: Arguments, connection: Serv
   });
 };
 
+/** @throws FileError */
+const readSecret = (file: string): Uint8Array => {
+  const wrongSizeError = (size: number): FileError =>
+    new FileError(
+      file,
+      '',
+      `expected 1 to ${secretBytesMax} bytes, got ${size}; for a larger file, encrypt it and share the key`,
+    );
+  const size = existsSync(file) ? statSync(file).size : 0;
+  if (size > secretBytesMax) throw wrongSizeError(size);
+  const secret = readBytes(file, secretBytesMax);
+  if (secret.length === 0) throw wrongSizeError(0);
+  return secret;
+};
+
 export const create: Action = async (context, args) => {
   const file = resolve(context.cwd, onlyArgument(args, 'the file that contains the secret'));
   const to = parseRecipients(args);
   const threshold = args.number('threshold');
   if (to.length === 0 || threshold === undefined)
     throw new UsageError('delivery create needs --threshold <number> and --to <client>,<client>,…');
-  const secret = readBytes(file);
-  if (secret.length === 0 || secret.length > secretBytesMax) {
-    const hint = 'for a larger file, encrypt it and share the key';
-    throw new FileError(file, '', `expected 1 to ${secretBytesMax} bytes, got ${secret.length}; ${hint}`);
-  }
+  const secret = readSecret(file);
   const connection = await connectServer(context);
   const { backupId, holders } = await createDealer(context, args, connection).share(secret, threshold, to);
   const unapproved = holders.filter(({ standing }) => standing === 'unsigned').map(({ clientId }) => clientId);

@@ -4,6 +4,8 @@ import { resolve } from 'node:path';
 import { FileError, messageOf, systemCodeOf, UsageError } from '../../cluster/errors.ts';
 import { moveIfAbsent } from '../../cluster/files/move.ts';
 import { readText } from '../../cluster/files/read.ts';
+import type { Share } from '../../protocol/delivery/limits.ts';
+import { firstShareIn } from '../../protocol/delivery/share.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Arguments, Context } from '../command.ts';
 
@@ -68,6 +70,7 @@ const alreadyExistsError = (file: string): FileError =>
 
 /** @throws FileError */
 export const assertNotExists = (file: string): void => {
+  if (isPipe(file)) throw new FileError(file, '', 'expected the name of a new regular file, not a pipe or a device');
   if (existsSync(file)) throw alreadyExistsError(file);
 };
 
@@ -81,3 +84,7 @@ export const readAndParse = <T>(file: string, read: (text: string) => T): T => {
     throw new FileError(file, '', error.message, error);
   }
 };
+
+/** Reads the share for a command that takes only one, and warns if the file contains more. */
+export const readSingleShare = ({ output }: Context, file: string): Share =>
+  readAndParse(file, (text) => firstShareIn(text, (problem) => output.warn(`${file} ${problem}`)));

@@ -3,7 +3,6 @@ import { resolve } from 'node:path';
 import type { HolderKey } from '../../client/delivery/dealer.ts';
 import { callerName } from '../../cluster/connect.ts';
 import { UsageError } from '../../cluster/errors.ts';
-import { shareFromText } from '../../protocol/delivery/share.ts';
 import { fingerprintOf } from '../../protocol/delivery/signed.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import type { Arguments, Context } from '../command.ts';
@@ -11,7 +10,7 @@ import { exitCodes } from '../exitCodes.ts';
 import { confirmRisk } from '../terminal.ts';
 import { dateTimeText } from '../times.ts';
 import { createDealer } from './dealing.ts';
-import { readAndParse } from './files.ts';
+import { readSingleShare } from './files.ts';
 import {
   type Action,
   connectServer,
@@ -118,7 +117,7 @@ const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
 
 export const contributeParts: Action = async (context, args) => {
   const file = resolve(context.cwd, onlyArgument(args, 'a share file'));
-  const share = readAndParse(file, shareFromText);
+  const share = readSingleShare(context, file);
   if (args.list('server').length === 0) await signPendingReshare(context, args, share.backupId);
   const client = await connectHolder(context, args);
   const reply = await client.contribute(

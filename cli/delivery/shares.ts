@@ -12,20 +12,21 @@ import {
 } from '../../client/delivery/key.ts';
 import { overGrpc, overRest } from '../../client/delivery/ports.ts';
 import { createBusTransport } from '../../client/delivery/transport.ts';
-import { UsageError } from '../../cluster/errors.ts';
+import { FileError, UsageError } from '../../cluster/errors.ts';
 import { readClusterFiles } from '../../cluster/files/clusterFiles.ts';
 import { readText } from '../../cluster/files/read.ts';
 import { secretFile, writeFileAtomic } from '../../cluster/files/write.ts';
 import { openCurve } from '../../protocol/delivery/curve.ts';
 import { keyBytes, type Share } from '../../protocol/delivery/limits.ts';
-import { combineShares, shareFromText, shareSummary, shareToText } from '../../protocol/delivery/share.ts';
+import { combineShares, isIntact, shareSummary, sharesFromText, shareToText } from '../../protocol/delivery/share.ts';
 import { fingerprintOf } from '../../protocol/delivery/signed.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { plain } from '../../protocol/text.ts';
 import type { Arguments, Context } from '../command.ts';
 import { exitCodes } from '../exitCodes.ts';
+import { caFileOf } from '../loginOptions.ts';
 import { askNewPassphrase, askPassphrase } from '../passphrase.ts';
-import { assertNotExists, isPipe, readAndParse, requireOutputPath, writeSecret } from './files.ts';
+import { assertNotExists, isPipe, readAndParse, readSingleShare, requireOutputPath, writeSecret } from './files.ts';
 import { type Action, connectServer, onlyArgument } from './holders.ts';
 import { renderSharePage } from './paper.ts';
 
@@ -108,8 +109,8 @@ const clusterClientOptions = async (context: Context, holderKey: DeliveryKey): P
   return { key: { ...holderKey, validators: server.validators, systemKey }, transport: createBusTransport(bus, names) };
 };
 
-const endpointTransport = ({ cwd }: Context, args: Arguments, servers: readonly string[]) => {
-  const caFile = args.text('ca');
+const endpointTransport = ({ cwd, globals }: Context, args: Arguments, servers: readonly string[]) => {
+  const caFile = caFileOf(globals, args);
   const trust = caFile === undefined ? {} : { ca: readText(resolve(cwd, caFile)) };
   const [first = ''] = servers;
   const isGrpc = first.startsWith('grpc');
@@ -162,8 +163,9 @@ const rememberSystemKey = ({ cwd, output }: Context, args: Arguments, { systemKe
 const readSavedShare = (file: string, backupId: string): Share | undefined => {
   if (!existsSync(file) || isPipe(file)) return undefined;
   try {
-    const share = readAndParse(file, shareFromText);
-    return share.backupId === backupId ? share : undefined;
+    return sharesFromText(readText(file))
+      .filter(isIntact)
+      .find((share) => share.backupId === backupId);
   } catch {
     return undefined;
   }
@@ -178,7 +180,7 @@ const toShareJson = ({ backupId, index, threshold, total }: Share) => ({
 
 export const confirmShare: Action = async (context, args) => {
   const file = resolve(context.cwd, onlyArgument(args, 'a share file'));
-  const share = readAndParse(file, shareFromText);
+  const share = readSingleShare(context, file);
   const client = await connectHolder(context, args);
   const deliveryId = await client.prove(share, context.signal);
   const document = { delivery_id: deliveryId, ...toShareJson(share), file };
@@ -199,13 +201,19 @@ interface NamedShare {
   readonly share: Share;
 }
 
-/** Reads all share files. It continues after an error, so that every damaged file can be reported. */
+/** Reads all share files. It continues after an error, so that every damaged share can be reported. */
 const readShares = (cwd: string, names: readonly string[]) => {
   const shares: NamedShare[] = [];
   const failures: IsochronError[] = [];
   for (const name of names) {
     try {
-      shares.push({ name, share: readAndParse(resolve(cwd, name), shareFromText) });
+      const file = resolve(cwd, name);
+      const found = sharesFromText(readText(file));
+      for (const [at, parsed] of found.entries()) {
+        const place = found.length === 1 ? '' : `entry ${at + 1} of ${found.length}`;
+        if (isIntact(parsed)) shares.push({ name, share: parsed });
+        else failures.push(new FileError(file, place, parsed.message, parsed));
+      }
     } catch (error) {
       if (!(error instanceof IsochronError)) throw error;
       failures.push(error);
@@ -232,7 +240,7 @@ export const checkShares: Action = async ({ cwd, output }, args) => {
 export const printShare: Action = async (context, args) => {
   const file = requireOutputPath(context, args);
   const name = onlyArgument(args, 'a share file');
-  const share = readAndParse(resolve(context.cwd, name), shareFromText);
+  const share = readSingleShare(context, resolve(context.cwd, name));
   writeSecret(file, renderSharePage(share, `${shareToText(share)}\n`));
   context.output.confirmation({ ...toShareJson(share), file }, () => `open ${file} in a browser to print it`);
   context.output.message('this file contains the share, so delete it after printing');

@@ -23,10 +23,17 @@ const replicaChecks = (report: StorageReport): readonly CheckResult[] => {
   return problems.length === 0 ? [ok('storage', replicasText(report))] : problems.map((one) => warn('storage', one));
 };
 
-/** A missing fsync is no warning here, because validators and synced folders keep their own copies of the data. */
+const ownFsyncCheck = (report: StorageReport): CheckResult =>
+  ok(
+    'fsync',
+    report.fsync === false
+      ? 'not required: validators and synced folders keep their own copies of the data'
+      : fsyncText(report),
+  );
+
 const ownServerChecks = (inspection: Promise<StorageReport | undefined>, withoutAccess: readonly CheckResult[]) =>
   inspection.then(
-    (report) => (report === undefined ? withoutAccess : [...replicaChecks(report), ok('fsync', fsyncText(report))]),
+    (report) => (report === undefined ? withoutAccess : [...replicaChecks(report), ownFsyncCheck(report)]),
     (error: unknown) => [warn('storage', `cannot be checked: ${messageOf(error)}`)],
   );
 

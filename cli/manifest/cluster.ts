@@ -215,6 +215,7 @@ export const clusterCommands: readonly UngroupedSpec[] = [
     options: [
       {
         name: 'system-pubkey',
+        aliases: ['system-key'],
         summary: "the cluster's public system key (systemKey in any isochron.json); required",
         value: text('key'),
       },
@@ -229,7 +230,7 @@ export const clusterCommands: readonly UngroupedSpec[] = [
       dnsServerOption,
       {
         name: 'ca',
-        summary: 'CA certificate for verifying the servers (default: taken from the membership)',
+        summary: 'CA certificate for verifying the servers (default: taken from the membership); also --tlsca',
         value: text('file', 'file'),
       },
       { name: 'mac', summary: "MAC address of the device's radio (default: random)", value: text('mac') },

@@ -1,5 +1,12 @@
 /** Commands that start, stop and send events to nodes and actors. */
-import { type ArgumentSpec, type CommandSpec, text, type UngroupedSpec } from '../command.ts';
+import {
+  type ArgumentSpec,
+  type CommandSpec,
+  duration,
+  type OptionSpec,
+  text,
+  type UngroupedSpec,
+} from '../command.ts';
 import type { ControlAction } from '../commands/actors/control.ts';
 import { keyOption, requiredId } from './shared.ts';
 
@@ -12,6 +19,13 @@ const idsArgument: ArgumentSpec = {
 
 const auditNote = 'The request is recorded in the audit log.';
 const controlJson = '{id, action, done} for each id';
+
+const waitNote =
+  'With --wait, it exits 1 with the error of a node or actor that fails to start, and 5 after the timeout.';
+const waitOptions: readonly OptionSpec[] = [
+  { name: 'wait', summary: 'wait until each target is running' },
+  { name: 'timeout', summary: 'how long to wait for each target (default: 90s); implies --wait', value: duration },
+];
 
 const lazyControlCommand =
   (action: ControlAction): CommandSpec['run'] =>
@@ -41,12 +55,16 @@ export const controlCommands: readonly UngroupedSpec[] = [
   {
     name: 'restart',
     summary: 'restart nodes or actors',
-    description: `Stops a node or actor and starts it again. This does not count as a failure. With --all, it performs a rolling restart with the leader last, and exits 5 if a node does not resynchronize within a minute. ${auditNote}`,
+    description: `Stops a node or actor and starts it again. This does not count as a failure. With --all, it performs a rolling restart with the leader last, and exits 5 if a node does not resynchronize within a minute. ${waitNote} ${auditNote}`,
     json: controlJson,
     args: [idsArgument],
-    options: [{ name: 'all', summary: 'restart every node, one at a time, so that the cluster stays available' }],
+    options: [
+      { name: 'all', summary: 'restart every node, one at a time, so that the cluster stays available' },
+      ...waitOptions,
+    ],
     examples: {
       'isochron restart validator-1/beacon': 'restart one actor',
+      'isochron restart device-1 --wait': 'restart a node, and fail if it does not come back',
       'isochron restart --all': 'perform a rolling restart, for example after an update',
     },
     run: lazyControlCommand('restart'),
@@ -63,9 +81,10 @@ export const controlCommands: readonly UngroupedSpec[] = [
   {
     name: 'start',
     summary: 'start a stopped node or actor',
-    description: `Starts a node or actor that was stopped, or that its supervisor no longer restarts. It has no effect if the target is already running. ${auditNote}`,
+    description: `Starts a node or actor that was stopped, or that its supervisor no longer restarts. It has no effect if the target is already running. ${waitNote} ${auditNote}`,
     json: controlJson,
     args: [idsArgument],
+    options: waitOptions,
     examples: { 'isochron start device-1': 'start a stopped node' },
     run: lazyControlCommand('start'),
   },

@@ -22,13 +22,14 @@ const clientArgument: ArgumentSpec = { name: 'client', summary: 'the holder name
 const shareArgument: ArgumentSpec = { name: 'share', summary: 'a share file', required: true };
 const sharesArgument: ArgumentSpec = {
   name: 'shares',
-  summary: 'files that each contain a share, as a share file, word list or QR code text',
+  summary: 'files with one or more shares, as share lines, word lists or QR code text',
   required: true,
   variadic: true,
 };
 
 const outputOption = (summary: string): OptionSpec => ({
   name: 'output',
+  aliases: ['out'],
   short: 'o',
   summary,
   value: text('file', 'file'),
@@ -38,6 +39,7 @@ const clientFilter: OptionSpec = { name: 'client', summary: 'show only this hold
 const splitOptions: readonly OptionSpec[] = [
   {
     name: 'threshold',
+    aliases: ['needed'],
     summary: 'number of shares required to recover the secret',
     value: countBetween(sharesMin, sharesMax),
   },
@@ -55,7 +57,7 @@ const holderOptions: readonly OptionSpec[] = [
   },
   {
     name: 'ca',
-    summary: 'CA certificate for verifying the servers, if this machine does not already trust it',
+    summary: 'CA certificate for verifying the servers, if this machine does not already trust it; also --tlsca',
     value: text('file', 'file'),
   },
 ];
@@ -176,6 +178,7 @@ const subcommands: readonly SubcommandSpec[] = [
       ...holderOptions,
       {
         name: 'system-key',
+        aliases: ['system-pubkey'],
         summary: "the cluster's public system key, for an older key file that does not contain it",
         value: text('key'),
       },

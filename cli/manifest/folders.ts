@@ -17,7 +17,12 @@ const portMax = 65_535;
 const syncedFolder: ArgumentSpec = { name: 'folder', summary: 'the synced folder (default: the current directory)' };
 const pathsArgument: ArgumentSpec = { name: 'paths', summary: 'files or folders', required: true, variadic: true };
 
-const regionOption = (summary: string): OptionSpec => ({ name: 'region', summary, value: text('name') });
+const regionOption = (summary: string): OptionSpec => ({
+  name: 'region',
+  aliases: ['replica'],
+  summary,
+  value: text('name'),
+});
 const shareOption: OptionSpec = {
   name: 'share',
   summary: 'name of the sync group, if the server hosts several (default: files)',

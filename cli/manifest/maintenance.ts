@@ -151,6 +151,7 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
     options: [
       {
         name: 'needed',
+        aliases: ['threshold'],
         summary: 'number of deputies required to use the key',
         value: countBetween(sharesMin, sharesMax),
         default: '2',

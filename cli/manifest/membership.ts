@@ -166,6 +166,7 @@ const matSubcommands: readonly SubcommandSpec[] = [
     options: [
       {
         name: 'threshold',
+        aliases: ['needed'],
         summary: 'number of validators required to sign a token (default: unchanged)',
         value: countBetween(1, validatorsMax),
       },

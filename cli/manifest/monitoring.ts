@@ -15,6 +15,8 @@ import { keyOption, monitorOption, optionalId, requiredId } from './shared.ts';
 
 const linesMax = 1_000_000;
 
+const subtreeArgument = { ...optionalId, summary: 'show only this node or actor, and its children' };
+
 const validatorArgument = { name: 'validator', summary: 'a validator (default: all validators)' };
 
 const ledgerSubcommands: readonly SubcommandSpec[] = [
@@ -68,6 +70,7 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
     description:
       'Shows one row per node: status, restarts, election state (epoch state for a device), uptime, pid and queued messages. A node that is running but not responding has the status silent.',
     json: '{cluster, units: [{id, role, activity, status, restarts, uptimeMs, pid, mailbox, lastExit, …}]}',
+    args: [subtreeArgument],
     listMeans: [],
     options: [
       { name: 'all', short: 'a', summary: 'show all processes and actors' },
@@ -98,8 +101,9 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
     description:
       'Shows every supervisor and its children. The root, host, is the isochron up process that supervises the nodes. Standalone nodes are listed after it.',
     json: '{cluster, trees: [{id, actor, state, status, restarts, incarnation, mailbox, uptimeMs, isolation, pid, lastExit?, children}]}',
+    args: [subtreeArgument],
     examples: { 'isochron tree': 'show every actor and its current state' },
-    run: async (context) => (await import('../commands/actors/ps.ts')).tree(context),
+    run: async (context, args) => (await import('../commands/actors/ps.ts')).tree(context, args),
   },
   {
     name: 'servers',
@@ -201,6 +205,7 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
     options: [
       {
         name: 'limit',
+        aliases: ['count', 'lines'],
         short: 'n',
         summary: 'maximum number of dead letters per node',
         value: countBetween(1, deadLettersMax),
@@ -250,7 +255,7 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
     name: 'logs',
     summary: 'show node logs, merged by time',
     description:
-      'Reads <dir>/logs, including rotated files, even if the cluster is not running. If there are no log files, it fetches the last 1,000 lines from each node. Times are local. With -f, it follows the logs until it is interrupted or the cluster directory is removed.',
+      'Reads <dir>/logs, including rotated files, even if the cluster is not running. If there are no log files, it fetches the last 1,000 lines from each node. The lines of an actor include the reports of its supervisor. An unknown name exits 4. Times are local. With -f, it follows the logs until it is interrupted or the cluster directory is removed.',
     json: 'the raw log lines',
     args: [
       {
@@ -269,11 +274,11 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       },
       {
         name: 'lines',
+        aliases: ['count', 'limit', 'tail'],
         short: 'n',
         summary: 'number of lines to show (default: 100, or all with --since)',
         value: countBetween(0, linesMax),
       },
-      { name: 'tail', summary: 'alias of --lines', value: countBetween(0, linesMax) },
       {
         name: 'level',
         summary: 'minimum log level',
@@ -295,7 +300,13 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
     json: '{atMs, mode, from, topic, format, message} for each broadcast, or the inspection envelope for live subjects',
     args: [{ name: 'subject', summary: 'the subject to subscribe to (default: all broadcasts)' }],
     options: [
-      { name: 'count', short: 'n', summary: 'exit after this many messages', value: countBetween(1, linesMax) },
+      {
+        name: 'count',
+        aliases: ['limit', 'lines'],
+        short: 'n',
+        summary: 'exit after this many messages',
+        value: countBetween(1, linesMax),
+      },
     ],
     examples: {
       'isochron tail': 'stream all broadcasts',
@@ -327,7 +338,13 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
         summary: 'machine id or export name, if the file exports several machines',
         value: text('name'),
       },
-      { name: 'output', short: 'o', summary: 'write to this file (default: stdout)', value: text('file', 'file') },
+      {
+        name: 'output',
+        aliases: ['out'],
+        short: 'o',
+        summary: 'write to this file (default: stdout)',
+        value: text('file', 'file'),
+      },
     ],
     examples: {
       'isochron export machine.mjs -o machine.svg': 'draw your own machine',

@@ -25,6 +25,7 @@ export const toolCommands: readonly UngroupedSpec[] = [
     summary: 'diagnose problems with this machine and the cluster',
     description:
       "Checks Node.js, nats-server, file permissions, keys, membership, ports, the clock and every component listed by isochron status. An unreachable cluster is never reported as ok. In a node directory, it checks that node's files and the cluster as the node sees it. It also reports under-replicated JetStream data and whether the servers fsync. Exits 1 if a check fails, but not for warnings.\n\nTo verify that the server enforces permissions, it publishes a forbidden message and connects without a key. This leaves two rejections in the server log.",
+    args: [{ name: 'dir', summary: 'the cluster or node directory, as with --dir', value: text('dir', 'cluster') }],
     options: [
       {
         name: 'bootstrap',
@@ -37,7 +38,7 @@ export const toolCommands: readonly UngroupedSpec[] = [
     ],
     examples: {
       'isochron doctor --nats tls://nats.example.com': 'check the replicas on your own NATS servers',
-      'isochron doctor --dir lab': 'check the cluster in lab/',
+      'isochron doctor lab': 'check the cluster in lab/',
       'isochron doctor --dir /var/lib/isochron/validator-1': 'check a node on its own machine',
       'isochron doctor --dir site --bootstrap example.com': 'check that new nodes can discover the cluster',
     },
@@ -121,7 +122,12 @@ export const toolCommands: readonly UngroupedSpec[] = [
       { name: 'csv', summary: 'print a row for each frame, with the amplitude of each tone' },
       { name: 'npz', summary: 'write all frames as one NumPy array', value: fileValue },
       { name: 'mat', summary: 'write all frames as one MATLAB array', value: fileValue },
-      { name: 'out', summary: 'write amplitudes averaged over six-frame windows, as CBOR', value: fileValue },
+      {
+        name: 'out',
+        aliases: ['output'],
+        summary: 'write amplitudes averaged over six-frame windows, as CBOR',
+        value: fileValue,
+      },
       {
         name: 'keys',
         summary: 'check whether recordings from both ends of a link (two files) would produce matching keys',
@@ -158,7 +164,14 @@ export const toolCommands: readonly UngroupedSpec[] = [
       'Fetches the pilot plan from the running cluster and writes one frame of it as a SigMF recording (<file>.sigmf-meta and <file>.sigmf-data). The transmitter must repeat the frame, starting at an epoch boundary. Both ends of a link send pilots, and --slot lets them take turns. See docs/hardware.md for details.',
     json: '{file, datatype, rateHz, samples, starts, frameDurationMs}',
     options: [
-      { name: 'out', short: 'o', summary: 'the recording to write', value: text('file', 'file'), default: 'pilots' },
+      {
+        name: 'out',
+        aliases: ['output'],
+        short: 'o',
+        summary: 'the recording to write',
+        value: text('file', 'file'),
+        default: 'pilots',
+      },
       { name: 'rate', summary: 'samples per second', value: countBetween(1, rateMax), default: '20000000' },
       {
         name: 'type',
@@ -227,6 +240,7 @@ export const toolCommands: readonly UngroupedSpec[] = [
       },
       {
         name: 'out',
+        aliases: ['output'],
         summary: 'write the shortest failing scenario to this file, for use with --scenario',
         value: fileValue,
       },

@@ -42,7 +42,11 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
     { ask: 'resolve', path, ...(take === undefined ? {} : { take }) },
     context,
   );
-  output.confirmation(resolved, () => `${plain(path)}: every computer now uses the version from ${resolved.region}`);
+  output.confirmation(
+    resolved,
+    () =>
+      `${plain(path)}: chose the version from ${resolved.region}; each computer, including this one, applies it when it next syncs`,
+  );
   return undefined;
 };
 

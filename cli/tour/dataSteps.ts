@@ -8,6 +8,7 @@ import { demoFolder, demoFolderNodes } from '../../cluster/host/demo.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Scene, TourStep } from './scene.ts';
 import { tourValidators } from './tourCluster.ts';
+import { describeLeafChange } from './transitions.ts';
 
 const writeLine = (scene: Scene, file: string, line: string): void => {
   scene.showCommand(`echo ${shellQuote(line)} > ${shellQuote(file)}`);
@@ -69,6 +70,10 @@ const delivery: TourStep = {
 
 const readIfPresent = (file: string): string | undefined => (existsSync(file) ? readFileSync(file, 'utf8') : undefined);
 
+const conflictSchema = z.object({
+  versions: z.array(z.object({ region: z.string(), text: z.string().optional(), isWinner: z.boolean() })),
+});
+
 const conflictResolver: TourStep = {
   actor: 'conflictResolver',
   title: 'A conflict in a synced folder',
@@ -84,9 +89,15 @@ const conflictResolver: TourStep = {
     await scene.poll(`${link} stopping`, async () => (await scene.findActor(link))?.status === 'stopped');
     for (const [index, file] of files.entries()) writeLine(scene, file, `meet at ${9 + index}`);
     await reconnect();
-    const { id } = await resolvers.expect('a conflict', ({ from, to }) => from === 'idle' && to === 'resolving');
-    await resolvers.expect('its resolution', (one) => one.id === id && one.to === 'idle');
-    await scene.run(['conflicts', 'show', files[0] ?? ''], { until: ({ path }) => path === name });
+    const { id } = await resolvers.expect(
+      'a conflict',
+      ({ from, to }) => from === 'idle' && to === 'resolving',
+      describeLeafChange,
+    );
+    await resolvers.expect('its resolution', (step) => step.id === id && step.to === 'idle', describeLeafChange);
+    const shown = await scene.run(['conflicts', 'show', files[0] ?? ''], { until: ({ path }) => path === name });
+    for (const { region, text = '', isWinner } of conflictSchema.parse(shown).versions)
+      scene.showReply(`${region}: ${text.trim()}${isWinner ? ' (in use)' : ''}`);
     const winner = await scene.poll('the same version in both folders', async () => {
       const [first, second] = files.map(readIfPresent);
       return first === second && first;

@@ -74,5 +74,10 @@ export type DescribeTransition = (transition: ObservedTransition) => string | un
 export const describeTopLevelChange: DescribeTransition = ({ from, to }) =>
   from === to ? undefined : `${from} → ${to}`;
 
-export const describeLeafChange: DescribeTransition = ({ fromLeaf, toLeaf }) =>
-  fromLeaf === toLeaf ? undefined : `${fromLeaf} → ${toLeaf}`;
+/** A radio measurement may fail in any epoch. Without an explanation, that would look like a fault in the tour. */
+const agreementFailedNote = ' (no radio key this time; the existing keys stay valid)';
+
+export const describeLeafChange: DescribeTransition = ({ fromLeaf, toLeaf }) => {
+  if (fromLeaf === toLeaf) return undefined;
+  return `${fromLeaf} → ${toLeaf}${[fromLeaf, toLeaf].includes('agreementFailed') ? agreementFailedNote : ''}`;
+};

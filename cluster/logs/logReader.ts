@@ -161,7 +161,7 @@ export const listNodesWithLogs = (directory: string): readonly string[] => [...l
 
 // ── Parsing and filtering lines ──
 
-type LogFields = { readonly [name in 'time' | 'level' | 'actor']?: unknown };
+type LogFields = { readonly [name in 'time' | 'level' | 'actor' | 'action' | 'unit' | 'strategy']?: unknown };
 
 const parseFields = (text: string): LogFields | undefined => {
   try {
@@ -172,12 +172,21 @@ const parseFields = (text: string): LogFields | undefined => {
   }
 };
 
+/** A line is about the actor that wrote it, and about the child that it names, as when a supervisor reports an exit. */
+const isAboutActor = ({ action, actor, strategy, unit }: LogFields, node: string, id: string): boolean => {
+  if (id === `${node}/${String(actor)}` || id === unit) return true;
+  if (actor !== 'chain' || unit !== undefined) return false;
+  // The children of `chain` share one ledger object, which outlives them and logs under their supervisor's name.
+  const names = String(action).startsWith('sync_') ? ['sync', `${String(strategy)}Sync`] : ['ledger'];
+  return names.some((name) => id === `${node}/${name}`);
+};
+
 /**
  * Applies the filter. A line that is not a JSON object, such as a crash report, belongs to the node rather than to an
  * actor.
  */
 const matchesFilter = (fields: LogFields | undefined, node: string, { ids, level }: LogFilter): boolean => {
-  const isSelected = ids.length === 0 || ids.some((id) => id === node || id === `${node}/${String(fields?.actor)}`);
+  const isSelected = ids.length === 0 || ids.some((id) => id === node || isAboutActor(fields ?? {}, node, id));
   if (!isSelected || fields === undefined) return isSelected;
   const rank = logLevelNames.indexOf(fields.level as LogLevelName);
   return rank < 0 || rank >= logLevelNames.indexOf(level);

@@ -7,6 +7,7 @@ import { combine, split } from 'shamir-secret-sharing';
 import { concatBytes, fromBase64, fromHex, toBase64, toHex, utf8 } from '../bytes.ts';
 import { aesGcmOpen, aesGcmSeal, equalBytes, sha256 } from '../crypto.ts';
 import type { RandomBytes } from '../identity/identity.ts';
+import { emitWarningOnce } from '../optionNames.ts';
 import { padBase64, unwrapPastedText } from '../text.ts';
 import { type Share, ShareError, secretBytesMax, sharesMax, sharesMin } from './limits.ts';
 import { decodeMailParts } from './mail.ts';
@@ -142,7 +143,7 @@ const sharePrefix = 'isochron-share-1:';
 /** Matches the label, even if an email client has inserted a line break into it or capitalised its first letter. */
 const sharePrefixPattern = new RegExp([...sharePrefix].join('[\\s>]*'), 'i');
 
-/** Maximum input length in characters, well above the longest share. */
+/** Maximum length of a share and the text after it, in characters, well above the longest share. */
 const inputCharsMax = 200_000;
 
 /** Encodes a share as one line of text for its holder to store. */
@@ -151,41 +152,111 @@ export const shareToText = (share: Share): string =>
 
 /**
  * Parses the output of `shareToText` or `shareToWords`. The share may be wrapped, quoted or surrounded by other text,
- * as in an email or a saved `.eml` file.
+ * as in an email or a saved `.eml` file. If the text contains several shares, it returns the first and emits a warning.
  * @throws ShareError
  */
 export const shareFromText = (text: string): Share =>
-  findShare(decodeMailParts(text).find((part) => sharePrefixPattern.test(part)) ?? text);
+  firstShareIn(text, (problem) => emitWarningOnce('ISOCHRON_SEVERAL_SHARES', 'shareFromText: the text', problem));
 
-const findShare = (text: string): Share => {
-  if (text.length > inputCharsMax) throw new ShareError('share', `expected at most ${inputCharsMax} characters`);
-  const begin = sharePrefixPattern.exec(text);
-  if (begin !== null) return shareFromLines(text.slice(begin.index + begin[0].length));
-  const bytes = fromWords(text);
-  if (bytes !== undefined) return shareFromWords(bytes);
-  throw new ShareError('share', `expected a line that begins with ${sharePrefix}, or the words of a printed share`);
+/** @throws ShareError */
+export const firstShareIn = (text: string, warn: (problem: string) => void): Share => {
+  const [first, ...others] = sharesFromText(text);
+  if (!isIntact(first)) throw first;
+  if (others.length > 0) warn(`contains ${others.length + 1} shares, and only the first is used`);
+  return first;
+};
+
+/** A share, or the reason why it cannot be read. */
+export type ParsedShare = Share | ShareError;
+
+export const isIntact = (parsed: ParsedShare | undefined): parsed is Share =>
+  parsed !== undefined && !(parsed instanceof ShareError);
+
+/** Parses every share in a text. A share that appears repeatedly, as in a quoted reply, is returned once. */
+export const sharesFromText = (text: string): readonly [ParsedShare, ...ParsedShare[]] => {
+  const mailParts = decodeMailParts(text).filter((part) => sharePrefixPattern.test(part));
+  const labelled = labelledSharesIn(mailParts.length === 0 ? [text] : mailParts);
+  // An email may also have parts without a transfer encoding.
+  const unencoded = mailParts.length === 0 ? [] : labelledSharesIn([text]).filter(isIntact);
+  const distinct = new Map<unknown, ParsedShare>();
+  for (const parsed of [...labelled, ...unencoded, ...wordSharesIn(text, labelled.length > 0)]) {
+    const key = isIntact(parsed) ? shareSummary(parsed) : parsed;
+    if (!distinct.has(key)) distinct.set(key, parsed);
+  }
+  const [first, ...others] = distinct.values();
+  const expected =
+    text.length > inputCharsMax
+      ? tooLongText
+      : `expected a line that begins with ${sharePrefix}, or the words of a printed share`;
+  return [first ?? new ShareError('share', expected), ...others];
+};
+
+const tooLongText = `expected at most ${inputCharsMax} characters`;
+
+const catchShareError = <T>(parse: () => T): T | ShareError => {
+  try {
+    return parse();
+  } catch (error) {
+    if (error instanceof ShareError) return error;
+    throw error;
+  }
+};
+
+/** This many leading characters identify a share, because they include its index and random bytes. */
+const identifyingChars = 24;
+
+const labelledSharesIn = (texts: readonly string[]): readonly ParsedShare[] => {
+  const namedIds = texts.flatMap(backupIdsIn);
+  const found = texts
+    .flatMap((text) => text.split(sharePrefixPattern).slice(1))
+    .map((section) => ({
+      start: unwrapPastedText(section).slice(0, identifyingChars),
+      parsed: catchShareError(() => shareFromLines(section, namedIds)),
+    }));
+  // A mangled copy of an intact share is not damage. The HTML part of an email often contains one.
+  const intactStarts = new Set(found.filter(({ parsed }) => isIntact(parsed)).map(({ start }) => start));
+  return found.filter(({ parsed, start }) => isIntact(parsed) || !intactStarts.has(start)).map(({ parsed }) => parsed);
+};
+
+/** The shortest share has this many words. */
+const shareWordsMin = 20;
+
+/** Parses word lists: the whole text, or else each paragraph, or else each line. */
+const wordSharesIn = (text: string, hasLabel: boolean, separators = [/\n\s*\n/, /\n/]): readonly ParsedShare[] => {
+  const bytes = hasLabel ? undefined : catchShareError(() => fromWords(text));
+  if (bytes instanceof Uint8Array) return [shareFromWords(bytes)];
+  const [separator, ...finer] = separators;
+  const parts = (separator === undefined ? [] : text.split(separator))
+    .filter((part) => (part.match(/[a-z]{4,}/gi) ?? []).length >= shareWordsMin)
+    .flatMap((part) => wordSharesIn(part, sharePrefixPattern.test(part), finer));
+  return bytes === undefined || parts.some(isIntact) ? parts : [bytes];
 };
 
 /** Maximum number of trailing lines to drop, such as an email signature. */
 const trailingLinesMax = 20;
 
 /** Matches the backup ID in a `shareSummary` line that was copied along with the share. */
-const backupIdPattern = /backup((?:[\s>]*[0-9a-f]){32})/i;
+const backupIdPattern = /backup((?:[\s>]*[0-9a-f]){32})/gi;
+
+const backupIdsIn = (text: string): readonly string[] =>
+  Array.from(text.matchAll(backupIdPattern), ([, id = '']) => unwrapPastedText(id).toLowerCase());
 
 /**
  * Parses a share from wrapped lines. Text below the share can look like base64, so trailing lines are dropped until the
  * share verifies.
+ * @param namedIds the backup IDs in the whole input, because a summary below this share may be the next one's heading
  */
-const shareFromLines = (text: string): Share => {
+const shareFromLines = (text: string, namedIds: readonly string[]): Share => {
+  if (text.length > inputCharsMax) throw new ShareError('share', tooLongText);
   const lines = text.split(/\r\n?|\n/).map(unwrapPastedText);
-  const namedBackupId = unwrapPastedText(backupIdPattern.exec(text)?.[1] ?? '').toLowerCase() || undefined;
+  const hasSummary = backupIdsIn(text).length > 0;
   const last = lines.findIndex((line) => !/^[\w+/]*$/.test(line));
   // The last line may end with a quotation mark or a full stop.
   const own = lines.slice(0, last + 1 || lines.length).map((line) => /^[\w+/]*/.exec(line)?.[0] ?? '');
   for (let lineCount = own.length; lineCount > 0 && lineCount >= own.length - trailingLinesMax; lineCount--) {
     try {
       const share = readShare(fromBase64(padBase64(own.slice(0, lineCount).join('')), 'share'));
-      if (namedBackupId !== undefined && namedBackupId !== share.backupId) break;
+      if (hasSummary && !namedIds.includes(share.backupId)) break;
       return share;
     } catch {
       // This is not a valid share, so retry with one line fewer.

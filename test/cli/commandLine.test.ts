@@ -1,7 +1,7 @@
 /** Tests command-line parsing (arguments, options, help and suggestions) and the consistency of the manifest. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { commandGroups, globalOptions, parseValue } from '../../cli/command.ts';
+import { allOptionsOf, commandGroups, globalOptions, parseValue } from '../../cli/command.ts';
 import { type CommandCall, parseCommandLine } from '../../cli/commandLine.ts';
 import { cliPage } from '../../cli/docs.ts';
 import { manifest } from '../../cli/manifest.ts';
@@ -210,5 +210,18 @@ describe('a value', () => {
 
   it.each(['', '-1', '1.5', '0x10', '1e2', '9999999999'])('%j is not a count', (text) => {
     expect(parseValue({ kind: 'count', min: 0, max: 1_000 }, text)).toHaveProperty('expected');
+  });
+});
+
+describe('an option alias', () => {
+  it.each(['--limit', '--count', '--lines', '-n'])('%s overrides the default', (flag) => {
+    expect(callOf('dead-letters', flag, '3').args.number('limit')).toBe(3);
+  });
+
+  it('never has the name of another option of its command', () => {
+    for (const spec of manifest) {
+      const names = [...globalOptions, ...allOptionsOf(spec)].flatMap(({ name, aliases = [] }) => [name, ...aliases]);
+      expect(names, spec.name).toEqual([...new Set(names)]);
+    }
   });
 });

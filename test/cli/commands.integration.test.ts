@@ -258,12 +258,30 @@ it.each([
   ['inspect', 'nope'],
   ['inspect', 'nope/election'],
   ['logs', 'nope'],
+  ['logs', 'validator-1/electoin'],
+  ['logs', 'device-1/election'],
+  ['tree', 'nope'],
+  ['ps', 'validator-1/nope'],
+  ['ledger', 'stop', 'nope'],
   ['tail', 'live.nope'],
   ['tail', 'validator-1/nope'],
 ])('%s %s exits 4 because the id is unknown', async (...args) => {
   const { code, stdout, stderr } = await cli.call(...args);
   expect([code, stdout]).toEqual([4, '']);
   expect(stderr).toMatch(/^isochron: [^\n]+\n$/);
+});
+
+it.each(['inspect', 'status', 'restart', 'tree', 'ps'])(
+  '%s suggests the node for a bare actor name',
+  async (command) => {
+    expect((await cli.call(command, 'election')).stderr).toContain('did you mean validator-1/election?');
+  },
+);
+
+it.each(['ps', 'tree'])('%s shows only the named node and its actors', async (command) => {
+  const { stdout } = await cli.call(command, 'device-1', '--json');
+  expect(stdout).toContain('"id":"device-1/epoch"');
+  expect(stdout).not.toContain('"id":"validator-1');
 });
 
 describe('without a reachable cluster', () => {

@@ -12,6 +12,7 @@ import {
   type OperatorConnection,
   parseActorAddress,
   requestForActor,
+  suggestActorId,
   unknownIdError,
 } from '../../../cluster/connect.ts';
 import { AboveInactiveError, UsageError } from '../../../cluster/errors.ts';
@@ -19,10 +20,11 @@ import { commandFor } from '../../../cluster/findCluster.ts';
 import { isNatsServer } from '../../../cluster/status/view.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
-import { sleepUnlessAborted } from '../../../runtime/clock/timing.ts';
+import { delay, sleepUnlessAborted } from '../../../runtime/clock/timing.ts';
 import type { Arguments, Context } from '../../command.ts';
-import { type ExitCode, exitCodeOf, exitCodes, reportError } from '../../exitCodes.ts';
+import { type ExitCode, exitCodeOf, exitCodes, reportError, WaitTimeoutError } from '../../exitCodes.ts';
 import { confirm } from '../../terminal.ts';
+import { hasStarted } from './startProgress.ts';
 
 export type ControlAction = 'restart' | 'stop' | 'start' | 'kill';
 
@@ -40,9 +42,10 @@ export const run = async (action: ControlAction, context: Context, args: Argumen
     throw new UsageError(
       `'host' is the whole cluster: stop it with ${commandText(['down'])}, and start it with isochron up`,
     );
+  const waitMs = args.number('timeout') ?? (args.flag('wait') ? waitDefaultMs : undefined);
   if (action === 'restart' && args.flag('all')) {
     if (addresses.length > 0) throw new UsageError('--all cannot be combined with ids');
-    return restartAll(context);
+    return restartAll(context, waitMs);
   }
   if (addresses.length === 0)
     throw new UsageError(`expected a node or an actor${action === 'restart' ? ', or --all' : ''}`);
@@ -58,7 +61,11 @@ export const run = async (action: ControlAction, context: Context, args: Argumen
   let code: ExitCode = exitCodes.ok;
   for (const [at, target] of targets.entries()) {
     try {
-      await applyAction(action, context, connection, target, at > 0);
+      if (waitMs !== undefined && (action === 'start' || action === 'restart')) {
+        const { id } = target;
+        await startAndWait(action, context, connection, target, waitMs);
+        context.output.confirmation({ id, action, done: true }, () => `${id} has ${action}ed`);
+      } else await applyAction(action, context, connection, target, at > 0);
     } catch (error) {
       if (!(error instanceof IsochronError) || context.signal.aborted) throw error;
       reportError(error, context.output, context.env);
@@ -91,19 +98,25 @@ interface Target extends ActorAddress {
 }
 
 /** @throws UnknownIdError with a list of the known ids */
-const resolveTarget = async (connection: OperatorConnection, address: ActorAddress): Promise<Target> => {
-  let tree: TreeNode;
-  try {
-    tree = await requestForActor(connection, address, 'supervisor.tree', {});
-  } catch (error) {
-    // Ignore the error here. The control request for this id will fail in the same way and report it.
-    if (isTransientError(error)) return { ...address, status: undefined };
-    throw error;
-  }
+const fetchChild = async (connection: OperatorConnection, address: ActorAddress): Promise<TreeNode> => {
+  const tree = await requestForActor(connection, address, 'supervisor.tree', {});
   const child = findInTree(tree, address.id);
-  if (child === undefined) throw unknownIdError(tree, address.id);
-  return { ...address, status: child.status };
+  if (child === undefined) throw (await suggestActorId(connection, address.id)) ?? unknownIdError(tree, address.id);
+  return child;
 };
+
+/** Returns undefined if the child's node is temporarily unreachable. */
+const tryFetchChild = (connection: OperatorConnection, address: ActorAddress): Promise<TreeNode | undefined> =>
+  fetchChild(connection, address).catch((error: unknown) => {
+    if (isTransientError(error)) return undefined;
+    throw error;
+  });
+
+/** An unreachable node is not reported here, because the control request will fail in the same way. */
+const resolveTarget = async (connection: OperatorConnection, address: ActorAddress): Promise<Target> => ({
+  ...address,
+  status: (await tryFetchChild(connection, address))?.status,
+});
 
 const isTransientError = (error: unknown): boolean =>
   error instanceof IsochronError &&
@@ -173,7 +186,7 @@ const isAncestorStopped = (error: unknown): boolean =>
 const sendControlRequest = async (
   action: ControlAction,
   connection: OperatorConnection,
-  target: Target,
+  target: ActorAddress,
 ): Promise<void> => {
   const { id } = target;
   // Without this flush, a request that was never sent would count as successful below.
@@ -194,6 +207,37 @@ const successMessages: Readonly<Record<ControlAction, (id: string, startCommand:
   kill: (id) => `${id} was killed; its supervisor will restart it`,
 };
 
+// ── --wait ──────────────────────────────────────────────────────────────────
+
+/** This exceeds the time that `host` gives a node to start, so that its own error is reported. */
+const waitDefaultMs = 90_000;
+
+/** @throws IsochronError `START_FAILED` with the child's own error; WaitTimeoutError */
+const startAndWait = async (
+  action: 'start' | 'restart',
+  { clock, signal }: Context,
+  connection: OperatorConnection,
+  address: ActorAddress,
+  waitMs: number,
+): Promise<void> => {
+  const endMs = clock.elapsed() + waitMs;
+  const pollUntil = async (isDone: (child: TreeNode) => boolean): Promise<TreeNode> => {
+    for (;;) {
+      const child = await tryFetchChild(connection, address);
+      if (child !== undefined && isDone(child)) return child;
+      if (clock.elapsed() >= endMs) throw new WaitTimeoutError(`${address.id} did not start`, waitMs);
+      await delay(clock, pollIntervalMs, signal);
+    }
+  };
+  let before = await fetchChild(connection, address);
+  // While a child is starting, the tree may show either its previous incarnation or its new one.
+  if (before.status === 'starting') before = await pollUntil(({ status }) => status !== 'starting');
+  const needsRequest = before.status !== finalStatus[action];
+  if (needsRequest) await sendControlRequest(action, connection, address);
+  const awaited = before.incarnation + (needsRequest ? 1 : 0);
+  await pollUntil((child) => hasStarted(child, awaited));
+};
+
 // ── restart --all: a rolling restart ────────────────────────────────────────
 
 /** How long a restarted node may take to synchronize its clock again. */
@@ -201,7 +245,7 @@ const resyncTimeoutMs = 60_000;
 const pollIntervalMs = 200;
 const timeout = { timeoutMs: 1_000 };
 
-const restartAll = async (context: Context): Promise<ExitCode> => {
+const restartAll = async (context: Context, waitMs: number | undefined): Promise<ExitCode> => {
   const { output } = context;
   const connection = await connectOperator(context);
   const names = await orderWithLeaderLast(connection);
@@ -210,7 +254,9 @@ const restartAll = async (context: Context): Promise<ExitCode> => {
     const before = await fetchProcessNode(connection, name);
     // Nodes that an operator has stopped are left stopped.
     if (before?.status !== 'running') continue;
-    await askVerb(connection.bus, 'host', 'supervisor.restart', { id: name, by: callerName() });
+    const address = parseActorAddress(name);
+    if (waitMs === undefined) await sendControlRequest('restart', connection, address);
+    else await startAndWait('restart', context, connection, address, waitMs);
     if (!(await waitUntilSynchronized(context, connection, before))) {
       output.message(
         `${name} is still not synchronized ${resyncTimeoutMs / 1_000} s after its restart; the remaining nodes were not restarted`,

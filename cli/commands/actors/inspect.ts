@@ -11,6 +11,7 @@ import {
   findInTree,
   parseActorAddress,
   requestForActor,
+  suggestActorId,
   unknownIdError,
 } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';
@@ -82,10 +83,8 @@ const fetchProcessNode = async (
     if (own === undefined) throw error;
   }
   if (own !== undefined) return own;
-  throw new UnknownIdError(
-    address.id,
-    connection.nodes.map(({ name }) => name),
-  );
+  const names = connection.nodes.map(({ name }) => name);
+  throw (await suggestActorId(connection, address.id)) ?? new UnknownIdError(address.id, names);
 };
 
 const toTreeItem = ({ id, status, state, children }: TreeNode): TreeItem => ({

@@ -1,6 +1,12 @@
 /** `isochron ps`, `tree` and `top` show the processes and actors of a cluster as a table, a tree or a live screen. */
-import { type ClusterObserver, connectObserver, connectOperator, requestForActor } from '../../../cluster/connect.ts';
-import { messageOf, UsageError } from '../../../cluster/errors.ts';
+import {
+  type ClusterObserver,
+  connectObserver,
+  connectOperator,
+  parseActorAddress,
+  requestForActor,
+} from '../../../cluster/connect.ts';
+import { messageOf, UnknownIdError, UsageError } from '../../../cluster/errors.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
 import { every, sleepUnlessAborted } from '../../../runtime/clock/timing.ts';
 import { type Arguments, type Context, parseJsonOption } from '../../command.ts';
@@ -32,7 +38,17 @@ export const ps = async (context: Context, args: Arguments): Promise<ExitCode | 
   if (keyed !== undefined) return listKeys(context, keyed, args);
   const { gatherer } = await connectObserver(context);
   const gather = () => gatherer.gather({ trees: true });
-  const rowsOf = args.flag('all') ? allRows : nodeRows;
+  const id = args.text('id');
+  const rowsOf = (view: ClusterView) => {
+    if (id === undefined) return args.flag('all') ? allRows(view) : nodeRows(view);
+    const ids = new Set([
+      id,
+      ...subtreesOf(view, id)
+        .flatMap(withDescendants)
+        .map((child) => child.id),
+    ]);
+    return allRows(view).filter((row) => ids.has(row.id));
+  };
   const linesOf = (view: ClusterView) => [
     ...tableLines(childColumns, rowsOf(view), output),
     ...(args.flag('watch') ? explainUnresponsiveNodes(view) : []),
@@ -73,11 +89,33 @@ const keyFilterOf = (args: Arguments) => {
 
 // ── Tree ────────────────────────────────────────────────────────────────────
 
-export const tree = async (context: Context): Promise<undefined> => {
+const withDescendants = (tree: DisplayedTree): readonly DisplayedTree[] => [
+  tree,
+  ...tree.children.flatMap(withDescendants),
+];
+
+/**
+ * Returns the tree of a node or actor. The result is empty if its node does not respond.
+ * @throws UnknownIdError
+ */
+const subtreesOf = (view: ClusterView, text: string): readonly DisplayedTree[] => {
+  const { id, to } = parseActorAddress(text);
+  const all = mergedTrees(view).flatMap(withDescendants);
+  const found = all.filter((child) => child.id === id);
+  if (found.length > 0 || view.nodes.some(({ name, tree }) => tree === undefined && [id, to].includes(name)))
+    return found;
+  throw new UnknownIdError(
+    id,
+    all.map((child) => child.id),
+  );
+};
+
+export const tree = async (context: Context, args: Arguments): Promise<undefined> => {
   const { output } = context;
   const { gatherer } = await connectObserver(context);
   const view = await gatherer.gather({ trees: true });
-  const trees = mergedTrees(view);
+  const id = args.text('id');
+  const trees = id === undefined ? mergedTrees(view) : subtreesOf(view, id);
   output.result({ cluster: view.cluster, trees }, (paint) =>
     trees
       .flatMap((tree) => renderTree(toTreeItem(tree, paint), (branch) => paint('dim', branch), output.width))

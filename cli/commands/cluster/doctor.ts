@@ -27,7 +27,8 @@ import type { Colour } from '../../output.ts';
 import { wrappedTableLines } from '../../render/table.ts';
 import { count } from '../../render/text.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const run = async (caller: Context, args: Arguments): Promise<ExitCode | undefined> => {
+  const context = { ...caller, globals: { ...caller.globals, dir: args.text('dir') ?? caller.globals.dir } };
   const from = args.text('bootstrap');
   const results = from === undefined ? await runAllChecks(context, args) : await checkBootstrap(context, args, from);
   const checks = results.map((check) => ({ ...check, detail: context.output.hint(check.detail) }));

@@ -16,6 +16,7 @@ import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import type { Colour, Paint } from '../../output.ts';
 import { plain } from '../../render/text.ts';
 import { localDate, parseSince, timeText } from '../../times.ts';
+import { assertKnownActors } from './logNames.ts';
 
 const linesDefault = 100;
 const followIntervalMs = 200;
@@ -35,6 +36,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
   const remote = existsSync(logs) ? undefined : await openRemoteLogs(context, dir, ids);
   if (remote === undefined && !existsSync(logs)) return exitCodes.ok;
   const folder = remote?.folder ?? logs;
+  await assertKnownActors(context, folder, ids);
   const reader = new LogReader(folder, {
     ids,
     level: (args.text('level') ?? 'debug') as LogLevelName,
@@ -46,7 +48,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
     if (texts.length > 0) await output.written(`${texts.join('\n')}\n`);
     return lines.length;
   };
-  const linesMax = args.number('lines') ?? args.number('tail') ?? (since === undefined ? linesDefault : undefined);
+  const linesMax = args.number('lines') ?? (since === undefined ? linesDefault : undefined);
   const shownCount = linesMax === undefined ? await showAll(context, reader, show) : await show(reader.read(linesMax));
   if (signal.aborted) return exitCodes.interrupted;
   if (!args.flag('follow')) {

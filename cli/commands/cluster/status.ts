@@ -220,10 +220,10 @@ const findRow = (view: ClusterView, { nodes }: OperatorConnection, text: string)
   if (node !== undefined && node.tree === undefined)
     return { ...nodeRow(node), id, actor: id.slice(id.indexOf('/') + 1) };
   if (node?.tree !== undefined) throw unknownIdError(node.tree, id);
-  throw new UnknownIdError(
-    id,
-    nodes.map(({ name }) => name),
-  );
+  throw new UnknownIdError(id, [
+    ...nodes.map(({ name }) => name),
+    ...allRows(view).flatMap((row) => (row.id.endsWith(`/${id}`) ? row.id : [])),
+  ]);
 };
 
 const showRow = ({ output }: Context, row: ChildRow, lastExit: string | null): ExitCode => {

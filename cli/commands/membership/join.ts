@@ -19,12 +19,13 @@ import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
 import { isNkeyPublic } from '../../../protocol/nkeys.ts';
 import { isName, reservedNames } from '../../../protocol/roles.ts';
 import type { Arguments, Context } from '../../command.ts';
+import { caFileOf } from '../../loginOptions.ts';
 import { parameterChanges } from '../cluster/config.ts';
 
 export const run = async (context: Context, args: Arguments): Promise<undefined> => {
   const { cwd, output, random } = context;
   const dir = resolve(cwd, args.required('dir'));
-  const ca = args.text('ca');
+  const ca = caFileOf(context.globals, args);
   const config = await buildNodeConfig(context, args, dir);
   const mac = args.mac('mac');
   const joiner = { dir, config, caFile: ca && resolve(cwd, ca), mac: mac === undefined ? undefined : fromHex(mac) };
@@ -82,7 +83,7 @@ const buildNodeConfig = async (context: Context, args: Arguments, dir: string): 
     nats: {
       url,
       ...(servers.length > 1 ? { servers } : {}),
-      ...(args.text('ca') === undefined ? {} : { tls: { caFile: tlsFiles.caFile } }),
+      ...(caFileOf(context.globals, args) === undefined ? {} : { tls: { caFile: tlsFiles.caFile } }),
     },
     ...(bootstrap.length === 0 ? {} : { bootstrap }),
     ...(dnsServers.length === 0 ? {} : { dnsServers }),

@@ -1,6 +1,6 @@
 /** Tests share files in the forms in which holders really store and send them. */
 import { execFileSync, spawn } from 'node:child_process';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import fc from 'fast-check';
@@ -8,6 +8,7 @@ import decodeQR from 'qr/decode.js';
 import { expect, test } from 'vitest';
 import { run } from '../../../cli/commands/delivery.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
+import type { Share } from '../../../protocol/delivery/limits.ts';
 import {
   readShare,
   shareFromText,
@@ -197,4 +198,44 @@ test('numbered words are read in any order, and a wrong number or word is named'
   expect(read(reversed.with(5, '40. xylophone'))).toThrow(`word 40, 'xylophone', should be '${words[39]}'`);
   const byLine = words.map((word, at) => (at % 5 === 0 ? `\n${at / 5 + 1}: ${word}` : word));
   expect(shareFromText(byLine.join(' ')).value).toEqual(shares[0]!.value);
+});
+
+const asWords = (share: Share): string => (shareToWords(share) ?? []).join(' ');
+const asNumberedWords = (share: Share): string =>
+  (shareToWords(share) ?? []).map((word, at) => `${at + 1}. ${word}`).join('\n');
+
+test.each<[string, (first: Share, second: Share) => string]>([
+  ['lines', (first, second) => `${shareToText(first)}\n${shareToText(second)}\n`],
+  ['one line with names', (first, second) => `Ann: ${shareToText(first)}, Bob: ${shareToText(second)}`],
+  ['lines of words', (first, second) => `${asWords(first)}\n${asWords(second)}`],
+  ['paragraphs of words', (first, second) => `${asNumberedWords(first)}\r\n\r\n${asNumberedWords(second)}`],
+  ['words and a line', (first, second) => `${asWords(first)}\n${shareToText(second)}`],
+])('two shares in one file are combined: %s', async (_, format) => {
+  const { combine, dir, save, shares } = await holders();
+  await combine([save('note', format(shares[0]!, shares[1]!))], 'secret');
+  expect(readFileSync(join(dir, 'secret'), 'utf8')).toBe('the secret');
+});
+
+test('check reports a damaged second share, but not a mangled copy of an intact one', async () => {
+  const { act, save, shares } = await holders();
+  const [first = '', second = ''] = shares.map(shareToText);
+  await expect(act('check', [save('both', `${first}\n\n${second.slice(0, -9)}`)])).rejects.toThrow(
+    /entry 2 of 2.*the share was changed/,
+  );
+  expect(await act('check', [save('reply', `${first}\n\n> ${first.slice(0, -9)}`)])).toContain('share 1 of 3');
+});
+
+test('a command that takes one share warns about the others', async () => {
+  const { dir, save, shares } = await holders();
+  const { context, messages } = commandContext({ cwd: dir });
+  const what = [save('all', shares.map(shareToText).join('\n'))];
+  await run(context, argumentsOf({ action: 'print', what, output: 'page.html' }));
+  expect(messages.join()).toContain('contains 3 shares, and only the first is used');
+});
+
+test('a huge secret and an output that is not a file are rejected with the real cause', async () => {
+  const { act, dir, save } = await holders();
+  truncateSync(join(dir, save('huge', '')), 5_000_000);
+  await expect(act('create', ['huge'], { to: 'a,b', threshold: 2 })).rejects.toThrow('1 to 65536 bytes, got 5000000');
+  await expect(act('request', ['0'.repeat(32)], { output: '/dev/null' })).rejects.toThrow('a new regular file');
 });

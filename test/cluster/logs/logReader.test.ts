@@ -205,3 +205,16 @@ describe('following', () => {
     expect(next()).toEqual([3]);
   });
 });
+
+it.each([
+  ['a/ledger', [1]],
+  ['a/sync', [2, 3]],
+  ['a/fastSync', [2]],
+  ['a/chain', [1, 2, 3]],
+])("the lines of %s include those that were logged under its supervisor's name", (id, expected) => {
+  const { write, read } = logs({ ids: [id] });
+  write('a', line(1, 'a', { actor: 'chain', action: 'block_decided' }));
+  write('a', line(2, 'a', { actor: 'chain', action: 'sync_began', strategy: 'fast' }));
+  write('a', line(3, 'a', { actor: 'chain', action: 'unit_exited', unit: 'a/sync' }));
+  expect(read()).toEqual(expected);
+});

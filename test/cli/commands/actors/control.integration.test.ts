@@ -332,3 +332,29 @@ describe('several ids', () => {
     });
   });
 });
+
+describe('--wait', () => {
+  it('returns when an actor is running again', async () => {
+    await waitForStatus('device-1/resync', 0);
+    expect(await cli.call('restart', 'device-1/resync', '--wait')).toMatchObject({
+      code: 0,
+      stdout: 'device-1/resync has restarted\n',
+    });
+  });
+
+  it("fails with the node's own error, which status shows too, and succeeds after the repair", async () => {
+    const file = join(dir, 'nodes', 'device-1', 'isochron.json');
+    const config = readFileSync(file);
+    writeFileSync(file, '{');
+    expect(await cli.call('restart', 'device-1', '--wait')).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/device-1 failed to start: .*isochron\.json/),
+    });
+    expect((await cli.call('status')).stdout).toMatch(/device-1 is down after an error: .*isochron\.json/);
+    await cli.call('stop', 'device-1');
+    writeFileSync(file, config);
+    expect((await cli.call('logs', 'device-1/identity', 'device-1/presence')).code).toBe(0);
+    expect(await cli.call('start', 'device-1', '--wait')).toMatchObject({ code: 0, stdout: 'device-1 has started\n' });
+    expect(await statusOf('device-1')).toBe(0);
+  });
+});

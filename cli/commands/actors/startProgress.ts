@@ -1,0 +1,20 @@
+/** Derives the outcome of `start` and `restart` from a child's entry in the supervision tree. */
+import { isUp } from '../../../cluster/status/view.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
+import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
+import { lastExitText } from '../../render/cluster.ts';
+
+/**
+ * Returns true once the child is up or has run to completion, and false while the outcome is open.
+ * @param awaited the incarnation that the command started
+ * @throws IsochronError with the child's own error if it has exited
+ */
+export const hasStarted = (child: TreeNode, awaited: number): boolean => {
+  const { id, incarnation, lastExit, status } = child;
+  if (incarnation < awaited) return false;
+  const hasExited = incarnation > awaited || ['restarting', 'stopped', 'failed'].includes(status);
+  if (!hasExited) return isUp(child);
+  if (lastExit?.type === 'normal') return true;
+  const reason = lastExitText(child) ?? `it is ${status}`;
+  throw new IsochronError('START_FAILED', 500, `${id} failed to start: ${reason}`, { details: { id, reason } });
+};
