@@ -23,6 +23,8 @@ import { parseLogLine, serverConfigOf } from './serverUnit.ts';
 export interface ServerPlan {
   /** The server's id among the children of `host`. */
   readonly id: string;
+  /** The validator that the server belongs to, unless all nodes share it. */
+  readonly validator?: string;
   /** The directory that contains `nats.conf`. */
   readonly directory: string;
   /** The URL from the configuration. */
@@ -52,7 +54,7 @@ const planValidatorServer = ({ hostSeed }: LoadedCluster, node: NodeFiles, id: s
   const file = node.config.nats.servers && readServerFile(node.dir);
   if (file === undefined) return undefined;
   const config = serverConfigOf(node, file, node.snapshot, hostSeed, hostStoreKey(hostSeed).publicKey);
-  return { id, directory: node.dir, url: file.url, config };
+  return { id, validator: node.config.name, directory: node.dir, url: file.url, config };
 };
 
 /** A running server, with a function that restarts it on the same ports. */

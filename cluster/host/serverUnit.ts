@@ -47,6 +47,8 @@ export const serverConfigOf = (
 interface NatsProcessOptions extends LivenessOptions {
   /** The server's id in its supervision tree. */
   readonly id: string;
+  /** The validator that the server belongs to, unless all nodes share it. */
+  readonly validator?: string;
   /** The first incarnation. The caller starts it beforehand, to learn its ports and report its errors. */
   readonly first: ManagedServer | Promise<ManagedServer>;
   /** Starts a new server on the same ports. */
@@ -107,7 +109,7 @@ class SupervisedNatsServer implements Unit {
   view(): UnitView {
     const state = this.#server === undefined ? 'starting' : 'running';
     const pid = this.#server?.pid ?? null;
-    return { state: this.#stopReason === undefined ? state : 'stopping', mailbox: 0, isolation: 'process', pid };
+    return { state: this.#stopReason === undefined ? state : 'stopping', mailbox: 0, isolation: 'process', pid, label: this.#options.validator };
   }
 
   stop(): void {

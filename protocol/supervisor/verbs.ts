@@ -35,6 +35,7 @@ export const exitReasonSchema = z.object({
 const treeNodeFieldsSchema = z.object({
   id: z.string(),
   actor: z.string(),
+  label: z.string().optional().describe('For a nats-server: its name in `isochron servers`, if that differs.'),
   state: z.string(),
   status: z.enum(['starting', 'running', 'restarting', 'stopping', 'stopped', 'failed']),
   restarts: z.int(),

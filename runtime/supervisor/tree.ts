@@ -225,6 +225,8 @@ export interface UnitView {
   readonly mailbox: number;
   readonly isolation: 'inline' | 'thread' | 'process';
   readonly pid: number | null;
+  /** Another name under which operators know the child. */
+  readonly label?: string | undefined;
 }
 
 /** The error text for a child that has no `look` method. */

@@ -104,6 +104,7 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
   return {
     id: child.id,
     actor: definitionNameOf(definition),
+    ...(view?.label !== undefined && { label: view.label }),
     state: view?.state ?? '',
     status: childStatusOf(state),
     restarts,

@@ -141,6 +141,7 @@ const labelOf = (tree: DisplayedTree, paint: Paint): string => {
     ...(restarts === 0 ? [] : [paint('yellow', `restarts ${restarts}`)]),
     ...(lastExit === undefined ? [] : [paint('dim', `last exit: ${plain(lastExit)}`)]),
     ...(status === 'running' ? [paint('dim', `up ${formatDuration(uptimeMs)}`)] : []),
+    ...(tree.label === undefined ? [] : [`(${plain(tree.label)})`]),
     ...(pid === null ? [] : [paint('dim', `pid ${pid}`)]),
   ];
   return parts.join('  ');

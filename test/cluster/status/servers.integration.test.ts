@@ -86,6 +86,7 @@ it('a cluster keeps running on one of three servers, and the last one cannot be 
   const validators = all.slice(0, 3);
   let epoch = await agreed(validators);
   expect(await seen()).toEqual({ code: 0, running: 3, problems: [] });
+  expect((await cli.call('tree', 'nats-server-2')).stdout).toContain('(validator-2)');
   const [last = '', ...others] = servers;
   for (const id of others) {
     await stop(id);
