@@ -3,7 +3,7 @@
  * because it may be the rest of a script or the list of a `while read` loop. Node.js streams read ahead, so this module
  * uses the file descriptor.
  */
-import { closeSync, constants, fstatSync, openSync, readFileSync, readSync, writeSync } from 'node:fs';
+import { closeSync, constants, existsSync, fstatSync, openSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { systemCodeOf } from '../cluster/errors.ts';
 import { sleepUnlessAborted } from '../runtime/clock/timing.ts';
 import type { Context } from './command.ts';
@@ -16,7 +16,6 @@ const answerBytesMax = 16;
 /** The default capacity of a pipe on Linux. */
 const pipeBytes = 65_536;
 const lineFeed = 0x0a;
-const isLinux = process.platform === 'linux';
 
 export const parseAnswer = (line: string): boolean | undefined => {
   if (/^y(es)?$/i.test(line.trim())) return true;
@@ -34,7 +33,8 @@ export const readPipedAnswer = async (context: Context): Promise<boolean | undef
 
 const readFromFile = (fd: number): boolean | undefined => {
   // Only Linux reveals the current position. A read with an explicit position does not advance it.
-  const info = isLinux ? readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8') : '';
+  const infoFile = `/proc/self/fdinfo/${fd}`;
+  const info = existsSync(infoFile) ? readFileSync(infoFile, 'utf8') : '';
   const position = Number(/^pos:\s*(\d+)/.exec(info)?.[1] ?? 0);
   const buffer = Buffer.alloc(answerBytesMax);
   const length = readSync(fd, buffer, 0, buffer.length, position);
@@ -44,11 +44,18 @@ const readFromFile = (fd: number): boolean | undefined => {
   return answer;
 };
 
-/** Node.js has made the descriptor non-blocking when it created `process.stdin`. */
-const readFromPipe = async ({ clock, output, signal }: Context, fd: number): Promise<boolean | undefined> => {
+/**
+ * Node.js makes stdin non-blocking, but another process that shares it may have reset that flag, and a read would then
+ * wait forever. There is no public API for setting it.
+ */
+const setNonBlocking = (stdin: object): void =>
+  (stdin as { readonly _handle?: { setBlocking?(isBlocking: boolean): void } })._handle?.setBlocking?.(false);
+
+const readFromPipe = async ({ clock, output, signal, stdin }: Context, fd: number): Promise<boolean | undefined> => {
   const endMs = clock.elapsed() + answerTimeoutMs;
   let line = Buffer.alloc(0);
   while (line.at(-1) !== lineFeed && line.length < answerBytesMax) {
+    setNonBlocking(stdin);
     const byte = readAvailable(fd, 1);
     if (byte?.length === 0 || (byte === undefined && clock.elapsed() >= endMs)) break;
     if (byte === undefined) await sleepUnlessAborted(clock, pollIntervalMs, signal);
@@ -79,7 +86,7 @@ const readAvailable = (fd: number, bytesMax: number): Buffer | undefined => {
 const putBack = (fd: number, head: Buffer): boolean => {
   const bytes = Buffer.concat([head, readAvailable(fd, pipeBytes) ?? Buffer.alloc(0)]);
   // The writer of a nearly full pipe may be waiting to write more, which would then come first.
-  if (!isLinux || bytes.length > pipeBytes / 2) return false;
+  if (process.platform !== 'linux' || bytes.length > pipeBytes / 2) return false;
   let writer: number | undefined;
   try {
     writer = openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK);

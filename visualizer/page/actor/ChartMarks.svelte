@@ -156,5 +156,6 @@ i {
   color: var(--warn);
   font-size: 11px;
   line-height: 14px;
+  white-space: nowrap;
 }
 </style>

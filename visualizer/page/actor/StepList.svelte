@@ -81,7 +81,7 @@ const hide = (type: string): void => {
   <input
     type="search"
     aria-label="Filter events"
-    placeholder="Filter events"
+    placeholder="Filter"
     title="Type a word to search, -word to exclude events, or .field to follow a context field"
     bind:value={filterText}
   >
@@ -159,7 +159,7 @@ const hide = (type: string): void => {
 <style>
 .filter {
   display: flex;
-  gap: 12px;
+  gap: 8px;
   align-items: center;
   padding: 8px 12px;
   border-bottom: 1px solid var(--line);
@@ -172,7 +172,7 @@ const hide = (type: string): void => {
 
 label {
   display: flex;
-  gap: 6px;
+  gap: 2px;
   align-items: center;
   color: var(--dim);
   white-space: nowrap;

@@ -34,7 +34,7 @@ test('a timer counts from state entry, and restarts on re-entry', () => {
 test('a timer that started before the first known step has a deadline only if one is stored', () => {
   const steps = stepsOf(step('start', 'waiting'));
   expect(runningTimers(chart, steps, 0, 100)[0]?.dueMs).toBeUndefined();
-  const deadlines = new Map([['xstate.after.1000.asker.waiting', 400]]);
+  const deadlines = new Map([['xstate.after.1000.(machine).waiting', 400]]);
   expect(runningTimers(chart, steps, 0, 100, deadlines)[0]).toMatchObject({ dueMs: 400, remainingMs: 300, part: 0.3 });
 });
 
