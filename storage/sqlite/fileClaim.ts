@@ -80,7 +80,10 @@ class FileClaim {
       const path = [...this.#identities.keys()].find((one) => !this.#isInPlace(one));
       if (path === undefined) return undefined;
       const reason = `${path} was deleted or replaced while the store was open, so nothing more can be stored`;
-      this.#loss = new StoreError('STORE_FAILED', this.file, `${reason}; restart this process`);
+      const loss = new StoreError('STORE_FAILED', this.file, `${reason}; restart this process`);
+      // An unmounted disk may return. The owner file then shows whether another process has opened the store meanwhile.
+      if (identityOf(this.file) === undefined && this.#ownerDescriptor !== undefined) return loss;
+      this.#loss = loss;
       // If only the log is gone, its acknowledged writes can still be saved through the open descriptor.
       if (this.#ownsFile) this.#db.exec('PRAGMA wal_checkpoint(TRUNCATE)');
       return this.#loss;

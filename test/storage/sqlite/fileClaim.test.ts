@@ -32,6 +32,20 @@ test.each(['', '-wal', '-owner'])('a store refuses writes after app.db%s was rep
   expect(() => store.put('a.b', 1)).toThrow('deleted or replaced');
 });
 
+test('a store accepts writes again when its folder returns, unless it had another owner meanwhile', () => {
+  const { file, store } = open();
+  const elsewhere = join(temporaryDirectory(), 'unmounted');
+  renameSync(dirname(file), elsewhere);
+  expect(() => store.put('a.b', 1)).toThrow('deleted or replaced');
+  renameSync(elsewhere, dirname(file));
+  store.put('a.b', 2);
+  expect(store.failure).toBeUndefined();
+  renameSync(dirname(file), elsewhere);
+  rmSync(join(elsewhere, 'app.db-owner'));
+  renameSync(elsewhere, dirname(file));
+  expect(() => store.put('a.b', 3)).toThrow('deleted or replaced');
+});
+
 test('the acknowledged writes in a deleted log are saved to the main file', () => {
   const { file, store } = open();
   store.put('a.b', 1);
