@@ -4521,6 +4521,9 @@ components:
           type: string
         actor:
           type: string
+        label:
+          description: "For a nats-server: its name in `isochron servers`, if that differs."
+          type: string
         state:
           type: string
         status:

@@ -109,7 +109,13 @@ class SupervisedNatsServer implements Unit {
   view(): UnitView {
     const state = this.#server === undefined ? 'starting' : 'running';
     const pid = this.#server?.pid ?? null;
-    return { state: this.#stopReason === undefined ? state : 'stopping', mailbox: 0, isolation: 'process', pid, label: this.#options.validator };
+    return {
+      state: this.#stopReason === undefined ? state : 'stopping',
+      mailbox: 0,
+      isolation: 'process',
+      pid,
+      label: this.#options.validator,
+    };
   }
 
   stop(): void {

@@ -264,8 +264,11 @@ it.concurrent('lists keyed actors on a plain NATS server, and shows the opened o
 it.concurrent('collapses repeated events, and reloads when another command serves its port', async ({ expect }) => {
   const file = join(cli.root, 'pulse.mjs');
   const config = { id: 'pulse', initial: 'up', states: { up: { on: { beat: { actions: 'note' } } } } };
-  writeFileSync(file, `import { createMachine } from '${import.meta.resolve('xstate')}';
-    export const machine = createMachine(${JSON.stringify(config)});`);
+  writeFileSync(
+    file,
+    `import { createMachine } from '${import.meta.resolve('xstate')}';
+    export const machine = createMachine(${JSON.stringify(config)});`,
+  );
   const dir = join(cli.root, 'stopped');
   await cli.call('init', dir);
   const first = cli.start(['viz', '--dir', dir, '--port', '0', '--json']);

@@ -59,7 +59,8 @@ const delays = $derived(
 );
 /** A shorter countdown is easier to read than a time of day. */
 const countdownMsMax = 60_000;
-const countdownText = (ms: number): string => (ms < countdownMsMax ? `${(ms / 1_000).toFixed(1)} s` : durationSummary(ms));
+const countdownText = (ms: number): string =>
+  ms < countdownMsMax ? `${(ms / 1_000).toFixed(1)} s` : durationSummary(ms);
 /** Shows the deadline or the remaining time if they are known, and otherwise the elapsed time. */
 const runningText = ({ dueMs, remainingMs = 0, elapsedMs, isLonger }: RunningTimer): string => {
   if (dueMs === undefined) return `${isLonger ? '>' : '+'}${countdownText(elapsedMs)}`;

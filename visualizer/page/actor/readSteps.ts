@@ -134,7 +134,11 @@ export const runningTimers = (
   const active = new Set(activePaths(step.snapshot.value));
   return flattenStates(chart.root)
     .filter(({ path }) => active.has(path))
-    .flatMap((state) => delaysOf(state).map((delay) => runningTimerOf(chart, steps, index, nowMs, state, { ...delay, storedDueMs: deadlines?.get(delay.event) })));
+    .flatMap((state) =>
+      delaysOf(state).map((delay) =>
+        runningTimerOf(chart, steps, index, nowMs, state, { ...delay, storedDueMs: deadlines?.get(delay.event) }),
+      ),
+    );
 };
 
 interface Delay {

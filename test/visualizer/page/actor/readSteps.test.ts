@@ -27,7 +27,12 @@ test('a timer counts from state entry, and restarts on re-entry', () => {
   const elapsed = (index: number) => runningTimers(chart, steps, index, 1_600).map(({ elapsedMs }) => elapsedMs);
   expect(elapsed(2)).toEqual([600, 600]);
   expect(elapsed(3)).toEqual([100, 100]);
-  expect(runningTimers(chart, steps, 3, 1_600)[0]).toMatchObject({ path: 'waiting', totalMs: 1_000, part: 0.9, dueMs: 2_500 });
+  expect(runningTimers(chart, steps, 3, 1_600)[0]).toMatchObject({
+    path: 'waiting',
+    totalMs: 1_000,
+    part: 0.9,
+    dueMs: 2_500,
+  });
   expect(reenters(chart, { event: 'ask', from: '', to: ['waiting'] }, 'idle')).toBe(true);
 });
 
