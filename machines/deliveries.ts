@@ -9,7 +9,7 @@ import { action, task } from '../runtime/core/placeholder.ts';
 import type { DeliveryStatus } from './delivery.ts';
 
 export type DeliveriesInput = {
-  readonly upkeepMs: number;
+  readonly maintenanceIntervalMs: number;
   /** Whether an operator drained a previous incarnation and has not resumed it. */
   readonly wasDrained?: boolean;
 };
@@ -39,7 +39,7 @@ const deliveries = setup({
     reportFailure: action<FailureParams>(),
   },
   guards: { wasDrained: ({ context }) => context.wasDrained === true },
-  delays: { maintenanceInterval: ({ context }) => context.upkeepMs },
+  delays: { maintenanceInterval: ({ context }) => context.maintenanceIntervalMs },
 });
 
 export const deliveriesMachine = deliveries.createMachine({

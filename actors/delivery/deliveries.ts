@@ -53,7 +53,7 @@ const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
 export const deliveries = defineNodeActor({
   name: 'deliveries',
   machine: deliveriesMachine,
-  input: (world) => ({ upkeepMs: maintenanceIntervalMs, wasDrained: isDrained.of(world) }),
+  input: (world) => ({ maintenanceIntervalMs, wasDrained: isDrained.of(world) }),
   effects: (world) => ({
     checkForStoredShares: () => {
       if (world.store.get(usedKey) === true) world.self.send({ type: 'delivery.used' });

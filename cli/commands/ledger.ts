@@ -1,7 +1,7 @@
 /** `isochron ledger status|show|start|stop|recover` inspects the ledger and controls how validators sync it. */
 import { askVerb } from '../../bus/requester.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../cluster/connect.ts';
-import { UsageError } from '../../cluster/errors.ts';
+import { UnknownIdError, UsageError } from '../../cluster/errors.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { findReadyValidator } from '../../cluster/status/gather.ts';
 import { IsochronError } from '../../protocol/errors.ts';

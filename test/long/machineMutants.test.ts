@@ -11,8 +11,12 @@ import { type Walk, walk } from '../machines/models/walk.ts';
 
 /** The equivalent mutants, which behave like the original machine. */
 const equal: Readonly<Record<string, readonly string[]>> = {
-  // This event is only for observers.
-  deliveries: ['on.delivery.changed#0 is missing'],
+  // Both events are ignored anyway. The model cannot observe the actions of a transition that is taken at the start.
+  deliveries: [
+    'on.delivery.changed#0 is missing',
+    'idle.always#0 lacks its action 0',
+    'draining.on.delivery.used#0 is missing',
+  ],
   // An `always` transition returns immediately if the node was ever synchronised, or still lacks the configuration.
   epoch: [
     'counter.ticking.on.beacon.paired#0 leads to waiting',

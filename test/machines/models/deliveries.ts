@@ -7,7 +7,7 @@ const maintenanceIntervalMs = 60_000;
 
 export const deliveries = model<typeof deliveriesMachine>({
   machine: deliveriesMachine,
-  inputs: [{ maintenanceIntervalMs }],
+  inputs: [false, true].map((wasDrained) => ({ maintenanceIntervalMs, wasDrained })),
   events: () => [
     { type: 'delivery.used' },
     { type: 'delivery.changed', deliveryId: '1', status: 'PENDING' },
@@ -16,13 +16,18 @@ export const deliveries = model<typeof deliveriesMachine>({
     { type: 'operator.rotate' },
   ],
   outcomes: () => ({ maintenance: failsOrReturns(undefined) }),
-  equivalenceClass: () => '',
+  equivalenceClass: ({ wasDrained }) => `${wasDrained}`,
+  unreachable: { 'idle: always [wasDrained] → draining': 'it is taken at the start, before the first recorded step' },
   tags: { serving: ['serving'] },
   invariants: [
+    {
+      description: 'a drain survives a restart of the actor',
+      holds: ({ before }) => before.context.wasDrained !== true || before.at.join() === 'draining',
+    },
     matchesPrediction('maintenance repeats from the first use until the node is drained', (state, trigger) => {
       if (state === 'draining')
         return trigger === 'operator.resume'
-          ? { state: 'idle', effects: ['resumeServing', 'checkForStoredShares'] }
+          ? { state: 'idle', context: { wasDrained: false }, effects: ['resumeServing', 'checkForStoredShares'] }
           : {};
       if (trigger === 'operator.drain') return { state: 'draining', effects: ['handOver'] };
       if (trigger === (state === 'idle' ? 'delivery.used' : 'after'))
