@@ -295,3 +295,19 @@ it.concurrent('collapses repeated events, and reloads when another command serve
   second.signal('SIGTERM');
   await Promise.all([page.close(), second.ended]);
 });
+
+it.concurrent('shows the deadline of a durable timer that started before the actor was opened', async () => {
+  const machine = setup({}).createMachine({
+    initial: 'held',
+    states: { held: { after: { 900000: 'expired' }, on: { note: {} } }, expired: {} },
+  });
+  const booking = defineActor({ name: 'booking', machine, effects: () => ({}), durable: { version: 1 } });
+  const tree = defineSupervisor({ name: 'clinic', strategy: 'one_for_one', children: [keyed(booking)] });
+  const system = await createSystem({ name: 'clinic', nats: { servers: server.url }, tree });
+  await system.actor(booking, 'ann').send({ type: 'note' });
+  const viz = cli.start(['viz', '--nats', server.url, '--port', '0', '--json']);
+  const page = await open(`${(await viz.line('console')).console}&view=actors&actor=clinic/booking/ann`);
+  await page.locator('.timer', { hasText: /due .*\d:\d\d/ }).waitFor();
+  viz.signal('SIGTERM');
+  await Promise.all([page.close(), viz.ended, system.stop()]);
+});

@@ -30,6 +30,7 @@ import SaveMenu from './SaveMenu.svelte';
 import SendForm from './SendForm.svelte';
 import SequenceView from './SequenceView.svelte';
 import StepList from './StepList.svelte';
+import { type Deadlines, followDeadlines } from './storedDeadlines.ts';
 import TimeBar from './TimeBar.svelte';
 import type { ActorTrace, TracedActor } from './trace.ts';
 import type { Selection } from './viewport.svelte.ts';
@@ -169,7 +170,13 @@ const selectedStep = $derived(recorder.isLive ? undefined : recorder.step);
 const shownMs = $derived(
   recorder.isLive ? nowMs - (Number.isFinite(recorder.aheadMs) ? recorder.aheadMs : 0) : (recorder.step?.atMs ?? 0),
 );
-const timers = $derived(chart === undefined ? [] : runningTimers(chart, recorder.steps, recorder.index, shownMs));
+let deadlines = $state.raw<Deadlines>();
+$effect(() =>
+  hasPendingPane && recorder.isLive ? followDeadlines(source, id, (next) => (deadlines = next)) : undefined,
+);
+const timers = $derived(
+  chart === undefined ? [] : runningTimers(chart, recorder.steps, recorder.index, shownMs, deadlines),
+);
 $effect(() => {
   if (!recorder.isLive || !isRunning || timers.length === 0) return;
   const timer = setTimeout(() => (nowMs = Date.now()), tickMs);
