@@ -98,7 +98,7 @@ export const logActions: Readonly<Record<string, Meanings>> = {
     ['server_outdated', 'This `version` of nats-server has the data loss `risk` that version `needs` fixes.'],
     ['state_mismatch', 'An actor resumed, although part of its stored state may not match its machine.'],
     ['state_recoverable', 'A stored state was set aside, and `durable.recover` can restore it.'],
-    ['state_recovered', '`durable.recover` chose the state from which the actor continues.'],
+    ['state_recovered', 'The actor continues from a state that was set aside, or that `recover` chose.'],
     ['child_not_stored', 'The state was stored without the progress of `child`. `why` gives the reason.'],
     ['work_abandoned', 'The interrupted task `child` could not be restarted, and became a dead letter.'],
     ['output_not_stored', 'An actor finished, but its output could not be stored. `why` gives the reason.'],
