@@ -144,11 +144,13 @@ export class FailoverRequests {
   async #probe(name: string, timeoutMs: number): Promise<boolean> {
     const { clock, probe } = this.#options;
     const dueMs = clock.elapsed() + timeoutMs;
-    const hasReplied = await probe(name, timeoutMs).then(
-      () => true,
-      (error: unknown) => error instanceof RemoteError,
+    const failure = await probe(name, timeoutMs).then(
+      () => undefined,
+      (error: unknown) => error,
     );
-    if (hasReplied) this.#lastReplyMs.set(name, clock.elapsed());
+    // The validator has disconnected, so the request may be lost even if later probes succeed.
+    if (failure instanceof NoRespondersError) return false;
+    if (failure === undefined || failure instanceof RemoteError) this.#lastReplyMs.set(name, clock.elapsed());
     // The probe may be queued behind other requests, whose replies also show that the validator is alive.
     if (this.#hasRepliedWithin(name, timeoutMs)) return true;
     // If this process was itself blocked, the reply may be waiting unread, so the next probe decides.

@@ -1,3 +1,14 @@
+/**
+ * Hedged requests: if a request to `any` gets no reply within 250 ms, it is sent to each validator in turn, with a
+ * header that marks it as a request to `any`. A nats-server takes 9 s to notice a hung or disconnected client and keeps
+ * routing requests to it until then, so a plain retry could reach the same validator again.
+ *
+ * Only verbs that declare `reads` are hedged, because they are safe and cheap to run twice. Trade-off: on a link that
+ * is slower than 250 ms, some requests are handled twice.
+ *
+ * A "no responders" status also triggers one round, because nats-server before 2.9.17 may keep choosing a closed route
+ * after a member has left, and then returns that status wrongly for every second request.
+ */
 import { IsochronError } from '../protocol/errors.ts';
 import type { FrameHeaders } from './bus.ts';
 import type { Deadlines, Expirable } from './deadlines.ts';

@@ -1,3 +1,7 @@
+/**
+ * A NATS client for the synchronisation service. It requests epochs, configurations, keys and tokens from any ready
+ * validator or from a specific node.
+ */
 import type { Bus } from '../bus/bus.ts';
 import { RemoteError } from '../bus/errors.ts';
 import { connectNats } from '../bus/nats/transport.ts';

@@ -13,9 +13,10 @@ import { sealKeys } from '../../protocol/identity/seal.ts';
 import type { DeriveRequest, GetRequest, KeyMaterialReply, KeyRequest } from '../../protocol/identity/verbs.ts';
 import { measurementField } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
+import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import type { AnswersOf } from '../../runtime/core/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
-import { acceptedEpochs, assertEpochTolerated, keyValidityOf, membersFact, NotSynchronizedError } from '../facts.ts';
+import { assertEpochTolerated, currentEpoch, keyValidityOf, membersFact, NotSynchronizedError } from '../facts.ts';
 import { confirmAgreedBits, handleAgree } from '../radio/links.ts';
 import { checkNonceReplay } from '../signedMessages.ts';
 import type { NodeActorWorld } from '../world.ts';
@@ -155,6 +156,17 @@ const serveCurrentKeys = async (
   return { ...reply, measurement: isDerivedFrom(world, keys, bits) ? 'used' : 'ignored' };
 };
 
+/** Returns the epochs whose keys have not expired. With an `epochTolerance` of 0, keys outlast their epoch's tokens. */
+const validKeyEpochs = (world: NodeActorWorld): readonly number[] => {
+  const now = currentEpoch(world);
+  if (now === undefined) throw new NotSynchronizedError();
+  const first = now - keyRetentionEpochs(world.config.parameters);
+  return keyring
+    .of(world)
+    .epochs()
+    .filter((epoch) => epoch >= first);
+};
+
 /** Replies with the keys of a pseudonym, whichever validator derived them. A device finds only its own keys. */
 const serveKeysOfPseudonym = async (
   world: NodeActorWorld,
@@ -164,7 +176,7 @@ const serveKeysOfPseudonym = async (
 ): Promise<KeyMaterialReply> => {
   const { epoch, own } = request;
   const deviceMac = member.role === 'device' ? toHex(member.mac) : request.deviceMac;
-  const known = keyring.of(world).findIn(epoch === undefined ? acceptedEpochs(world) : [epoch], pseudonym);
+  const known = keyring.of(world).findIn(epoch === undefined ? validKeyEpochs(world) : [epoch], pseudonym);
   if (known !== undefined) ensureStored(world, known);
   const keys = own
     ? known
@@ -220,6 +232,8 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
     assertAgreementAllowed(world, request.payload);
     const { bits, worth } = confirmAgreedBits(world, request.payload);
     deriveAndCount(world, { epoch, mac: deviceMac, nonce: fromHex(nonce), features: { ...bits, channel: 'sampler' } });
+    // Up to version 0.5, a device gives these keys to its applications without another request.
+    if (!request.payload.prefetch) keyring.of(world).ofEpoch(epoch).markInUse(deviceMac);
     world.metrics.count('keys_agreed_total');
     const reply = buildKeyReply(world, requireOwnKeys(world, { epoch, deviceMac }), member);
     world.self.send({ type: 'device.agreed', epoch, worth });

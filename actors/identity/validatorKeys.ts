@@ -1,3 +1,4 @@
+/** Key derivation on a validator: for all devices when an epoch begins, and for a single device on request. */
 import { toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import {

@@ -56,6 +56,8 @@ class IssuedTokens {
   #lastPrunedEpoch = -1;
   /** The sequence number up to which each validator's tokens have been fetched. */
   readonly readUpTo = new Map<string, number>();
+  /** The validators whose latest reply came from a version after 0.5. */
+  readonly upgraded = new Set<string>();
   /** Whether this validator has issued tokens that it has not announced yet. */
   hasNewTokens = false;
 
@@ -155,12 +157,14 @@ export const fetchTokens = async (world: NodeActorWorld, validators: readonly st
 
 /** Fetches a validator's new tokens, and returns the pseudonyms in its reply. */
 const fetchFrom = async (world: NodeActorWorld, name: string, pseudonymsOf?: string) => {
-  const { readUpTo } = issuedTokens.of(world);
+  const { readUpTo, upgraded } = issuedTokens.of(world);
   const options = { timeoutMs: peerTimeoutMs(world) };
   for (let replies = 1; ; replies++) {
     const reply = await askVerb(world.bus, name, 'mat.list', { after: readUpTo.get(name) ?? 0, pseudonymsOf }, options);
     for (const { revoked: _, ...token } of reply.tokens) recordToken(world, token);
     readUpTo.set(name, reply.last);
+    if (reply.pseudonyms === undefined) upgraded.delete(name);
+    else upgraded.add(name);
     if (!reply.more || replies === repliesMax) return reply.pseudonyms;
   }
 };
@@ -173,9 +177,19 @@ export const pollValidators = async (world: NodeActorWorld, deviceMac?: string) 
   return {
     pseudonyms: replies.flatMap((pseudonyms) => pseudonyms ?? []),
     unreachable: names.filter((_, at) => outcomes[at]?.status === 'rejected'),
-    /** Whether any validator runs version 0.5 or earlier. */
-    hasOlderValidator: replies.includes(undefined),
+    /** Whether any validator may run version 0.5 or earlier. */
+    hasOlderValidator: names.some((name) => !issuedTokens.of(world).upgraded.has(name)),
   };
+};
+
+/**
+ * Checks whether a validator's index may be younger than a token. Its sequence numbers start at its system time, and it
+ * resets a cursor that they have not reached.
+ */
+export const hasRecentIndex = async (world: NodeActorWorld, name: string): Promise<boolean> => {
+  const after = Math.floor(world.clock.now()) - world.config.parameters.matTtlMs;
+  const { last } = await askVerb(world.bus, name, 'mat.list', { after }, { timeoutMs: peerTimeoutMs(world) });
+  return last >= after;
 };
 
 export const otherValidators = ({ facts, identity }: NodeActorWorld): readonly string[] =>

@@ -18,7 +18,7 @@ import { audit } from '../../runtime/observability/audit.ts';
 import { clusterNow, currentEpoch, NotSynchronizedError } from '../facts.ts';
 import { keyring } from '../identity/keyring.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { nameOf, otherValidators, pollValidators, validTokens } from './issuedTokens.ts';
+import { hasRecentIndex, nameOf, otherValidators, pollValidators, validTokens } from './issuedTokens.ts';
 import { macOfDevice, peerTimeoutMs } from './keys.ts';
 import { revocations } from './revocations.ts';
 
@@ -68,7 +68,8 @@ const revokeOwner = async (
     const message = `the known tokens of ${device ?? devicePseudonym} are revoked, but others may still be valid, because ${validators.join(', ')} ${reason}; repeat the command later, or wait ${world.config.parameters.matTtlMs / 1_000} s for them to expire`;
     return new IsochronError('REVOCATION_INCOMPLETE', 409, message, { details: { validators, matIds } });
   };
-  if (device !== undefined && poll.unreachable.length > 0) throw incomplete(poll.unreachable, 'did not reply');
+  const needsAllReplies = device !== undefined || poll.hasOlderValidator;
+  if (needsAllReplies && poll.unreachable.length > 0) throw incomplete(poll.unreachable, 'did not reply');
   const restarted = poll.hasOlderValidator ? await findRecentlyStarted(world) : [];
   if (restarted.length > 0) throw incomplete(restarted, 'may have restarted and not all validators are upgraded');
   return { revoked, matIds };
@@ -80,15 +81,20 @@ const revokeOwner = async (
  */
 const findRecentlyStarted = async (world: NodeActorWorld): Promise<readonly string[]> => {
   const { bus, clock, config, identity } = world;
-  const uptimeOf = async (name: string): Promise<number> => {
-    if (name === identity.name) return clock.elapsed() - config.startedAtMs;
-    return (await askVerb(bus, name, 'health.get', {}, { timeoutMs: peerTimeoutMs(world) })).uptimeMs;
+  const { matTtlMs } = config.parameters;
+  const isRecent = async (name: string): Promise<boolean> => {
+    if (name === identity.name) return clock.elapsed() - config.startedAtMs <= matTtlMs;
+    return askVerb(bus, name, 'health.get', {}, { timeoutMs: peerTimeoutMs(world) }).then(
+      ({ uptimeMs }) => uptimeMs <= matTtlMs,
+      // Versions before 0.5 do not report their uptime to other validators.
+      () => hasRecentIndex(world, name),
+    );
   };
   const names = [identity.name, ...otherValidators(world)];
-  const uptimes = await Promise.allSettled(names.map(uptimeOf));
+  const outcomes = await Promise.allSettled(names.map(isRecent));
   return names.filter((_, at) => {
-    const uptime = uptimes[at];
-    return uptime?.status !== 'fulfilled' || uptime.value <= config.parameters.matTtlMs;
+    const outcome = outcomes[at];
+    return outcome?.status !== 'fulfilled' || outcome.value;
   });
 };
 

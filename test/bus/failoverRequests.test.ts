@@ -54,6 +54,29 @@ test('a hung validator delays only the first request', async () => {
   expect(received.map(({ timeoutMs }) => timeoutMs)).toEqual([2_000, 1_400, 2_000, 2_000]);
 });
 
+test('a request that a validator lost in a quick restart is sent again', async () => {
+  const clock = createVirtualClock();
+  const hub = new MemoryHub({ clock });
+  const common = { cluster: 'lab', clock, random: createSeededRandom(1) };
+  const start = (node: string, issue: () => unknown) => {
+    const bus = hub.connect({ ...common, node, role: 'validator' });
+    bus.setReady(true);
+    bus.answer('epoch.get', () => ({}));
+    bus.answer('mat.issue', issue);
+    return bus;
+  };
+  const crashing = start('a', () => delay(clock, 60_000));
+  start('b', () => ({ node: 'b' }));
+  const device = hub.connect({ ...common, node: 'device-1', role: 'device', validators: ['a'] });
+  const reply = device.ask('any', 'mat.issue', claim, { timeoutMs: 10_000 }).catch(({ code }) => code);
+  await clock.advance(150);
+  hub.kill(crashing);
+  await clock.advance(500);
+  start('a', () => ({ node: 'a' }));
+  await clock.advance(10_000);
+  expect(await reply).toEqual({ node: 'b' });
+});
+
 test('a caller with a long timeout tolerates a longer silence', async () => {
   expect(await setUp({ takesMs: 1_900, isHung: true }).issue({ timeoutMs: 20_000 })).toEqual({ attempt: 1 });
 });

@@ -63,6 +63,14 @@ test('after a restart, replaced keys are found by their pseudonym alone until th
   await expect(request('validator-1', 'keys.get', { pseudonym })).rejects.toMatchObject({ code: 'KEYS_NOT_FOUND' });
 });
 
+test('keys are found by their pseudonym during the overlap, even with an epochTolerance of 0', async () => {
+  const { derive, node, request } = load();
+  Object.assign(node.world.config, { parameters: { ...labParameters, epochTolerance: 0 } });
+  const { pseudonym } = await derive();
+  node.setClock({ epoch: 11 });
+  expect(await request('validator-1', 'keys.get', { pseudonym })).toMatchObject(wanted);
+});
+
 test.each([{}, { epoch: 10 }, { deviceMac: wanted.deviceMac }])('%o does not select any keys', (request) => {
   expect(verbs['keys.get'].request.safeParse(request).success).toBe(false);
 });

@@ -189,6 +189,15 @@ test('agreement messages are rejected if they are replayed or sent by another de
   expect(await ask(cluster, 'validator-2', 'keys.confirm', one.second)).toBe('EPOCH_NOT_TOLERATED');
 });
 
+test('a vector does not replace the keys that an older device has agreed on', { tags: 'slow' }, async () => {
+  const cluster = await started(() => walking);
+  const { epoch, endWith, agree } = await impersonateDevice(cluster);
+  const { deviceMac, pseudonym } = await ask(cluster, 'validator-2', 'keys.confirm', (await agree(endWith(1))).second);
+  const featureVector = Array.from({ length: 64 }, (_, at) => Math.sin(at));
+  const reply = await ask(cluster, 'validator-2', 'keys.derive', { deviceMac, epoch, featureVector }, 'validator-1');
+  expect(reply).toMatchObject({ pseudonym, measurement: 'ignored' });
+});
+
 test('requesting the mask of a window again with other subcarriers reveals nothing more', {
   tags: 'slow',
 }, async () => {

@@ -223,6 +223,8 @@ test.each([
   [5_001, false],
 ])('a token that is %i ms old is found when its pseudonym is revoked: %s', async (ageMs, revoked) => {
   const node = new TestNode();
+  for (const name of ['validator-1', 'validator-3'])
+    node.connect(name).answer('mat.list', () => ({ tokens: [], last: 0, more: false, pseudonyms: [] }));
   const devicePseudonym = '01'.repeat(12);
   await node.load(mat).request('operator', 'mat.grant', { devicePseudonym, epoch: 10 });
   await node.clock.advanceTo(startMs + ageMs);

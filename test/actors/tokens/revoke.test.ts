@@ -64,6 +64,36 @@ test.each([
   expect(await revoke(node).catch((error: unknown) => error)).toMatchObject(expected);
 });
 
+test.each([
+  [4_000, { code: 'REVOCATION_INCOMPLETE' }],
+  [6_000, { matIds: [] }],
+])('beside validators without health.get that started %i ms ago, the result is %o', async (uptimeMs, expected) => {
+  const node = new TestNode();
+  await node.clock.advance(6_000);
+  const firstNumber = node.clock.now() - uptimeMs;
+  for (const name of peers)
+    node.connect(name).answer('mat.list', ({ payload }) => {
+      const { after } = payload as { after: number };
+      return { ...emptyList, last: after > firstNumber ? 0 : after };
+    });
+  expect(await revoke(node).catch((error: unknown) => error)).toMatchObject(expected);
+});
+
+test.each([
+  ['an older', emptyList, { code: 'REVOCATION_INCOMPLETE' }],
+  ['an upgraded', { ...emptyList, pseudonyms: [] }, { matIds: [] }],
+])('revoking a pseudonym while %s validator is down', async (_, list, expected) => {
+  const node = new TestNode();
+  const { request } = node.load(gossip);
+  node.connect('validator-1').answer('mat.list', () => ({ ...emptyList, pseudonyms: [] }));
+  const issuer = node.connect('validator-3');
+  issuer.answer('mat.list', () => list);
+  await request('operator', 'mat.list', { fresh: true });
+  await issuer.drain();
+  const reply = request('operator', 'mat.revoke', { devicePseudonym: '01'.repeat(12) });
+  expect(await reply.catch((error: unknown) => error)).toMatchObject(expected);
+});
+
 test('the latest cutoff of a pseudonym applies until it expires', () => {
   const devicePseudonym = filled(12, 1);
   const known = new Revocations(1, [
