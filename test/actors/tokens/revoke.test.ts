@@ -86,10 +86,9 @@ test.each([
   const node = new TestNode();
   const { request } = node.load(gossip);
   node.connect('validator-1').answer('mat.list', () => ({ ...emptyList, pseudonyms: [] }));
-  const issuer = node.connect('validator-3');
-  issuer.answer('mat.list', () => list);
+  const stopAnswering = node.connect('validator-3').answer('mat.list', () => list);
   await request('operator', 'mat.list', { fresh: true });
-  await issuer.drain();
+  stopAnswering();
   const reply = request('operator', 'mat.revoke', { devicePseudonym: '01'.repeat(12) });
   expect(await reply.catch((error: unknown) => error)).toMatchObject(expected);
 });
