@@ -50,6 +50,9 @@ const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
   return found;
 };
 
+const logFailure = ({ log }: NodeActorWorld, error: unknown): void =>
+  log.error('delivery_upkeep_failed', { error: errorText(error) });
+
 export const deliveries = defineNodeActor({
   name: 'deliveries',
   machine: deliveriesMachine,
@@ -70,9 +73,10 @@ export const deliveries = defineNodeActor({
     },
     handOver: async () => {
       isDrained.set(world, true);
-      const { primary } = await loadService(world);
+      // Every restart repeats the drain, so a crash here would loop. Without the service there is no lease to release.
+      const loaded = await loadService(world).catch((error: unknown) => void logFailure(world, error));
       // The operator may have resumed this node while the service was loading.
-      if (isDrained.of(world)) await primary.handOver();
+      if (isDrained.of(world)) await loaded?.primary.handOver();
     },
     resumeServing: () => {
       isDrained.set(world, false);
@@ -86,7 +90,7 @@ export const deliveries = defineNodeActor({
         await server.keys.rotateDiskKey();
       });
     },
-    reportFailure: ({ error }) => world.log.error('delivery_upkeep_failed', { error: errorText(error) }),
+    reportFailure: ({ error }) => logFailure(world, error),
   }),
   answers: (world): AnswersOf<Machine> => ({
     'delivery.register': instrumentedHandler(world, 'delivery.register'),

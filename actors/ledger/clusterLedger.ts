@@ -1,7 +1,7 @@
 /** Connects consensus and sync to a validator's membership, leader, bus and store. */
 import { askVerb } from '../../bus/requester.ts';
 import type { LedgerValidator, ProvenHeader, ValidatorSet } from '../../protocol/ledger/certificate.ts';
-import { ledgerValidatorsOf } from '../../protocol/ledger/recovery.ts';
+import { ledgerValidatorsOf, needsRecovery } from '../../protocol/ledger/recovery.ts';
 import { decodeDelta } from '../../protocol/ledger/state.ts';
 import { type RoundReply, type RoundRequest, termOfView, viewsPerTerm } from '../../protocol/ledger/verbs.ts';
 import { delay } from '../../runtime/clock/timing.ts';
@@ -180,6 +180,19 @@ export class ClusterLedger {
     const { height, proven } = this.context.blocks;
     if (height === 0) await this.#fetchFirstMembership(signal);
     else if (proven?.header.height === height) this.#learnSet(proven, validatorsInEntries(this.state));
+    this.#liftInheritedBans();
+  }
+
+  /**
+   * Peers are banned by name, so a replacement inherits the ban of a stolen validator. A survivor without another peer
+   * would then not vote, and block the recovery for up to a day.
+   */
+  #liftInheritedBans(): void {
+    const { blocks, sets, peers } = this.context;
+    const set = sets.following(blocks.last);
+    if (set === undefined || !needsRecovery(set, ledgerValidatorsOf(currentMembership(this.#world).snapshot))) return;
+    for (const { name, peerKey } of this.#world.facts.get(membersFact)?.validators ?? [])
+      if (set.indexOf(peerKey) < 0) peers.liftBan(name);
   }
 
   /** The membership whose validators sign the first block. */

@@ -1,7 +1,7 @@
 /** The administrator's side of a ledger recovery, which `isochron ledger recover` and the simulator share. */
 import type { Bus } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
-import { IsochronError } from '../../protocol/errors.ts';
+import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
 import { ValidatorSet } from '../../protocol/ledger/certificate.ts';
 import {
   ledgerValidatorsOf,
@@ -37,20 +37,44 @@ const fetchReadyStatus = async (bus: Bus, name: string): Promise<LedgerStatus | 
 };
 
 /**
+ * Tells idle validators that have missed a block to sync. A stalled ledger has no proposals that would reveal the gap,
+ * and their next poll can be minutes away. A failed request is repeated by the next step.
+ */
+const syncLaggingValidators = async (
+  bus: Bus,
+  names: readonly string[],
+  statuses: readonly LedgerStatus[],
+): Promise<void> => {
+  const highest = Math.max(...statuses.map(({ height }) => height));
+  const lagging = names.filter((_, index) => {
+    const status = statuses[index];
+    return status?.state === 'inStep' && status.height < highest && status.nextSet?.needsRecovery === true;
+  });
+  await Promise.all(lagging.map((name) => askVerb(bus, name, 'ledger.start', {}).catch(ignoreIsochronError)));
+};
+
+/**
  * Asks every validator of the membership for its last block, and decides what the administrator must do next.
  * @throws RecoveryError
  */
 export const nextRecoveryStep = async (bus: Bus, membership: Snapshot): Promise<RecoveryStep> => {
-  const replies = await Promise.all(validatorNamesOf(membership).map((name) => fetchReadyStatus(bus, name)));
+  const names = validatorNamesOf(membership);
+  const replies = await Promise.all(names.map((name) => fetchReadyStatus(bus, name)));
   const reason = replies.find((reply) => typeof reply === 'string');
   if (reason !== undefined) return { type: 'wait', reason };
   const statuses = replies.filter((reply) => typeof reply !== 'string');
+  await syncLaggingValidators(bus, names, statuses);
   const [first] = statuses;
   const tips = new Set(statuses.map(({ hash, nextSet }) => JSON.stringify([hash, nextSet])));
   if (first?.nextSet == null || tips.size > 1)
     return { type: 'wait', reason: 'the validators do not have the same last block and membership' };
   const set = new ValidatorSet(first.nextSet.number, validatorsWithKeys(first.nextSet.keys));
   const voters = ledgerValidatorsOf(membership);
-  if (!needsRecovery(set, voters)) return { type: 'done', height: first.height };
+  if (needsRecovery(set, voters) !== first.nextSet.needsRecovery)
+    return {
+      type: 'wait',
+      reason: 'the validators have a different membership; if it has just changed, repeat the command',
+    };
+  if (!first.nextSet.needsRecovery) return { type: 'done', height: first.height };
   return { type: 'authorise', plan: { chain: membership.clusterId, set, afterHeight: first.height, voters } };
 };

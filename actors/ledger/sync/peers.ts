@@ -283,6 +283,16 @@ export class SyncPeerManager {
     this.#save();
   }
 
+  /** Lifts a peer's ban and forgets its offences. */
+  liftBan(peer: PeerId): void {
+    const record = this.#records.get(peer);
+    if (record?.reason === undefined) return;
+    record.bannedUntilMs = 0;
+    record.bans = 0;
+    record.reason = undefined;
+    this.#save();
+  }
+
   bannedFor(peer: PeerId): BlacklistReason | undefined {
     return this.checkPeerHealth(peer) === 'banned' ? this.#records.get(peer)?.reason : undefined;
   }

@@ -152,6 +152,70 @@ describe('recovery', { tags: 'slow' }, () => {
     expect(await nextStep()).toEqual({ type: 'wait', reason: expect.stringContaining('not responding') });
   });
 
+  test('a replacement does not inherit the ban of the stolen validator', async () => {
+    const { cluster, restart, replace, recover, expectGrowth } = await start();
+    const banned = [[lost, cluster.clock.now() + 86_400_000, 12, 'bad_proof']];
+    cluster.store(survivor).put('ledger.peers', { banned, removed: [] });
+    await restart(survivor);
+    await replace(lost);
+    await recover();
+    await expectGrowth();
+  });
+
+  test('a survivor that missed the last block does not wait for its next poll', async () => {
+    const { cluster, operator, status, recover } = await start({ validators: 3, preset: 'field' }, 35_000);
+    const lift = cluster.onStep(({ name }) => name === 'ledger.round:decided');
+    await ask(cluster, lost, 'mat.revoke', { matId: 'ab'.repeat(16) });
+    await cluster.clock.advance(30_000);
+    lift();
+    cluster.crash(lost);
+    operator.removeMember(lost);
+    await cluster.clock.advance(100);
+    expect((await status()).height).toBe((await status('validator-3')).height - 1);
+    await recover();
+    await recover();
+    expect(await status()).toMatchObject({ nextSet: { needsRecovery: false } });
+  });
+
+  test('an outdated membership does not make a stalled ledger look recovered', async () => {
+    const { cluster, replace, membership } = await start();
+    const outdated = membership();
+    await replace(lost);
+    const step = nextRecoveryStep(cluster.connect('operator', 'operator'), outdated);
+    expect(await settled(cluster, step)).toMatchObject({ type: 'wait' });
+  });
+
+  test('a block that is locked under one authorisation is committed under the next', async () => {
+    const { cluster, operator, status, replace, recover, expectGrowth, hashAt } = await start();
+    await replace(lost);
+    const { height } = await status();
+    const lift = cluster.onStep(({ name }) => name === 'ledger.round:decided' || name === 'ledger.fetch');
+    await recover();
+    const committed = await hashAt(lost, height + 1);
+    expect(await status()).toMatchObject({ height });
+    cluster.crash(lost);
+    lift();
+    operator.removeMember(lost);
+    await cluster.clock.advance(15_000);
+    // The interrupted block introduces a set that includes the second lost key.
+    await recover();
+    await recover();
+    await expectGrowth([survivor]);
+    expect(await hashAt(survivor, height + 1)).toBe(committed);
+  });
+
+  test('fast sync installs a snapshot from after two recoveries', async () => {
+    const ledger = { defaultStrategy: 'fast', snapshotInterval: 1, strategySwitchThreshold: 1 } as const;
+    const { cluster, replace, recover, restart, expectGrowth, hashAt } = await start({ parameters: { ledger } });
+    for (const node of [survivor, lost]) {
+      await replace(node);
+      await recover();
+    }
+    await restart(survivor, () => cluster.replaceDisk(survivor));
+    await expectGrowth();
+    await expect(hashAt(survivor, 1)).rejects.toMatchObject({ code: 'BLOCK_NOT_FOUND' });
+  });
+
   test.each(roundSteps)('it survives a power cut at %s', async (step) => {
     const faults = [
       { type: 'keyLoss', node: lost, atMs: 6_000, forMs: 500 },

@@ -94,8 +94,11 @@ export const findCrashPoints = async ({ options, run }: Situation): Promise<read
   return [...points.values()];
 };
 
-/** Runs a situation, kills one actor in one state, and checks the outcome. */
-export const crashAt = async ({ options, run }: Situation, target: CrashPoint): Promise<void> => {
+/**
+ * Runs a situation, kills one actor in one state, and checks the outcome.
+ * @returns the requests that were pending at the crash
+ */
+export const crashAt = async ({ options, run }: Situation, target: CrashPoint): Promise<readonly string[]> => {
   const stage = await Stage.create(options);
   const { cluster } = stage;
   const unanswered = trackRequests(cluster, target.node);
@@ -117,4 +120,5 @@ export const crashAt = async ({ options, run }: Situation, target: CrashPoint): 
     unanswered().filter((request) => pendingAtCrash?.includes(request)),
     'unanswered requests',
   ).toEqual([]);
+  return pendingAtCrash ?? [];
 };
