@@ -12,9 +12,9 @@ test.each([
   ["an operator's commands", 'validator-1', 'fastSync', 'idle'],
   ["an operator's commands", 'validator-1', 'deliveries', 'draining'],
   ["an operator's commands", 'validator-1', 'resync', 'synchronized'],
-])('with %s, nothing is forgotten when %s/%s crashes in %s', (situation, node, actor, state) =>
-  crashAt(situations.find(({ name }) => name === situation)!, { node, actor, state }),
-);
+])('with %s, nothing is forgotten when %s/%s crashes in %s', async (situation, node, actor, state) => {
+  await crashAt(situations.find(({ name }) => name === situation)!, { node, actor, state });
+});
 
 test('a token request is pending, and then answered, when mat crashes while signing', async () => {
   const situation = situations.find(({ name }) => name === 'threshold signing')!;

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { nextRecoveryStep } from '../../../actors/ledger/recoveryStep.ts';
 import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import { ValidatorSet } from '../../../protocol/ledger/certificate.ts';
+import { ledgerParametersSchema } from '../../../protocol/ledger/config.ts';
 import { ledgerValidatorsOf, type RecoveryFields, signRecovery } from '../../../protocol/ledger/recovery.ts';
 import type { BlockSummary, LedgerStatus } from '../../../protocol/ledger/verbs.ts';
 import { issueAdminProof } from '../../../protocol/material.ts';
@@ -205,7 +206,11 @@ describe('recovery', { tags: 'slow' }, () => {
   });
 
   test('fast sync installs a snapshot from after two recoveries', async () => {
-    const ledger = { defaultStrategy: 'fast', snapshotInterval: 1, strategySwitchThreshold: 1 } as const;
+    const ledger = ledgerParametersSchema.parse({
+      defaultStrategy: 'fast',
+      snapshotInterval: 1,
+      strategySwitchThreshold: 1,
+    });
     const { cluster, replace, recover, restart, expectGrowth, hashAt } = await start({ parameters: { ledger } });
     for (const node of [survivor, lost]) {
       await replace(node);
