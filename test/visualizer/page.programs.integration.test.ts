@@ -266,3 +266,48 @@ it.concurrent('lists keyed actors on a plain NATS server, and shows the opened o
   viz.signal('SIGTERM');
   await Promise.all([page.close(), viz.ended, system.stop()]);
 });
+
+it.concurrent('collapses repeated events, and reloads when another command serves its port', async ({ expect }) => {
+  const file = join(cli.root, 'pulse.mjs');
+  const config = { id: 'pulse', initial: 'up', states: { up: { on: { beat: { actions: 'note' } } } } };
+  writeFileSync(
+    file,
+    `import { createMachine } from '${import.meta.resolve('xstate')}';
+    export const machine = createMachine(${JSON.stringify(config)});`,
+  );
+  const dir = join(cli.root, 'stopped');
+  await cli.call('init', dir);
+  const first = cli.start(['viz', '--dir', dir, '--port', '0', '--json']);
+  const { origin, port } = new URL(String((await first.line('console')).console));
+  // `open` would report the refused connections between the two commands as errors.
+  const page = await browser.newPage();
+  await page.goto(`${origin}/#view=cluster`);
+  await expect.poll(() => page.title(), { timeout: 30_000 }).toContain('stopped');
+  first.signal('SIGTERM');
+  await first.ended;
+  const second = cli.start(['viz', file, '--port', port, '--json']);
+  await page.goto(String((await second.line('console')).console));
+  await page.getByRole('link', { name: 'Members' }).waitFor({ state: 'detached' });
+  for (let count = 0; count < 4; count++) await page.getByRole('button', { name: 'beat', exact: true }).click();
+  await page.getByText('×4').waitFor();
+  await page.getByLabel('Collapse').uncheck();
+  expect(await page.locator('[data-step]', { hasText: 'beat' }).count()).toBe(4);
+  second.signal('SIGTERM');
+  await Promise.all([page.close(), second.ended]);
+});
+
+it.concurrent('shows the deadline of a durable timer that started before the actor was opened', async () => {
+  const machine = setup({}).createMachine({
+    initial: 'held',
+    states: { held: { after: { 900000: 'expired' }, on: { note: {} } }, expired: {} },
+  });
+  const booking = defineActor({ name: 'booking', machine, effects: () => ({}), durable: { version: 1 } });
+  const tree = defineSupervisor({ name: 'clinic', strategy: 'one_for_one', children: [keyed(booking)] });
+  const system = await createSystem({ name: 'clinic', nats: { servers: server.url }, tree });
+  await system.actor(booking, 'ann').send({ type: 'note' });
+  const viz = cli.start(['viz', '--nats', server.url, '--port', '0', '--json']);
+  const page = await open(`${(await viz.line('console')).console}&view=actors&actor=clinic/booking/ann`);
+  await page.locator('.timer', { hasText: /due .*\d:\d\d/ }).waitFor();
+  viz.signal('SIGTERM');
+  await Promise.all([page.close(), viz.ended, system.stop()]);
+});
