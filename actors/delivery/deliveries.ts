@@ -44,23 +44,26 @@ const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
   const found = loadedServices.get(world) ?? {
     service,
     lock,
-    primary: service.openKeeping(world, onUsed, (work) => lock.alone(work)),
+    primary: service.openPrimary(world, onUsed, (work) => lock.withWriteLock(work)),
   };
   loadedServices.set(world, found);
   return found;
 };
 
+const logFailure = ({ log }: NodeActorWorld, error: unknown): void =>
+  log.error('delivery_upkeep_failed', { error: errorText(error) });
+
 export const deliveries = defineNodeActor({
   name: 'deliveries',
   machine: deliveriesMachine,
-  input: (world) => ({ upkeepMs: maintenanceIntervalMs, wasDrained: isDrained.of(world) }),
+  input: (world) => ({ maintenanceIntervalMs, wasDrained: isDrained.of(world) }),
   effects: (world) => ({
     checkForStoredShares: () => {
       if (world.store.get(usedKey) === true) world.self.send({ type: 'delivery.used' });
     },
     maintenance: async () => {
       const { primary, service, lock } = await loadService(world);
-      await lock.beside(async () => {
+      await lock.withReadLock(async () => {
         await primary.follow();
         const server = await primary.context().catch(ignoreNotPrimary);
         if (server !== undefined) return service.runMaintenance(server);
@@ -70,9 +73,10 @@ export const deliveries = defineNodeActor({
     },
     handOver: async () => {
       isDrained.set(world, true);
-      const { primary } = await loadService(world);
+      // Every restart repeats the drain, so a crash here would loop. Without the service there is no lease to release.
+      const loaded = await loadService(world).catch((error: unknown) => void logFailure(world, error));
       // The operator may have resumed this node while the service was loading.
-      if (isDrained.of(world)) await primary.handOver();
+      if (isDrained.of(world)) await loaded?.primary.handOver();
     },
     resumeServing: () => {
       isDrained.set(world, false);
@@ -80,13 +84,13 @@ export const deliveries = defineNodeActor({
     },
     rotateKey: async () => {
       const { primary, lock } = await loadService(world);
-      await lock.beside(async () => {
+      await lock.withReadLock(async () => {
         const server = await primary.context();
         await server.keys.renew(server.now(), true);
         await server.keys.rotateDiskKey();
       });
     },
-    reportFailure: ({ error }) => world.log.error('delivery_upkeep_failed', { error: errorText(error) }),
+    reportFailure: ({ error }) => logFailure(world, error),
   }),
   answers: (world): AnswersOf<Machine> => ({
     'delivery.register': instrumentedHandler(world, 'delivery.register'),
@@ -114,7 +118,7 @@ export const deliveries = defineNodeActor({
     'delivery.upgrade': async (_, request) => {
       audit(world.log, request, { about: '' });
       const { primary, service, lock } = await loadService(world);
-      return lock.alone(async () => service.upgrade(await primary.context(), () => primary.purgeHistory()));
+      return lock.withWriteLock(async () => service.upgrade(await primary.context(), () => primary.purgeHistory()));
     },
     'delivery.ready': async ({ value }) => {
       if (value === 'draining') throw drainingError();
@@ -151,12 +155,12 @@ const instrumentedHandler =
       if (snapshot.value === 'draining' && !methodsWhileDraining.has(verb)) throw drainingError();
       const { primary, service, lock } = loadedServices.get(world) ?? (await loadService(world));
       if (verb === 'delivery.restore')
-        return await lock.alone(async () => {
+        return await lock.withWriteLock(async () => {
           const reply = await service.handlers[verb](await primary.context(), request.payload);
           if ('restored' in reply) primary.reopen();
           return reply;
         });
-      return await lock.beside(async () => {
+      return await lock.withReadLock(async () => {
         const server = await primary.context();
         server.keys.checkLoss();
         if (verb === 'delivery.deposit') primary.assertUpdated();
@@ -215,7 +219,7 @@ export class ReadWriteLock {
   readonly #running = new Set<Promise<unknown>>();
   #exclusive: Promise<unknown> | undefined;
 
-  async beside<T>(work: () => Promise<T>): Promise<T> {
+  async withReadLock<T>(work: () => Promise<T>): Promise<T> {
     while (this.#exclusive !== undefined) await this.#exclusive;
     const running = work();
     this.#running.add(running);
@@ -223,7 +227,7 @@ export class ReadWriteLock {
   }
 
   /** Runs `work` after all work in progress, and before any work that is submitted later. */
-  alone<T>(work: () => Promise<T>): Promise<T> {
+  withWriteLock<T>(work: () => Promise<T>): Promise<T> {
     const result = Promise.allSettled([this.#exclusive, ...this.#running]).then(work);
     const end = (): void => {
       if (this.#exclusive === exclusive) this.#exclusive = undefined;
