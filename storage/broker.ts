@@ -78,6 +78,11 @@ export interface Stream {
   /** Returns the first message after a sequence number whose subject matches the filter. */
   next(after: number, filter: string): Promise<StoredMessage | undefined>;
   state(filter?: string): Promise<StreamState>;
+  /**
+   * Returns a sequence number that covers every write that was acknowledged before this call. A reply is current if its
+   * replica has reached it. It is 0 on a single server, which needs no proof, and without `provesReads`.
+   */
+  readIndex(): Promise<number>;
   /** Visits a prefix of the stored messages. It may visit a message twice. Use `readAll` for a complete read. */
   scan(options: ScanOptions, visit: (message: StoredMessage) => void): Promise<void>;
   /** Yields stored messages, and then new ones, until the signal aborts. */
@@ -105,7 +110,7 @@ export interface StreamConfig {
   readonly rejectsOverflow?: boolean;
 }
 
-export interface BucketOptions {
+export interface BucketOptions extends Pick<StreamConfig, 'allowsProvenReads'> {
   readonly maxAgeMs?: number;
   /** The timeout for opening the bucket. */
   readonly timeoutMs?: number;

@@ -3,30 +3,25 @@
  * also hold the messages of other definitions, so a run moves those too: it has every older log checkpointed, and copies
  * every older record.
  *
- * Trade-off: a run writes 27 MB, and half of the namespace's records twice.
+ * Trade-off: a run writes 18 MB, and half of the namespace's records.
  */
 import { randomId, toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
 import { retry } from '../retry.ts';
-import { inParallel } from '../shared/readAll.ts';
-import { copyOf, Eraser, writeFiller } from '../shared/secureErasure.ts';
+import { copyOf, Eraser, visitBefore, writeFiller } from '../shared/secureErasure.ts';
 import type { LayoutContext } from '../shared/shardStore.ts';
-import { isTombstone, removeTombstones, TombstoneCounter } from '../shared/tombstones.ts';
+import { dropTombstones, isRedundant, TombstoneCounter } from '../shared/tombstones.ts';
 import { Watermarks } from '../shared/watermarks.ts';
 import { LogShard } from './logShard.ts';
 import { checkpointSubject, logsOf, recordsOf, shardNames } from './names.ts';
 
 const idBytes = 12;
 const checkpointTimeoutMs = 5_000;
-const copyBatch = 64;
 const concurrentCopies = 8;
 /** Erasure takes at most a tenth of the time, but starts at least every ten minutes. */
 const intervalMs = (durationMs: number): number => Math.min(600_000, Math.max(10_000, 10 * durationMs));
 /** A process that stops waits this long for a run, and then leaves it to the next owner. */
 const closeMs = 5_000;
-
-/** @param isInOldFile whether the message precedes all filler, so that its earlier versions are in no new file */
-type MoveMessage = (message: StoredMessage, isInOldFile: boolean) => Promise<unknown>;
 
 /** Erases the deleted records of one pair of streams. */
 export class PairErasure {
@@ -88,13 +83,10 @@ export class PairErasure {
   }
 
   async #erase(): Promise<void> {
-    const { address } = this.#context;
     const covered = [...this.#pending];
     // The logs come first, because their checkpoints remove the deleted records from the record stream.
-    if (covered.length > 0)
-      await this.#moveAll(this.#logs, logsOf(address, this.#pair).root, (message) => this.#moveLog(message), 1);
-    // The copied tombstones have put the keys of erased actors into the new files.
-    if ((await this.#compact()) > 0 && covered.length > 0) await this.#compact();
+    if (covered.length > 0) await this.#moveLogs();
+    await this.#compact();
     for (const [shard, id] of covered) {
       const marker = await this.#records.last(this.#markerOf(shard));
       // A marker that was set during this run stays, because its record may be in one of the new files.
@@ -103,58 +95,45 @@ export class PairErasure {
     }
   }
 
-  /** Fills the stream's current file, and has `move` get rid of every older message. */
-  async #moveAll(stream: Stream, root: string, move: MoveMessage, batch: number) {
-    const { broker, clock } = this.#context;
-    const subject = `${root}.filler`;
-    let previous = 0;
-    const write = async (data: Uint8Array): Promise<number> => {
-      const seq = await stream.append({ subject, data });
-      // A record stream replaces the previous message by itself.
-      if (stream === this.#logs && previous > 0) await stream.remove(previous);
-      previous = seq;
-      return seq;
-    };
-    const written = await writeFiller(broker, stream, write).finally(async () => {
-      // Filler that reaches a stream's size limit must not keep it full, even if a process that died has written it.
-      await stream.purge(subject, (await stream.state()).lastSeq);
-    });
-    const fillerSeq = written.at(-1) ?? 0;
-    for (let after = 0; after < fillerSeq; ) {
-      if (clock.elapsed() > this.#abortMs)
-        throw new BrokerError('unavailable', 'the process stopped during the erasure');
-      const older: StoredMessage[] = [];
-      while (older.length < batch && after < fillerSeq) {
-        const next = await stream.next(after, '>');
-        after = next?.seq ?? fillerSeq;
-        if (next !== undefined && next.seq < fillerSeq && next.subject !== subject) older.push(next);
-      }
-      await inParallel(older, concurrentCopies, (message) => move(message, message.seq < (written[0] ?? 0)));
-    }
-    return fillerSeq;
+  #checkRunning(): void {
+    if (this.#context.clock.elapsed() > this.#abortMs)
+      throw new BrokerError('unavailable', 'the process stopped during the erasure');
   }
 
-  /** Rewrites the record stream, and returns the number of tombstones that it has removed. */
-  async #compact(): Promise<number> {
-    const copies: number[] = [];
-    const move: MoveMessage = async (message, isInOldFile) => {
-      try {
-        const seq = await this.#records.append(copyOf(message), { lastSubjectSeq: message.seq });
-        if (isInOldFile && isTombstone(message)) copies.push(seq);
-      } catch (error) {
+  async #moveLogs(): Promise<void> {
+    const { broker, address } = this.#context;
+    const logs = this.#logs;
+    const subject = `${logsOf(address, this.#pair).root}.filler`;
+    const filler = await writeFiller(broker, logs, subject, async (message) => {
+      const seq = await logs.append(message);
+      await logs.purge(subject, seq - 1);
+      return seq;
+    });
+    await visitBefore(logs, filler, async (message) => message.subject === subject || this.#moveLog(message));
+    await logs.remove(filler.endSeq);
+  }
+
+  async #compact(): Promise<void> {
+    const { broker, address } = this.#context;
+    const records = this.#records;
+    const subject = `${recordsOf(address, this.#pair).root}.filler`;
+    const filler = await writeFiller(broker, records, subject, (message) => records.append(message));
+    const move = async (message: StoredMessage): Promise<void> => {
+      this.#checkRunning();
+      if (isRedundant(message, filler)) return;
+      await records.append(copyOf(message), { lastSubjectSeq: message.seq }).catch((error: unknown) => {
         // A checkpoint has replaced the message in the meantime.
         if (!isBrokerFailure(error, 'conflict')) throw error;
-      }
+      });
     };
-    const { root } = recordsOf(this.#context.address, this.#pair);
-    const fillerSeq = await this.#moveAll(this.#records, root, move, copyBatch);
-    await removeTombstones(this.#records, copies, fillerSeq);
+    await visitBefore(records, filler, move, concurrentCopies);
+    await dropTombstones(broker, records, filler);
     this.tombstones.remeasure();
-    return copies.length;
   }
 
   async #moveLog({ subject, seq }: StoredMessage): Promise<void> {
     const { broker, address, clock } = this.#context;
+    this.#checkRunning();
     const [name = '', shard] = subject.split('.').slice(-2);
     const other = { cluster: address.cluster, name };
     const attempt = async (): Promise<void> => {

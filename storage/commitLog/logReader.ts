@@ -6,12 +6,12 @@ import { coalesced } from '../../bus/waiting.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
 import { BrokerError, type Stream, type Subscription, undefinedIfMissing } from '../broker.ts';
 import { dueMsOf, shardNumbersOf, shardOf } from '../shared/layout.ts';
-import { outdatedError } from '../shared/provenRead.ts';
+import { currentView, outdatedError } from '../shared/provenRead.ts';
 import { readAll } from '../shared/readAll.ts';
 import { type RecordVersion, RecordWatchers } from '../shared/recordWatchers.ts';
 import type { LayoutContext } from '../shared/shardStore.ts';
-import { ReadBarrier, readCheckpointed } from './currentReads.ts';
-import { decodeEntry, LogTail } from './logTail.ts';
+import { decodeEntry } from './logEntry.ts';
+import { LogTail } from './logTail.ts';
 import {
   indexHeader,
   isRecordSubject,
@@ -23,6 +23,7 @@ import {
   shardNames,
   tokenIn,
 } from './names.ts';
+import { adoptCheckpoint, readCheckpointed } from './readCheckpointed.ts';
 
 /** The replies to a scan's requests may be queued behind many messages. */
 const scanTimeoutMs = 10_000;
@@ -30,7 +31,7 @@ const scanTimeoutMs = 10_000;
 interface ReadShard {
   readonly names: ShardNames;
   readonly tail: LogTail;
-  readonly refresh: () => Promise<void>;
+  readonly refresh: (needsProof: boolean) => Promise<void>;
   /** The records that scans have reported, and the index of the last log entry that they covered. */
   readonly scanned: Set<string>;
   scannedIndex: number;
@@ -70,23 +71,20 @@ const listSubjects = async (stream: Stream, filter: string, expectedSeq: number)
 export class LogReader implements RecordSource {
   readonly #context: ReaderContext;
   readonly #watchers: RecordWatchers;
-  readonly #barriers: readonly ReadBarrier[];
   readonly #shards = new Map<number, ReadShard>();
   /** How far each record stream has been scanned, and the generations of its watermarks at that time. */
   readonly #positions = new Map<number, ScanPosition>();
 
   constructor(context: ReaderContext) {
     this.#context = context;
-    this.#barriers = pairNumbers.map((pair) => new ReadBarrier(context, pair));
     this.#watchers = new RecordWatchers({
       ...context,
-      read: (token, seenVersion) => this.#read(token, seenVersion),
+      read: (token, seenVersion, needsProof) => this.#read(token, seenVersion, needsProof),
       subscribe: (token, onWrite) => this.#subscribe(token, onWrite),
     });
   }
 
   async get(token: string): Promise<Uint8Array | undefined> {
-    await this.#barriers[pairOf(shardOf(token, this.#context.address))]?.advance();
     return (await this.#read(token))?.data;
   }
 
@@ -118,31 +116,40 @@ export class LogReader implements RecordSource {
   #shard(number: number): ReadShard {
     const known = this.#shards.get(number);
     if (known !== undefined) return known;
-    const { broker, address, watermarks } = this.#context;
+    const { broker, address, clock, watermarks } = this.#context;
     const names = shardNames(address, number);
-    const tail = new LogTail(broker.stream(names.logs.name), names.log);
-    const barrier = this.#barriers[pairOf(number)];
+    const logs = broker.stream(names.logs.name);
+    const tail = new LogTail(logs, names.log);
     let generation = watermarks.generationOf(names.logSource);
-    const refresh = coalesced(async () => {
+    let isProofWanted = false;
+    const catchUp = async (needsProof: boolean): Promise<void> =>
+      tail.refresh(needsProof ? await currentView(logs, clock).catch(undefinedIfMissing) : logs);
+    const update = coalesced(async () => {
+      const needsProof = isProofWanted;
+      isProofWanted = false;
       // After an accepted loss, new entries reuse the numbers of lost ones and would seem to continue them.
       if (generation !== watermarks.generationOf(names.logSource)) tail.clear();
       generation = watermarks.generationOf(names.logSource);
       const expected = Math.max(watermarks.markOf(names.logSource), tail.head.seq);
-      await tail.refresh(barrier);
+      await catchUp(needsProof);
       const isSuspect = tail.head.seq < Math.max(expected, 1);
-      if (isSuspect && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq) await tail.refresh(barrier);
-      watermarks.adopt(names.savedSource, tail.head.checkpoint);
+      if (isSuspect && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq) await catchUp(true);
+      await adoptCheckpoint(this.#context, names, tail.head);
       if (watermarks.lossOf(names.savedSource) !== undefined) await watermarks.verify(names.savedSource);
     });
+    const refresh = (needsProof: boolean): Promise<void> => {
+      isProofWanted ||= needsProof;
+      return update();
+    };
     const shard = { names, tail, refresh, scanned: new Set<string>(), scannedIndex: 0, watchers: new Map() };
     this.#shards.set(number, shard);
     return shard;
   }
 
-  async #read(token: string, seenVersion = 0): Promise<RecordVersion | undefined> {
+  async #read(token: string, seenVersion = 0, needsProof = true): Promise<RecordVersion | undefined> {
     const { broker, watermarks } = this.#context;
     const { names, tail, refresh } = this.#shard(shardOf(token, this.#context.address));
-    await refresh();
+    await refresh(needsProof);
     const change = tail.changes.get(token);
     if (change !== undefined) return change.data && { data: change.data, version: change.entry.index };
     const subject = names.recordPrefix + token;
@@ -191,8 +198,7 @@ export class LogReader implements RecordSource {
     const shards = shardNumbersOf(address)
       .filter((number) => pairOf(number) === pair)
       .map((number) => this.#shard(number));
-    await this.#barriers[pair]?.advance();
-    await Promise.all(shards.map(({ refresh }) => refresh()));
+    await Promise.all(shards.map(({ refresh }) => refresh(true)));
     // Reads of single records may advance the tails during the scan.
     const tails = new Map(
       shards.map((shard) => [shard, { head: shard.tail.head, changes: new Map(shard.tail.changes) }]),
@@ -220,8 +226,7 @@ export class LogReader implements RecordSource {
     const filter = recordFilter(address, pair);
     let scannedSeq = lastSeq;
     // Whatever follows the last checkpoint is still in the tails.
-    const endSeq =
-      continues && savedSeq < from && [...tails.values()].every(({ head }) => head.checkpoint) ? 0 : lastSeq;
+    const endSeq = continues && savedSeq < from ? 0 : lastSeq;
     const reachedSeq = await readAll(stream, { clock, from, lastSeq: endSeq, filter }, (message) => {
       if (!isRecordSubject(message.subject)) return;
       const token = tokenIn(message.subject);

@@ -13,10 +13,11 @@ import { RecordTime } from '../shared/recordTime.ts';
 import type { LayoutContext, ShardStoreOptions } from '../shared/shardStore.ts';
 import { StorageLostError } from '../shared/watermarks.ts';
 import { FencedWriter } from '../shared/writer.ts';
-import { readCheckpointed } from './currentReads.ts';
-import { type LoggedChange, LogTail, readHead, type StoredEntry } from './logTail.ts';
+import type { StoredEntry } from './logEntry.ts';
+import { type LoggedChange, LogTail, readHead } from './logTail.ts';
 import { LogWriter } from './logWriter.ts';
 import { checkpointSubject, indexHeader, pairOf, type ShardNames, shardNames } from './names.ts';
+import { adoptCheckpoint, readCheckpointed } from './readCheckpointed.ts';
 import { RecordStream, type RecordVersion } from './recordStream.ts';
 import { LayoutRegistry } from './registry.ts';
 import { createStreams } from './streams.ts';
@@ -27,8 +28,6 @@ import { createStreams } from './streams.ts';
  */
 const checkpointDelayMs = 5_000;
 const checkpointShare = 1 / 4;
-/** From this share of the limit onwards, the log is trimmed without waiting for an absent replica. */
-const urgentShare = 3 / 4;
 const retryMs = 500;
 /** The log is trimmed after about this many records, so that commits never wait for a long checkpoint. */
 const roundRecords = 64;
@@ -63,8 +62,6 @@ export class LogShard {
   #isBackingOff = false;
   #isSizeLimited = false;
   #purgedIndex: number;
-  /** The number of requested checkpoints, for which another operation is waiting. */
-  #requestedCount = 0;
 
   private constructor(context: LayoutContext, options: LogShardOptions, head: StoredEntry) {
     const { broker, address, clock, reporter, watermarks } = context;
@@ -97,7 +94,7 @@ export class LogShard {
     this.#recordStream = broker.stream(names.records.name);
     this.#unproven = new UnprovenRecords(
       this.#recordStream,
-      clock,
+      context,
       coalesced(() => this.verify()),
     );
     this.#records = new RecordStream(this.#recordStream, names.recordPrefix, (record, knownSeq) =>
@@ -131,7 +128,7 @@ export class LogShard {
     if (head.changedIndex > 0) shard.#noteLogged(head.seq);
     shard.#noteSaved(saved ?? 0);
     // The claim's compare-and-set will prove that this head, and so its checkpoint, is the latest.
-    watermarks.adopt(names.savedSource, head.checkpoint);
+    await adoptCheckpoint(context, names, head);
     if (watermarks.markOf(names.savedSource) > (saved ?? 0)) await shard.verify();
     return shard;
   }
@@ -145,13 +142,14 @@ export class LogShard {
   }
 
   async load(): Promise<void> {
-    const { broker, address } = this.#context;
+    const { broker, address, reporter } = this.#context;
     const { number } = this.#options;
     const { head } = this.#log;
     // Owners do not subscribe to their logs, so a previous owner that is still alive learns of the claim from this.
     broker.publish(claimSubject(address, number), utf8(head.owner));
     await Promise.all([this.#tail.load(head), this.#fitLog()]);
     this.#isLoaded = true;
+    for (const damage of this.#tail.damages) reporter.failed('replay', damage);
     this.#requests = broker.subscribe(checkpointSubject(address, number), (request) => {
       // The requester reads the log to learn the outcome, and `checkpoint` reports a failure.
       const respond = (): void => request.respond();
@@ -201,8 +199,7 @@ export class LogShard {
 
   /** Moves everything that is logged now to the record stream, and purges it from the log. */
   checkpoint(): Promise<void> {
-    this.#requestedCount++;
-    return this.#checkpoint().finally(() => this.#requestedCount--);
+    return this.#unproven.withoutWaiting(() => this.#checkpoint());
   }
 
   #checkpoint(): Promise<void> {
@@ -262,8 +259,7 @@ export class LogShard {
       await this.verify();
       const savedSeq = await this.#recordStream.append({ subject: this.#names.saved, data: new Uint8Array() });
       this.#noteSaved(savedSeq);
-      const isUrgent = (): boolean => this.#isFinished || this.#requestedCount > 0 || this.#log.fill >= urgentShare;
-      if (!this.#context.broker.provesReads) await this.#unproven.awaitStepDown(savedSeq, isUrgent);
+      await this.#unproven.awaitStepDown(savedSeq, this.#log, () => !this.#isFinished);
       // The next owner repeats the checkpoint, and waits for the replica in turn.
       if (this.#isFinished) return;
     }

@@ -1,67 +1,5 @@
-/**
- * The entries of a shard's log, and the tail of that log: the changes that are not in the record stream yet. The current
- * version of a record is the one in the tail, or else the one in the record stream.
- */
-import { z } from 'zod';
-import { decodeCbor } from '../../bus/codec.ts';
 import { BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
-import { encodePlain } from '../cborWriter.ts';
-import type { Timestamp } from '../shared/recordTime.ts';
-import { writeIdHeader } from '../shared/writer.ts';
-
-/** Release 0.5 could write a due time that is not finite, which counts as none. */
-const dueTimeSchema = z.number().nullable().catch(null);
-
-/** A malformed record becomes a byte that is not valid CBOR, so that only its own actor is unreadable. */
-const recordSchema = z
-  .custom<Uint8Array>((data) => data instanceof Uint8Array)
-  .nullable()
-  .catch(Uint8Array.of(0x1c));
-
-const entrySchema = z.object({
-  /** The entries of a shard are numbered from 1, so that a reader notices a missing one. */
-  index: z.number(),
-  /** The id of the owning process. It is empty after a graceful release. */
-  owner: z.string(),
-  /** The record stream reflects all entries up to this index and this sequence number. */
-  savedIndex: z.number(),
-  savedSeq: z.number(),
-  /** The watermark of the last checkpoint in the record stream. Release 0.5 omits it. */
-  checkpoint: z.tuple([z.number(), z.number()]).readonly().optional(),
-  /** The index of the last entry with a change, and of the last one with a deletion. */
-  changedIndex: z.number(),
-  deletedIndex: z.number(),
-  /** Each change is the token, the record (null if it is deleted) and its due time. */
-  changes: z.array(z.tuple([z.string(), recordSchema, dueTimeSchema])),
-});
-export type LogEntry = z.infer<typeof entrySchema>;
-
-export const encodeEntry = (entry: LogEntry): Uint8Array => encodePlain(entry);
-export const decodeEntry = (data: Uint8Array): LogEntry => entrySchema.parse(decodeCbor(data));
-
-export interface StoredEntry extends LogEntry {
-  readonly seq: number;
-  readonly bytes: number;
-  readonly timestamp: Timestamp;
-}
-
-/** Returns undefined for a stray message, which another client has published on the log's subject. */
-const storedEntryOf = (message: StoredMessage): StoredEntry | undefined => {
-  const { seq, data, subject } = message;
-  try {
-    return { ...decodeEntry(data), seq, bytes: data.length, timestamp: message };
-  } catch (error) {
-    if (message.header(writeIdHeader) === undefined) return undefined;
-    // Skipping an owner's entry would silently roll back records whose keys are unknown.
-    throw new BrokerError('unavailable', `the entry ${seq} of the commit log ${subject} is damaged`, error);
-  }
-};
-
-/** The head of an empty log. */
-const origin: StoredEntry = {
-  ...{ index: 0, owner: '', savedIndex: 0, savedSeq: 0, changedIndex: 0, deletedIndex: 0, changes: [] },
-  ...{ seq: 0, bytes: 0, timestamp: { storedMs: 0, header: () => undefined } },
-};
+import { decodeStored, origin, type StoredEntry, storedEntryOf } from './logEntry.ts';
 
 export const readHead = async (
   stream: Stream,
@@ -70,17 +8,23 @@ export const readHead = async (
 ): Promise<StoredEntry> => {
   const message = await source.last(subject).catch(undefinedIfMissing);
   if (message === undefined) return origin;
-  const head = storedEntryOf(message);
+  const head = decodeStored(message);
   if (head !== undefined) return head;
   let last = origin;
+  let first: StoredEntry | undefined;
   for (let seq = 0; seq < message.seq; ) {
     const next = await stream.next(seq, subject);
     if (next === undefined || next.seq > message.seq)
       throw new BrokerError('unavailable', `the commit log ${subject} changed while it was read`);
-    last = storedEntryOf(next) ?? last;
+    const entry = storedEntryOf(next, last);
+    first ??= entry;
+    last = entry ?? last;
     seq = next.seq;
   }
-  // The next compare-and-set must name the stray message.
+  // A damaged head may have been the one that allowed the purge of the earlier entries.
+  if (last.damage !== undefined && first !== undefined && first.index - 1 > last.savedIndex)
+    last = { ...last, savedIndex: first.index - 1, savedSeq: first.seq - 1 };
+  // The next compare-and-set must name a stray message.
   return { ...last, seq: message.seq };
 };
 
@@ -109,6 +53,10 @@ export class LogTail {
   constructor(stream: Stream, subject: string) {
     this.#stream = stream;
     this.#subject = subject;
+  }
+
+  get damages(): readonly Error[] {
+    return this.#entries.flatMap(({ damage }) => damage ?? []);
   }
 
   /** Adds the entry that follows the head. */
@@ -163,7 +111,7 @@ export class LogTail {
     if (head.seq === known.seq && head.index === known.index) return true;
     // The log moves backwards if its stream has been recreated or rolled back.
     const continues = head.seq > known.seq && head.index > known.index && known.index >= head.savedIndex;
-    const start = continues ? known : { index: head.savedIndex, seq: head.savedSeq };
+    const start = continues ? known : { ...origin, index: head.savedIndex, seq: head.savedSeq };
     const between = await this.#readBetween(start, head);
     if (between === undefined) return false;
     if (!continues) this.#dropUpTo(Number.POSITIVE_INFINITY);
@@ -171,19 +119,19 @@ export class LogTail {
     return true;
   }
 
-  async #readBetween(start: Pick<StoredEntry, 'index' | 'seq'>, head: StoredEntry): Promise<StoredEntry[] | undefined> {
+  async #readBetween(start: StoredEntry, head: StoredEntry): Promise<StoredEntry[] | undefined> {
     const entries: StoredEntry[] = [];
     const last = () => entries.at(-1) ?? start;
     const missing = (): number => head.index - last().index - 1;
-    const accept = (message: StoredMessage | undefined): boolean => {
-      const entry = message && missing() > 0 ? storedEntryOf(message) : undefined;
+    const accept = (message: StoredMessage): boolean => {
+      const entry = missing() > 0 && message.seq > last().seq ? storedEntryOf(message, last()) : undefined;
       return entry?.index === last().index + 1 && entries.push(entry) > 0;
     };
     if (missing() > fetchedMax) await this.#stream.scan({ from: start.seq + 1, filter: this.#subject }, accept);
     // A lagging replica may have served the scan, so the leader supplies the rest.
     for (let after = last().seq; missing() > 0; ) {
       const next = await this.#stream.next(after, this.#subject);
-      if (next === undefined || (!accept(next) && storedEntryOf(next) !== undefined)) return undefined;
+      if (next === undefined || (!accept(next) && storedEntryOf(next, last()) !== undefined)) return undefined;
       after = next.seq;
     }
     return entries;

@@ -9,7 +9,8 @@ import { BrokerError, type StreamState } from '../broker.ts';
 import type { RecordTime } from '../shared/recordTime.ts';
 import type { Watermark } from '../shared/watermarks.ts';
 import type { FencedWriter } from '../shared/writer.ts';
-import { encodeEntry, type LogEntry, type LogTail, type StoredEntry } from './logTail.ts';
+import { encodeEntry, type LogEntry, type StoredEntry, summaryHeaders } from './logEntry.ts';
+import type { LogTail } from './logTail.ts';
 
 export interface LogWriterOptions {
   readonly writer: FencedWriter;
@@ -38,10 +39,12 @@ const entryShare = 1 / 4;
 const logsMin = 32;
 /** The room for headers, in the log and in the record stream. */
 const headerBytes = 1_000;
-/** The encoding of a change adds at most this much to its token and its record. */
+/** The encoding of a change adds at most this much to its record and the two copies of its token. */
 const changeBytes = 20;
+/** The server limits the headers of a message to 64 kB, which this many tokens never reach. */
+const changesMax = 500;
 
-const bytesOf = ({ token, data }: RecordChange): number => changeBytes + token.length + (data?.length ?? 0);
+const bytesOf = ({ token, data }: RecordChange): number => changeBytes + 2 * token.length + (data?.length ?? 0);
 
 export class LogWriter {
   readonly #options: LogWriterOptions;
@@ -139,10 +142,10 @@ export class LogWriter {
   #takeChanges(): readonly Queued<RecordChange>[] {
     const isFull = this.#isFull;
     let room = Math.min(this.#tailBytesMax * entryShare, this.#options.maxPayload - headerBytes);
-    const tooMany = this.#changes.findIndex(({ value }) => {
+    const tooMany = this.#changes.findIndex(({ value }, index) => {
       room -= bytesOf(value);
       // Deletions never wait for a checkpoint, which may need the space that they free.
-      return room < 0 || (isFull && value.data !== undefined);
+      return room < 0 || index === changesMax || (isFull && value.data !== undefined);
     });
     return this.#changes.splice(0, tooMany < 0 ? this.#changes.length : Math.max(isFull ? 0 : 1, tooMany));
   }
@@ -169,7 +172,7 @@ export class LogWriter {
     const data = encodeEntry(entry);
     // The server acknowledges a write on one subject, so it can notify only one waiting process.
     const waiter = changes.length === 1 ? changes[0]?.waiter : undefined;
-    const seq = await writer.write({ subject, data, headers }, waiter);
+    const seq = await writer.write({ subject, data, headers: { ...headers, ...summaryHeaders(entry) } }, waiter);
     const timestamp = { storedMs: clock.now(), header: (name: string) => headers?.[name] };
     this.#head = { ...entry, seq, bytes: data.length, timestamp };
     onAppended(this.#head);

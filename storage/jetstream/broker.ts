@@ -1,6 +1,6 @@
 /** The broker port on a NATS connection with JetStream: it creates streams, and sends and receives messages. */
 import { DiscardPolicy, JetStreamApiError, jetstream, jetstreamManager } from '@nats-io/jetstream';
-import type { NatsConnection } from 'nats';
+import type { NatsConnection, ServerInfo } from 'nats';
 import { isAtLeast, provenReadsVersionMin } from '../../bus/nats/versions.ts';
 import { coalesced, sleep } from '../../bus/waiting.ts';
 import {
@@ -42,9 +42,14 @@ export class JetStreamBroker implements Broker, StreamHost {
   readonly quorum: QuorumWatch;
   readonly space: AccountSpace;
   readonly reads: HedgedReads;
+  mayPurge = true;
   readonly #settings: JetStreamSettings;
   readonly #provisioner: Provisioner;
   readonly #clients = new Map<number, Clients>();
+  readonly #readIndexes = new Map<string, () => Promise<number>>();
+  /** Streams get their setting for proofs when they are opened, so an upgrade of the servers counts after a restart. */
+  readonly #startedWithProofs: boolean;
+  #lastServer: ServerInfo | undefined;
   #areDirectReadsDenied = false;
   #reconnectListeners: Set<() => void> | undefined;
 
@@ -52,6 +57,7 @@ export class JetStreamBroker implements Broker, StreamHost {
     this.connection = connection;
     this.clock = clock;
     this.#settings = access;
+    this.#startedWithProofs = this.#serverHasProofs;
     this.#provisioner = new Provisioner(connection, access, clock);
     const { manager } = this.clients(requestTimeoutMs);
     this.quorum = new QuorumWatch({ connection, manager, clock, onChange: access.onQuorumChange });
@@ -60,17 +66,34 @@ export class JetStreamBroker implements Broker, StreamHost {
     this.onReconnect(() => this.quorum.reconnected());
   }
 
+  /** The client has no information while it reconnects, which is when outdated replies are most likely. */
+  get #server(): ServerInfo | undefined {
+    this.#lastServer = this.connection.info ?? this.#lastServer;
+    return this.#lastServer;
+  }
+
+  get #serverHasProofs(): boolean {
+    return isAtLeast(this.#server?.version ?? '0', provenReadsVersionMin);
+  }
+
   get maxPayload(): number {
-    return this.connection.info?.max_payload ?? Number.POSITIVE_INFINITY;
+    return this.#server?.max_payload ?? Number.POSITIVE_INFINITY;
   }
 
   get fencesSubjects(): boolean {
-    const { cluster, version = '' } = this.connection.info ?? {};
+    const { cluster, version = '' } = this.#server ?? {};
     return cluster === undefined || !/^2\.\d\./.test(version);
   }
 
   get provesReads(): boolean {
-    return !this.#areDirectReadsDenied && isAtLeast(this.connection.info?.version ?? '0', provenReadsVersionMin);
+    return this.#startedWithProofs && !this.#areDirectReadsDenied && this.#serverHasProofs;
+  }
+
+  /** Concurrent reads of a stream share one confirmation of its leader. */
+  readIndex(stream: string, fetch: () => Promise<number>): Promise<number> {
+    const shared = this.#readIndexes.get(stream) ?? coalesced(fetch);
+    this.#readIndexes.set(stream, shared);
+    return shared();
   }
 
   directReadsDenied(): void {
@@ -83,7 +106,7 @@ export class JetStreamBroker implements Broker, StreamHost {
     if (replicas === 1 || this.provesReads) return;
     const permission = this.#areDirectReadsDenied ? ' with the permission to publish to $JS.API.DIRECT.GET.>' : '';
     onServerRisk?.({
-      version: this.connection.info?.version ?? '',
+      version: this.#server?.version ?? '',
       needs: provenReadsVersionMin.join('.') + permission,
       risk: 'an outdated read just after a network partition can lose acknowledged events',
     });
@@ -127,9 +150,10 @@ export class JetStreamBroker implements Broker, StreamHost {
     );
   }
 
-  async createBucket(name: string, { maxAgeMs, timeoutMs }: BucketOptions = {}): Promise<void> {
+  async createBucket(name: string, { maxAgeMs, timeoutMs, allowsProvenReads }: BucketOptions = {}): Promise<void> {
     const config = { ...bucketConfig(name), ...ageLimits(maxAgeMs) };
-    await this.#ensureStream({ config, timeoutMs, maxBytes: this.#settings.maxBytes }).catch(throwBrokerError);
+    const updates = allowsProvenReads && this.provesReads && this.mayBeClustered ? { allow_direct: true } : undefined;
+    await this.#ensureStream({ config, updates, timeoutMs, maxBytes: this.#settings.maxBytes }).catch(throwBrokerError);
   }
 
   /** A process may start on a server that is cut off. The request is then repeated on the next server. */
@@ -179,7 +203,7 @@ export class JetStreamBroker implements Broker, StreamHost {
 
   /** Whether JetStream may run on several servers, which a leaf node does not reveal about another domain. */
   get mayBeClustered(): boolean {
-    return Boolean(this.connection.info?.cluster) || this.#settings.domain !== undefined;
+    return Boolean(this.#server?.cluster) || this.#settings.domain !== undefined;
   }
 
   async #listStreams(): Promise<readonly string[]> {

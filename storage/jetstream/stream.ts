@@ -5,6 +5,7 @@ import {
   type JetStreamClient,
   type JetStreamManager,
   PubHeaders,
+  type StreamInfo,
 } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
 import type { BusClock } from '../../bus/bus.ts';
@@ -31,6 +32,7 @@ import { fetchLeaderInfo, hasAbsentReplica } from './leaderInfo.ts';
 import { DeliveredMessage, fromLeaderReply, toNatsHeaders, toStoredMessage } from './messages.ts';
 import { confirmingMissing } from './missingStreams.ts';
 import type { QuorumWatch } from './quorumWatch.ts';
+import { fetchConfirmedInfo } from './readIndex.ts';
 import { isConsumerLimit, isDenied } from './refusals.ts';
 import { readStream } from './streamReader.ts';
 
@@ -40,6 +42,7 @@ const followBatchSize = 64;
 /** The server removes the consumer of a dead process after this time, so that it stops counting against limits. */
 const followIdleMs = 30_000;
 const pollMs = 100;
+const unusedSubject = 'isochron.unused';
 /** A consumer lives on one server. After two missed heartbeats, it is replaced. */
 const followHeartbeatMs = 1_000;
 
@@ -60,6 +63,9 @@ export interface StreamHost extends Pick<Broker, 'publish' | 'request' | 'stream
   readonly mayBeClustered: boolean;
   readonly provesReads: boolean;
   directReadsDenied(): void;
+  readIndex(stream: string, fetch: () => Promise<number>): Promise<number>;
+  /** It becomes false when the server has denied this user a purge. */
+  mayPurge: boolean;
   clients(timeoutMs: number): Clients;
   routeOf(subject: string): string;
 }
@@ -168,11 +174,30 @@ export class JetStreamStream implements Stream {
     return reply;
   }
 
-  async state(filter?: string): Promise<StreamState> {
+  async readIndex(): Promise<number> {
+    const broker = this.#broker;
+    if (!broker.mayBeClustered || !broker.provesReads) return 0;
+    const access = { startRound: () => this.#replicateNoOp(), fetchInfo: () => this.#fetchInfo() };
+    return broker.readIndex(this.#name, async () => (await fetchConfirmedInfo(broker.clock, access)).state.last_seq);
+  }
+
+  /** A purge goes through the Raft log even if it matches nothing, and needs no space. */
+  async #replicateNoOp(): Promise<void> {
+    if (!this.#broker.mayPurge) return;
+    await this.#query(() => this.purge(unusedSubject, 1)).catch((error: unknown) => {
+      if (error instanceof BrokerError && isDenied(error.cause)) this.#broker.mayPurge = false;
+      else throw error;
+    });
+  }
+
+  async #fetchInfo(filter?: string): Promise<StreamInfo> {
     const manager = await this.#clients.manager;
     const options = filter === undefined ? {} : { subjects_filter: filter };
-    const read = () => fetchLeaderInfo(this.#broker.connection, manager, this.#name, options);
-    const info = await this.#query(read);
+    return this.#query(() => fetchLeaderInfo(this.#broker.connection, manager, this.#name, options));
+  }
+
+  async state(filter?: string): Promise<StreamState> {
+    const info = await this.#fetchInfo(filter);
     const { state, config } = info;
     const { first_seq: firstSeq, last_seq: lastSeq, messages, num_subjects: subjectCount = 0, subjects = {} } = state;
     const maxBytes = config.max_bytes > 0 ? config.max_bytes : undefined;

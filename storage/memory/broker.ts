@@ -357,6 +357,10 @@ class MemoryStream implements Stream {
     }));
   }
 
+  async readIndex(): Promise<number> {
+    return this.#broker.provesReads ? this.#query((log) => log.state().lastSeq) : 0;
+  }
+
   remove(seq: number): Promise<boolean> {
     return this.#query((log) => log.remove(seq));
   }

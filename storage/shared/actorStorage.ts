@@ -29,14 +29,14 @@ export const createSharedActorStorage = async ({ history, ...given }: SharedStor
   const { broker, address, clock } = options;
   if ((await new LayoutRegistry(broker, address, clock).resolve()) === 'stream-per-shard')
     return {
-      deadLetters: new SharedDeadLetterLog(broker, lettersOf(address)),
+      deadLetters: new SharedDeadLetterLog(broker, lettersOf(address), clock),
       history: new SharedHistoryLog(broker, historyOf(address), clock, history),
       join: (joining) => Shards.join({ ...options, ...joining, layout: streamPerShard }),
     };
   const historyMs = history?.updates ? history.maxAgeMs : undefined;
   const unlimited = history && { maxAgeMs: Number.POSITIVE_INFINITY, updates: false };
   return {
-    deadLetters: new SharedDeadLetterLog(broker, commitLogNames.lettersOf(address)),
+    deadLetters: new SharedDeadLetterLog(broker, commitLogNames.lettersOf(address), clock),
     history: new SharedHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimited),
     join: (joining) => Shards.join({ ...options, ...joining, layout: (context) => commitLog(context, historyMs) }),
   };
@@ -50,5 +50,5 @@ export const singletonDeadLetters = async (
 ): Promise<DeadLetterLog> => {
   const registry = new LayoutRegistry(broker, address, clock);
   const isMoved = (await retry(() => registry.state(), { clock, withinMs: openMs })) === 'ready';
-  return new SharedDeadLetterLog(broker, isMoved ? commitLogNames.lettersOf(address) : lettersOf(address));
+  return new SharedDeadLetterLog(broker, isMoved ? commitLogNames.lettersOf(address) : lettersOf(address), clock);
 };

@@ -1,5 +1,8 @@
 /** A NATS key-value bucket on the broker port. A bucket is a stream that keeps one message for each key (ADR-8). */
+
+import type { BusClock } from '../../bus/bus.ts';
 import type { Broker, StoredMessage, Stream } from '../broker.ts';
+import { currentLast } from './provenRead.ts';
 
 export interface BucketEntry {
   /** It is undefined if an operator has deleted the key. */
@@ -32,6 +35,12 @@ export class Bucket {
 
   async get(key: string): Promise<BucketEntry | undefined> {
     const message = await this.stream.last(this.subjectOf(key));
+    return message && entryOf(message);
+  }
+
+  /** Unlike `get`, this never returns a deposed leader's value, so it suits a read that no compare-and-set follows. */
+  async getCurrent(key: string, clock: Pick<BusClock, 'after'>): Promise<BucketEntry | undefined> {
+    const message = await currentLast(this.stream, clock, this.subjectOf(key));
     return message && entryOf(message);
   }
 

@@ -1,11 +1,24 @@
 /** The dead letters of one definition, in a stream that all of its processes read and write. */
+
+import type { BusClock } from '../../bus/bus.ts';
 import { type DeadLetterLog, deadLetterLimits, type NewDeadLetter } from '../actorStorage.ts';
-import { type Broker, isBrokerFailure, type Stream, type StreamConfig, undefinedIfMissing } from '../broker.ts';
+import {
+  type Broker,
+  isBrokerFailure,
+  type StoredMessage,
+  type Stream,
+  type StreamConfig,
+  undefinedIfMissing,
+} from '../broker.ts';
 import type { MessageLocation } from './layout.ts';
+import { currentState, readUntilCurrent } from './provenRead.ts';
+import { readMessages } from './readAll.ts';
 
 /** A server reserves a stream's whole size limit. If it has less space, the limit is divided by this factor. */
 const shrinkFactor = 4;
 const bytesMin = 1_000_000;
+/** Other actors add dead letters at the same time, so eviction begins at this share of the stream's limits. */
+const usableShare = 0.99;
 
 export const createLetterStream = async (
   broker: Broker,
@@ -23,6 +36,7 @@ export const createLetterStream = async (
 
 export class SharedDeadLetterLog implements DeadLetterLog {
   readonly #broker: Broker;
+  readonly #clock: BusClock;
   readonly #config: StreamConfig;
   /** Whether the stream also holds the dead letters of other definitions. */
   readonly #isShared: boolean;
@@ -31,7 +45,8 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   /** The stream is created with the first dead letter, because most definitions never have one. */
   #created: Promise<void> | undefined;
 
-  constructor(broker: Broker, { config, prefix }: MessageLocation) {
+  constructor(broker: Broker, { config, prefix }: MessageLocation, clock: BusClock) {
+    this.#clock = clock;
     this.#broker = broker;
     this.#config = config;
     this.#isShared = config.subject !== `${prefix}>`;
@@ -45,8 +60,10 @@ export class SharedDeadLetterLog implements DeadLetterLog {
       await this.#created;
       // The token is part of the id because event ids are unique only for one actor.
       const subject = this.#prefix + token;
-      for (const { id, data } of letters)
+      for (const { id, data } of letters) {
+        await this.#makeRoom(subject, data.length);
         await this.#stream.append({ subject, data }, { id: `${this.#isShared ? subject : token} ${id}` });
+      }
     } catch (error) {
       // An operator may have deleted the stream.
       this.#created = undefined;
@@ -54,20 +71,44 @@ export class SharedDeadLetterLog implements DeadLetterLog {
     }
   }
 
+  /** The server would evict the oldest dead letters itself, but they could return after a crash (`tombstones.ts`). */
+  async #makeRoom(subject: string, addedBytes: number): Promise<void> {
+    const { maxMessages = deadLetterLimits.count } = this.#config;
+    for (;;) {
+      const { subjects, messages, bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.#stream.state(subject);
+      const isActorFull = (subjects[subject] ?? 0) >= deadLetterLimits.countPerActor;
+      const isStreamFull = messages >= maxMessages * usableShare || bytes + addedBytes > maxBytes * usableShare;
+      const oldest = (isActorFull || isStreamFull) && (await this.#stream.next(0, isActorFull ? subject : '>'));
+      if (!oldest) return;
+      await this.#stream.remove(oldest.seq, true);
+    }
+  }
+
+  /** A deposed leader may deny that a further dead letter exists, so a complete read confirms that. */
+  async #readNext(after: number, filter: string): Promise<StoredMessage | undefined> {
+    const stream = this.#stream;
+    const clock = this.#clock;
+    const isCurrent = async (found: StoredMessage | undefined): Promise<boolean> =>
+      found !== undefined ||
+      (await stream.readIndex()) <= after ||
+      (await readMessages(stream, { clock, filter, headersOnly: true })).every(({ seq }) => seq <= after);
+    return readUntilCurrent(clock, () => stream.next(after, filter), isCurrent);
+  }
+
   async next(after: number, token = '>') {
-    const message = await this.#stream.next(after, this.#prefix + token).catch(undefinedIfMissing);
+    const message = await this.#readNext(after, this.#prefix + token).catch(undefinedIfMissing);
     return message && { number: message.seq, data: message.data };
   }
 
   async remove(number: number): Promise<boolean> {
-    if (this.#isShared && !(await this.#stream.get(number).catch(undefinedIfMissing))?.subject.startsWith(this.#prefix))
-      return false;
+    if (this.#isShared && (await this.next(number - 1))?.number !== number) return false;
     return (await this.#stream.remove(number, true).catch(undefinedIfMissing)) ?? false;
   }
 
   async count(token?: string): Promise<number> {
     const filter = token === undefined && !this.#isShared ? undefined : this.#prefix + (token ?? '>');
-    const { messages = 0, subjects = {} } = (await this.#stream.state(filter).catch(undefinedIfMissing)) ?? {};
+    const { messages = 0, subjects = {} } =
+      (await currentState(this.#stream, this.#clock, filter).catch(undefinedIfMissing)) ?? {};
     return filter === undefined ? messages : Object.values(subjects).reduce((sum, count) => sum + count, 0);
   }
 

@@ -1,9 +1,9 @@
 /** The history segments of one definition, with one subject for each actor. */
 import type { BusClock } from '../../bus/bus.ts';
 import type { HistoryLog } from '../actorStorage.ts';
-import { type Broker, type Stream, type StreamConfig, undefinedIfMissing } from '../broker.ts';
+import { type Broker, type StoredMessage, type Stream, type StreamConfig, undefinedIfMissing } from '../broker.ts';
 import type { MessageLocation } from './layout.ts';
-import { readAll, removeAll } from './readAll.ts';
+import { readMessages, removeAll } from './readAll.ts';
 
 export interface Retention {
   readonly maxAgeMs: number;
@@ -36,19 +36,20 @@ export class SharedHistoryLog implements HistoryLog {
   }
 
   async read(token: string): Promise<readonly Uint8Array[]> {
-    return [...(await this.#readSegments(token, false)).values()];
+    return (await this.#readSegments(token, false)).map(({ data }) => data);
   }
 
   async removeAll(token: string): Promise<void> {
-    await removeAll(this.#stream, [...(await this.#readSegments(token, true)).keys()]);
+    await removeAll(
+      this.#stream,
+      (await this.#readSegments(token, true)).map(({ seq }) => seq),
+    );
   }
 
-  async #readSegments(token: string, headersOnly: boolean): Promise<ReadonlyMap<number, Uint8Array>> {
+  async #readSegments(token: string, headersOnly: boolean): Promise<readonly StoredMessage[]> {
     await this.#create();
-    const segments = new Map<number, Uint8Array>();
-    const options = { clock: this.#clock, from: 1, filter: this.#prefix + token, headersOnly };
-    await readAll(this.#stream, options, ({ seq, data }) => segments.set(seq, data)).catch(undefinedIfMissing);
-    return segments;
+    const options = { clock: this.#clock, filter: this.#prefix + token, headersOnly };
+    return (await readMessages(this.#stream, options).catch(undefinedIfMissing)) ?? [];
   }
 
   async #create(): Promise<void> {

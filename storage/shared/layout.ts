@@ -52,9 +52,12 @@ export const dueMsOf = (message: StoredMessage): number | undefined => {
   return due === undefined ? undefined : Number(due);
 };
 
+/** This is not valid CBOR, so an actor with this record refuses events until it is deleted or restored. */
+export const unreadableRecord: Uint8Array = Uint8Array.of(0x1c);
+
 /** An empty message is the tombstone of a deleted record. */
 export const readRecord = async (
-  stream: Stream,
+  stream: Pick<Stream, 'last'>,
   address: ActorAddress,
   token: string,
 ): Promise<StoredMessage | undefined> => {

@@ -19,7 +19,7 @@
 import { z } from 'zod';
 import type { BusClock, BusRandom } from '../../bus/bus.ts';
 import { randomId, utf8 } from '../../protocol/bytes.ts';
-import { type Broker, isBrokerFailure } from '../broker.ts';
+import { type Broker, type BucketOptions, isBrokerFailure } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
 import { Bucket, type BucketEntry } from './bucket.ts';
 
@@ -96,9 +96,13 @@ export class Lease {
     this.#schedule(0);
   }
 
-  static async createBuckets(broker: Broker, bucket: string, timeout: { timeoutMs?: number } = {}): Promise<void> {
-    await broker.createBucket(bucket, timeout);
-    await broker.createBucket(`${bucket}-followers`, { ...timeout, maxAgeMs: successorRetentionMs });
+  static async createBuckets(broker: Broker, bucket: string, options: BucketOptions = {}): Promise<void> {
+    await broker.createBucket(bucket, options);
+    await broker.createBucket(`${bucket}-followers`, {
+      ...options,
+      allowsProvenReads: false,
+      maxAgeMs: successorRetentionMs,
+    });
   }
 
   /** The fencing token of the current term, or undefined if this process does not hold the lease. */

@@ -2,6 +2,7 @@
 import type { BusClock } from '../../bus/bus.ts';
 import { BrokerError, type ScanOptions, type StoredMessage, type Stream } from '../broker.ts';
 import { retry } from '../retry.ts';
+import { currentState, currentView, readUntilCurrent } from './provenRead.ts';
 
 /** Up to this many missed messages are fetched from the leader one by one. For more, the scan is repeated. */
 const leaderReadsMax = 256;
@@ -30,7 +31,8 @@ export const readAll = async (
   visit: (message: StoredMessage) => void,
 ): Promise<number> => {
   const seen = new Set<string>();
-  let lastSeq = known ?? (await stream.state()).lastSeq;
+  const fetchEnd = async (): Promise<number> => (await stream.readIndex()) || (await stream.state()).lastSeq;
+  let lastSeq = known ?? (await fetchEnd());
   let last: StoredMessage | undefined;
   const track = (message: StoredMessage): void => {
     last = message;
@@ -50,13 +52,11 @@ export const readAll = async (
     }
   };
   const visitRemaining = async (): Promise<void> => {
-    const current = await stream.state(options.filter ?? '>');
+    const view = await currentView(stream, clock);
+    const current = await view.state(options.filter ?? '>');
     if (current.lastSeq < position()) throw lagging;
     const unseen = Object.keys(current.subjects).filter((subject) => !seen.has(subject));
-    await inParallel(unseen, concurrentReads, async (subject) => {
-      const message = await stream.last(subject);
-      if (message !== undefined && message.seq > position()) visit(message);
-    });
+    await visitLastOfEach(view, unseen, position(), visit);
   };
   for (let pass = 1; position() < lastSeq; pass++) {
     await retry(attempt, { clock, withinMs: catchUpTimeoutMs, isTransient: (error) => error === lagging });
@@ -69,15 +69,47 @@ export const readAll = async (
       await visitRemaining();
       break;
     }
-    ({ lastSeq } = await stream.state());
+    lastSeq = await fetchEnd();
   }
   return position();
 };
 
-export const readMessages = async (stream: Stream, options: ReadAllOptions): Promise<readonly StoredMessage[]> => {
-  const messages = new Map<number, StoredMessage>();
-  await readAll(stream, options, (message) => messages.set(message.seq, message));
-  return [...messages.values()];
+/** Visits the last message of each subject, if it follows the given sequence number. */
+export const visitLastOfEach = (
+  source: Pick<Stream, 'last'>,
+  subjects: readonly string[],
+  after: number,
+  visit: (message: StoredMessage) => void,
+): Promise<void> =>
+  inParallel(subjects, concurrentReads, async (subject) => {
+    const message = await source.last(subject);
+    if (message !== undefined && message.seq > after) visit(message);
+  });
+
+/**
+ * Returns the messages of a stream in which nothing is replaced. A deposed leader can end a scan early, so the result is
+ * checked against the current number of messages on each subject.
+ */
+export const readMessages = async (
+  stream: Stream,
+  options: Pick<ReadAllOptions, 'clock' | 'filter' | 'headersOnly'>,
+): Promise<readonly StoredMessage[]> => {
+  const list = () => currentState(stream, options.clock, options.filter ?? '>');
+  const read = async () => {
+    const { firstSeq, lastSeq, subjects } = await list();
+    const unread = new Map(Object.entries(subjects));
+    const messages = new Map<number, StoredMessage>();
+    const keep = (message: StoredMessage) => messages.set(message.seq, message);
+    const reachedSeq =
+      unread.size === 0 ? lastSeq : await readAll(stream, { ...options, from: firstSeq, lastSeq }, keep);
+    for (const { subject } of messages.values()) unread.set(subject, (unread.get(subject) ?? 0) - 1);
+    const short = reachedSeq >= lastSeq ? [] : [...unread].filter(([, count]) => count > 0);
+    // Messages may have been deleted during the read.
+    const remaining = short.length === 0 ? {} : (await list()).subjects;
+    const isComplete = short.every(([subject, count]) => (remaining[subject] ?? 0) <= (subjects[subject] ?? 0) - count);
+    return { messages, isComplete };
+  };
+  return [...(await readUntilCurrent(options.clock, read, ({ isComplete }) => isComplete)).messages.values()];
 };
 
 const pageBytes = 16_000_000;

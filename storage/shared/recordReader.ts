@@ -20,7 +20,8 @@ import {
   shardStream,
   shardSubject,
 } from './layout.ts';
-import { readAll } from './readAll.ts';
+import { currentState, currentView } from './provenRead.ts';
+import { readAll, visitLastOfEach } from './readAll.ts';
 import { RecordWatchers } from './recordWatchers.ts';
 import { copyHeader } from './secureErasure.ts';
 import type { Watermarks } from './watermarks.ts';
@@ -59,8 +60,8 @@ export class RecordReader implements RecordSource {
       broker,
       clock,
       reporter,
-      read: async (token, seenSeq) => {
-        const message = await this.#read(token, seenSeq);
+      read: async (token, seenSeq, needsProof) => {
+        const message = await this.#read(token, seenSeq, needsProof);
         return message && { data: message.data, version: message.seq };
       },
       subscribe: (token, onWrite) => {
@@ -99,9 +100,11 @@ export class RecordReader implements RecordSource {
   }
 
   /** The watermark is checked only if there is a sign of lost data, because the check takes two more reads. */
-  async #read(token: string, seenSeq = 0): Promise<StoredMessage | undefined> {
+  async #read(token: string, seenSeq = 0, needsProof = true): Promise<StoredMessage | undefined> {
     const name = shardStream(this.#address, shardOf(token, this.#address));
-    const read = () => readRecord(this.#broker.stream(name), this.#address, token);
+    const stream = this.#broker.stream(name);
+    const read = async () =>
+      readRecord(needsProof ? await currentView(stream, this.#clock) : stream, this.#address, token);
     if (this.#watermarks.lossOf(name) === undefined) {
       const found = await read().then((message) => ({ message }), undefinedIfMissing);
       if (found !== undefined && (found.message?.seq ?? seenSeq) >= seenSeq) return found.message;
@@ -113,7 +116,8 @@ export class RecordReader implements RecordSource {
     const { number, stream, subjects } = shard;
     const name = shardStream(this.#address, number);
     const [expected, generation] = [this.#watermarks.markOf(name), this.#watermarks.generationOf(name)];
-    const { lastSeq = 0, subjectCount = 0 } = (await stream.state().catch(undefinedIfMissing)) ?? {};
+    const view = await currentView(stream, this.#clock).catch(undefinedIfMissing);
+    const { lastSeq = 0, subjectCount = 0 } = (await view?.state().catch(undefinedIfMissing)) ?? {};
     if (lastSeq < expected) {
       await this.#watermarks.verify(name);
       throw new BrokerError('unavailable', `the stream ${name} changed while it was read`);
@@ -122,16 +126,21 @@ export class RecordReader implements RecordSource {
     if (lastSeq < shard.lastSeq || generation !== shard.generation) shard.lastSeq = 0;
     shard.generation = generation;
     const prefix = recordPrefix(this.#address, number);
-    await readAll(stream, { clock: this.#clock, from: shard.lastSeq + 1, lastSeq }, (message) => {
+    const visit = (message: StoredMessage): void => {
       const { subject, data } = message;
       subjects.add(subject);
       if (!subject.startsWith(prefix)) return;
       if (data.length === 0) visitor.remove(subject.slice(prefix.length));
       else visitor.set(subject.slice(prefix.length), data, dueMsOf(message));
-    });
+    };
+    const reachedSeq = await readAll(stream, { clock: this.#clock, from: shard.lastSeq + 1, lastSeq }, visit);
+    const list = () => currentState(stream, this.#clock, `${shardSubject(this.#address, number)}.>`);
+    // Either the last messages were removed, or a deposed leader has denied that they exist.
+    if (view !== undefined && reachedSeq < view.readIndex)
+      await visitLastOfEach(view, Object.keys((await list()).subjects), reachedSeq, visit);
     shard.lastSeq = lastSeq;
     if (subjects.size <= subjectCount) return;
-    const current = await stream.state(`${shardSubject(this.#address, number)}.>`).catch(undefinedIfMissing);
+    const current = await list().catch(undefinedIfMissing);
     for (const subject of subjects) {
       if (Object.hasOwn(current?.subjects ?? {}, subject)) continue;
       subjects.delete(subject);

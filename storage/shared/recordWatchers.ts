@@ -8,7 +8,7 @@ import { sleep } from '../../bus/waiting.ts';
 import { compareBytes } from '../../protocol/bytes.ts';
 import type { Broker } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
-import { rereadIfOutdated } from './deposedLeader.ts';
+import { outwaitDeposedLeader } from './deposedLeader.ts';
 
 /** A write that has not appeared after this many reads was refused by the server. */
 const pollsMax = 10;
@@ -33,11 +33,11 @@ export interface RecordVersion {
 }
 
 interface WatchOptions {
-  readonly broker: Pick<Broker, 'onReconnect'>;
+  readonly broker: Pick<Broker, 'onReconnect' | 'provesReads'>;
   readonly clock: BusClock;
   readonly reporter: FailureReporter;
   /** Reads a record, given the last version that was reported. */
-  readonly read: (token: string, seenVersion: number) => Promise<RecordVersion | undefined>;
+  readonly read: (token: string, seenVersion: number, needsProof: boolean) => Promise<RecordVersion | undefined>;
   /** Reports the writes of a record as they are sent, and returns a function that stops that. */
   readonly subscribe: (token: string, onWrite: (data: Uint8Array) => void) => () => void;
 }
@@ -85,10 +85,13 @@ export class RecordWatchers {
     for (const watcher of this.#watchers) void this.#poll(watcher, 1);
   }
 
-  #read({ token, reportedVersion = 0 }: Watcher): Promise<RecordVersion | undefined> {
-    const { clock, read } = this.#options;
-    const isOutdated = (stored: RecordVersion | undefined) => stored !== undefined && stored.version < reportedVersion;
-    return rereadIfOutdated(clock, () => read(token, reportedVersion), isOutdated);
+  /** An outdated read only delays a report, so it needs a proof only if it goes backwards. */
+  async #read({ token, reportedVersion = 0 }: Watcher): Promise<RecordVersion | undefined> {
+    const { read } = this.#options;
+    const stored = await read(token, reportedVersion, false);
+    if (stored === undefined || stored.version >= reportedVersion) return stored;
+    await outwaitDeposedLeader(this.#options);
+    return read(token, reportedVersion, true);
   }
 
   async #poll(watcher: Watcher, polls: number): Promise<void> {

@@ -8,8 +8,10 @@
  */
 import type { BusClock } from '../../bus/bus.ts';
 import { settlesWithin } from '../../bus/waiting.ts';
-import type { Broker, NewMessage, StoredMessage, Stream } from '../broker.ts';
+import { type Broker, isBrokerFailure, type NewMessage, type StoredMessage, type Stream } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
+import { outdatedError } from './provenRead.ts';
+import { inParallel } from './readAll.ts';
 
 export interface EraserOptions {
   readonly erase: () => Promise<void>;
@@ -25,6 +27,7 @@ export const copyHeader = 'Isochron-Copy';
 const originalTimeHeader = 'Isochron-Stored';
 
 const fillerBytes = 9_000_000;
+const messageBytesMin = 16_000;
 const messageBytesMax = 1_000_000;
 /** One message of filler takes at most this share of a size limit, so that a nearly full store can be compacted. */
 const fillerShare = 1 / 50;
@@ -47,17 +50,60 @@ export const capacityOf = async (broker: Broker, stream: Stream): Promise<number
   return Math.min(state.maxBytes ?? account.maxBytes, account.maxBytes);
 };
 
-/** Returns the sequence numbers of the filler's messages. */
+export interface Filler {
+  readonly subject: string;
+  readonly firstSeq: number;
+  /** The filler ends with an empty message, which is in a new file. */
+  readonly endSeq: number;
+}
+
+/** @param replace stores a message in place of the previous one */
 export const writeFiller = async (
   broker: Broker,
   stream: Stream,
-  write: (data: Uint8Array) => Promise<number>,
-): Promise<readonly number[]> => {
+  subject: string,
+  replace: (message: NewMessage) => Promise<number>,
+): Promise<Filler> => {
   const fitting = Math.ceil((await capacityOf(broker, stream)) * fillerShare);
-  const data = new Uint8Array(Math.min(fitting, Math.min(broker.maxPayload, messageBytesMax) - headerBytes));
-  const written: number[] = [];
-  while (written.length * data.length < fillerBytes) written.push(await write(data));
-  return written;
+  let data = new Uint8Array(Math.min(fitting, Math.min(broker.maxPayload, messageBytesMax) - headerBytes));
+  let firstSeq = 0;
+  for (let bytesLeft = fillerBytes; ; ) {
+    try {
+      const seq = await replace({ subject, data: bytesLeft > 0 ? data : new Uint8Array() });
+      if (bytesLeft <= 0) return { subject, firstSeq, endSeq: seq };
+      firstSeq ||= seq;
+      bytesLeft -= data.length;
+    } catch (error) {
+      if (!isBrokerFailure(error, 'full')) throw error;
+      // Filler must not keep a store full, even if a process that died has written it.
+      const stored = await stream.last(subject);
+      if (stored !== undefined) await stream.remove(stored.seq);
+      if (data.length <= messageBytesMin) throw error;
+      data = data.subarray(0, data.length >> 2);
+    }
+  }
+};
+
+/**
+ * Visits the messages that precede the end of the filler. A deposed leader may deny that further messages exist, but it
+ * skips none, so the walk is complete once it has found a later one.
+ */
+export const visitBefore = async (
+  stream: Stream,
+  { endSeq }: Filler,
+  visit: (message: StoredMessage) => Promise<unknown>,
+  concurrency = 1,
+): Promise<void> => {
+  for (let after = 0; after < endSeq; ) {
+    const batch: StoredMessage[] = [];
+    while (batch.length < concurrency && after < endSeq) {
+      const next = await stream.next(after, '>');
+      if (next === undefined) throw outdatedError();
+      after = next.seq;
+      if (after < endSeq) batch.push(next);
+    }
+    await inParallel(batch, concurrency, visit);
+  }
 };
 
 /** Schedules the runs of an erasure, one at a time. */

@@ -18,6 +18,7 @@ import { CommitHold } from './commitHold.ts';
 import { rereadIfOutdated } from './deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { Lease } from './lease.ts';
+import { currentState } from './provenRead.ts';
 import { removeAll } from './readAll.ts';
 import {
   decodeSingleton,
@@ -150,7 +151,7 @@ export class SingletonStore {
     const watermarks = new Watermarks({ broker, address, clock, reporter: observer });
     const mayCreate = () => watermarks.mayCreate(inboxStream(address));
     if (await retry(mayCreate, { clock, withinMs: openTimeoutMs })) await createInbox(options);
-    await Lease.createBuckets(broker, actorsBucket(address.cluster));
+    await Lease.createBuckets(broker, actorsBucket(address.cluster), { allowsProvenReads: true });
     return new SingletonStore(options, watermarks);
   }
 
@@ -289,7 +290,7 @@ export class SingletonStore {
 
   /** Returns the sequence number of the newest event in the inbox. */
   async lastQueued(): Promise<number> {
-    return (await this.#inbox.state()).lastSeq;
+    return (await currentState(this.#inbox, this.#options.clock)).lastSeq;
   }
 
   /** Fences the earlier holders of the lease, and reads the record. @throws if the lease is lost first */
@@ -307,7 +308,7 @@ export class SingletonStore {
     await this.#verify();
     const hungDispatch = followsCrash ? await this.standIn.readHung() : undefined;
     if (!isHeld()) throw new LeaseLostError(address.name);
-    const entry = await this.#bucket.get(stateKey(address));
+    const entry = await this.#bucket.getCurrent(stateKey(address), clock);
     const { entries = {}, handled = 0 } = decodeSingleton(entry) ?? {};
     const record = { entries, handled: await this.#resolveLastHandled(handled, entry) };
     if (record.handled > handled) this.#checkRollback(entry);
@@ -363,8 +364,8 @@ export class SingletonStore {
    * record then tells which events it reflects.
    */
   async #resolveLastHandled(handled: number, entry: BucketEntry | undefined): Promise<number> {
-    const read = () => this.#inbox.state();
-    const { firstSeq, lastSeq } = await rereadIfOutdated(this.#options.clock, read, (state) => state.lastSeq < handled);
+    const read = () => currentState(this.#inbox, this.#options.clock);
+    const { firstSeq, lastSeq } = await rereadIfOutdated(this.#options, read, (state) => state.lastSeq < handled);
     if (entry === undefined || lastSeq >= handled) return Math.max(handled, firstSeq - 1);
     for (let seq = lastSeq; seq >= Math.max(1, firstSeq); seq--) {
       const event = await this.#inbox.get(seq);
@@ -415,7 +416,7 @@ export class SingletonStore {
     const { address, clock } = this.#options;
     const loss = this.#watermarks.lossOf(this.#watermarkSources.record);
     if (loss !== undefined) throw loss;
-    const read = () => this.#bucket.get(stateKey(address)).catch(undefinedIfMissing);
+    const read = () => this.#bucket.getCurrent(stateKey(address), clock).catch(undefinedIfMissing);
     this.#watcher.report(await retry(read, { clock, withinMs: enqueueTimeoutMs, isWanted: () => !this.#isClosed }));
   }
 

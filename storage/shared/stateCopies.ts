@@ -77,12 +77,14 @@ export const singletonCopy = ({ broker, address, clock }: CopyContext): StateCop
     address,
     update: async () => {
       const previous = entry;
-      entry = await new Bucket(broker, actorsBucket(address.cluster)).get(stateKey(address));
+      entry = await new Bucket(broker, actorsBucket(address.cluster)).getCurrent(stateKey(address), clock);
       return inbox === undefined || entry?.revision !== previous?.revision;
     },
     readInbox: async () => {
-      const from = (decodeSingleton(entry)?.handled ?? 0) + 1;
-      const queued = await readMessages(broker.stream(inboxStream(address)), { clock, from });
+      const { handled = 0 } = decodeSingleton(entry) ?? {};
+      const queued = (await readMessages(broker.stream(inboxStream(address)), { clock })).filter(
+        ({ seq }) => seq > handled,
+      );
       inbox = queued.map((message) => ({ data: message.data, id: message.header(messageIdHeader) ?? '' }));
     },
     *items() {

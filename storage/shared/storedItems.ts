@@ -86,7 +86,7 @@ export async function* readSharedItems(
   for (const copy of await copyStates(broker, cluster, clock, options)) yield* copy.items();
   // Dead letters and history segments are read last, so they include all that the states refer to.
   const read = async (kind: StoredItem['kind'], actor: string, stream: string, filter?: string) => {
-    const messages = await readMessages(broker.stream(stream), { clock, filter, from: 1 }).catch(undefinedIfMissing);
+    const messages = await readMessages(broker.stream(stream), { clock, filter }).catch(undefinedIfMissing);
     return (messages ?? []).map(({ subject, data }) => ({ kind, actor, name: commitLogNames.tokenIn(subject), data }));
   };
   const moved = await commitLogDefinitions(broker, cluster);

@@ -6,11 +6,11 @@ import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import type { StoredMessage, Stream } from '../broker.ts';
 import { CommitHold } from './commitHold.ts';
+import { UnprovenStream } from './deposedLeader.ts';
 import {
   claimSubject,
   dueHeader,
   hungSubject,
-  readRecord,
   recordPrefix,
   recordSubject,
   shardConfig,
@@ -22,15 +22,13 @@ import { outdatedError, readProven } from './provenRead.ts';
 import { readAll } from './readAll.ts';
 import { RecordReader } from './recordReader.ts';
 import { RecordTime } from './recordTime.ts';
-import { copyOf, Eraser, writeFiller } from './secureErasure.ts';
+import { copyOf, Eraser, visitBefore, writeFiller } from './secureErasure.ts';
 import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from './shardStore.ts';
 import { SpaceReserve } from './spaceReserve.ts';
-import { isTombstone, removeTombstones, TombstoneCounter, tombstoneHeader, tombstoneHeaders } from './tombstones.ts';
+import { dropTombstones, isRedundant, TombstoneCounter, tombstoneHeader, tombstoneHeaders } from './tombstones.ts';
 import { FencedWriter } from './writer.ts';
 
 const erasureIntervalMs = 600_000;
-/** The number of recently written records whose sequence numbers are remembered. */
-const recentMax = 256;
 
 export const streamPerShard = (context: LayoutContext): Layout => {
   const { broker, address, clock, reporter, watermarks } = context;
@@ -40,7 +38,9 @@ export const streamPerShard = (context: LayoutContext): Layout => {
     createStreams: async () => {
       const configs = shardNumbersOf(address).map((number) => shardConfig(address, number));
       // Creating the streams one after another would take half a minute on three servers.
-      await Promise.all(configs.map(async (one) => (await watermarks.mayCreate(one.name)) && broker.createStream(one)));
+      await Promise.all(
+        configs.map(async (config) => (await watermarks.mayCreate(config.name)) && broker.createStream(config)),
+      );
     },
     records,
     hungSubjects: shardNumbersOf(address).map((number) => hungSubject(address, number)),
@@ -77,8 +77,7 @@ class StreamShard implements ShardStore {
   readonly #reserve: SpaceReserve;
   readonly #tombstones: TombstoneCounter;
   #erasureCount = 0;
-  /** The sequence numbers of the records that were written last, by token and oldest first. */
-  readonly #recent = new Map<string, number>();
+  readonly #unproven: UnprovenStream;
   #owner = '';
 
   constructor(context: ShardContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
@@ -93,6 +92,7 @@ class StreamShard implements ShardStore {
     this.#number = number;
     this.#subject = shardSubject(address, number);
     this.#marker = `${this.#subject}.forgotten`;
+    this.#unproven = new UnprovenStream(stream, () => this.#checkForRollback());
     this.#time = new RecordTime(clock, claimId);
     this.#eraser = new Eraser({ clock, reporter, erase: () => this.#erase(), intervalMs: () => erasureIntervalMs });
     this.#reserve = new SpaceReserve(context, shardStream(address, number));
@@ -116,39 +116,25 @@ class StreamShard implements ShardStore {
   }
 
   async get(token: string): Promise<StoredRecord | undefined> {
-    const message = await this.#readCurrent(token);
-    return message && { data: message.data, aheadMs: this.#time.aheadMsOf(message) };
+    const message = await this.#readCurrent(recordSubject(this.#context.address, token));
+    if (message === undefined || message.data.length === 0) return undefined;
+    return { data: message.data, aheadMs: this.#time.aheadMsOf(message) };
   }
 
-  async #readCurrent(token: string): Promise<StoredMessage | undefined> {
+  async #readCurrent(subject: string): Promise<StoredMessage | undefined> {
     const { address, clock } = this.#context;
-    const subject = recordSubject(address, token);
     const expected = this.writer.lastSeq;
     const proven = await readProven(this.stream, clock, {
-      subjects: [subject, claimSubject(address, this.#number)],
+      subjects: [...new Set([subject, claimSubject(address, this.#number)])],
       isCurrent: ({ lastSeq }) => lastSeq >= expected,
-      onOutdated: () => this.setOwner(this.#owner),
+      onOutdated: () => this.#checkForRollback(),
     });
-    if (proven === undefined) return this.#readUnproven(token);
-    const message = proven.get(subject);
-    return message?.data.length === 0 ? undefined : message;
+    return proven === undefined ? this.#unproven.read(subject, expected) : proven.get(subject);
   }
 
-  /**
-   * A deposed leader and a stream that was rolled back both return old records. That is checked where it is free, and for
-   * records with a due time, because their outbox events and tasks take effect before any write could reveal it.
-   */
-  async #readUnproven(token: string): Promise<StoredMessage | undefined> {
-    const read = () => readRecord(this.stream, this.#context.address, token);
-    const [writtenSeq, lastSeq] = [this.#recent.get(token), this.writer.lastSeq];
-    const message = await read();
-    if (writtenSeq !== undefined) {
-      if ((message?.seq ?? 0) >= writtenSeq) return message;
-    } else if (message?.header(dueHeader) === undefined) return message;
-    else if ((await this.stream.state()).lastSeq >= lastSeq && (await read())?.seq === message.seq) return message;
-    // If the stream was rolled back, this write is fenced, and the next claim reports the loss.
-    await this.setOwner(this.#owner);
-    throw outdatedError();
+  /** If the stream was rolled back, this write is fenced, and the next claim reports the loss. */
+  #checkForRollback(): Promise<unknown> {
+    return this.setOwner(this.#owner);
   }
 
   commit(change: RecordChange): Promise<void> {
@@ -163,9 +149,8 @@ class StreamShard implements ShardStore {
     if (erases) await this.writer.write({ subject: this.#marker, data: new Uint8Array() });
     const seq = await this.writer.write({ subject, data: data ?? new Uint8Array(), headers }, waiter);
     this.#noteStored(seq);
-    this.#recent.delete(token);
+    this.#unproven.noteWritten(subject, data && seq);
     if (data === undefined) this.#tombstones.add(1);
-    else if (this.#recent.set(token, seq).size > recentMax) this.#recent.delete(this.#recent.keys().next().value ?? '');
     if (erases) this.#eraser.schedule();
   }
 
@@ -180,7 +165,8 @@ class StreamShard implements ShardStore {
     const due = new Map<string, number>();
     const prefix = recordPrefix(address, this.#number);
     let lastRecordSeq = 0;
-    await readAll(this.stream, { clock, from: 1, headersOnly: true, lastSeq: this.writer.lastSeq }, (message) => {
+    const { lastSeq } = this.writer;
+    const reachedSeq = await readAll(this.stream, { clock, from: 1, headersOnly: true, lastSeq }, (message) => {
       if (!message.subject.startsWith(prefix)) return;
       lastRecordSeq = message.seq;
       if (message.header(tombstoneHeader) !== undefined) this.#tombstones.add(1);
@@ -188,6 +174,10 @@ class StreamShard implements ShardStore {
       if (dueMs !== undefined)
         due.set(message.subject.slice(prefix.length), Number(dueMs) - this.#time.aheadMsOf(message));
     });
+    if (reachedSeq < lastSeq) {
+      await this.#checkForRollback();
+      throw outdatedError();
+    }
     // The previous owner may have died before it saved its mark, and releases up to 0.4 saved none.
     this.#noteStored(lastRecordSeq);
     return due;
@@ -208,36 +198,30 @@ class StreamShard implements ShardStore {
 
   async #erase(): Promise<void> {
     const erasureCount = this.#erasureCount;
-    const removed = await this.#compact();
-    // The copied tombstones have put the keys of erased actors into the new files.
-    if (removed > 0 && (await this.stream.last(this.#marker)) !== undefined) await this.#compact();
+    const copied = await this.#compact();
+    // Copied tombstones have put the keys of erased actors into the new files.
+    if (copied > 0 && (await this.stream.last(this.#marker)) !== undefined) await this.#compact();
     const marker = await this.stream.last(this.#marker);
     // A marker that was set during this run stays, because its record may be in one of the new files.
     if (marker !== undefined && erasureCount === this.#erasureCount) await this.stream.remove(marker.seq);
   }
 
-  /** Rewrites the stream, and returns the number of tombstones that it has removed. */
+  /** Rewrites the stream, and returns the number of tombstones that it had to copy because a purge is not safe. */
   async #compact(): Promise<number> {
     const { stream, writer } = this;
-    const filler = `${this.#subject}.filler`;
-    const written = await writeFiller(this.#context.broker, stream, (data) => writer.write({ subject: filler, data }));
-    const [first = 0, last = 0] = [written[0], written.at(-1)];
-    const tombstones: number[] = [];
-    const move = async (subject: string): Promise<void> => {
-      let isRemovable = false;
+    const { broker } = this.#context;
+    const filler = await writeFiller(broker, stream, `${this.#subject}.filler`, (message) => writer.write(message));
+    const copies: number[] = [];
+    await visitBefore(stream, filler, async (old) => {
+      if (isRedundant(old, filler) && broker.fencesSubjects) return;
       const seq = await writer.writeComputed(async () => {
-        const message = await stream.last(subject);
-        if (message === undefined || message.seq > last) return undefined;
-        isRemovable = isTombstone(message) && message.seq < first;
-        return copyOf(message);
+        const current = await this.#readCurrent(old.subject);
+        return current?.seq === old.seq ? copyOf(old) : undefined;
       });
-      if (seq !== undefined && isRemovable) tombstones.push(seq);
-    };
-    const { subjects } = await stream.state(`${this.#subject}.>`);
-    for (const one of Object.keys(subjects)) if (one !== filler) await move(one);
-    await stream.remove(last);
-    await removeTombstones(stream, tombstones, last);
+      if (seq !== undefined && isRedundant(old, filler)) copies.push(seq);
+    });
+    await dropTombstones(broker, stream, filler, copies);
     this.#tombstones.remeasure();
-    return tombstones.length;
+    return copies.length;
   }
 }

@@ -3,26 +3,36 @@
  * message was replaced (`viaLimits` in `filestore.go`), so after a crash it serves the newest one that was not explicitly
  * removed. Without the tombstone, that is the deleted record.
  *
- * Compaction rewrites the stream as `secureErasure.ts` describes, which makes the server delete its older files. The
- * copies of the tombstones then hide nothing, and are removed.
+ * A compaction moves the live messages to new files, as `secureErasure.ts` describes. One purge then makes the server
+ * delete the older files, with the tombstones and all that they hide.
  */
 import { type Broker, BrokerError, type StoredMessage, type Stream } from '../broker.ts';
 import { removeAll } from './readAll.ts';
-import { capacityOf } from './secureErasure.ts';
+import { capacityOf, type Filler, visitBefore } from './secureErasure.ts';
 
 /** It lets a scan of headers count the tombstones. */
 export const tombstoneHeader = 'Isochron-Deleted';
 export const tombstoneHeaders = { [tombstoneHeader]: 'true' };
 
-/** The placeholder of a new record counts too. */
-export const isTombstone = ({ subject, data }: StoredMessage): boolean =>
-  data.length === 0 && subject.split('.').at(-2) === 'of';
+/** Whether a message is a tombstone or a placeholder whose earlier versions are all in files that precede the filler's end. */
+export const isRedundant = ({ subject, data, seq }: StoredMessage, { firstSeq }: Filler): boolean =>
+  data.length === 0 && subject.split('.').at(-2) === 'of' && seq < firstSeq;
 
-/** @param fillerSeq the end of the filler, before which the compaction has left no message */
-export const removeTombstones = async (stream: Stream, copies: readonly number[], fillerSeq: number): Promise<void> => {
-  if (copies.length === 0) return;
-  if ((await stream.state()).firstSeq < fillerSeq)
-    throw new BrokerError('unavailable', 'the compaction has not moved all older messages');
+/**
+ * Ends a compaction, after checking that it has moved every live message.
+ * @param copies where a purge is not safe, the tombstones were moved too, and these copies hide nothing
+ */
+export const dropTombstones = async (
+  { fencesSubjects }: Broker,
+  stream: Stream,
+  filler: Filler,
+  copies: readonly number[] = [],
+): Promise<void> => {
+  await visitBefore(stream, filler, async (message) => {
+    if (!fencesSubjects || !isRedundant(message, filler))
+      throw new BrokerError('unavailable', 'the compaction has not moved all older messages');
+  });
+  if (fencesSubjects) await stream.purge('>', filler.endSeq - 1);
   await removeAll(stream, copies);
 };
 

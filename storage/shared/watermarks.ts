@@ -17,8 +17,9 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import { Bucket, escapeKeyPart } from './bucket.ts';
-import { stepDownMs } from './deposedLeader.ts';
+import { outwaitDeposedLeader, stepDownMs } from './deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
+import { currentView } from './provenRead.ts';
 
 export class StorageLostError extends IsochronError {
   readonly source: string;
@@ -150,15 +151,15 @@ export class Watermarks {
 
   /** Like `verify`, for a caller that has just called `refresh`. */
   async verifyKnown(source: string): Promise<number | undefined> {
-    const { broker, reporter, clock } = this.#options;
+    const { broker, reporter } = this.#options;
     // The mark is read first, because a write that is acknowledged later may be beyond the position.
     const [generation, expected] = this.#marks.get(source) ?? noWatermark;
     let found = await this.#fetchLastSeq(source);
     if ((found ?? 0) < expected && !this.#losses.has(source)) {
       // This write shows the loss to other processes, and fails on the minority side of a network partition.
       await this.#save();
-      await sleep(clock, stepDownMs);
-      found = await this.#fetchLastSeq(source);
+      await outwaitDeposedLeader(this.#options);
+      found = await this.#readPosition(source, true);
       if ((found ?? 0) < expected && !broker.fencesSubjects) found = await this.#askOtherReplicas(source, expected);
     }
     if (generation !== this.generationOf(source)) return this.verifyKnown(source);
@@ -229,11 +230,12 @@ export class Watermarks {
     return position;
   }
 
-  async #readPosition(source: string): Promise<number | undefined> {
+  async #readPosition(source: string, needsProof = false): Promise<number | undefined> {
     const [name = '', subject] = source.split(' ');
     const stream = this.#options.broker.stream(name);
-    if (subject === undefined) return (await stream.state().catch(undefinedIfMissing))?.lastSeq;
-    return (await stream.last(subject).catch(undefinedIfMissing))?.seq;
+    const view = needsProof ? await currentView(stream, this.#options.clock).catch(undefinedIfMissing) : stream;
+    if (subject === undefined) return (await view?.state().catch(undefinedIfMissing))?.lastSeq;
+    return (await view?.last(subject).catch(undefinedIfMissing))?.seq;
   }
 
   /** Takes on the stored marks that are higher, and returns whether this process has any that are higher still. */

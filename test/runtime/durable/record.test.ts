@@ -13,7 +13,7 @@ import {
   resolveIdPart,
   tokenOf,
 } from '../../../runtime/durable/record.ts';
-import { decodeEntry, encodeEntry } from '../../../storage/commitLog/logTail.ts';
+import { decodeEntry, encodeEntry } from '../../../storage/commitLog/logEntry.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const anyKey = fc

@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { sleep } from '../../../bus/waiting.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
-import { decodeEntry } from '../../../storage/commitLog/logTail.ts';
+import { decodeEntry } from '../../../storage/commitLog/logEntry.ts';
 import { tailLimits } from '../../../storage/commitLog/logWriter.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
 import { noFaults } from '../../../storage/memory/brokerServer.ts';

@@ -12,7 +12,7 @@ import { sleep } from '../../../../bus/waiting.ts';
 import type { PersistedState } from '../../../../runtime/core/persistedState.ts';
 import { decodeState } from '../../../../runtime/durable/state/values.ts';
 import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
-import { decodeEntry as decodeLogEntry } from '../../../../storage/commitLog/logTail.ts';
+import { decodeEntry as decodeLogEntry } from '../../../../storage/commitLog/logEntry.ts';
 import { decodeEntry } from '../../../../storage/entries.ts';
 import { entryOf } from '../../../../storage/shared/bucket.ts';
 import { dueHeader, shardConfig } from '../../../../storage/shared/layout.ts';
