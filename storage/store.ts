@@ -54,6 +54,8 @@ export interface Store {
   next?(prefix: string, after: string, count: number): readonly StoreEntry[];
   /** The error of the last write, or undefined if it succeeded. Not available to an actor in a thread or process. */
   readonly failure?: Error | undefined;
+  /** Why nothing can be stored until the process restarts, if the store's files were deleted or replaced. */
+  readonly loss?: Error | undefined;
   /** Storage for bulk data. Without it, all data is kept in entries. */
   readonly bulk?: BulkStorage;
   /** @internal The path of the database file, if there is one. */

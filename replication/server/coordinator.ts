@@ -30,13 +30,19 @@ import { type Msg, type NatsConnection, TimeoutError } from 'nats';
 import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
 import { isBrokerFailure } from '../../storage/broker.ts';
 import { type JetStreamAccess, jetStreamOptions } from '../../storage/jetstream/connection.ts';
-import { deleteMessages, ignoreMissing, publishIdempotent } from '../../storage/jetstream/jetStream.ts';
+import {
+  deleteMessages,
+  ignoreMissing,
+  isWriteConflict,
+  publishIdempotent,
+} from '../../storage/jetstream/jetStream.ts';
 import { fetchLeaderInfo } from '../../storage/jetstream/leaderInfo.ts';
 import { bucketConfig, Provisioner, type StreamPlan } from '../../storage/jetstream/provisioning.ts';
 import { QuorumWatch } from '../../storage/jetstream/quorumWatch.ts';
 import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
 import type { AccessLevel, HostReply, HostRequest } from '../messages/hosting.ts';
 import { type BlobStoreHandles, type InfoOptions, mapConcurrently, NatsBlobStore } from './contentsNats.ts';
+import { invitationPrefix } from './coordinatorEncrypted.ts';
 import {
   isStalled,
   mayIndicateFullDisk,
@@ -326,11 +332,14 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   async removeEntry(key: string, revision: number): Promise<boolean> {
     if ((await this.entry(key))?.revision !== revision) return false;
     const { manager, entries } = await this.opened();
-    // The server also erases the value on its disk.
-    const isRemoved = await manager.streams.deleteMessage(`KV_${this.stream}`, revision).catch(ignoreMissing);
+    // An invitation is written only once, and the server also erases its keys on disk.
+    if (key.startsWith(invitationPrefix))
+      return manager.streams.deleteMessage(`KV_${this.stream}`, revision).catch(ignoreMissing);
     // Without a tombstone, the value that this one replaced would return after a server crash.
-    if (isRemoved) await entries.delete(key);
-    return isRemoved;
+    return entries.delete(key, { previousSeq: revision }).then(
+      () => true,
+      (error: unknown) => (isWriteConflict(error) ? false : this.explain(error)),
+    );
   }
 
   async close(): Promise<void> {

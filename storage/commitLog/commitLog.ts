@@ -16,6 +16,9 @@ import { LogShard } from './logShard.ts';
 import { logsOf, pairOf, recordFilter, recordsOf, shardNames, shardStreamsOf, tokenIn } from './names.ts';
 import { createStreams } from './streams.ts';
 
+/** The logs normally take half of their stream at most. Deletions stay in them while the record stream is full. */
+const reservedShare = 0.15;
+
 interface Due {
   readonly dueMs: number;
   readonly timestamp: Timestamp;
@@ -47,7 +50,7 @@ export const commitLog = (context: LayoutContext, historyMs: number | undefined)
   const records = new LogReader(context);
   const hold = new CommitHold(context);
   const createPair = (pair: number) => ({
-    reserve: new SpaceReserve(context, recordsOf(address, pair).config.name, logsOf(address, pair).config.name),
+    reserve: new SpaceReserve(context, logsOf(address, pair).config.name, reservedShare),
     erasure: new PairErasure(context, pair),
     // The server reads the whole stream for each scan, so the shards that are claimed together share one.
     dueTimes: coalesced(() => scanDueTimes(context, pair)),
@@ -62,11 +65,11 @@ export const commitLog = (context: LayoutContext, historyMs: number | undefined)
     pairs.set(pairOf(number), pair);
     const onDeleted = (count: number): void => pair.erasure.tombstones.add(count);
     const shard = await LogShard.open(context, { ...options, onDeleted });
-    const commit = (change: RecordChange): Promise<void> =>
-      pair.reserve.admit(change, () => hold.run(() => shard.commit(change)));
+    const commit = (change: RecordChange): Promise<void> => shard.commit(change);
     const { stream, writer, fenceName, previousOwner } = shard;
     return {
       ...{ stream, writer, fenceName, previousOwner },
+      reserve: pair.reserve,
       readHung: () => shard.readHung(),
       setOwner: (processId) => shard.setOwner(processId),
       load: async () => {
@@ -106,6 +109,7 @@ export const commitLog = (context: LayoutContext, historyMs: number | undefined)
       await createStreams(context, shardStreamsOf(address));
     },
     records,
+    hold,
     hungSubjects: shardNumbersOf(address).map((number) => shardNames(address, number).hung),
     openShard,
     close: async () => {

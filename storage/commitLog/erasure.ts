@@ -8,7 +8,7 @@
 import { randomId, toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
 import { retry } from '../retry.ts';
-import { copyOf, Eraser, visitBefore, writeFiller } from '../shared/secureErasure.ts';
+import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../shared/secureErasure.ts';
 import type { LayoutContext } from '../shared/shardStore.ts';
 import { dropTombstones, isRedundant, TombstoneCounter } from '../shared/tombstones.ts';
 import { Watermarks } from '../shared/watermarks.ts';
@@ -48,10 +48,7 @@ export class PairErasure {
   /** The marker comes first, so that the next owner finishes the erasure if this process dies after the deletion. */
   async eraseAfter(shard: number, deletion: () => Promise<void>): Promise<void> {
     const data = this.#context.random.bytes(idBytes);
-    await this.#records.append({ subject: this.#markerOf(shard), data }).catch((error: unknown) => {
-      // The deletion is what frees space, and this process still erases the record afterwards.
-      if (!isBrokerFailure(error, 'full')) throw error;
-    });
+    await this.#records.append({ subject: this.#markerOf(shard), data }).catch(skipMarkerIfFull);
     await deletion();
     this.#schedule(shard, data);
   }

@@ -6,15 +6,18 @@ import { coalesced } from '../../bus/waiting.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import { BrokerError, isBrokerFailure, type Stream, type Subscription } from '../broker.ts';
+import { ballastOf } from '../shared/ballast.ts';
 import { UnprovenRecords } from '../shared/deposedLeader.ts';
 import { claimSubject, shardCount } from '../shared/layout.ts';
 import { outdatedError } from '../shared/provenRead.ts';
 import { RecordTime } from '../shared/recordTime.ts';
 import type { LayoutContext, ShardStoreOptions } from '../shared/shardStore.ts';
+import { streamFullError } from '../shared/spaceReserve.ts';
 import { StorageLostError } from '../shared/watermarks.ts';
 import { FencedWriter } from '../shared/writer.ts';
+import { nextRound, type Round } from './checkpointRound.ts';
 import type { StoredEntry } from './logEntry.ts';
-import { type LoggedChange, LogTail, readHead } from './logTail.ts';
+import { type LoggedChange, LogTail, messageBytes, readHead } from './logTail.ts';
 import { LogWriter } from './logWriter.ts';
 import { checkpointSubject, indexHeader, pairOf, type ShardNames, shardNames } from './names.ts';
 import { adoptCheckpoint, readCheckpointed } from './readCheckpointed.ts';
@@ -29,10 +32,10 @@ import { createStreams } from './streams.ts';
 const checkpointDelayMs = 5_000;
 const checkpointShare = 1 / 4;
 const retryMs = 500;
-/** The log is trimmed after about this many records, so that commits never wait for a long checkpoint. */
-const roundRecords = 64;
+/** The size of a round in a full store, which has to fit into the space that the ballast lends. */
+const smallRoundBytes = 16_000;
 /** An idle shard still logs its ownership probes, which are purged in batches of this size. */
-const purgeEntries = 64;
+const purgeEntries = { unlimited: 64, limited: 4 };
 
 interface LogShardOptions extends ShardStoreOptions {
   /** Called with the number of deletions that a checkpoint has saved. */
@@ -61,6 +64,8 @@ export class LogShard {
   #timer: object | undefined;
   #isBackingOff = false;
   #isSizeLimited = false;
+  /** It is set from the time that a checkpoint finds the store full until one succeeds. */
+  #refusal: BrokerError | undefined;
   #purgedIndex: number;
 
   private constructor(context: LayoutContext, options: LogShardOptions, head: StoredEntry) {
@@ -100,7 +105,7 @@ export class LogShard {
     this.#records = new RecordStream(this.#recordStream, names.recordPrefix, (record, knownSeq) =>
       readCheckpointed(context, names, record, () => this.#unproven.read(record, knownSeq)),
     );
-    this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeEntries);
+    this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeEntries.unlimited);
   }
 
   /** @throws StorageLostError */
@@ -138,7 +143,11 @@ export class LogShard {
   }
 
   setOwner(owner: string): Promise<number> {
-    return this.#log.update({ owner });
+    return this.#log.update({ owner }).catch(async (error: unknown) => {
+      // Earlier probes may make room for the next attempt.
+      if (isBrokerFailure(error, 'full')) await this.#purge();
+      throw error;
+    });
   }
 
   async load(): Promise<void> {
@@ -148,6 +157,7 @@ export class LogShard {
     // Owners do not subscribe to their logs, so a previous owner that is still alive learns of the claim from this.
     broker.publish(claimSubject(address, number), utf8(head.owner));
     await Promise.all([this.#tail.load(head), this.#fitLog()]);
+    if (this.#isSizeLimited) await this.#purge();
     this.#isLoaded = true;
     for (const damage of this.#tail.damages) reporter.failed('replay', damage);
     this.#requests = broker.subscribe(checkpointSubject(address, number), (request) => {
@@ -207,8 +217,10 @@ export class LogShard {
     const run = this.#checkpoints.then(async () => {
       this.#isCheckpointing = true;
       const target = this.#log.head;
-      do await this.#saveRound(target);
+      const refusal = this.#refusal;
+      do await (refusal ? this.#saveInFullStore(target, refusal) : this.#saveRound(nextRound(this.#tail, target)));
       while (this.#log.head.savedIndex < target.index && !this.#isFinished);
+      this.#refusal = undefined;
       if (this.#isSizeLimited) await this.#fitLog();
     });
     this.#checkpoints = run
@@ -233,27 +245,33 @@ export class LogShard {
     if (this.writer.hasEnded || isBrokerFailure(error, 'missing') || error instanceof StorageLostError)
       this.#options.onLost();
     else if (!this.#isFinished) this.#context.reporter.failed('checkpoint', error);
+    if (isBrokerFailure(error, 'full')) this.#refusal = error;
     this.#log.rejectBlocked(error);
     this.#isBackingOff = true;
     this.#startTimer(retryMs);
   }
 
-  async #saveRound(target: StoredEntry): Promise<void> {
-    const round: [string, LoggedChange][] = [];
-    let upTo = target;
-    for (const [token, change] of this.#tail.changes) {
-      const previous = round.at(-1)?.[1].entry;
-      if (change.entry.index > target.index) break;
-      if (previous !== undefined && previous !== change.entry && round.length >= roundRecords) {
-        upTo = previous;
-        break;
-      }
-      round.push([token, change]);
-    }
-    const versions = round.map(([token, change]) => this.#versionOf(token, change));
-    if (round.length > 0) {
+  /** Frees what needs no copying, and then saves a round only if it can finish, because each attempt grows the log. */
+  async #saveInFullStore(target: StoredEntry, refusal: BrokerError): Promise<void> {
+    const ballast = ballastOf(this.#context);
+    await this.#records.removeDeleted(this.#tail.changes);
+    const superseded = nextRound(this.#tail, target, 0);
+    if (superseded.upTo.index > this.#log.head.savedIndex) return ballast.spend(() => this.#saveRound(superseded));
+    const round = nextRound(this.#tail, target, smallRoundBytes);
+    const save = async (): Promise<void> => {
+      const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.#recordStream.state();
+      if (bytes + round.bytes + messageBytes > maxBytes) throw streamFullError(this.#names.records.name);
+      await this.#saveRound(round);
+    };
+    const hasOnlyDeletions = round.changes.every(([, { data }]) => data === undefined);
+    await (hasOnlyDeletions ? ballast.spend(save) : ballast.lend(refusal, save));
+  }
+
+  async #saveRound({ changes, upTo }: Round): Promise<void> {
+    const versions = changes.map(([token, change]) => this.#versionOf(token, change));
+    if (versions.length > 0) {
       await this.verify();
-      await this.#save(versions);
+      await this.#records.save(versions, () => this.#log.update());
       this.#options.onDeleted?.(versions.filter(({ data }) => data === undefined).length);
       // The next message would hide a rollback that has happened in the meantime.
       await this.verify();
@@ -278,22 +296,6 @@ export class LogShard {
     };
   }
 
-  async #save(versions: readonly RecordVersion[]): Promise<void> {
-    const confirm = () => this.#log.update();
-    try {
-      await this.#records.save(versions, confirm);
-    } catch (error) {
-      if (!isBrokerFailure(error, 'full')) throw error;
-      // Later deletions in the tail make room for the next attempt.
-      const deletions = [...this.#tail.changes].filter(([, { data }]) => data === undefined);
-      await this.#records.save(
-        deletions.map(([token, change]) => this.#versionOf(token, change)),
-        confirm,
-      );
-      throw error;
-    }
-  }
-
   /** This needs no fence, because the log itself says that nobody needs these entries. */
   #purge(): Promise<void> {
     const { savedIndex, savedSeq } = this.#log.head;
@@ -306,7 +308,8 @@ export class LogShard {
     if (!this.#isLoaded) return;
     this.#tail.add(entry);
     if (entry.changes.length > 0) this.#noteLogged(entry.seq);
-    if (!this.#isCheckpointing && entry.savedIndex >= this.#purgedIndex + purgeEntries)
+    const batch = this.#isSizeLimited ? purgeEntries.limited : purgeEntries.unlimited;
+    if (!this.#isCheckpointing && entry.savedIndex >= this.#purgedIndex + batch)
       this.#purge().then(
         () => reporter.succeeded('checkpoint'),
         (error: unknown) => this.#isFinished || reporter.failed('checkpoint', error),

@@ -38,7 +38,7 @@ export interface LoggedChange {
 /** Up to this many entries are fetched one by one, which is faster than starting a scan. */
 const fetchedMax = 4;
 /** About this much is stored for the subject and the headers of an entry. */
-const messageBytes = 250;
+export const messageBytes = 250;
 
 export class LogTail {
   /** The newest change of each record, oldest first. */

@@ -11,6 +11,8 @@
 import { BrokerError, isBrokerFailure, type MessageHeaders, type StoredMessage, type Stream } from '../broker.ts';
 import { inParallel } from '../shared/readAll.ts';
 import { tombstoneHeaders } from '../shared/tombstones.ts';
+import type { LoggedChange } from './logTail.ts';
+import { indexHeader } from './names.ts';
 
 export interface RecordVersion {
   readonly token: string;
@@ -36,6 +38,7 @@ export class RecordStream {
   readonly #readCurrent: ReadCurrent;
   /** These are only hints: a wrong one makes the compare-and-set fail. */
   readonly #sequences = new Map<string, number>();
+  readonly #removed = new WeakSet<LoggedChange>();
 
   constructor(stream: Stream, prefix: string, readCurrent: ReadCurrent) {
     this.#readCurrent = readCurrent;
@@ -73,11 +76,24 @@ export class RecordStream {
     }
   }
 
+  /**
+   * Frees the space of deleted records without writing. The log keeps each deletion until its tombstone is stored. This
+   * needs no fence, because it removes only versions that precede a committed deletion.
+   */
+  async removeDeleted(changes: ReadonlyMap<string, LoggedChange>): Promise<void> {
+    const deletions = [...changes].filter(([, change]) => change.data === undefined && !this.#removed.has(change));
+    await inParallel(deletions, concurrentWrites, async ([token, change]) => {
+      const stored = await this.get(token);
+      this.#sequences.delete(token);
+      if (stored && Number(stored.header(indexHeader) ?? 0) < change.entry.index) await this.#stream.remove(stored.seq);
+      this.#removed.add(change);
+    });
+  }
+
   /** Returns the sequence number of the message to replace, or 0 if a deleted record has none. */
   async #baseOf({ token, data }: RecordVersion): Promise<number> {
     const subject = this.#prefix + token;
-    // A deletion may have to remove its base without a compare-and-set, so it does not rely on a hint.
-    const hint = data && this.#sequences.get(token);
+    const hint = this.#sequences.get(token);
     this.#sequences.delete(token);
     const seq = hint ?? (await this.#stream.last(subject))?.seq ?? 0;
     return seq > 0 || data === undefined ? seq : this.#stream.append({ subject, data: empty }, { lastSubjectSeq: 0 });
@@ -89,12 +105,7 @@ export class RecordStream {
       data: data ?? empty,
       headers: { ...headers(), ...(data === undefined && tombstoneHeaders) },
     };
-    const seq = await this.#stream.append(message, { lastSubjectSeq: base }).catch(async (error: unknown) => {
-      if (data !== undefined || base === 0 || !isBrokerFailure(error, 'full')) throw error;
-      // The log keeps the deletion until the tombstone is stored, so the record can make room for that.
-      await this.#stream.remove(base);
-      return this.#stream.append(message, { lastSubjectSeq: 0 });
-    });
+    const seq = await this.#stream.append(message, { lastSubjectSeq: base });
     if (data !== undefined) this.#remember(token, seq);
   }
 

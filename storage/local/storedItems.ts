@@ -18,6 +18,11 @@ export async function* readLocalItems(store: Pick<Store, 'get' | 'keys'>): Async
     const data = store.get(key);
     if (data instanceof Uint8Array) yield { kind: 'letter', actor, name, data };
   }
+  yield* readLocalStates(store);
+}
+
+/** Omits the dead letters and the history segments. */
+export function* readLocalStates(store: Pick<Store, 'get' | 'keys'>): Generator<StoredItem> {
   for (const key of store.keys(recordPrefix)) {
     const [actor = '', name = ''] = key.slice(recordPrefix.length).split('.');
     const [data, due] = [store.get(key), store.get(`${duePrefix}${actor}.${name}`)];

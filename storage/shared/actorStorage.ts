@@ -7,8 +7,9 @@ import * as commitLogNames from '../commitLog/names.ts';
 import { LayoutRegistry } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { SharedDeadLetterLog } from './deadLetterLog.ts';
+import { forcedDeletion } from './forcedDeletion.ts';
 import { type Retention, SharedHistoryLog } from './historyLog.ts';
-import { type ActorAddress, historyOf, lettersOf } from './layout.ts';
+import { type ActorAddress, historyOf, lettersOf, recordSubject, shardOf, shardStream } from './layout.ts';
 import { Shards } from './shards.ts';
 import { streamPerShard } from './streamPerShard.ts';
 
@@ -31,6 +32,10 @@ export const createSharedActorStorage = async ({ history, ...given }: SharedStor
     return {
       deadLetters: new SharedDeadLetterLog(broker, lettersOf(address), clock),
       history: new SharedHistoryLog(broker, historyOf(address), clock, history),
+      withRoomToDelete: forcedDeletion(options, (token) => ({
+        stream: shardStream(address, shardOf(token, address)),
+        subject: recordSubject(address, token),
+      })),
       join: (joining) => Shards.join({ ...options, ...joining, layout: streamPerShard }),
     };
   const historyMs = history?.updates ? history.maxAgeMs : undefined;
@@ -38,6 +43,10 @@ export const createSharedActorStorage = async ({ history, ...given }: SharedStor
   return {
     deadLetters: new SharedDeadLetterLog(broker, commitLogNames.lettersOf(address), clock),
     history: new SharedHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimited),
+    withRoomToDelete: forcedDeletion(options, (token) => {
+      const { records, recordPrefix } = commitLogNames.shardNames(address, shardOf(token, address));
+      return { stream: records.name, subject: recordPrefix + token };
+    }),
     join: (joining) => Shards.join({ ...options, ...joining, layout: (context) => commitLog(context, historyMs) }),
   };
 };

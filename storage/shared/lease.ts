@@ -21,6 +21,7 @@ import type { BusClock, BusRandom } from '../../bus/bus.ts';
 import { randomId, utf8 } from '../../protocol/bytes.ts';
 import { type Broker, type BucketOptions, isBrokerFailure } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
+import type { Ballast } from './ballast.ts';
 import { Bucket, type BucketEntry } from './bucket.ts';
 
 export interface LeaseOptions {
@@ -35,6 +36,8 @@ export interface LeaseOptions {
   /** The interval between renewals, 500 ms by default. The other periods are multiples of it. */
   readonly renewalMs?: number;
   readonly reporter?: FailureReporter;
+  /** With it, the lease can be taken and renewed in a full store. */
+  readonly ballast?: Ballast;
   readonly onHeld?: (fence: number) => void;
   readonly onLost?: () => void;
 }
@@ -213,7 +216,7 @@ export class Lease {
   async #registerAsSuccessor(claim: Claim, own: Claim): Promise<boolean> {
     const { key } = this.#options;
     try {
-      await this.#successors.put(`${key}.${claim.fence}`, utf8(JSON.stringify(own)), 0);
+      await this.#put(this.#successors, `${key}.${claim.fence}`, own, 0);
       return true;
     } catch (error) {
       if (!isBrokerFailure(error, 'conflict')) throw error;
@@ -240,7 +243,12 @@ export class Lease {
 
   async #write(claim: Claim): Promise<void> {
     const revision = this.#lastObservation?.revision ?? 0;
-    this.#observe(claim, await this.#leases.put(this.#options.key, utf8(JSON.stringify(claim)), revision));
+    this.#observe(claim, await this.#put(this.#leases, this.#options.key, claim, revision));
+  }
+
+  #put(bucket: Bucket, key: string, claim: Claim, revision: number): Promise<number> {
+    const put = () => bucket.put(key, utf8(JSON.stringify(claim)), revision);
+    return this.#options.ballast?.spend(put) ?? put();
   }
 
   #observe(claim: Claim, revision: number, isFree = false): Observation {

@@ -44,6 +44,11 @@ export const copyOf = (message: StoredMessage): NewMessage => {
   return { subject: message.subject, data: message.data, headers: { ...headers, ...marks } };
 };
 
+/** A rejection handler for the marker of a pending erasure. The deletion frees space, and this process still erases it. */
+export const skipMarkerIfFull = (error: unknown): void => {
+  if (!isBrokerFailure(error, 'full')) throw error;
+};
+
 /** Returns the lower of a stream's and its account's size limits. */
 export const capacityOf = async (broker: Broker, stream: Stream): Promise<number> => {
   const [state, account] = await Promise.all([stream.state(), broker.accountUsage()]);

@@ -11,6 +11,7 @@ import {
 import { type Broker, isBrokerFailure } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import type { AckReceiver } from './acks.ts';
+import { ballastOf } from './ballast.ts';
 import { silenceMaxMs } from './heartbeats.ts';
 import { type ActorAddress, requestSubject } from './layout.ts';
 import type { ServerClock } from './serverClock.ts';
@@ -126,7 +127,22 @@ export class Shard implements Partition {
    * @throws LeaseLostError if it does not
    */
   confirm(): Promise<number> {
-    return this.#write(this.#store.setOwner(this.processId));
+    return this.#setOwner(this.processId);
+  }
+
+  /** Like `confirm`, for routine checks, which must not use up the space that is kept for deletions. */
+  probe(): Promise<unknown> {
+    const store = this.#store;
+    const write = store.reserve.admit(0, () => store.setOwner(this.processId));
+    return this.#write<unknown>(
+      write.catch((error: unknown) =>
+        isBrokerFailure(error, 'full') ? store.writer.checkNotFenced() : Promise.reject(error),
+      ),
+    );
+  }
+
+  #setOwner(processId: string): Promise<number> {
+    return this.#write(ballastOf(this.#options).spend(() => this.#store.setOwner(processId)));
   }
 
   /** Confirms the claim after an outage, in which the server may have lost data. @throws LeaseLostError, StorageLostError */
@@ -141,12 +157,8 @@ export class Shard implements Partition {
 
   confirmed(): Promise<void> | undefined {
     if (this.clock.elapsed() < this.confirmedMs + readLeaseMs) return undefined;
-    this.#confirming ??= this.confirm()
-      .then(
-        () => undefined,
-        // While the server is full, no peer can store a claim either.
-        (error: unknown) => (isBrokerFailure(error, 'full') ? undefined : Promise.reject(error)),
-      )
+    this.#confirming ??= this.probe()
+      .then(() => undefined)
       .finally(() => {
         this.#confirming = undefined;
       });
@@ -155,7 +167,7 @@ export class Shard implements Partition {
 
   /** Confirms the claim, and measures the server's clock again. */
   async measureClock(): Promise<void> {
-    await this.#claimAndMeasure();
+    await this.#store.reserve.admit(0, () => this.#claimAndMeasure());
   }
 
   async #claimAndMeasure(): Promise<number> {
@@ -185,7 +197,7 @@ export class Shard implements Partition {
   /** Clears the claim, so that the next owner does not suspect a crash. */
   async release(): Promise<void> {
     await this.#store.finish();
-    await this.#write(this.#store.setOwner(''));
+    await this.#setOwner('');
   }
 
   async get(token: string): Promise<StoredRecord | undefined> {
@@ -199,7 +211,14 @@ export class Shard implements Partition {
   }
 
   commit(changes: readonly RecordChange[]): readonly Promise<void>[] {
-    return changes.map((change) => this.#write(this.#store.commit(change)));
+    return changes.map((change) => {
+      const { data, erases } = change;
+      const commit = () => this.#options.layout.hold.run(() => this.#store.commit(change));
+      const isDeletion = data === undefined || erases;
+      return this.#write(
+        isDeletion ? ballastOf(this.#options).spend(commit) : this.#store.reserve.admit(data.length, commit),
+      );
+    });
   }
 
   erased(): Promise<void> {

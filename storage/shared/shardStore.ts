@@ -6,7 +6,9 @@ import type { BusClock, BusRandom } from '../../bus/bus.ts';
 import type { RecordChange, RecordSource, StoredRecord } from '../actorStorage.ts';
 import type { Broker, Stream } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
+import type { CommitHold } from './commitHold.ts';
 import type { ActorAddress } from './layout.ts';
+import type { SpaceReserve } from './spaceReserve.ts';
 import type { Watermarks } from './watermarks.ts';
 import type { FencedWriter, FencedWriterOptions } from './writer.ts';
 
@@ -22,6 +24,7 @@ export interface LayoutContext {
 
 /** The stored data of one definition, as one process uses it. */
 export interface Layout {
+  readonly hold: CommitHold;
   readonly records: RecordSource;
   /** For each shard, the subject on which a watchdog records a hung dispatch. */
   readonly hungSubjects: readonly string[];
@@ -45,7 +48,8 @@ export interface ShardStoreOptions extends Pick<FencedWriterOptions, 'mayWrite' 
 export interface ShardStore {
   /** The stream that `setOwner` writes to. */
   readonly stream: Stream;
-  readonly writer: Pick<FencedWriter, 'hasEnded'>;
+  readonly writer: Pick<FencedWriter, 'hasEnded' | 'checkNotFenced'>;
+  readonly reserve: SpaceReserve;
   /** Fencing tokens with the same name come from the same sequence. */
   readonly fenceName: string;
   /** The id of the previous owner. It is empty after a graceful release. */

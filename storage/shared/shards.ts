@@ -237,7 +237,7 @@ export class Shards implements Placement {
     this.#probeAtMs = nowMs + probeIntervalMs;
     if (measures) this.#measureAtMs = nowMs + clockMeasureIntervalMs;
     let isFenced = false;
-    const write = (measures ? stalest.measureClock() : stalest.confirm()).catch((error: unknown) => {
+    const write = (measures ? stalest.measureClock() : stalest.probe()).catch((error: unknown) => {
       isFenced = error instanceof LeaseLostError;
       if (!isFenced) observer.failed('write', error);
     });

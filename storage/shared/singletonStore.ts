@@ -13,13 +13,14 @@ import {
   undefinedIfMissing,
 } from '../broker.ts';
 import { consumeUntilAborted, retry } from '../retry.ts';
+import { ballastOf } from './ballast.ts';
 import { Bucket, type BucketEntry, escapeKeyPart } from './bucket.ts';
 import { CommitHold } from './commitHold.ts';
 import { rereadIfOutdated } from './deposedLeader.ts';
+import { InboxTrimmer, trimBatchSize } from './inboxTrimmer.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { Lease } from './lease.ts';
 import { currentState } from './provenRead.ts';
-import { removeAll } from './readAll.ts';
 import {
   decodeSingleton,
   inboxStream,
@@ -75,8 +76,6 @@ const enqueueTimeoutMs = 8_000;
 const openTimeoutMs = 20_000;
 /** The interval between checks for lost data, and the shorter one while data is lost. */
 const verifyIntervalsMs = { intact: 5_000, lost: 1_000 };
-/** Handled events are removed from the inbox in batches of this size. */
-const trimBatchSize = 64;
 
 const createInbox = ({ broker, address, capacity }: SingletonStoreOptions): Promise<void> => {
   const config = { name: inboxStream(address), subject: inboxSubject(address), maxMessages: capacity + trimBatchSize };
@@ -89,6 +88,7 @@ export class SingletonStore {
   readonly #bucket: Bucket;
   readonly #inbox: Stream;
   readonly #lease: Lease;
+  readonly #trimmer: InboxTrimmer;
   readonly #hold: CommitHold;
   readonly #processId: string;
   readonly #watermarks: Watermarks;
@@ -104,9 +104,6 @@ export class SingletonStore {
   /** The generations of both watermarks at the last check. They change when an operator accepts a loss. */
   #generations: string | undefined;
   #isClosed = false;
-  /** Events up to this sequence number have been removed from the inbox. */
-  #trimmedSeq = 0;
-  #isTrimming = false;
   #lastSend: Promise<EnqueueOutcome> = Promise.resolve('stored');
   #senderId: string | undefined;
   #sendCount = 0;
@@ -135,9 +132,11 @@ export class SingletonStore {
       clock,
       random,
       reporter: observer,
+      ballast: ballastOf(options),
       onHeld: options.onAcquired,
       onLost: options.onLost,
     });
+    this.#trimmer = new InboxTrimmer(this.#inbox, { clock, isWanted: () => this.isHeld, report: [observer, 'delete'] });
     this.#hold = new CommitHold(options);
     this.standIn = new SingletonStandIn(broker, address, this.#lease);
     this.#watcher = new SingletonWatcher(this.#bucket, options);
@@ -206,7 +205,8 @@ export class SingletonStore {
       if (this.#needsVerification && !this.#isDataLost) await this.#verify();
       if (this.#isDataLost) return 'lost';
       try {
-        const seq = await this.#inbox.append({ subject: inboxSubject(address), ...message }, { id });
+        const write = () => this.#inbox.append({ subject: inboxSubject(address), ...message }, { id });
+        const seq = await ballastOf(this.#options).admit(message.data.length, write);
         const isReused = seq <= mark && generation === this.#watermarks.generationOf(inbox);
         // The actor would skip an event with a reused number, unless this is an old event that was deduplicated. The
         // mark is raised so that this append does not make the inbox look complete.
@@ -321,11 +321,13 @@ export class SingletonStore {
     const commit = async (next: SingletonRecord): Promise<void> => {
       if (!mayWrite()) throw new LeaseLostError(address.name);
       const data = encodeCbor({ fence, handled: next.handled, entries: next.entries });
-      this.#watermarks.note(this.#watermarkSources.record, await writer.write({ subject, data }));
+      // Handling its events is what empties the inbox.
+      const seq = await ballastOf(this.#options).spend(() => writer.write({ subject, data }));
+      this.#watermarks.note(this.#watermarkSources.record, seq);
+      this.#trimmer.noteCommitted(next.handled);
       this.#watermarks.note(this.#watermarkSources.inbox, next.handled);
-      if (next.handled - this.#trimmedSeq >= trimBatchSize && !this.#isTrimming) void this.#trim(next.handled);
     };
-    this.#trimmedSeq = 0;
+    this.#trimmer.reset((await this.#inbox.state()).bytes);
     await commit(record);
     const claimedMs = clock.elapsed();
     return {
@@ -375,23 +377,6 @@ export class SingletonStore {
     return Math.max(0, firstSeq - 1);
   }
 
-  /** Handled events count against the capacity, so their removal is retried for as long as the lease is held. */
-  async #trim(handled: number): Promise<void> {
-    const { clock, observer } = this.#options;
-    const trim = async (): Promise<void> => {
-      const { firstSeq } = await this.#inbox.state();
-      await removeAll(
-        this.#inbox,
-        Array.from({ length: Math.max(0, handled + 1 - firstSeq) }, (_, index) => firstSeq + index),
-      );
-      this.#trimmedSeq = handled;
-    };
-    this.#isTrimming = true;
-    // The retry loop has reported the error, and the next owner trims the inbox.
-    await retry(trim, { clock, isWanted: () => this.isHeld, report: [observer, 'delete'] }).catch(() => undefined);
-    this.#isTrimming = false;
-  }
-
   /** Passes each event after `handled` to `handle`, one at a time, until the signal aborts. */
   async consume(handled: number, signal: AbortSignal, handle: (event: InboxEvent) => Promise<void>): Promise<void> {
     let from = handled + 1;
@@ -399,6 +384,7 @@ export class SingletonStore {
     await consumeUntilAborted(signal, { clock, report: [observer, 'receive'] }, async () => {
       for await (const message of this.#inbox.follow({ from }, signal)) {
         if (signal.aborted) return;
+        this.#trimmer.noteDelivered(message.data.length);
         await handle({
           seq: message.seq,
           data: message.data,

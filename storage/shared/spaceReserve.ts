@@ -1,14 +1,12 @@
 /**
- * Admission control for a store with a size limit. Deletions, claims and checkpoints all append before they free anything,
- * so other commits are refused while there is still room for those.
+ * Admission control for the stream that a shard commits to, if it has a size limit. Deletions and claims append before
+ * they free anything, so other writes are refused while there is still room for those. `ballast.ts` covers other limits.
  */
 import { coalesced, sleep } from '../../bus/waiting.ts';
-import type { RecordChange } from '../actorStorage.ts';
-import { BrokerError, type StreamState } from '../broker.ts';
+import { BrokerError } from '../broker.ts';
+import { ballastOf } from './ballast.ts';
 import type { LayoutContext } from './shardStore.ts';
 
-/** `jetstream/accountSpace.ts` refuses almost all writes from 90% onwards, so the reserve has to begin before that. */
-const usableShare = 0.85;
 /** Other definitions and processes write too, so each takes only this share of the free space between two measurements. */
 const allowanceShare = 1 / 8;
 /** An estimate for the subject, the headers and the server's framing. */
@@ -16,47 +14,42 @@ const overheadBytes = 250;
 const measureIntervalMs = { limited: 1_000, unlimited: 30_000 };
 const busyMs = 10;
 
-const roomIn = ({ bytes, maxBytes = Number.POSITIVE_INFINITY }: Pick<StreamState, 'bytes' | 'maxBytes'>): number =>
-  maxBytes * usableShare - bytes;
+export const streamFullError = (stream: string): BrokerError =>
+  new BrokerError(
+    'full',
+    `the stream ${stream} has reached its maximum bytes; delete data, or raise \`nats.maxBytes\` (--max-bytes)`,
+  );
 
 export class SpaceReserve {
   readonly #context: LayoutContext;
-  readonly #records: string;
-  readonly #logs: string | undefined;
+  readonly #stream: string;
+  readonly #reservedShare: number;
   #freeBytes: number | undefined;
   /** The bytes that the last measurement may not include. */
   #admittedBytes = 0;
   #inFlightBytes = 0;
   #measureAtMs = 0;
 
-  /** @param logs the stream whose content has yet to be copied to the stream `records` */
-  constructor(context: LayoutContext, records: string, logs?: string) {
+  constructor(context: LayoutContext, stream: string, reservedShare: number) {
     this.#context = context;
-    this.#records = records;
-    this.#logs = logs;
+    this.#stream = stream;
+    this.#reservedShare = reservedShare;
   }
 
   /** @throws BrokerError `full` */
-  async admit({ data, erases }: RecordChange, commit: () => Promise<void>): Promise<void> {
-    if (data === undefined || erases) return commit();
+  async admit<T>(dataBytes: number, write: () => Promise<T>): Promise<T> {
     const { clock } = this.#context;
-    const bytes = data.length + overheadBytes;
+    const bytes = dataBytes + overheadBytes;
     if (clock.elapsed() >= this.#measureAtMs) void this.#measure();
     while (!this.#fits(bytes)) {
       await this.#measure();
-      if (bytes > (this.#freeBytes ?? 0)) {
-        const remedy = "delete actors, or raise `nats.maxBytes` or the account's storage limit (max_file)";
-        throw new BrokerError(
-          'full',
-          `the stream ${this.#records} or its account has room only for deletions; ${remedy}`,
-        );
-      }
+      if (bytes > (this.#freeBytes ?? 0)) throw streamFullError(this.#stream);
       if (!this.#fits(bytes)) await sleep(clock, busyMs);
     }
     this.#admittedBytes += bytes;
     this.#inFlightBytes += bytes;
     try {
-      await commit();
+      return await ballastOf(this.#context).admit(bytes, write);
     } finally {
       this.#inFlightBytes -= bytes;
     }
@@ -72,14 +65,10 @@ export class SpaceReserve {
     const storedBytes = this.#admittedBytes - this.#inFlightBytes;
     this.#measureAtMs = Number.POSITIVE_INFINITY;
     try {
-      const [logs, records, account] = await Promise.all([
-        this.#logs === undefined ? { bytes: 0 } : broker.stream(this.#logs).state(),
-        broker.stream(this.#records).state(),
-        broker.accountUsage(),
-      ]);
-      this.#freeBytes = Math.min(roomIn(logs), roomIn(records) - logs.bytes, roomIn(account) - logs.bytes);
+      const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await broker.stream(this.#stream).state();
+      this.#freeBytes = maxBytes * (1 - this.#reservedShare) - bytes;
     } catch {
-      // Commits may work while another stream or the metadata has no leader, and otherwise report the failure themselves.
+      // The write reports an unreachable stream itself.
       this.#freeBytes ??= Number.POSITIVE_INFINITY;
     }
     this.#admittedBytes -= storedBytes;

@@ -8,7 +8,7 @@
 import type { BusClock } from '../../bus/bus.ts';
 import { sleep } from '../../bus/waiting.ts';
 import type { StoredItem } from '../actorStorage.ts';
-import { type Broker, BrokerError, undefinedIfMissing } from '../broker.ts';
+import { type Broker, undefinedIfMissing } from '../broker.ts';
 import * as commitLogNames from '../commitLog/names.ts';
 import { commitLogDefinitions } from '../commitLog/registry.ts';
 import { Bucket } from './bucket.ts';
@@ -20,22 +20,26 @@ import { inboxStream, stateKey } from './singletonRecord.ts';
 import { keyedCopy, type Spool, type StateCopy, singletonCopy } from './stateCopies.ts';
 
 export interface ReadItemsOptions {
-  /** Whether all states must be from one moment, which briefly pauses the commits of a busy application. */
-  readonly isCut?: boolean;
+  /**
+   * Asks for states from one moment, which briefly pauses the commits of a busy application. `onMissed` is called if some
+   * process does not pause. Each state then still includes what was acknowledged before the read began.
+   */
+  readonly cut?: { readonly onMissed: () => void } | undefined;
   /** By default, the records are held in memory. */
   readonly spool?: Spool;
 }
 
 /** The second pass catches up with what changed during the long first one. */
 const passesWithoutHold = 2;
-const passesMax = 20;
+/** Processes get at least this many passes and this much time to pause. */
+const holdMin = { passes: 8, ms: 3_000 };
 const concurrentCopies = 8;
 
 const copyStates = async (
   broker: Broker,
   cluster: string,
   clock: BusClock,
-  { isCut = false, spool = (data) => () => data }: ReadItemsOptions,
+  { cut, spool = (data) => () => data }: ReadItemsOptions,
 ): Promise<readonly StateCopy[]> => {
   const copies = new Map<string, StateCopy>();
   const contextOf = (name: string) => ({ broker, clock, address: { cluster, name, shardCount: broker.shardCount } });
@@ -53,8 +57,9 @@ const copyStates = async (
     return [...copies.values()];
   };
   let held: readonly StateCopy[] = [];
+  let heldSinceMs: number | undefined;
   try {
-    for (let pass = 1; pass <= passesMax; pass++) {
+    for (let pass = 1; ; pass++) {
       const all = await findDefinitions();
       let hasChanged = false;
       await inParallel(all, concurrentCopies, async (copy) => {
@@ -62,20 +67,23 @@ const copyStates = async (
       });
       if (!hasChanged) return all;
       await inParallel(all, concurrentCopies, async (copy) => copy.readInbox?.());
-      if (!isCut) return all;
-      if (pass >= passesWithoutHold) held = all;
+      if (cut === undefined) return all;
+      if (pass < passesWithoutHold) continue;
+      heldSinceMs ??= clock.elapsed();
+      if (pass >= passesWithoutHold + holdMin.passes && clock.elapsed() >= heldSinceMs + holdMin.ms) {
+        cut.onMissed();
+        return all;
+      }
+      held = all;
       for (const { address } of held) requestHold(broker, address, true);
     }
   } finally {
     for (const { address } of held) requestHold(broker, address, false);
   }
-  const remedy =
-    'try again, and stop or upgrade any process of version 0.5 or earlier, which cannot pause for a backup';
-  throw new BrokerError('unavailable', `the actors kept changing, so the backup would be inconsistent: ${remedy}`);
 };
 
 /** @throws StorageLostError, because a backup with a gap could replace the last complete one */
-export async function* readSharedItems(
+export async function* readSharedStates(
   broker: Broker,
   cluster: string,
   clock: BusClock,
@@ -84,6 +92,16 @@ export async function* readSharedItems(
   const [loss] = await findDataLosses({ broker, cluster, clock });
   if (loss !== undefined) throw loss.error;
   for (const copy of await copyStates(broker, cluster, clock, options)) yield* copy.items();
+}
+
+/** Reads the dead letters and the history segments too. @throws StorageLostError */
+export async function* readSharedItems(
+  broker: Broker,
+  cluster: string,
+  clock: BusClock,
+  options: ReadItemsOptions = {},
+): AsyncGenerator<StoredItem> {
+  yield* readSharedStates(broker, cluster, clock, options);
   // Dead letters and history segments are read last, so they include all that the states refer to.
   const read = async (kind: StoredItem['kind'], actor: string, stream: string, filter?: string) => {
     const messages = await readMessages(broker.stream(stream), { clock, filter }).catch(undefinedIfMissing);

@@ -22,13 +22,15 @@ import { outdatedError, readProven } from './provenRead.ts';
 import { readAll } from './readAll.ts';
 import { RecordReader } from './recordReader.ts';
 import { RecordTime } from './recordTime.ts';
-import { copyOf, Eraser, visitBefore, writeFiller } from './secureErasure.ts';
+import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from './secureErasure.ts';
 import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from './shardStore.ts';
 import { SpaceReserve } from './spaceReserve.ts';
 import { dropTombstones, isRedundant, TombstoneCounter, tombstoneHeader, tombstoneHeaders } from './tombstones.ts';
 import { FencedWriter } from './writer.ts';
 
 const erasureIntervalMs = 600_000;
+/** A tombstone and a claim each replace a message, so they need very little room. */
+const reservedShare = 0.01;
 
 export const streamPerShard = (context: LayoutContext): Layout => {
   const { broker, address, clock, reporter, watermarks } = context;
@@ -43,13 +45,14 @@ export const streamPerShard = (context: LayoutContext): Layout => {
       );
     },
     records,
+    hold,
     hungSubjects: shardNumbersOf(address).map((number) => hungSubject(address, number)),
     openShard: async (options) => {
       const config = shardConfig(address, options.number);
       const lastSeq = await watermarks.verify(config.name);
       if (lastSeq === undefined) await broker.createStream(config);
       const claim = await broker.stream(config.name).last(claimSubject(address, options.number));
-      return new StreamShard({ ...context, hold }, options, lastSeq ?? 0, Buffer.from(claim?.data ?? []).toString());
+      return new StreamShard(context, options, lastSeq ?? 0, Buffer.from(claim?.data ?? []).toString());
     },
     close: async () => {
       records.close();
@@ -58,29 +61,25 @@ export const streamPerShard = (context: LayoutContext): Layout => {
   };
 };
 
-interface ShardContext extends LayoutContext {
-  readonly hold: CommitHold;
-}
-
 class StreamShard implements ShardStore {
   readonly stream: Stream;
   readonly writer: FencedWriter;
+  readonly reserve: SpaceReserve;
   readonly fenceName: string;
   readonly previousOwner: string;
-  readonly #context: ShardContext;
+  readonly #context: LayoutContext;
   readonly #number: number;
   readonly #subject: string;
   /** A message on this subject means that an erasure is pending. */
   readonly #marker: string;
   readonly #time: RecordTime;
   readonly #eraser: Eraser;
-  readonly #reserve: SpaceReserve;
   readonly #tombstones: TombstoneCounter;
   #erasureCount = 0;
   readonly #unproven: UnprovenStream;
   #owner = '';
 
-  constructor(context: ShardContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
+  constructor(context: LayoutContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
     const { broker, address, clock, reporter } = context;
     const { number, claimId } = options;
     const stream = broker.stream(shardStream(address, number));
@@ -95,7 +94,7 @@ class StreamShard implements ShardStore {
     this.#unproven = new UnprovenStream(stream, () => this.#checkForRollback());
     this.#time = new RecordTime(clock, claimId);
     this.#eraser = new Eraser({ clock, reporter, erase: () => this.#erase(), intervalMs: () => erasureIntervalMs });
-    this.#reserve = new SpaceReserve(context, shardStream(address, number));
+    this.reserve = new SpaceReserve(context, shardStream(address, number), reservedShare);
     this.#tombstones = new TombstoneCounter(broker, stream, () => this.#eraser.schedule());
   }
 
@@ -137,16 +136,12 @@ class StreamShard implements ShardStore {
     return this.setOwner(this.#owner);
   }
 
-  commit(change: RecordChange): Promise<void> {
-    return this.#reserve.admit(change, () => this.#context.hold.run(() => this.#commit(change)));
-  }
-
-  async #commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {
+  async commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {
     const subject = recordSubject(this.#context.address, token);
     const headers = data === undefined ? tombstoneHeaders : this.#time.recordHeaders(dueMs);
     if (erases) this.#erasureCount++;
     // The marker comes first, so that the next owner finishes the erasure if this process dies after the write.
-    if (erases) await this.writer.write({ subject: this.#marker, data: new Uint8Array() });
+    if (erases) await this.writer.write({ subject: this.#marker, data: new Uint8Array() }).catch(skipMarkerIfFull);
     const seq = await this.writer.write({ subject, data: data ?? new Uint8Array(), headers }, waiter);
     this.#noteStored(seq);
     this.#unproven.noteWritten(subject, data && seq);

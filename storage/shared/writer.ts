@@ -14,6 +14,7 @@ import type { CommitWaiter } from '../actorStorage.ts';
 import { isBrokerFailure, type NewMessage, type StoredMessage, type Stream } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import type { AckReceiver } from './acks.ts';
+import { currentView } from './provenRead.ts';
 
 export interface FencedWriterOptions {
   readonly stream: Stream;
@@ -75,6 +76,16 @@ export class FencedWriter {
     return this.#enqueue(async () => {
       const message = await create();
       return message && this.#write(message);
+    });
+  }
+
+  /** Looks for another writer's message, for use when there is no space for a write. @throws LeaseLostError */
+  checkNotFenced(): Promise<void> {
+    const { stream, subject, clock } = this.#options;
+    return this.#enqueue(async () => {
+      const view = await currentView(stream, clock);
+      const lastSeq = subject === undefined ? (await view.state()).lastSeq : (await view.last(subject))?.seq;
+      if (lastSeq !== this.#lastSeq) this.#throwFenced();
     });
   }
 

@@ -77,7 +77,7 @@ class FileClaim {
   findLoss(): StoreError | undefined {
     if (this.#loss !== undefined) return this.#loss;
     try {
-      const path = [...this.#identities.keys()].find((one) => !this.#isInPlace(one));
+      const path = [...this.#identities.keys()].find((claimed) => !this.#isInPlace(claimed));
       if (path === undefined) return undefined;
       const reason = `${path} was deleted or replaced while the store was open, so nothing more can be stored`;
       this.#loss = new StoreError('STORE_FAILED', this.file, `${reason}; restart this process`);

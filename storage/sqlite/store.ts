@@ -95,7 +95,11 @@ class SqliteStore implements Store {
   }
 
   get failure(): StoreError | undefined {
-    return findFileLoss(this.#db) ?? this.#writeFailure;
+    return this.loss ?? this.#writeFailure;
+  }
+
+  get loss(): StoreError | undefined {
+    return findFileLoss(this.#db);
   }
 
   get path(): string {

@@ -50,16 +50,29 @@ export const backup = async (context: Context, args: Arguments): Promise<undefin
   return undefined;
 };
 
+const missedCutWarning =
+  'Warning: the actors did not pause, so their states are from different moments, and a restore may lose or repeat ' +
+  'events between them. Upgrade any process of version 0.5 or earlier, and allow this user to publish to ' +
+  'iso.v1.local.keyed.*.hold.';
+
 /** Backs up the keyed actors in a database or on a NATS server. */
 const backupActors = async (context: Context, name: string, from: string): Promise<undefined> => {
   const { clock, cwd, output } = context;
   const file = resolve(cwd, name);
   if (existsSync(file) && !(await isBackup(file))) throw refuseOverwriteError(file, 'this backup');
   const { place, login } = resolveStoreLocation(context, from);
-  const storage = await openItemSource(place, login, { isCut: true }).catch(throwWithLoginAdvice);
+  let consistent = true;
+  const onMissed = (): void => {
+    consistent = false;
+    output.message(missedCutWarning);
+  };
+  const storage = await openItemSource(place, login, { cut: { onMissed } }).catch(throwWithLoginAdvice);
   try {
     const actors = await writeActorBackup(file, storage.items(), clock.now());
-    output.result({ file, actors }, () => `Wrote ${count(actors, 'actor')} to ${file}. It is not encrypted.`);
+    output.result(
+      { file, actors, ...(!consistent && { consistent }) },
+      () => `Wrote ${count(actors, 'actor')} to ${file}. It is not encrypted.`,
+    );
   } finally {
     await storage.close();
   }

@@ -4,7 +4,7 @@
  *
  * An event is identified by its sender's activation and a sequence number. The receiver drops that entry once the
  * sender has committed the acknowledgement, because a table of all senders would outgrow a busy receiver's record in
- * minutes.
+ * minutes. No other entry is ever evicted; `senderSweep.ts` finds the settlements that were not reported.
  */
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
@@ -23,11 +23,8 @@ export class StaleFenceError extends IsochronError {
   }
 }
 
-/**
- * A sender whose process stops before it reports its settlement leaves an entry behind. This bound keeps such entries from
- * filling the record. Settled senders do not count, so ordinary traffic displaces nobody.
- */
-const unsettledMax = 10_000;
+/** The events that a backup found in a singleton's inbox are restored under a sender id with this prefix. */
+export const restoredSenderPrefix = 'restored-';
 
 export class DeduplicationTable {
   /** The sequence number of each sender's last event, with the most recent sender last. */
@@ -47,7 +44,16 @@ export class DeduplicationTable {
     this.#settledMax = settledMax;
   }
 
-  /** @throws OvertakenError */
+  get size(): number {
+    return this.#lastSequences.size;
+  }
+
+  /** Returns the last event of each sender. */
+  origins(): readonly EventOrigin[] {
+    return Array.from(this.#lastSequences, ([from, number]) => ({ from, number }));
+  }
+
+  /** @throws StaleFenceError */
   check(fences: Fences): void {
     const higher = [...this.#fences].filter(([of, number]) => number > (fences[of] ?? number));
     if (higher.length > 0) throw new StaleFenceError(Object.fromEntries(higher));
@@ -77,10 +83,6 @@ export class DeduplicationTable {
     for (const { from, number } of settled) if (this.#lastSequences.get(from) === number) this.#settled.add(from);
     for (const from of this.#settled) {
       if (this.#settled.size <= this.#settledMax) break;
-      this.#forget(from);
-    }
-    for (const from of this.#lastSequences.keys()) {
-      if (this.#lastSequences.size - this.#settled.size <= unsettledMax) break;
       this.#forget(from);
     }
   }

@@ -1,10 +1,3 @@
-/**
- * Restores a backup of durable actors into a database or onto a NATS server. No process may be running those actors,
- * because it would continue from the state in its memory. Nothing is written if some of the actors already exist.
- *
- * If a server has lost data of these actors, the restore ends that condition and adds only the actors that are missing.
- */
-import { decodeCbor } from '../../../bus/codec.ts';
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
 import { sleep } from '../../../bus/waiting.ts';
 import { randomId } from '../../../protocol/bytes.ts';
@@ -13,12 +6,10 @@ import type {
   ActorStorage,
   Placement,
   PlacementListener,
-  SingletonItem,
   StorageObserver,
   StoredItem,
 } from '../../../storage/actorStorage.ts';
-import type { Broker } from '../../../storage/broker.ts';
-import { checksumBytes, decodeEntry, encodeEntry } from '../../../storage/entries.ts';
+import { type Broker, BrokerError } from '../../../storage/broker.ts';
 import { createLocalActorStorage } from '../../../storage/local/actorStorage.ts';
 import { LocalSingletonStore } from '../../../storage/local/singletonStore.ts';
 import { createSharedActorStorage } from '../../../storage/shared/actorStorage.ts';
@@ -29,20 +20,19 @@ import { stateKey } from '../../../storage/shared/singletonRecord.ts';
 import { SingletonStore } from '../../../storage/shared/singletonStore.ts';
 import { findRunningActors } from '../../../storage/shared/storedItems.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
-import type { StoreValue } from '../../../storage/store.ts';
-import { defaultMailbox } from '../../core/mailbox.ts';
 import type { Clock, Random } from '../../world/world.ts';
-import { originsSuffix, outboxSuffix } from '../activation/actorRecord.ts';
-import { DeduplicationTable } from '../activation/deduplication.ts';
-import { type KeyedRecord, keyOf } from '../record.ts';
-import { parseOrigins, toActorRecord, toSingletonRecord } from '../singleton/sharedSingleton.ts';
+import { keyOf } from '../record.ts';
+import { toSingletonRecord } from '../singleton/sharedSingleton.ts';
 import { isActor } from './backup.ts';
+import { type RestoredSingleton, restoredSingleton } from './restoredInbox.ts';
 import { isServerUrl, openServer, type ServerOptions } from './stores.ts';
 
 export interface RestoreSettings {
   /** The server URL, or the path of a database. */
   readonly place: string;
   readonly login?: ServerOptions | undefined;
+  /** An open broker to use instead of connecting to `place`. */
+  readonly broker?: Broker;
   /** Whether existing actors are overwritten. */
   readonly replaces: boolean;
   readonly clock: Clock;
@@ -51,6 +41,8 @@ export interface RestoreSettings {
 
 const keysShownMax = 5;
 const batchSize = 500;
+/** An inbox may still hold the events that the restore skips. The next process sets its own capacity. */
+const inboxCapacity = 1_000_000_000;
 const pollMs = 50;
 /** A claim takes a few seconds at most, unless a process has started in the meantime. */
 const claimTimeoutMs = 60_000;
@@ -80,7 +72,7 @@ interface RestoreTarget {
   acceptLosses?(actors: readonly string[]): Promise<boolean>;
   storageOf(actor: string): ActorStorage | Promise<ActorStorage>;
   hasSingleton(item: StoredItem): Promise<boolean>;
-  writeSingleton(item: StoredItem, entries: KeyedRecord['entries']): Promise<void>;
+  writeSingleton(item: StoredItem, restoreId: string): Promise<void>;
   close(): void;
 }
 
@@ -172,7 +164,7 @@ class Restore {
       const id = randomId(this.#settings.random);
       if (item.kind === 'past') await storage?.history.add(item.name, item.data);
       else if (item.kind === 'letter') await storage?.deadLetters.add(item.name, [{ id, data: item.data }]);
-      else if (item.kind === 'singleton') await this.#target.writeSingleton(item, singletonEntries(item, id));
+      else if (item.kind === 'singleton') await this.#target.writeSingleton(item, id);
       else records.push(item);
       if (isActor(item)) count++;
       if (records.length < batchSize) continue;
@@ -201,33 +193,6 @@ const waitFor = async <T>({ clock, place }: RestoreSettings, actor: string, find
   throw new ActorsRunningError(place, actor);
 };
 
-/**
- * Returns a singleton's entries, with the events of its inbox added to its own outbox. They are then delivered exactly once,
- * in either kind of storage.
- */
-const singletonEntries = ({ actor, data }: StoredItem, sender: string): KeyedRecord['entries'] => {
-  const name = withoutNamespace(actor);
-  const { entries: stored, inbox } = decodeCbor(data) as SingletonItem;
-  const { entries } = toActorRecord(name, { handled: 0, entries: stored });
-  if (inbox.length === 0) return entries;
-  const key = `actor.${name}${outboxSuffix}`;
-  const outbox = ((entries[key] && decodeEntry(key, entries[key], () => {})) ?? []) as readonly StoreValue[];
-  const originsKey = `actor.${name}${originsSuffix}`;
-  const known = new DeduplicationTable(entries[originsKey] && decodeEntry(originsKey, entries[originsKey], () => {}));
-  // The restored senders may resend these events, or send later ones first, so the events count as received already.
-  const queued = inbox.flatMap(({ id, data: event }, index) => {
-    const origins = parseOrigins(id);
-    if (known.areNew(origins).includes(false)) return [];
-    known.note(origins);
-    return [[name, sender, index + 1, event.subarray(checksumBytes)]];
-  });
-  return {
-    ...entries,
-    [key]: encodeEntry(name, key, [...queued, ...outbox]),
-    [originsKey]: encodeEntry(name, originsKey, known.image() ?? {}),
-  };
-};
-
 /** A database holds one service, so its names have no namespace. */
 const openDatabaseTarget = ({ place, clock, random }: RestoreSettings): RestoreTarget => {
   const store = openStore(place);
@@ -238,10 +203,11 @@ const openDatabaseTarget = ({ place, clock, random }: RestoreSettings): RestoreT
       createLocalActorStorage({ store, clock, random, name: withoutNamespace(actor), reporter: noopStorageObserver }),
     hasSingleton: async ({ actor, name: process }) =>
       store.keys('actor.').some((key) => key.replace(/\.done$/, '').endsWith(`${process}/${withoutNamespace(actor)}`)),
-    writeSingleton: async ({ actor, name: process }, entries) => {
+    writeSingleton: async (item, restoreId) => {
+      const { actor, name: process } = item;
       const singleton = new LocalSingletonStore(store, `${process}/${withoutNamespace(actor)}`);
       singleton.read();
-      singleton.write(entries);
+      singleton.write(restoredSingleton(item, restoreId, false).entries);
     },
     close: () => store.close(),
   };
@@ -249,7 +215,9 @@ const openDatabaseTarget = ({ place, clock, random }: RestoreSettings): RestoreT
 
 const openServerTarget = async (to: RestoreSettings): Promise<RestoreTarget> => {
   const { place, clock, random } = to;
-  const { broker, close } = await openServer(place, to.login, 'restore', clock);
+  const { broker, close } = to.broker
+    ? { broker: to.broker, close: ignore }
+    : await openServer(place, to.login, 'restore', clock);
   const bucket = actorsBucket(standaloneClusterName);
   const addressOf = (name: string) => ({ cluster: standaloneClusterName, name });
   const history = { maxAgeMs: historyMs, updates: false };
@@ -273,7 +241,8 @@ const openServerTarget = async (to: RestoreSettings): Promise<RestoreTarget> => 
       await broker.createBucket(bucket);
       return (await new Bucket(broker, bucket).get(stateKey(addressOf(actor))))?.value !== undefined;
     },
-    writeSingleton: ({ actor }, entries) => writeSharedSingleton(broker, to, actor, entries),
+    writeSingleton: (item, restoreId) =>
+      writeSharedSingleton(broker, to, item.actor, restoredSingleton(item, restoreId, true)),
     close,
   };
 };
@@ -282,14 +251,14 @@ const writeSharedSingleton = async (
   broker: Broker,
   to: RestoreSettings,
   actor: string,
-  entries: KeyedRecord['entries'],
+  { entries, inbox }: RestoredSingleton,
 ) => {
   const { clock, random } = to;
   const store = await SingletonStore.open({
     broker,
     address: { cluster: standaloneClusterName, name: actor },
     processName: 'restore',
-    capacity: defaultMailbox.capacity,
+    capacity: inboxCapacity,
     clock,
     random,
     observer: noopStorageObserver,
@@ -306,6 +275,14 @@ const writeSharedSingleton = async (
       // The backup has its own copy of the queued events, so those in the inbox are skipped.
       handled: await store.lastQueued(),
     });
+    for (const { id, data } of inbox) {
+      const outcome = await store.enqueue(data, id);
+      if (outcome !== 'stored')
+        throw new BrokerError(
+          'unavailable',
+          `a queued event of '${actor}' was not restored (${outcome}): repeat the restore with --replace`,
+        );
+    }
   } finally {
     await store.close();
   }

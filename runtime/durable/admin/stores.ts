@@ -1,6 +1,6 @@
 /**
  * Reads everything that durable actors have stored in a database, on a NATS server or in a backup. Reading changes
- * nothing, and processes may keep running. With `isCut`, the states on a server are from one moment.
+ * nothing, and processes may keep running. With `cut`, the states on a server are from one moment.
  */
 import { existsSync } from 'node:fs';
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
@@ -14,7 +14,7 @@ import {
   type StreamOptions,
 } from '../../../storage/jetstream/connection.ts';
 import { readLocalItems } from '../../../storage/local/storedItems.ts';
-import { readSharedItems } from '../../../storage/shared/storedItems.ts';
+import { type ReadItemsOptions, readSharedItems } from '../../../storage/shared/storedItems.ts';
 import { openStoreCopy } from '../../../storage/sqlite/copyStore.ts';
 import { createClock } from '../../clock/clock.ts';
 import type { Clock } from '../../world/world.ts';
@@ -46,7 +46,7 @@ export const openServer = async (
 export const openItemSource = async (
   location: string,
   login: ServerOptions = {},
-  { isCut = false } = {},
+  { cut }: Pick<ReadItemsOptions, 'cut'> = {},
 ): Promise<ItemSource> => {
   if (isServerUrl(location)) {
     const connection = await connectJetStream({ ...login, servers: location, node: 'reader' });
@@ -55,7 +55,7 @@ export const openItemSource = async (
     async function* items(): AsyncGenerator<StoredItem> {
       const { spool, close } = openFileSpool();
       try {
-        yield* readSharedItems(broker, standaloneClusterName, clock, { isCut, spool });
+        yield* readSharedItems(broker, standaloneClusterName, clock, { cut, spool });
       } finally {
         close();
       }

@@ -32,7 +32,7 @@ import { decodeState, decodeValue } from '../state/values.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
 /** An inbox event is encoded like a store entry with this key. */
-const eventKey = 'event';
+export const eventKey = 'event';
 /** The record's `handled` field is the batch number of this sender. */
 const inboxSender = 'inbox';
 /** The stored name of the deduplication table. */
@@ -280,7 +280,9 @@ export class SharedSingleton implements Unit {
     const settled = this.#takeSettled();
     const outcome = await this.#enqueue(event, idOf(origin), traceparent ?? '', settled.map(idOf));
     if (outcome === true) this.#receivedOrigins.set(origin.from, origin);
-    else for (const one of settled) if (!this.#receivedOrigins.has(one.from)) this.#receivedOrigins.set(one.from, one);
+    else
+      for (const unsent of settled)
+        if (!this.#receivedOrigins.has(unsent.from)) this.#receivedOrigins.set(unsent.from, unsent);
     // The sender's outbox retries for as long as the inbox is full, unreachable or lost.
     if (outcome === 'away' || outcome === 'overflow' || outcome === 'unreadable') return undefined;
     return this.#report(event, outcome);

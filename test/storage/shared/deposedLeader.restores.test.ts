@@ -16,7 +16,7 @@ test('a read fails if the stream was found to be outdated while the read waited 
     await sleep(clock, 1_000 * number);
     if (number === 1) throw new BrokerError('unavailable', 'outdated');
   };
-  const records = new UnprovenRecords(broker.stream('records'), clock, check);
+  const records = new UnprovenRecords(broker.stream('records'), { broker, clock }, check);
   const results = await settled(Promise.allSettled([records.read('records.a'), records.read('records.b')]));
   expect(results.map(({ status }) => status)).toEqual(['rejected', 'rejected']);
   expect(await settled(records.read('records.b'))).toBeUndefined();

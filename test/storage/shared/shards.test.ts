@@ -165,7 +165,7 @@ test('a scan that fails removes no live record from the index', async () => {
   for (const token of ['a', 'b']) await commit(token, Uint8Array.of(1));
   const broker = connect();
   const stream = broker.stream(shardStream(address, shardOf('a')));
-  const [open, state] = [broker.stream.bind(broker), stream.state.bind(stream)];
+  const [open, readIndex] = [broker.stream.bind(broker), stream.readIndex.bind(stream)];
   vi.spyOn(broker, 'stream').mockImplementation((name) =>
     name === shardStream(address, shardOf('a')) ? stream : open(name),
   );
@@ -174,7 +174,9 @@ test('a scan that fails removes no live record from the index', async () => {
   await settled(reader.scan(visitor));
   expect(visitor.set).toHaveBeenCalledTimes(2);
   await commit('a', undefined);
-  vi.spyOn(stream, 'state').mockImplementationOnce(state).mockRejectedValueOnce(new BrokerError('timeout', 'timeout'));
+  vi.spyOn(stream, 'readIndex')
+    .mockImplementationOnce(readIndex)
+    .mockRejectedValueOnce(new BrokerError('timeout', 'timeout'));
   await expect(settled(reader.scan(visitor))).rejects.toThrow('timeout');
   expect(visitor.remove.mock.calls).toEqual([['a']]);
   await settled(reader.scan(visitor));

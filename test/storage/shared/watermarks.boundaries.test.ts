@@ -72,9 +72,10 @@ test('an accepted loss overrides older marks, but does not hide the next loss', 
   expect(await verify('log')).toBe('STORAGE_LOST');
 });
 
-test('a stream that catches up while it is being verified is not reported as lost', async () => {
+test('without proofs, a stream that catches up while it is being verified is not reported as lost', async () => {
   const { clock, server, acknowledge, verify } = setUp();
   await acknowledge('log', [3]);
+  server.provesReads = false;
   clock.after(500, () => server.log('log').append({ subject: 'log.a', data: new Uint8Array(1) }));
   expect(await verify('log')).toBe('accepted');
 });

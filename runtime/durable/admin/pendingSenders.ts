@@ -1,0 +1,58 @@
+/** Finds the senders whose events may still be delivered, because they are in a stored outbox or in a singleton's inbox. */
+import { decodeCbor } from '../../../bus/codec.ts';
+import { sleep } from '../../../bus/waiting.ts';
+import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
+import { decodeEntry } from '../../../storage/entries.ts';
+import { readLocalStates } from '../../../storage/local/storedItems.ts';
+import type { Spool } from '../../../storage/shared/stateCopies.ts';
+import { readSharedStates } from '../../../storage/shared/storedItems.ts';
+import type { World } from '../../world/world.ts';
+import { outboxSuffix } from '../activation/actorRecord.ts';
+import { hasBroker, withBroker } from '../openStorage.ts';
+import { decodeRecord, type KeyedRecord } from '../record.ts';
+
+/** A local store is synchronous, so the event loop gets a turn after this many records. */
+const recordsPerTurn = 256;
+const nothing = new Uint8Array();
+
+const mayHaveOutbox = ({ buffer, byteOffset, length }: Uint8Array): boolean =>
+  Buffer.from(buffer, byteOffset, length).includes(outboxSuffix);
+
+/** Few records have an outbox, so they fit into memory. */
+const spool: Spool = (data) => {
+  const kept = mayHaveOutbox(data) ? Uint8Array.from(data) : nothing;
+  return () => kept;
+};
+
+const outboxSendersIn = (entries: KeyedRecord['entries']): readonly string[] =>
+  Object.entries(entries).flatMap(([key, entry]) => {
+    const outbox = key.endsWith(outboxSuffix) && decodeEntry(key, entry, () => {});
+    return Array.isArray(outbox) ? outbox.map((event) => String(event?.[1])) : [];
+  });
+
+const sendersIn = ({ kind, data }: StoredItem): readonly string[] => {
+  if (kind === 'singleton') {
+    const { entries, inbox } = decodeCbor(data) as SingletonItem;
+    return [...outboxSendersIn(entries), ...inbox.map(({ id }) => id.split('.')[0] ?? '')];
+  }
+  try {
+    return mayHaveOutbox(data) ? outboxSendersIn(decodeRecord(data).entries) : [];
+  } catch {
+    // A damaged record sends nothing, and its own actor reports the damage.
+    return [];
+  }
+};
+
+export const findPendingSenders = async (world: World): Promise<ReadonlySet<string>> => {
+  const { bus, clock, store } = world;
+  const items = hasBroker(world)
+    ? await withBroker(world, async (broker) => readSharedStates(broker, bus.cluster, clock, { spool }))
+    : readLocalStates(store);
+  const senders = new Set<string>();
+  let count = 0;
+  for await (const item of items) {
+    for (const sender of sendersIn(item)) senders.add(sender);
+    if (++count % recordsPerTurn === 0) await sleep(clock, 0);
+  }
+  return senders;
+};

@@ -1,0 +1,61 @@
+/**
+ * Restores the events that were queued for a singleton. They are handled exactly once, and before the later events of
+ * their senders. A local store has no inbox, so there they wait in the singleton's own outbox.
+ */
+import { decodeCbor } from '../../../bus/codec.ts';
+import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
+import { checksumBytes, decodeEntry, encodeEntry, entryFromCbor } from '../../../storage/entries.ts';
+import { withoutNamespace } from '../../../storage/shared/layout.ts';
+import { originsSuffix, outboxSuffix } from '../activation/actorRecord.ts';
+import { DeduplicationTable, restoredSenderPrefix } from '../activation/deduplication.ts';
+import type { KeyedRecord } from '../record.ts';
+import { eventKey, parseOrigins, toActorRecord } from '../singleton/sharedSingleton.ts';
+
+type OutboxEntry = readonly [to: string, from: string, number: number, event: Uint8Array];
+
+export interface RestoredSingleton {
+  readonly entries: KeyedRecord['entries'];
+  readonly inbox: SingletonItem['inbox'];
+}
+
+/** @param restoreId a new id, because a server that has just stored these events would drop them under their old ids */
+export const restoredSingleton = (
+  { actor, data }: StoredItem,
+  restoreId: string,
+  hasInbox: boolean,
+): RestoredSingleton => {
+  const name = withoutNamespace(actor);
+  const stored = decodeCbor(data) as SingletonItem;
+  const { entries } = toActorRecord(name, { handled: 0, entries: stored.entries });
+  const read = (key: string) => entries[key] && decodeEntry(key, entries[key], () => {});
+  const outboxKey = `actor.${name}${outboxSuffix}`;
+  const originsKey = `actor.${name}${originsSuffix}`;
+  const outbox = (read(outboxKey) ?? []) as unknown as readonly OutboxEntry[];
+  const isRestored = ([, from]: OutboxEntry): boolean => from.startsWith(restoredSenderPrefix);
+  const queued = [
+    ...outbox.filter(isRestored).map(([, from, number, event]) => ({ origins: [{ from, number }], event })),
+    ...stored.inbox.map((event) => ({ origins: parseOrigins(event.id), event: event.data.subarray(checksumBytes) })),
+  ];
+  if (queued.length === 0) return { entries, inbox: [] };
+  const known = new DeduplicationTable(read(originsKey), Number.POSITIVE_INFINITY);
+  const sender = restoredSenderPrefix + restoreId;
+  const events: OutboxEntry[] = [];
+  // The restored senders may resend these events, so the events count as received already.
+  for (const { origins, event } of queued) {
+    if (!known.areNew(origins).includes(false)) events.push([name, sender, events.length + 1, event]);
+    known.note(origins);
+  }
+  const unsent = [...(hasInbox ? [] : events), ...outbox.filter((entry) => !isRestored(entry))];
+  const toInboxEvent = ([, , number, event]: OutboxEntry) => ({
+    id: `${sender}.${number}`,
+    data: entryFromCbor(eventKey, event),
+  });
+  return {
+    entries: {
+      ...entries,
+      [outboxKey]: encodeEntry(name, outboxKey, unsent),
+      [originsKey]: encodeEntry(name, originsKey, known.image() ?? {}),
+    },
+    inbox: hasInbox ? events.map(toInboxEvent) : [],
+  };
+};
