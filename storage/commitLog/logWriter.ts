@@ -42,7 +42,7 @@ const headerBytes = 1_000;
 /** The encoding of a change adds at most this much to its record and the two copies of its token. */
 const changeBytes = 20;
 /** The server limits the headers of a message to 64 kB, which this many tokens never reach. */
-const changesMax = 500;
+const changesMax = 256;
 
 const bytesOf = ({ token, data }: RecordChange): number => changeBytes + 2 * token.length + (data?.length ?? 0);
 

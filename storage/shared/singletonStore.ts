@@ -61,7 +61,8 @@ export interface InboxEvent {
   readonly settled?: readonly string[] | undefined;
 }
 
-type EnqueueOutcome = 'stored' | 'overflow' | 'lost' | 'unknown';
+/** The sequence number of a stored event, or the reason why there is none. */
+type EnqueueOutcome = number | 'overflow' | 'lost' | 'unknown';
 
 /** One period in which this process holds the lease. */
 export interface SingletonClaim extends Ownership {
@@ -104,7 +105,7 @@ export class SingletonStore {
   /** The generations of both watermarks at the last check. They change when an operator accepts a loss. */
   #generations: string | undefined;
   #isClosed = false;
-  #lastSend: Promise<EnqueueOutcome> = Promise.resolve('stored');
+  #lastSend: Promise<EnqueueOutcome> = Promise.resolve(0);
   #senderId: string | undefined;
   #sendCount = 0;
   #isUnreachable = false;
@@ -212,7 +213,7 @@ export class SingletonStore {
         // mark is raised so that this append does not make the inbox look complete.
         this.#watermarks.note(inbox, isReused && !mayBeStored ? mark + 1 : seq);
         if (isReused) await this.#verify();
-        return this.#isDataLost ? 'unknown' : 'stored';
+        return this.#isDataLost ? 'unknown' : seq;
       } catch (error) {
         if (isBrokerFailure(error, 'overflow')) return 'overflow';
         // This is also how an append to a deleted stream fails.

@@ -7,6 +7,7 @@
  * delete the older files, with the tombstones and all that they hide.
  */
 import { type Broker, BrokerError, type StoredMessage, type Stream } from '../broker.ts';
+import { splitWithToken } from '../tokens.ts';
 import { removeAll } from './readAll.ts';
 import { capacityOf, type Filler, visitBefore } from './secureErasure.ts';
 
@@ -16,7 +17,7 @@ export const tombstoneHeaders = { [tombstoneHeader]: 'true' };
 
 /** Whether a message is a tombstone or a placeholder whose earlier versions are all in files that precede the filler's end. */
 export const isRedundant = ({ subject, data, seq }: StoredMessage, { firstSeq }: Filler): boolean =>
-  data.length === 0 && subject.split('.').at(-2) === 'of' && seq < firstSeq;
+  data.length === 0 && splitWithToken(subject).at(-2) === 'of' && seq < firstSeq;
 
 /**
  * Ends a compaction, after checking that it has moved every live message.

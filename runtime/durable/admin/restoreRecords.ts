@@ -277,7 +277,7 @@ const writeSharedSingleton = async (
     });
     for (const { id, data } of inbox) {
       const outcome = await store.enqueue(data, id);
-      if (outcome !== 'stored')
+      if (typeof outcome === 'string')
         throw new BrokerError(
           'unavailable',
           `a queued event of '${actor}' was not restored (${outcome}): repeat the restore with --replace`,
