@@ -202,9 +202,11 @@ const transitionalStatuses: ReadonlySet<TreeNode['status']> = new Set(['starting
 
 export const flattenTree = (tree: TreeNode): TreeNode[] => [tree, ...tree.children.flatMap(flattenTree)];
 
-/** A readiness check that passes while the tree is running and no child is starting, restarting or stopping. */
+/** A readiness check that passes while the tree is running, its store's files are in place, and no child is starting, restarting or stopping. */
 export const checkTree = (tree: TreeNode): Check => {
   if (tree.status === 'stopped') return { name: 'tree', ready: false, reason: 'stopped' };
+  const storeLoss = tree.checks?.find(({ name, ready }) => name === 'store' && !ready)?.reason;
+  if (storeLoss !== undefined) return { name: 'tree', ready: false, reason: storeLoss };
   const [root, ...units] = flattenTree(tree).filter(({ status }) => transitionalStatuses.has(status));
   if (root === undefined) return { name: 'tree', ready: true };
   // List the children rather than the root, which is in transition whenever one of its children is.

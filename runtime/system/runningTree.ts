@@ -231,6 +231,7 @@ export class RunningTree {
   /** Returns the tree as plain data, including the root. */
   tree(): TreeNode {
     const { state } = this.root.view();
+    const { loss } = this.#world.store;
     return {
       id: this.root.id,
       actor: 'node',
@@ -242,6 +243,7 @@ export class RunningTree {
       uptimeMs: Math.round(this.clock.elapsed() - this.#startedAtMs),
       isolation: 'process',
       pid: process.pid,
+      ...(loss && { checks: [{ name: 'store', ready: false, reason: loss.message }] }),
       children: this.root.children(),
     };
   }

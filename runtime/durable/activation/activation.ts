@@ -23,6 +23,7 @@ import { type Batch, eventIdOf } from './batch.ts';
 import type { DeadLetterStore } from './deadLetters.ts';
 import { encodeOutcomes, isResentDeadLetter } from './outcomes.ts';
 import { markedCrashesMax, type Probation } from './quarantine.ts';
+import type { SenderSweep } from './senderSweep.ts';
 import type { TimeSlices } from './timeSlices.ts';
 
 /** `error` is the message of what the actor threw. */
@@ -55,6 +56,7 @@ export interface ActivationHost {
   readonly reach: ActorRouter;
   readonly deadLetters: DeadLetterStore;
   readonly probation: Probation;
+  readonly senderSweep: SenderSweep;
   /** It is undefined for a singleton, which is only one actor. */
   readonly slices?: TimeSlices;
   /** Reports an event that was not handled to the supervisor. */
@@ -323,7 +325,7 @@ export class Activation<R extends Runner> {
     });
     return andThen(dispatched, () => {
       this.#hasSurvivedBatch = true;
-      known?.note(origins, settled, fences);
+      known?.note(origins, settled.concat(host.senderSweep.takeSettled(this.#options.id, known)), fences);
       // A dead letter that fails again stays as it is, so that it can be resent once more.
       if (isResentDeadLetter(sender) && outcomes[0] !== true) return outcomes;
       const handled = { number, atMs: ownership.clock.now(), ...encodeOutcomes(outcomes) };

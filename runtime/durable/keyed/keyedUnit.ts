@@ -24,6 +24,7 @@ import { missedReason } from '../activation/emittedEvents.ts';
 import { ActorHistory, type SanitizeHistory } from '../activation/history.ts';
 import { fingerprintOf } from '../activation/outcomes.ts';
 import { probationOf } from '../activation/quarantine.ts';
+import { SenderSweep } from '../activation/senderSweep.ts';
 import { TimeSlices } from '../activation/timeSlices.ts';
 import { hasBroker, StorageMonitor } from '../openStorage.ts';
 import { encodeWithin, recordBytesMax, unreadableStatusText } from '../record.ts';
@@ -58,6 +59,7 @@ export interface KeyedSettings {
 
 /** What exists once the storage is open. */
 interface OpenResources {
+  readonly storage: ActorStorage;
   readonly actors: LocalActors;
   readonly placement: Placement;
   readonly forwarder: Forwarder;
@@ -144,6 +146,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
         reach,
         deadLetters,
         probation: probationOf(world.clock),
+        senderSweep: new SenderSweep(world),
         slices: new TimeSlices(world.clock),
         hangWatch: this.#hangWatch,
         openHistory:
@@ -161,6 +164,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
     const version = definition.durable?.version ?? 1;
     const placement = await storage.join({ ownsPartitions: runsHere, version, listener: actors });
     return {
+      storage,
       actors,
       placement,
       forwarder: new Forwarder({ id: this.id, placement, clock: world.clock }),
@@ -254,7 +258,9 @@ export class KeyedUnit implements Unit, ActorsByKey {
   }
 
   async forget(token: string, key: string): Promise<boolean> {
-    const existed = (await this.#retry(() => this.#route({ do: 'forget', token, key }))) as boolean;
+    const deletion = () => this.#route({ do: 'forget', token, key });
+    const attempt = () => this.#resources.storage.withRoomToDelete?.(token, deletion) ?? deletion();
+    const existed = (await this.#retry(attempt)) as boolean;
     await this.#retry(() => this.letters.forget(token));
     return existed;
   }

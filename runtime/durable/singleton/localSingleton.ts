@@ -20,6 +20,7 @@ import type { PendingRecord } from '../activation/actorRecord.ts';
 import { type Awaitable, andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
+import { restoredSenderPrefix } from '../activation/deduplication.ts';
 import { StorageMonitor } from '../openStorage.ts';
 import { RecordTooLargeError } from '../record.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
@@ -153,6 +154,9 @@ export class LocalSingleton implements Unit {
       this.#settings.hooks.undelivered?.(event, 'stopped');
       return false;
     }
+    // The events that a backup had queued come before the later events of their senders, which retry.
+    const [, firstSender = ''] = this.#actor.record.outbox.image()?.[0] ?? [];
+    if (firstSender.startsWith(restoredSenderPrefix) && firstSender !== origin.from) return undefined;
     const settled = this.#receivedOrigins.filter(({ isSettled }) => isSettled);
     // A poison message is delivered again after the restart, and soon becomes an incarnation's first event.
     const batch = {

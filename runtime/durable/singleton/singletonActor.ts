@@ -26,6 +26,7 @@ import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
 import { probationOf } from '../activation/quarantine.ts';
+import { SenderSweep } from '../activation/senderSweep.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
 import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
@@ -107,6 +108,7 @@ export class SingletonActor implements Runner, UnitHooks {
       undelivered,
       name: definition.name,
       probation: probationOf(world.clock),
+      senderSweep: new SenderSweep(world),
     };
     const onFailure = (error: unknown): void =>
       this.#ended.resolve(error instanceof RecordTooLargeError ? toExitReason(error) : undefined);
