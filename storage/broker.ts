@@ -148,6 +148,8 @@ export interface Broker {
   readonly mayBeClustered: boolean;
   /** A simulation uses fewer shards than the stored format has, so that a few actors are enough to share them. */
   readonly shardCount?: number | undefined;
+  /** A simulated server has smaller files than a real one, so that a compaction needs less filler. */
+  readonly fileBytes?: number | undefined;
   /** The connection options, as plain data with which another thread can open a connection of its own. */
   readonly credentials?: object | undefined;
   /** Returns a handle without contacting the server. */

@@ -86,6 +86,10 @@ export class MemoryBroker implements Broker {
     return this.server.shardCount;
   }
 
+  get fileBytes(): number | undefined {
+    return this.server.fileBytes;
+  }
+
   get link(): LinkState {
     return this.#link;
   }

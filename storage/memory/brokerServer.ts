@@ -1,7 +1,7 @@
 /** The server side of the in-memory broker: the streams, the subscriptions and the faults that all connections share. */
 import type { BusClock, BusRandom } from '../../bus/bus.ts';
 import { BrokerError, type IncomingMessage, type StreamConfig } from '../broker.ts';
-import { matchesFilter, overlaps, type ServerTime, StreamLog } from './streamLog.ts';
+import { matchesFilter, overlaps, type StreamHost, StreamLog } from './streamLog.ts';
 
 /** Each field may be changed at any time. Rates are probabilities from 0 to 1 for each stream operation. */
 export interface BrokerFaults {
@@ -20,6 +20,8 @@ export interface BrokerFaults {
   isFull: boolean;
   /** The account's storage limit. An append that would exceed it fails with `full`, so smaller ones may still succeed. */
   accountBytesMax: number;
+  /** The server's `max_file_store`, which clients cannot see. Appends fail with `full` once it has been exceeded. */
+  serverBytesMax: number;
   /** The size limit of every stream, as in an account that requires one. An append beyond it fails with `full`. */
   streamBytesMax: number | undefined;
   /**
@@ -38,6 +40,7 @@ export const noFaults: Readonly<BrokerFaults> = {
   followerLagMs: 0,
   isFull: false,
   accountBytesMax: Number.POSITIVE_INFINITY,
+  serverBytesMax: Number.POSITIVE_INFINITY,
   streamBytesMax: undefined,
   overwriteRaceMs: 0,
 };
@@ -61,7 +64,7 @@ export type Reply = (data: Uint8Array, side: LinkState) => void;
 /** Both leaders of a stream reply to a read, and the client takes the first reply. */
 const deposedReplyRate = 0.5;
 
-export class MemoryBrokerServer implements ServerTime {
+export class MemoryBrokerServer implements StreamHost {
   readonly faults: BrokerFaults = { ...noFaults };
   readonly clock: Pick<BusClock, 'now' | 'elapsed' | 'after'>;
   readonly random: Pick<BusRandom, 'fraction'>;
@@ -77,6 +80,7 @@ export class MemoryBrokerServer implements ServerTime {
   provesReads = true;
   /** It must be set before any process starts. */
   shardCount: number | undefined;
+  fileBytes: number | undefined;
   readonly #exactSubscribers = new Map<string, Set<Subscriber>>();
   readonly #wildcardSubscribers = new Set<Subscriber>();
   #offsetMs = 0;
@@ -132,8 +136,9 @@ export class MemoryBrokerServer implements ServerTime {
 
   /** Like nats-server, this gives no credit for the message that an append would replace. */
   hasSpace(log: StreamLog, bytes: number): boolean {
-    const { isFull, accountBytesMax, streamBytesMax = Number.POSITIVE_INFINITY } = this.faults;
+    const { isFull, accountBytesMax, serverBytesMax, streamBytesMax = Number.POSITIVE_INFINITY } = this.faults;
     if (isFull || log.bytes + bytes > streamBytesMax) return false;
+    if (Number.isFinite(serverBytesMax) && this.usedBytes > serverBytesMax) return false;
     return !Number.isFinite(accountBytesMax) || this.usedBytes + bytes <= accountBytesMax;
   }
 

@@ -11,7 +11,7 @@ import {
 } from '../broker.ts';
 
 const duplicateWindowMs = 120_000;
-const fileBytes = 8_388_608;
+const defaultFileBytes = 8_388_608;
 /** Removed messages are retained for this long, because a lagging follower still has them. */
 const followerLagMaxMs = 60_000;
 
@@ -69,7 +69,8 @@ export class LoggedMessage implements StoredMessage {
   }
 }
 
-export interface ServerTime {
+export interface StreamHost {
+  readonly fileBytes?: number | undefined;
   now(): number;
   elapsed(): number;
 }
@@ -79,7 +80,7 @@ export class StreamLog {
   subjects: readonly string[];
   /** Consumers that wait for the next append. */
   readonly waiting = new Set<() => void>();
-  readonly #time: ServerTime;
+  readonly #host: StreamHost;
   readonly #messages = new Map<number, LoggedMessage>();
   readonly #bySubject = new Map<string, LoggedMessage[]>();
   readonly #byId = new Map<string, LoggedMessage>();
@@ -90,10 +91,10 @@ export class StreamLog {
   #lastSeq = 0;
   #bytes = 0;
 
-  constructor(config: StreamConfig, time: ServerTime) {
+  constructor(config: StreamConfig, host: StreamHost) {
     this.config = config;
     this.subjects = [config.subject];
-    this.#time = time;
+    this.#host = host;
   }
 
   get bytes(): number {
@@ -104,7 +105,7 @@ export class StreamLog {
   check(subject: string, { id, lastSeq, lastSubjectSeq }: AppendCondition): number | undefined {
     const { maxAgeMs = duplicateWindowMs, maxMessages = Number.POSITIVE_INFINITY, rejectsOverflow } = this.config;
     const earlier = id === undefined ? undefined : this.#byId.get(id);
-    if (earlier && this.#time.elapsed() < earlier.appendedMs + Math.min(maxAgeMs, duplicateWindowMs))
+    if (earlier && this.#host.elapsed() < earlier.appendedMs + Math.min(maxAgeMs, duplicateWindowMs))
       return earlier.seq;
     if (lastSeq !== undefined && lastSeq !== this.#lastSeq)
       throw new BrokerError('conflict', `wrong last sequence: ${this.#lastSeq}`);
@@ -118,14 +119,14 @@ export class StreamLog {
   append(message: NewMessage, id?: string): number {
     const { maxPerSubject, maxMessages, maxBytes } = this.config;
     const withId = id === undefined ? message : { ...message, headers: { ...message.headers, [messageIdHeader]: id } };
-    const logged = new LoggedMessage(++this.#lastSeq, withId, Math.floor(this.#time.now()), this.#time.elapsed());
+    const logged = new LoggedMessage(++this.#lastSeq, withId, Math.floor(this.#host.now()), this.#host.elapsed());
     const ofSubject = [...(this.#bySubject.get(message.subject) ?? []), logged];
     this.#messages.set(logged.seq, logged);
     this.#bySubject.set(message.subject, ofSubject);
     this.#bytes += message.data.length;
     if (id !== undefined) this.#byId.set(id, logged);
     this.#writtenBytes += message.data.length;
-    logged.file = Math.floor(this.#writtenBytes / fileBytes);
+    logged.file = Math.floor(this.#writtenBytes / (this.#host.fileBytes ?? defaultFileBytes));
     for (const displaced of maxPerSubject === undefined ? [] : ofSubject.slice(0, -maxPerSubject)) {
       this.remove(displaced.seq);
       this.#displaced.set(displaced.subject, displaced);
@@ -154,7 +155,7 @@ export class StreamLog {
 
   expire(): void {
     const { maxAgeMs } = this.config;
-    if (maxAgeMs !== undefined) this.#discardWhile(({ storedMs }) => storedMs + maxAgeMs <= this.#time.now());
+    if (maxAgeMs !== undefined) this.#discardWhile(({ storedMs }) => storedMs + maxAgeMs <= this.#host.now());
   }
 
   #discardWhile(isExcess: (oldest: LoggedMessage) => boolean): void {
@@ -172,7 +173,7 @@ export class StreamLog {
     else this.#bySubject.set(message.subject, others);
     this.#messages.delete(seq);
     this.#bytes -= message.data.length;
-    message.removedMs = this.#time.elapsed();
+    message.removedMs = this.#host.elapsed();
     this.#removed.push(message);
     while ((this.#removed[0] ?? message).removedMs < message.removedMs - followerLagMaxMs) this.#removed.shift();
     return true;
@@ -201,7 +202,7 @@ export class StreamLog {
 
   /** Returns the messages that a follower holds if it is `lagMs` behind the leader. */
   replicated(lagMs: number, from: number, filter = '>'): readonly LoggedMessage[] {
-    const atMs = this.#time.elapsed() - lagMs;
+    const atMs = this.#host.elapsed() - lagMs;
     return [...this.#messages.values(), ...this.#removed.filter(({ removedMs }) => removedMs > atMs)]
       .filter(({ seq, appendedMs, subject }) => seq >= from && appendedMs <= atMs && matchesFilter(filter, subject))
       .sort((a, b) => a.seq - b.seq);
@@ -214,7 +215,7 @@ export class StreamLog {
 
   /** Returns a copy for reading, which later changes do not reach. */
   snapshot(): StreamLog {
-    const copy = new StreamLog(this.config, this.#time);
+    const copy = new StreamLog(this.config, this.#host);
     for (const [seq, message] of this.#messages) copy.#messages.set(seq, message);
     for (const [subject, messages] of this.#bySubject) copy.#bySubject.set(subject, messages);
     copy.#lastSeq = this.#lastSeq;
@@ -224,7 +225,7 @@ export class StreamLog {
 
   /** Returns the stream as an old copy of the server's files would hold it. */
   copyUpTo(lastSeq: number): StreamLog {
-    const copy = new StreamLog(this.config, this.#time);
+    const copy = new StreamLog(this.config, this.#host);
     copy.subjects = this.subjects;
     for (const message of this.history().filter(({ seq }) => seq <= lastSeq)) {
       copy.#lastSeq = message.seq - 1;

@@ -70,9 +70,11 @@ export const writeFiller = async (
   replace: (message: NewMessage) => Promise<number>,
 ): Promise<Filler> => {
   const fitting = Math.ceil((await capacityOf(broker, stream)) * fillerShare);
-  let data = new Uint8Array(Math.min(fitting, Math.min(broker.maxPayload, messageBytesMax) - headerBytes));
+  let data = new Uint8Array(
+    Math.min(fitting, broker.fileBytes ?? fitting, Math.min(broker.maxPayload, messageBytesMax) - headerBytes),
+  );
   let firstSeq = 0;
-  for (let bytesLeft = fillerBytes; ; ) {
+  for (let bytesLeft = broker.fileBytes ?? fillerBytes; ; ) {
     try {
       const seq = await replace({ subject, data: bytesLeft > 0 ? data : new Uint8Array() });
       if (bytesLeft <= 0) return { subject, firstSeq, endSeq: seq };

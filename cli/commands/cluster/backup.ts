@@ -70,7 +70,7 @@ const backupActors = async (context: Context, name: string, from: string): Promi
   try {
     const actors = await writeActorBackup(file, storage.items(), clock.now());
     output.result(
-      { file, actors, ...(!consistent && { consistent }) },
+      { file, actors, ...(consistent ? {} : { consistent }) },
       () => `Wrote ${count(actors, 'actor')} to ${file}. It is not encrypted.`,
     );
   } finally {

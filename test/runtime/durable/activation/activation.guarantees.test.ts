@@ -9,6 +9,7 @@ import type { Batch } from '../../../../runtime/durable/activation/batch.ts';
 import type { DeadLetterStore } from '../../../../runtime/durable/activation/deadLetters.ts';
 import { RequestTable, syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
 import { Probation } from '../../../../runtime/durable/activation/quarantine.ts';
+import { SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
 import type { KeyedRecord } from '../../../../runtime/durable/record.ts';
 import type { Ownership } from '../../../../storage/actorStorage.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
@@ -56,7 +57,15 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
   };
   const deadLetters = { add: async () => {} } as unknown as DeadLetterStore;
   const activation: Activation<Runner> = new Activation({
-    host: { world, name: 'order', reach, deadLetters, probation: new Probation(clock), undelivered: () => {} },
+    host: {
+      world,
+      name: 'order',
+      reach,
+      deadLetters,
+      senderSweep: new SenderSweep(world),
+      probation: new Probation(clock),
+      undelivered: () => {},
+    },
     id: 'node/order/a',
     token: 'a',
     ownership,

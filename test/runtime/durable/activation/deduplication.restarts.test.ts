@@ -38,10 +38,10 @@ describe.each([
     expect(reopen(table).areNew(from('a', 5))).toEqual([isForgotten]);
   });
 
-  test('the 10,000 most recently active unsettled senders are remembered', () => {
+  test('no number of other senders displaces an unsettled one', () => {
     const table = new DeduplicationTable(undefined);
     const origins = Array.from({ length: 10_000 }, (_, index) => ({ from: `sender-${index}`, number: 1 }));
     table.note([...origins, ...from('sender-0', 2), ...from('newcomer', 1)]);
-    expect(reopen(table).areNew(origins.slice(0, 3))).toEqual([false, true, false]);
+    expect(reopen(table).areNew(origins.slice(0, 3))).toEqual([false, false, false]);
   });
 });

@@ -13,6 +13,7 @@ import type { Clock } from '../../../../runtime/world/world.ts';
 /** Every process subscribes to this account. */
 export const watchedKey = 'ada';
 export const accountKeys = [watchedKey, 'bob', 'cy', 'dee', 'eve'];
+const closedMs = 500;
 const holdMs = 3_000;
 const statementMs = 400;
 export const keepMs = 365 * 86_400_000;
@@ -21,7 +22,7 @@ export const keepMs = 365 * 86_400_000;
 export type AccountEvent =
   | { readonly type: 'deposit' | 'credit'; readonly id: string; readonly amount: number }
   | { readonly type: 'transfer'; readonly id: string; readonly amount: number; readonly to: string }
-  | { readonly type: 'hold' | 'report'; readonly id: string };
+  | { readonly type: 'hold' | 'report' | 'notify' | 'close'; readonly id: string };
 
 export interface Account {
   readonly balance: number;
@@ -84,6 +85,7 @@ export const account = defineActor({
       fireTimer: assign(({ context }) => ({ timersFired: context.timersFired + 1 })),
       pay: action<Payment>(),
       report: action<string>(),
+      notify: action<string>(),
     },
   }).createMachine({
     context: emptyAccount,
@@ -92,6 +94,8 @@ export const account = defineActor({
       deposit: { actions: 'book' },
       credit: { actions: 'book' },
       hold: { actions: 'book' },
+      close: '.closed',
+      notify: { actions: { type: 'notify', params: ({ event }) => event.id } },
       report: { actions: ['book', { type: 'report', params: ({ event }) => event.id }] },
       transfer: {
         actions: [
@@ -105,6 +109,7 @@ export const account = defineActor({
     },
     states: {
       open: { on: { hold: { target: 'held', actions: ['book', 'startTimer'] } } },
+      closed: { type: 'final' },
       held: { after: { [holdMs]: { target: 'open', actions: 'fireTimer' } } },
     },
   }),
@@ -115,6 +120,7 @@ export const account = defineActor({
       void world.actor({ name: 'account' } as AnyDefinition, to).send({ type: 'credit', id, amount });
       void world.actor(auditor).send({ type: 'audit', id });
     },
+    notify: (id: string): void => void world.actor(auditor).send({ type: 'audit', id }),
     // The simulation reads the result from the stored job, and this wait fails whenever the process stops.
     report: (id: string): void => void world.pool(statement).run(id, { id }).catch(String),
   }),
@@ -129,7 +135,7 @@ export const bankTree = (clock: Clock, idleMs: number, onRun: (id: string) => st
     children: [
       singleton(auditor),
       jobs(defineJob({ name: statement.name, run }), { isolation: 'inline', keepMs }),
-      keyed(account, { idleMs }),
+      keyed(account, { idleMs, keepMs: closedMs }),
     ],
   });
 };

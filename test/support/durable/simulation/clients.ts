@@ -2,6 +2,7 @@
 import { sleep } from '../../../../bus/waiting.ts';
 import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
 import { type AccountEvent, account, accountKeys, auditor, statement } from './bank.ts';
+import { deletions } from './deletions.ts';
 import type { BankProcess, Environment, Incarnation } from './process.ts';
 
 export interface Sent {
@@ -22,6 +23,7 @@ export class Clients {
   readonly sent = new Map<string, Sent>();
   /** Every result that a caller has received, by job id. */
   readonly jobResults = new Map<string, Set<string>>();
+  readonly forgotten: string[] = [];
   /** The number of operations that are still being retried. */
   pending = 0;
   readonly #environment: Environment;
@@ -55,6 +57,20 @@ export class Clients {
       () => (this.#environment.random.fraction() < 0.3 ? this.#runJob() : this.#read()),
     ];
     void this.pick(operations)();
+  }
+
+  async delete(key: string, how: keyof typeof deletions): Promise<void> {
+    this.#environment.trace(how, key);
+    await this.#untilDone((system) => deletions[how](system, key));
+    if (how === 'forget') this.forgotten.push(key);
+  }
+
+  /** Makes a new account send one event to the auditor. */
+  async notify(number: number): Promise<void> {
+    const id = `notice:${number}:1`;
+    const sent = this.#record({ to: auditor.name, event: { type: 'audit', id } });
+    if (await this.#inProcess(async (system) => system.actor(account, `n${number}`).send({ type: 'notify', id })))
+      this.#acknowledged(sent);
   }
 
   /** Runs `work` in a random process. The result is undefined if that process is down, or ends in the meantime. */
@@ -159,17 +175,14 @@ export class Clients {
     // `peek` is a single read, which cannot tell that a stream was rolled back.
     let isExcused = how === 'peek' && damagedStreams.size > 0;
     const { deposedReplies } = server;
-    const hasSpace = (): boolean => !server.faults.isFull && server.usedBytes <= server.faults.accountBytesMax;
-    const hadSpace = hasSpace();
     const isCurrent = await this.#inProcess(async (system) => {
       if (how === 'keys') return ((await entriesByKey(system))[key] ?? 0) >= required.length;
       const view = await (how === 'peek' ? system.peek(account, key) : system.actor(account, key).snapshot());
       return required.every((id) => view?.context.journal.includes(id));
     });
     isExcused ||= how === 'peek' && damagedStreams.size > 0;
-    // Without a barrier in a commit log, only the owner can recognise the reply of a deposed leader.
-    const isProven = server.provesReads && server.streams.has('isochron-local-store-log-0') && hadSpace && hasSpace();
-    isExcused ||= !isProven && how !== 'snapshot' && server.deposedReplies > deposedReplies;
+    // On old servers, only the owner can recognise the reply of a deposed leader.
+    isExcused ||= !server.provesReads && how !== 'snapshot' && server.deposedReplies > deposedReplies;
     if (isCurrent === false && !isExcused) violated(`${how} of ${key} missed an acknowledged event`);
   }
 }

@@ -50,6 +50,13 @@ const serverReplaced: Fault = (target, forMs, environment) => {
   onServer('followerLagMs', () => 60_000)(target, forMs, environment);
 };
 
+/** All servers are killed at once, and recover their streams from disk. */
+const serverCrash: Fault = (target, forMs, environment) => {
+  environment.server.crash();
+  onLink('down')(target, Math.min(forMs, reconnectMs), environment);
+  election(target, forMs, environment);
+};
+
 /** The target's server is cut off from the others, and the target moves to one of them. */
 const failover: Fault = (target, forMs, environment) => {
   const leaveMs = Math.max(0, Math.min(failoverMs, forMs - reconnectMs));
@@ -104,11 +111,13 @@ const delayedCheckpoint: Fault = (target, forMs, { server, clock }) => {
 
 const freeBytesMax = 8_000;
 
-/** The account is almost full, so the server refuses large writes, and accepts small ones such as claims. */
-const accountLimit: Fault = (target, forMs, environment) => {
-  const limitOf = (fraction: number): number => environment.server.usedBytes + freeBytesMax * fraction ** 2;
-  onServer('accountBytesMax', limitOf)(target, forMs, environment);
-};
+/** The account or the server is almost full, so the server refuses large writes, and accepts small ones such as claims. */
+const storageLimit =
+  (limit: 'accountBytesMax' | 'serverBytesMax'): Fault =>
+  (target, forMs, environment) => {
+    const limitOf = (fraction: number): number => environment.server.usedBytes + freeBytesMax * fraction ** 2;
+    onServer(limit, limitOf)(target, forMs, environment);
+  };
 
 /** Returns the saved watermarks as pairs of a source and a sequence number. */
 const savedMarks = (server: Environment['server']): (readonly [source: string, seq: number])[] => {
@@ -182,6 +191,8 @@ export const faults: Readonly<Record<string, Fault>> = {
   deletedStream: onStream(savedMarks, () => undefined),
   rolledBackStream: onStream(fullyMarked, (log, mark) => log.copyUpTo(Math.floor(mark / 2))),
   fullStore: onServer('isFull', () => true),
-  accountLimit,
+  accountLimit: storageLimit('accountBytesMax'),
+  serverLimit: storageLimit('serverBytesMax'),
+  serverCrash,
   delayedCheckpoint,
 };

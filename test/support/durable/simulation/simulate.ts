@@ -3,7 +3,7 @@
  * on the in-memory broker, while clients use the bank and faults are injected. A seed determines the whole run.
  *
  * - Safety: every acknowledged event is applied exactly once, each sender's events stay in order, money is conserved,
- *   and a job has one result.
+ *   a job has one result, a deleted account stays deleted, and all of this also holds for a restored backup.
  * - Liveness: within `recoveryMs` of the last fault, every retried request has completed, every timer has fired, every
  *   outbox has drained, and every read in every process is current.
  */
@@ -12,15 +12,15 @@ import { sleep } from '../../../../bus/waiting.ts';
 import type { PersistedState } from '../../../../runtime/core/persistedState.ts';
 import { decodeState } from '../../../../runtime/durable/state/values.ts';
 import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
-import { decodeEntry as decodeLogEntry } from '../../../../storage/commitLog/logEntry.ts';
 import { decodeEntry } from '../../../../storage/entries.ts';
-import { entryOf } from '../../../../storage/shared/bucket.ts';
-import { dueHeader, shardConfig } from '../../../../storage/shared/layout.ts';
-import { decodeSingleton } from '../../../../storage/shared/singletonRecord.ts';
+import { shardConfig } from '../../../../storage/shared/layout.ts';
 import { memoryNetwork } from '../memoryBroker.ts';
-import { account, accountKeys, auditor, emptyAccount, keepMs, statement, watchedKey } from './bank.ts';
+import { type Backup, checkRestore, takeBackup } from './backups.ts';
+import { account, auditor, statement, watchedKey } from './bank.ts';
 import { Clients, entriesByKey } from './clients.ts';
+import { doomedKeys, findRevived, openDoomed } from './deletions.ts';
 import { faults } from './faults.ts';
+import { auditorRecordOn, findPendingWork, readAccounts, readFinalState } from './inspection.ts';
 import { checkpointViolations, violationsOf } from './invariants.ts';
 import { BankProcess, type Environment } from './process.ts';
 
@@ -39,6 +39,11 @@ const allShardsShare = 1 / 20;
 /** The share of runs whose streams have a size limit. It shortens the commit logs, so checkpoints follow most commits. */
 const sizeLimitShare = 1 / 3;
 const streamBytesMax = 256_000;
+const fileBytes = 32_000;
+const shortIdleMs = 1_000;
+const backupShare = 1 / 3;
+/** Some runs end with an outage that outlasts the server's deduplication, while many senders await an acknowledgement. */
+const outage = { share: 1 / 25, senders: 100, forMs: 125_000 };
 
 export interface SimulationResult {
   readonly violations: readonly string[];
@@ -54,6 +59,7 @@ class Simulation {
   readonly #environment: Environment;
   readonly #processes: readonly BankProcess[];
   readonly #clients: Clients;
+  #backup: Backup | undefined;
 
   constructor(seed: number, onTrace: ((line: string) => void) | undefined) {
     const network = memoryNetwork(seed);
@@ -64,13 +70,14 @@ class Simulation {
       ...network,
       baseline: { ...Object.assign(network.server.faults, { latencyMs: 1 + 60 * random.fraction() ** 2 }) },
       // With a short idle time, timers and outboxes must survive passivation.
-      idleMs: random.fraction() < 0.5 ? 1_000 : 30_000,
+      idleMs: random.fraction() < 0.5 ? shortIdleMs : 30_000,
       damagedStreams: new Set(),
       onTakeover: [],
       onJobRun: (id) => `${id} run ${this.#jobRuns.set(id, (this.#jobRuns.get(id) ?? 0) + 1).get(id)}`,
       trace: (...words) => onTrace?.(`${clock.elapsed().toFixed(0)} ${words.map(text).join(' ')}`),
       violated: (message) => this.#violations.push(`at ${clock.elapsed().toFixed(0)} ms: ${message}`),
     };
+    network.server.fileBytes = fileBytes;
     // Every fifth seed runs on servers that cannot prove a read.
     network.server.provesReads = seed % 5 !== 0;
     // Every fourth seed starts from a namespace with the stream-per-shard layout.
@@ -98,25 +105,53 @@ class Simulation {
   }
 
   async run(): Promise<SimulationResult> {
-    const { clock, settled, violated } = this.#environment;
+    const { clock, random, settled, violated } = this.#environment;
     await clock.runUntil(() => this.#systems.length === this.#processes.length, recoveryMs, 'the first start');
+    await settled(openDoomed(this.#clients.pick(this.#systems)));
     await clock.advance(this.#schedule());
+    if (random.fraction() < outage.share) await this.#longOutage();
     const healedMs = clock.elapsed();
     const obstacle = await settled(this.#recover(healedMs + recoveryMs), 2 * recoveryMs);
     const recoveredMs = clock.elapsed() - healedMs;
     if (obstacle !== undefined) violated(`no recovery within ${recoveryMs} ms: ${obstacle}`);
     const quarantined = obstacle === undefined ? await settled(this.#checkFinalState()) : 0;
     await this.#shutDown();
+    if (this.#backup !== undefined) await checkRestore(this.#backup, this.#environment, this.#clients);
     const acknowledged = [...this.#clients.sent.values()].filter((sent) => sent.acknowledgedMs !== undefined).length;
     return { violations: this.#violations, acknowledged, quarantined, recoveredMs };
   }
 
+  async #longOutage(): Promise<void> {
+    const { clock, server, trace } = this.#environment;
+    let count = 0;
+    const deliver = (): void => void count++;
+    const unsubscribe = server.subscribe({
+      filter: 'iso.v1.local.actor.auditor',
+      connection: { link: 'majority' },
+      deliver,
+    });
+    for (let number = 0; number < outage.senders; number++) void this.#clients.notify(number);
+    const endMs = clock.elapsed() + workloadMs;
+    await clock.runUntil(() => count >= outage.senders || clock.elapsed() >= endMs, recoveryMs, 'the notices');
+    unsubscribe();
+    trace('FAULT outage');
+    for (const process of this.#processes) process.kill(outage.forMs);
+    await clock.advance(outage.forMs);
+  }
+
   /** Schedules the operations and the faults, and returns the time until the last of them has ended. */
   #schedule(): number {
-    const { clock, random, trace, baseline } = this.#environment;
+    const { clock, random, trace, baseline, idleMs } = this.#environment;
     const clients = this.#clients;
     const operationTimes = Array.from({ length: operationCount }, () => workloadMs * random.fraction());
     for (const atMs of operationTimes) clock.after(atMs, () => clients.act());
+    // A final state expires only after its actor has been passivated.
+    const deletion = () => (idleMs === shortIdleMs && random.fraction() < 0.7 ? 'expire' : 'forget');
+    for (const key of doomedKeys) clock.after(clients.pick(operationTimes), () => void clients.delete(key, deletion()));
+    if (random.fraction() < backupShare)
+      clock.after(clients.pick(operationTimes), async () => {
+        this.#backup = await takeBackup(this.#environment, clients);
+      });
     // Each run draws from a few kinds of fault (swarm testing), so that some runs repeat one kind many times.
     const kinds = Array.from({ length: 2 + 4 * random.fraction() }, () => clients.pick(Object.entries(faults)));
     let endMs = workloadMs;
@@ -144,39 +179,16 @@ class Simulation {
     }
   }
 
-  /** This looks at the server directly, because a call to an actor would activate it and hide a lost wake-up. */
   #unfinishedWork(): string | undefined {
     if (this.#systems.length < this.#processes.length) return 'a process is not running';
     if (this.#clients.pending > 0) return 'a request or a job has not completed';
-    // A finished job is due only when its result expires, which is much later.
-    const [due] = [...this.#dueTimes()].find(([, dueMs]) => dueMs < keepMs) ?? [];
-    if (due !== undefined) return `${due} has a timer, a task or an outbox event that is due`;
-    return this.#clients.unanswered > 0 ? 'a send has no outcome' : undefined;
-  }
-
-  /** Returns the stored due times by actor. Commit logs are newer than records, so they are read last. */
-  #dueTimes(): ReadonlyMap<string, number> {
-    const messages = [...this.#environment.server.streams.values()].flatMap((log) => log.replicated(0, 1));
-    const due = new Map<string, number>();
-    for (const message of messages) {
-      const [actor, , of, token] = message.subject.split('.').slice(-4);
-      if (of === 'of') due.set(`${actor}/${token}`, Number(message.header(dueHeader)));
-    }
-    for (const { subject, data } of messages) {
-      const [, actor] = /\.log-\d\.(\w+)\.\d+$/.exec(subject) ?? [];
-      if (actor !== undefined)
-        for (const [token, , dueMs] of decodeLogEntry(data).changes) due.set(`${actor}/${token}`, dueMs ?? Number.NaN);
-    }
-    return due;
+    return this.#clients.unanswered > 0 ? 'a send has no outcome' : findPendingWork(this.#environment.server);
   }
 
   async #staleRead(): Promise<string | undefined> {
     const { server } = this.#environment;
-    const record = server.log('KV_isochron-local-actors').last('$KV.isochron-local-actors.auditor.state');
-    const { handled, entries: auditorEntries = {} } = decodeSingleton(record && entryOf(record)) ?? {};
-    if (handled !== server.log('isochron-local-actor-auditor').state().lastSeq)
-      return "the auditor's inbox is not empty";
-    const { accounts } = await this.#readAccounts();
+    const { entries: auditorEntries = {} } = auditorRecordOn(server) ?? {};
+    const accounts = await readAccounts(this.#clients.pick(this.#systems));
     for (const { current } of this.#processes)
       if (current.watched !== undefined && !isDeepStrictEqual(current.watched, accounts.get(watchedKey)))
         return `the subscription in ${current.name} is stale`;
@@ -198,27 +210,20 @@ class Simulation {
     return undefined;
   }
 
-  async #readAccounts() {
-    const system = this.#clients.pick(this.#systems);
-    const read = async (key: string) => [key, (await system.peek(account, key))?.context ?? emptyAccount] as const;
-    return { system, accounts: new Map(await Promise.all(accountKeys.map(read))) };
-  }
-
   /** Returns the number of quarantined events. */
   async #checkFinalState(): Promise<number> {
     const { server, violated } = this.#environment;
     for (const log of server.streams.values()) for (const message of checkpointViolations(log)) violated(message);
     const { sent, jobResults } = this.#clients;
-    const { system, accounts } = await this.#readAccounts();
-    const pages = await Promise.all([account, auditor].map((actor) => system.deadLettersOf(actor).list()));
+    const system = this.#clients.pick(this.#systems);
+    server.crash();
+    for (const message of await findRevived(system, doomedKeys)) violated(message);
+    const { accounts, audited, letters, quarantined } = await readFinalState(system);
     const failedJobs = (await system.deadLettersOf(statement).list()).letters;
     for (const { key, error } of failedJobs)
       if (!error?.includes('died in each of 3 attempts')) violated(`the job ${key} failed: ${error}`);
     const isSettledJob = (id: string): boolean => this.#jobRuns.has(id) || failedJobs.some(({ key }) => key === id);
-    const letters = pages.flatMap((page) => page.letters);
     for (const { key, reason } of letters) if (reason !== 'deadly') violated(`${key} has a dead letter (${reason})`);
-    const quarantined = new Set(letters.map(({ key, event }) => `${key} ${event.id ?? 'timer'}`));
-    const audited = (await system.actor(auditor).snapshot()).context.journal;
     for (const message of violationsOf({ accounts, audited, sent, quarantined })) violated(message);
     for (const [key, { journal, timersStarted, timersFired }] of accounts) {
       if (timersFired !== timersStarted && !quarantined.has(`${key} timer`))

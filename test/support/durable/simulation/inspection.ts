@@ -1,0 +1,51 @@
+/** Reads the state of the simulated bank. */
+import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
+import { decodeEntry } from '../../../../storage/commitLog/logEntry.ts';
+import type { MemoryBrokerServer } from '../../../../storage/memory/brokerServer.ts';
+import { entryOf } from '../../../../storage/shared/bucket.ts';
+import { dueHeader } from '../../../../storage/shared/layout.ts';
+import { decodeSingleton } from '../../../../storage/shared/singletonRecord.ts';
+import { account, accountKeys, auditor, emptyAccount, keepMs } from './bank.ts';
+
+/** Returns the stored due times by actor. Commit logs are newer than records, so they are read last. */
+const dueTimesOn = (server: MemoryBrokerServer): ReadonlyMap<string, number> => {
+  const messages = [...server.streams.values()].flatMap((log) => log.replicated(0, 1));
+  const due = new Map<string, number>();
+  for (const message of messages) {
+    const [actor, , of, token] = message.subject.split('.').slice(-4);
+    if (of === 'of') due.set(`${actor}/${token}`, Number(message.header(dueHeader)));
+  }
+  for (const { subject, data } of messages) {
+    const [, actor] = /\.log-\d\.(\w+)\.\d+$/.exec(subject) ?? [];
+    if (actor !== undefined)
+      for (const [token, , dueMs] of decodeEntry(data).changes) due.set(`${actor}/${token}`, dueMs ?? Number.NaN);
+  }
+  return due;
+};
+
+export const auditorRecordOn = (server: MemoryBrokerServer) => {
+  const record = server.log('KV_isochron-local-actors').last('$KV.isochron-local-actors.auditor.state');
+  return decodeSingleton(record && entryOf(record));
+};
+
+/** This looks at the server directly, because a call to an actor would activate it and hide a lost wake-up. */
+export const findPendingWork = (server: MemoryBrokerServer): string | undefined => {
+  // A finished job is due only when its result expires, which is much later.
+  const [due] = [...dueTimesOn(server)].find(([, dueMs]) => dueMs < keepMs) ?? [];
+  if (due !== undefined) return `${due} has a timer, a task or an outbox event that is due`;
+  const queued = server.streams.get('isochron-local-actor-auditor')?.state().lastSeq;
+  return auditorRecordOn(server)?.handled === queued ? undefined : "the auditor's inbox is not empty";
+};
+
+export const readAccounts = async (system: ActorSystem) => {
+  const read = async (key: string) => [key, (await system.peek(account, key))?.context ?? emptyAccount] as const;
+  return new Map(await Promise.all(accountKeys.map(read)));
+};
+
+export const readFinalState = async (system: ActorSystem) => {
+  const accounts = await readAccounts(system);
+  const pages = await Promise.all([account, auditor].map((actor) => system.deadLettersOf(actor).list()));
+  const letters = pages.flatMap((page) => page.letters);
+  const quarantined = new Set(letters.map(({ key, event }) => `${key} ${event.id ?? 'timer'}`));
+  return { accounts, letters, quarantined, audited: (await system.actor(auditor).snapshot()).context.journal };
+};
