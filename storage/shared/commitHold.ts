@@ -6,8 +6,8 @@ import type { BusClock } from '../../bus/bus.ts';
 import type { Broker, Subscription } from '../broker.ts';
 import { type ActorAddress, baseSubject } from './layout.ts';
 
-/** A hold ends by itself after this time, in case the backup has died. */
-const holdMaxMs = 5_000;
+/** A hold ends by itself after this time, in case the backup has died. Events are retried for twice as long. */
+const holdMaxMs = 10_000;
 
 const holdSubject = (address: ActorAddress): string => `${baseSubject(address)}.hold`;
 

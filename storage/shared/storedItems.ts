@@ -8,7 +8,7 @@
 import type { BusClock } from '../../bus/bus.ts';
 import { sleep } from '../../bus/waiting.ts';
 import type { StoredItem } from '../actorStorage.ts';
-import { type Broker, undefinedIfMissing } from '../broker.ts';
+import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import * as commitLogNames from '../commitLog/names.ts';
 import { commitLogDefinitions } from '../commitLog/registry.ts';
 import { Bucket } from './bucket.ts';
@@ -18,6 +18,7 @@ import { findDataLosses } from './losses.ts';
 import { inParallel, readMessages } from './readAll.ts';
 import { inboxStream, stateKey } from './singletonRecord.ts';
 import { keyedCopy, type Spool, type StateCopy, singletonCopy } from './stateCopies.ts';
+import { retry } from '../retry.ts';
 
 export interface ReadItemsOptions {
   /**
@@ -33,6 +34,8 @@ export interface ReadItemsOptions {
 const passesWithoutHold = 2;
 /** Processes get at least this many passes and this much time to pause. */
 const holdMin = { passes: 8, ms: 3_000 };
+/** A read is retried for as long as the election of a stream leader takes. */
+const electionMs = 10_000;
 const concurrentCopies = 8;
 
 const copyStates = async (
@@ -56,17 +59,19 @@ const copyStates = async (
     }
     return [...copies.values()];
   };
+  const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable');
+  const persistently = <T>(read: () => Promise<T>) => retry(read, { clock, withinMs: electionMs, isTransient });
   let held: readonly StateCopy[] = [];
   let heldSinceMs: number | undefined;
   try {
     for (let pass = 1; ; pass++) {
-      const all = await findDefinitions();
+      const all = await persistently(findDefinitions);
       let hasChanged = false;
       await inParallel(all, concurrentCopies, async (copy) => {
-        if (await copy.update()) hasChanged = true;
+        if (await persistently(copy.update)) hasChanged = true;
       });
       if (!hasChanged) return all;
-      await inParallel(all, concurrentCopies, async (copy) => copy.readInbox?.());
+      await inParallel(all, concurrentCopies, async ({ readInbox }) => readInbox && persistently(readInbox));
       if (cut === undefined) return all;
       if (pass < passesWithoutHold) continue;
       heldSinceMs ??= clock.elapsed();

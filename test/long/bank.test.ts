@@ -1,7 +1,8 @@
 /**
  * A bank of keyed actors, timers, a singleton and durable jobs runs in three processes on three nats-servers, which
  * suffer one fault after another. Each process knows the URL of only one server. The test prints the longest
- * unavailability for each fault, and runs every fault at least once.
+ * unavailability for each fault, and runs every fault at least once. It also deletes actors, and restores the backups
+ * that it takes during and after each fault. It needs nats-server 2.10 or later, for `sync_interval: always`.
  *
  * `BANK_MINUTES=30 npm run test:long -- --mode built long/bank`
  *
@@ -11,12 +12,13 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { delay } from '../../runtime/clock/timing.ts';
+import { BankBackups } from '../support/durable/bankBackups.ts';
 import { BankApp, BankLoad, print, trace } from '../support/durable/bankLoad.ts';
 import { type ClusterServer, partitionedCluster } from '../support/servers/partitionedCluster.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 type Cluster = Awaited<ReturnType<typeof partitionedCluster>>;
-type Fault = (cluster: Cluster, leader: ClusterServer) => Promise<void>;
+type Fault = (cluster: Cluster, leader: ClusterServer, load: BankLoad) => Promise<void>;
 
 const clock = createClock();
 const durationMs = Number(process.env.BANK_MINUTES ?? 0) * 60_000;
@@ -32,6 +34,9 @@ const consumersMax = 4;
 const consumerRemovalMs = 660_000;
 /** Request tables and caches grow for a while, but a leak of 500 bytes per operation would exceed this. */
 const heapGrowthMax = 8_000_000;
+
+const limitedAccount = `accounts { BANK { jetstream { max_file: 100MB }, users: [{ user: bank, password: bank }] } }
+no_auth_user: bank`;
 
 const partition =
   (how: 'cut' | 'hold'): Fault =>
@@ -61,6 +66,11 @@ const faults: Readonly<Record<string, Fault>> = {
       await server.start();
       await delay(clock, 3_000);
     }
+  },
+  'store full': (_cluster, _leader, load) => load.fillAndEmpty(),
+  'all servers killed': async ({ servers }) => {
+    await Promise.all(servers.map((server) => server.stop()));
+    await Promise.all(servers.map((server) => server.start()));
   },
 };
 
@@ -98,8 +108,8 @@ const printUnavailability = ({ phases, acknowledged }: BankLoad): void => {
   }
 };
 
-test('three servers lose, repeat and leak nothing through kills, partitions, an emptied disk and restarts', async () => {
-  const cluster = await partitionedCluster(temporaryDirectory());
+const startBank = async () => {
+  const cluster = await partitionedCluster(temporaryDirectory(), limitedAccount, 'sync_interval: always');
   onTestFinished(cluster.close);
   await Promise.all(cluster.servers.map((server) => server.start()));
   const apps: BankApp[] = [];
@@ -109,6 +119,12 @@ test('three servers lose, repeat and leak nothing through kills, partitions, an 
     await app.started;
     apps.push(app);
   }
+  return { cluster, apps };
+};
+
+test('three servers lose, repeat and leak nothing through kills, partitions, a lost disk and a full store', async () => {
+  const { cluster, apps } = await startBank();
+  const backups = new BankBackups(temporaryDirectory());
   const load = new BankLoad(apps);
   const ticks = setInterval(() => load.act(), operationIntervalMs);
   onTestFinished(() => {
@@ -126,14 +142,18 @@ test('three servers lose, repeat and leak nothing through kills, partitions, an 
   await delay(clock, calmMs);
   let firstHeaps: readonly number[] | undefined;
   do {
-    for (const [name, inject] of Object.entries(faults).filter(([one]) => faultPattern.test(one))) {
+    for (const [name, inject] of Object.entries(faults).filter(([fault]) => faultPattern.test(fault))) {
       load.phases.push({ name, longestMs: {} });
       const leader = await leaderOf(cluster);
       trace(`server-${cluster.servers.indexOf(leader)}`, `FAULT ${name}`);
-      await inject(cluster, leader);
+      await Promise.all([
+        inject(cluster, leader, load),
+        delay(clock, faultMs - 2_000).then(() => backups.take(leader.url)),
+      ]);
       trace('servers', 'HEALED');
       await delay(clock, calmMs);
       await settled(cluster);
+      await backups.take(leader.url);
       await printResources(`after ${name}`);
     }
     firstHeaps ??= await measureHeaps();
@@ -146,6 +166,9 @@ test('three servers lose, repeat and leak nothing through kills, partitions, an 
     .finally(() => printUnavailability(load));
   await expect.poll(() => load.differences(), drained).toEqual([]);
   expect(load.violations).toEqual([]);
+  print(`${load.deleted} vouchers were deleted, and ${backups.files.length} of ${backups.attempts} backups succeeded.`);
+  expect(backups.files).not.toEqual([]);
+  for (const file of backups.files) await backups.check(file);
   for (const { logged } of apps)
     expect([logged.get('storage_lost'), logged.get('actor_crashed')]).toEqual([undefined, undefined]);
   await expect

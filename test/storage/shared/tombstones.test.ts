@@ -29,4 +29,21 @@ describe.each(layouts)('%s', (layout) => {
     };
     return network.settled(run());
   });
+
+  test('a secure erasure fills each stream only once', { tags: 'slow' }, () => {
+    const network = memoryNetwork();
+    network.server.shardCount = 1;
+    const run = async (): Promise<void> => {
+      await selectLayout(layout, network.connect(), { cluster: 'local', name: 'order' });
+      const { commit } = await joinStorage(network);
+      await commit('a', 'secret');
+      await commit('a', undefined, { erases: true });
+      await sleep(network.clock, 15_000);
+      for (const log of network.server.streams.values()) {
+        expect(log.history().reduce((sum, { data }) => sum + data.length, 0)).toBeLessThan(10_000_000);
+        expect(Object.keys(log.state('>').subjects).join()).not.toMatch(/of\.a|forgotten/);
+      }
+    };
+    return network.settled(run());
+  });
 });

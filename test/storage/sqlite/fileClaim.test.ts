@@ -3,6 +3,9 @@ import { copyFileSync, cpSync, renameSync, rmSync, statSync, writeFileSync } fro
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../../runtime/clock/clock.ts';
+import { checkTree } from '../../../runtime/observability/health.ts';
+import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
+import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { pauseRequestPath } from '../../../storage/sqlite/checkpointPause.ts';
 import { findAnyFileLoss, hasLiveOwner } from '../../../storage/sqlite/fileClaim.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
@@ -48,6 +51,18 @@ test('deleted tables fail the health check and refuse writes', async () => {
   rmSync(file);
   expect(findAnyFileLoss()).toMatchObject({ code: 'STORE_FAILED' });
   await expect(tables.write(() => tables.change('INSERT INTO item VALUES (1)'))).rejects.toThrow('deleted');
+});
+
+test("a deleted store fails the application's health check", async () => {
+  const store = join(temporaryDirectory(), 'app.db');
+  const system = await createSystem({
+    store,
+    tree: defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [] }),
+  });
+  onTestFinished(async () => void (await system.stop()));
+  expect(checkTree(system.tree()).ready).toBe(true);
+  rmSync(store);
+  expect(checkTree(system.tree())).toMatchObject({ ready: false, reason: expect.stringContaining('deleted') });
 });
 
 test('the main file does not change while a backup is copying it', { tags: 'slow' }, () => {

@@ -81,6 +81,8 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
         };
         expect(await read('a', 'b', 'z')).toEqual(broker.provesReads ? [4, 3, 2, undefined] : undefined);
         expect(await read('z')).toEqual(broker.provesReads ? [0, undefined] : undefined);
+        expect(await stream.readIndex()).toBe(broker.provesReads && broker.mayBeClustered ? 4 : 0);
+        expect((await stream.state()).messages).toBe(4);
       },
       { allowsProvenReads: true },
     );

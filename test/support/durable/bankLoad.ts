@@ -7,7 +7,7 @@ import { delay } from '../../../runtime/clock/timing.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 
 /** The number of events and the sum of their ids, by event type. */
-type Totals = Record<string, readonly [count: number, sum: number]>;
+export type Totals = Record<string, readonly [count: number, sum: number]>;
 
 interface Message {
   readonly number?: number;
@@ -21,6 +21,9 @@ const clock = createClock();
 const program = fileURLToPath(new URL('bankProgram.mjs', import.meta.url));
 const keys = Array.from({ length: 100 }, (_, index) => `a${index}`);
 const auditor = 'auditor';
+/** A voucher is checkpointed before it is deleted. */
+const voucherLifetimeMs = 12_000;
+const largeVoucherBytes = 100_000;
 const retryMs = 250;
 /** The trace lists the operations that take longer than this. */
 const slowMs = 5_000;
@@ -84,6 +87,7 @@ export class BankLoad {
   readonly phases: Phase[] = [{ name: 'no fault', longestMs: {} }];
   pending = 0;
   acknowledged = 0;
+  deleted = 0;
   readonly #apps: readonly BankApp[];
   readonly #random = createSeededRandom(1);
   readonly #expected = new Map<string, Totals>();
@@ -108,6 +112,7 @@ export class BankLoad {
     else if (dice < 0.75) void this.#runJob(id);
     else if (dice < 0.8) void this.#awaitAudit();
     else if (dice < 0.81) void this.#list();
+    else if (dice < 0.84) void this.#issueAndDelete(`v${id}`, dice < 0.812 ? 'forget' : 'redeem');
     else void this.#read(key, dice < 0.9 ? 'peek' : 'snapshot');
   }
 
@@ -122,7 +127,42 @@ export class BankLoad {
       const isSame = isDeepStrictEqual(stored, expected);
       return isSame ? [] : [`${key} has ${JSON.stringify(stored)} instead of ${JSON.stringify(expected)}`];
     };
-    return (await Promise.all([...this.#expected].map(compare))).flat();
+    const vouchers = await this.#pick(this.#apps).call<readonly string[]>('vouchers');
+    const revived = vouchers.map((key) => `the deleted voucher ${key} exists`);
+    return [...revived, ...(await Promise.all([...this.#expected].map(compare))).flat()];
+  }
+
+  /** Issues large vouchers until the store refuses them, and then deletes them all. */
+  async fillAndEmpty(): Promise<void> {
+    const issued: string[] = [];
+    const fill = async (app: BankApp): Promise<void> => {
+      do issued.push(`v${++this.#lastId}`);
+      while ((await app.call('voucher', issued.at(-1), { type: 'issue', bytes: largeVoucherBytes })) === 'handled');
+    };
+    await Promise.all(this.#apps.map(fill));
+    print(`The store was full after ${issued.length} large vouchers.`);
+    await Promise.all(issued.map((key) => this.#delete(key, 'forget')));
+  }
+
+  async #issueAndDelete(key: string, ending: 'forget' | 'redeem'): Promise<void> {
+    this.pending++;
+    await this.#timed(
+      'keyed',
+      async (app) => (await app.call('voucher', key, { type: 'issue', bytes: 1 })) === 'handled',
+    );
+    await delay(clock, voucherLifetimeMs);
+    await this.#delete(key, ending);
+    this.pending--;
+  }
+
+  /** A redeemed voucher expires. */
+  async #delete(key: string, how: 'forget' | 'redeem'): Promise<void> {
+    await this.#timed('deletion', async (app) =>
+      how === 'forget'
+        ? app.call('forget', key).then(() => true)
+        : (await app.call('voucher', key, { type: how })) === 'handled',
+    );
+    this.deleted++;
   }
 
   #pick<T>(choices: readonly T[]): T {

@@ -1,5 +1,5 @@
 /**
- * One process of the three-server bank test: `node --expose-gc bankProgram.mjs <name> <nats url>`. Actors keep counts and
+ * One process of the three-server bank test: `node --expose-gc bankProgram.mjs <name> <nats url or SQLite file>`. Actors keep counts and
  * sums of event ids instead of journals, so that their size, and with it the memory of the process, stays constant.
  */
 import { getHeapCodeStatistics } from 'node:v8';
@@ -15,7 +15,7 @@ import {
   singleton,
 } from '../../../dist/index.js';
 
-const [name, servers] = process.argv.slice(2);
+const [name, place] = process.argv.slice(2);
 const book = assign(({ context, event: { type, id } }) => {
   const [count, sum] = context[type] ?? [0, 0];
   return { [type]: [count + 1, sum + id] };
@@ -50,12 +50,28 @@ const account = defineActor({
   }),
 });
 
+const voucher = defineActor({
+  name: 'voucher',
+  durable: { version: 1 },
+  machine: setup({}).createMachine({
+    context: { text: '' },
+    initial: 'open',
+    states: {
+      open: {
+        on: { issue: { actions: assign({ text: ({ event }) => 'x'.repeat(event.bytes) }) }, redeem: 'redeemed' },
+      },
+      redeemed: { type: 'final' },
+    },
+  }),
+});
+
 const statement = defineJob({ name: 'statement', run: async (id) => `${id} by ${name} at ${performance.now()}` });
 
 const children = [
   singleton(auditor),
   jobs(statement, { isolation: 'inline', keepMs: 300_000 }),
   keyed(account, { idleMs: 1_000 }),
+  keyed(voucher, { idleMs: 1_000, keepMs: 1_000 }),
 ];
 const report = (event, fields) => process.send({ logged: event, fields });
 const log = {
@@ -66,7 +82,8 @@ const log = {
   child: () => log,
 };
 const tree = defineSupervisor({ name: 'bank', strategy: 'one_for_one', children });
-const system = await createSystem({ tree, name, log, nats: { servers }, staysUp: true });
+const storage = place.startsWith('nats://') ? { nats: { servers: place } } : { store: place };
+const system = await createSystem({ tree, name, log, ...storage, staysUp: true });
 
 const calls = {
   request: (key, event) => system.actor(account, key).request(event, { id: String(event.id) }),
@@ -75,6 +92,16 @@ const calls = {
   snapshot: async (key) => (await system.actor(account, key).snapshot()).context,
   keys: async () => (await system.keys(account)).actors.map(({ key }) => key),
   audit: async () => (await system.actor(auditor).snapshot()).context,
+  voucher: async (key, event) => (await system.actor(voucher, key).request(event, { id: event.type })).outcome,
+  forget: (key) => system.forget(voucher, key),
+  vouchers: async () => (await system.keys(voucher)).actors.map(({ key }) => key),
+  totals: async () => {
+    const totals = { ...(await calls.audit()) };
+    for (const key of await calls.keys())
+      for (const [type, [count, sum]] of Object.entries(await calls.peek(key)))
+        totals[type] = [count + (totals[type]?.[0] ?? 0), sum + (totals[type]?.[1] ?? 0)];
+    return totals;
+  },
   heapBytes: async () => {
     globalThis.gc();
     // Compiled code keeps growing for many minutes, as rare paths become hot.

@@ -9,7 +9,7 @@ export const textOf = (data: Uint8Array | undefined): string | undefined => data
 const ignore = (): void => {};
 
 export const joinStorage = async (
-  { clock: time, random, connect }: ReturnType<typeof memoryNetwork>,
+  { clock: time, random, connect }: Pick<ReturnType<typeof memoryNetwork>, 'clock' | 'random' | 'connect'>,
   { name = 'order', ownsPartitions = true, historyMs = 3_600_000 } = {},
 ) => {
   const clock = time.clockOf();

@@ -37,7 +37,7 @@ export class ClusterServer {
   readonly #file: string;
   #child: ChildProcess | undefined;
 
-  constructor(directory: string, name: string, port: number, monitorPort: number, cluster: string) {
+  constructor(directory: string, name: string, port: number, monitorPort: number, cluster: string, jetStream = '') {
     this.url = `nats://127.0.0.1:${port}`;
     this.#name = name;
     this.#monitor = `127.0.0.1:${monitorPort}`;
@@ -46,7 +46,7 @@ export class ClusterServer {
     const lines = [
       `server_name: ${name}, listen: 127.0.0.1:${port}, http: ${this.#monitor}`,
       'lame_duck_grace_period: 2s, lame_duck_duration: 30s',
-      `jetstream { store_dir: ${JSON.stringify(this.#store)} }`,
+      `jetstream { store_dir: ${JSON.stringify(this.#store)}\n${jetStream} }`,
       cluster,
     ];
     writeFileSync(this.#file, lines.join('\n'));
@@ -148,8 +148,8 @@ export const relayedRoutes = async (ports: readonly number[]) => {
   };
 };
 
-/** Creates the servers without starting them. */
-export const partitionedCluster = async (directory: string) => {
+/** Creates the servers without starting them. `jetStream` is added to their `jetstream` blocks. */
+export const partitionedCluster = async (directory: string, config = '', jetStream = '') => {
   const ports = await findFreePorts(createRandom(), 9);
   const portOf = (kind: number, index: number): number => ports[3 * kind + index] as number;
   const relays = await relayedRoutes(ports.slice(3, 6));
@@ -157,7 +157,14 @@ export const partitionedCluster = async (directory: string) => {
     const routes = relays.routesFrom(index).map((address) => `"nats://${address}"`);
     const addresses = `listen: 127.0.0.1:${portOf(1, index)}, advertise: "${relays.advertise}"`;
     const cluster = `cluster { name: c${ports[0]}, ${addresses}, routes: [${routes}] }`;
-    return new ClusterServer(directory, `s${index}`, portOf(0, index), portOf(2, index), cluster);
+    return new ClusterServer(
+      directory,
+      `s${index}`,
+      portOf(0, index),
+      portOf(2, index),
+      `${cluster}\n${config}`,
+      jetStream,
+    );
   });
   return {
     servers,
