@@ -141,10 +141,12 @@ export class Ballast {
 
   async #resize(fraction: number): Promise<void> {
     const { stream } = this.#bucket;
-    const state = await stream.state(this.#subjectOf('*')).catch(undefinedIfMissing);
+    const { broker, address } = this.#context;
+    const list = () => stream.state(this.#subjectOf('*'));
+    const state = (await list().catch(undefinedIfMissing)) ?? (await broker.createBucket(actorsBucket(address.cluster)).then(list));
     // The server reserves the space of streams that have a size limit, and `spaceReserve.ts` applies to those.
-    if (state === undefined || state.maxBytes !== undefined) return;
-    const { bytes, maxBytes } = await this.#context.broker.accountUsage();
+    if (state.maxBytes !== undefined) return;
+    const { bytes, maxBytes } = await broker.accountUsage();
     const data = new Uint8Array(Math.min(pieceBytesMax, Math.ceil(maxBytes * pieceShareMax)));
     const fitting = ((Number.isFinite(maxBytes) ? maxBytes : bytes) * share) / data.length;
     const wanted = Math.floor(fraction * Math.min(pieceCount.max, Math.max(pieceCount.min, fitting)));

@@ -57,6 +57,8 @@ export class Shard implements Partition {
   readonly #store: ShardStore;
   /** When this process took over from an owner that had not released the shard. */
   #crashSeenMs = Number.NEGATIVE_INFINITY;
+  /** It is empty after a release, which a write that has waited for space must not undo. */
+  #owner: string;
   #isPreviousOwnerConnected = false;
   #confirming: Promise<void> | undefined;
 
@@ -66,6 +68,7 @@ export class Shard implements Partition {
     this.processId = processId;
     this.clock = clock;
     this.fence = { of: store.fenceName, number: 0, renew: (above) => this.#renewFence(above) };
+    this.#owner = processId;
     this.#options = claim;
     this.#store = store;
   }
@@ -127,22 +130,18 @@ export class Shard implements Partition {
    * @throws LeaseLostError if it does not
    */
   confirm(): Promise<number> {
-    return this.#setOwner(this.processId);
+    return this.#write(ballastOf(this.#options).spend(() => this.#store.setOwner(this.#owner)));
   }
 
   /** Like `confirm`, for routine checks, which must not use up the space that is kept for deletions. */
   probe(): Promise<unknown> {
     const store = this.#store;
-    const write = store.reserve.admit(0, () => store.setOwner(this.processId));
+    const write = store.reserve.admit(0, () => store.setOwner(this.#owner));
     return this.#write<unknown>(
       write.catch((error: unknown) =>
         isBrokerFailure(error, 'full') ? store.writer.checkNotFenced() : Promise.reject(error),
       ),
     );
-  }
-
-  #setOwner(processId: string): Promise<number> {
-    return this.#write(ballastOf(this.#options).spend(() => this.#store.setOwner(processId)));
   }
 
   /** Confirms the claim after an outage, in which the server may have lost data. @throws LeaseLostError, StorageLostError */
@@ -197,7 +196,8 @@ export class Shard implements Partition {
   /** Clears the claim, so that the next owner does not suspect a crash. */
   async release(): Promise<void> {
     await this.#store.finish();
-    await this.#setOwner('');
+    this.#owner = '';
+    await this.confirm();
   }
 
   async get(token: string): Promise<StoredRecord | undefined> {
