@@ -98,10 +98,10 @@ export class PairErasure {
   }
 
   async #moveLogs(): Promise<void> {
-    const { broker, address } = this.#context;
+    const { address } = this.#context;
     const logs = this.#logs;
     const subject = `${logsOf(address, this.#pair).root}.filler`;
-    const filler = await writeFiller(broker, logs, subject, async (message) => {
+    const filler = await writeFiller(this.#context, logs, subject, async (message) => {
       const seq = await logs.append(message);
       await logs.purge(subject, seq - 1);
       return seq;
@@ -114,7 +114,7 @@ export class PairErasure {
     const { broker, address } = this.#context;
     const records = this.#records;
     const subject = `${recordsOf(address, this.#pair).root}.filler`;
-    const filler = await writeFiller(broker, records, subject, (message) => records.append(message));
+    const filler = await writeFiller(this.#context, records, subject, (message) => records.append(message));
     const move = async (message: StoredMessage): Promise<void> => {
       this.#checkRunning();
       if (isRedundant(message, filler)) return;

@@ -51,6 +51,11 @@ export class Ballast {
     this.#bucket = new Bucket(context.broker, actorsBucket(context.address.cluster));
   }
 
+  /** Whether this process has had to remove ballast. */
+  get hasBeenSpent(): boolean {
+    return this.#releaseCount > 0;
+  }
+
   /** Runs a write that must leave the ballast's space alone. @throws BrokerError `full` */
   async admit<T>(bytes: number, write: () => Promise<T>): Promise<T> {
     if (this.#refusal !== undefined) await this.#recover();

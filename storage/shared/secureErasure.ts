@@ -12,6 +12,7 @@ import { type Broker, isBrokerFailure, type NewMessage, type StoredMessage, type
 import type { FailureReporter } from '../retry.ts';
 import { outdatedError } from './provenRead.ts';
 import { inParallel } from './readAll.ts';
+import { type BallastContext, ballastOf } from './ballast.ts';
 
 export interface EraserOptions {
   readonly erase: () => Promise<void>;
@@ -27,8 +28,7 @@ export const copyHeader = 'Isochron-Copy';
 const originalTimeHeader = 'Isochron-Stored';
 
 const fillerBytes = 9_000_000;
-const messageBytesMin = 16_000;
-const messageBytesMax = 1_000_000;
+const messageBytes = { min: 16_000, nearLimit: 64_000, max: 1_000_000 };
 /** One message of filler takes at most this share of a size limit, so that a nearly full store can be compacted. */
 const fillerShare = 1 / 50;
 const headerBytes = 1_000;
@@ -64,14 +64,17 @@ export interface Filler {
 
 /** @param replace stores a message in place of the previous one */
 export const writeFiller = async (
-  broker: Broker,
+  context: BallastContext,
   stream: Stream,
   subject: string,
   replace: (message: NewMessage) => Promise<number>,
 ): Promise<Filler> => {
+  const { broker } = context;
+  // The server accepts one message beyond its own limit, and the ballast must be able to make up for that.
+  const bytesMax = ballastOf(context).hasBeenSpent ? messageBytes.nearLimit : messageBytes.max;
   const fitting = Math.ceil((await capacityOf(broker, stream)) * fillerShare);
   let data = new Uint8Array(
-    Math.min(fitting, broker.fileBytes ?? fitting, Math.min(broker.maxPayload, messageBytesMax) - headerBytes),
+    Math.min(fitting, broker.fileBytes ?? fitting, Math.min(broker.maxPayload, bytesMax) - headerBytes),
   );
   let firstSeq = 0;
   for (let bytesLeft = broker.fileBytes ?? fillerBytes; ; ) {
@@ -85,7 +88,7 @@ export const writeFiller = async (
       // Filler must not keep a store full, even if a process that died has written it.
       const stored = await stream.last(subject);
       if (stored !== undefined) await stream.remove(stored.seq);
-      if (data.length <= messageBytesMin) throw error;
+      if (data.length <= messageBytes.min) throw error;
       data = data.subarray(0, data.length >> 2);
     }
   }
