@@ -200,9 +200,10 @@ export class ActorRecord {
   deleted(erases: boolean): ActorRecord {
     this.history?.forget();
     const next = new ActorRecord({ ...this.#options, key: this.key }, undefined, this);
-    next.#isStored = this.#isStored;
+    // On a broker, even an absent record gets a tombstone, because `forcedDeletion.ts` may have removed it without one.
+    next.#isStored = this.#isStored || (erases && this.#options.ownership.fence !== undefined);
     next.#isChanged = true;
-    next.#erasesOldVersions = erases || this.#erasesOldVersions;
+    next.#erasesOldVersions = (erases && (this.#isStored || !this.outbox.isEmpty)) || this.#erasesOldVersions;
     return next;
   }
 
