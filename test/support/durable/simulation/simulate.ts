@@ -43,7 +43,7 @@ const fileBytes = 32_000;
 const shortIdleMs = 1_000;
 const backupShare = 1 / 3;
 /** Some runs end with an outage that outlasts the server's deduplication, while many senders await an acknowledgement. */
-const outage = { share: 1 / 25, senders: 100, forMs: 125_000 };
+const outage = { everySeeds: 23, senders: 100, phaseMs: 2_000, forMs: 125_000 };
 
 export interface SimulationResult {
   readonly violations: readonly string[];
@@ -59,6 +59,7 @@ class Simulation {
   readonly #environment: Environment;
   readonly #processes: readonly BankProcess[];
   readonly #clients: Clients;
+  readonly #endsWithOutage: boolean;
   #backup: Backup | undefined;
 
   constructor(seed: number, onTrace: ((line: string) => void) | undefined) {
@@ -77,6 +78,7 @@ class Simulation {
       trace: (...words) => onTrace?.(`${clock.elapsed().toFixed(0)} ${words.map(text).join(' ')}`),
       violated: (message) => this.#violations.push(`at ${clock.elapsed().toFixed(0)} ms: ${message}`),
     };
+    this.#endsWithOutage = seed % outage.everySeeds === 0;
     network.server.fileBytes = fileBytes;
     // Every fifth seed runs on servers that cannot prove a read.
     network.server.provesReads = seed % 5 !== 0;
@@ -105,11 +107,11 @@ class Simulation {
   }
 
   async run(): Promise<SimulationResult> {
-    const { clock, random, settled, violated } = this.#environment;
+    const { clock, settled, violated } = this.#environment;
     await clock.runUntil(() => this.#systems.length === this.#processes.length, recoveryMs, 'the first start');
     await settled(openDoomed(this.#clients.pick(this.#systems)));
     await clock.advance(this.#schedule());
-    if (random.fraction() < outage.share) await this.#longOutage();
+    if (this.#endsWithOutage) await this.#longOutage();
     const healedMs = clock.elapsed();
     const obstacle = await settled(this.#recover(healedMs + recoveryMs), 2 * recoveryMs);
     const recoveredMs = clock.elapsed() - healedMs;
@@ -123,17 +125,15 @@ class Simulation {
 
   async #longOutage(): Promise<void> {
     const { clock, server, trace } = this.#environment;
-    let count = 0;
-    const deliver = (): void => void count++;
-    const unsubscribe = server.subscribe({
-      filter: 'iso.v1.local.actor.auditor',
-      connection: { link: 'majority' },
-      deliver,
-    });
+    const inbox = 'isochron-local-actor-auditor';
+    // The notices gather in the outboxes, and then reach the inbox while their senders cannot commit.
+    server.leaderless.add(inbox);
     for (let number = 0; number < outage.senders; number++) void this.#clients.notify(number);
-    const endMs = clock.elapsed() + workloadMs;
-    await clock.runUntil(() => count >= outage.senders || clock.elapsed() >= endMs, recoveryMs, 'the notices');
-    unsubscribe();
+    await clock.advance(outage.phaseMs);
+    for (const name of server.streams.keys()) server.leaderless.add(name);
+    for (const name of [inbox, 'KV_isochron-local-actors']) server.leaderless.delete(name);
+    await clock.advance(outage.phaseMs);
+    server.leaderless.clear();
     trace('FAULT outage');
     for (const process of this.#processes) process.kill(outage.forMs);
     await clock.advance(outage.forMs);
