@@ -236,7 +236,7 @@ describe('on a broker', () => {
     tags: 'slow',
   }, async () => {
     const leftForNext: boolean[] = [];
-    for (let runMs = 0; runMs <= 24; runMs++) {
+    for (let runMs = 0; runMs <= 40; runMs++) {
       const { start, begun, enqueue, record, clock } = deployWorker();
       // After a crash, the first event is marked before its dispatch.
       (await start({}, 100)).kill();
