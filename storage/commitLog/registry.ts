@@ -13,6 +13,7 @@ import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { retry } from '../retry.ts';
 import { Bucket } from '../shared/bucket.ts';
 import { type ActorAddress, actorsBucket, parseStreamName } from '../shared/layout.ts';
+import { currentState } from '../shared/provenRead.ts';
 import { Watermarks } from '../shared/watermarks.ts';
 import { guardSubject, isLogStream, logsOf, namespaceOf, shardStreamsOf } from './names.ts';
 import { createStreams } from './streams.ts';
@@ -152,14 +153,19 @@ export const registeredStates = async (broker: Broker, cluster: string): Promise
  * deleted with its bucket.
  * @throws LayoutUnavailableError
  */
-export const commitLogDefinitions = async (broker: Broker, cluster: string): Promise<ReadonlySet<string>> => {
+export const commitLogDefinitions = async (
+  broker: Broker,
+  cluster: string,
+  clock: BusClock,
+): Promise<ReadonlySet<string>> => {
   const names = new Set<string>();
   for (const [name, state] of await registeredStates(broker, cluster)) {
     if (state === 'ready') names.add(name);
     else if (state !== 'migrating') throw new LayoutUnavailableError(name, laterVersionText);
   }
-  for (const stream of (await broker.streamNames()).filter((name) => isLogStream(cluster, name)))
-    for (const subject of Object.keys((await broker.stream(stream).state(`iso.v1.${cluster}.store.*.*.*`)).subjects))
-      names.add(subject.split('.').at(-2) ?? '');
+  for (const stream of (await broker.streamNames()).filter((name) => isLogStream(cluster, name))) {
+    const { subjects } = await currentState(broker.stream(stream), clock, `iso.v1.${cluster}.store.*.*.*`);
+    for (const subject of Object.keys(subjects)) names.add(subject.split('.').at(-2) ?? '');
+  }
   return names;
 };

@@ -11,6 +11,7 @@ import type { StoredItem } from '../actorStorage.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import * as commitLogNames from '../commitLog/names.ts';
 import { commitLogDefinitions } from '../commitLog/registry.ts';
+import { retry } from '../retry.ts';
 import { Bucket } from './bucket.ts';
 import { requestHold } from './commitHold.ts';
 import { type ActorAddress, actorsBucket, heartbeatSubject, parseStreamName } from './layout.ts';
@@ -18,7 +19,6 @@ import { findDataLosses } from './losses.ts';
 import { inParallel, readMessages } from './readAll.ts';
 import { inboxStream, stateKey } from './singletonRecord.ts';
 import { keyedCopy, type Spool, type StateCopy, singletonCopy } from './stateCopies.ts';
-import { retry } from '../retry.ts';
 
 export interface ReadItemsOptions {
   /**
@@ -49,7 +49,7 @@ const copyStates = async (
   const inboxPrefix = inboxStream({ cluster, name: '' });
   const add = (id: string, create: () => StateCopy) => copies.set(id, copies.get(id) ?? create());
   const findDefinitions = async (): Promise<readonly StateCopy[]> => {
-    for (const name of [...(await commitLogDefinitions(broker, cluster))].sort())
+    for (const name of [...(await commitLogDefinitions(broker, cluster, clock))].sort())
       add(`keyed ${name}`, () => keyedCopy(contextOf(name), 'commit-log', spool));
     for (const stream of [...(await broker.streamNames())].sort()) {
       const old = parseStreamName(cluster, stream);
@@ -112,7 +112,7 @@ export async function* readSharedItems(
     const messages = await readMessages(broker.stream(stream), { clock, filter }).catch(undefinedIfMissing);
     return (messages ?? []).map(({ subject, data }) => ({ kind, actor, name: commitLogNames.tokenIn(subject), data }));
   };
-  const moved = await commitLogDefinitions(broker, cluster);
+  const moved = await commitLogDefinitions(broker, cluster, clock);
   for (const stream of [...(await broker.streamNames())].sort()) {
     const old = parseStreamName(cluster, stream);
     if (old !== undefined && old.kind !== 'record' && !moved.has(old.actor))

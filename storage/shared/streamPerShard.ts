@@ -205,7 +205,9 @@ class StreamShard implements ShardStore {
   async #compact(): Promise<number> {
     const { stream, writer } = this;
     const { broker } = this.#context;
-    const filler = await writeFiller(this.#context, stream, `${this.#subject}.filler`, (message) => writer.write(message));
+    const filler = await writeFiller(this.#context, stream, `${this.#subject}.filler`, (message) =>
+      writer.write(message),
+    );
     const copies: number[] = [];
     await visitBefore(stream, filler, async (old) => {
       if (isRedundant(old, filler) && broker.fencesSubjects) return;

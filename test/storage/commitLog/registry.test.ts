@@ -38,7 +38,7 @@ test.each(['open', 'list', 'migrate'] as const)(
     await settled(registry.advance('future' as 'ready'));
     const actions = {
       open: () => registry.resolve(),
-      list: () => commitLogDefinitions(broker, 'local'),
+      list: () => commitLogDefinitions(broker, 'local', clock),
       migrate: () => migrate({ broker, address, clock }),
     };
     await expect(settled<unknown>(actions[action]())).rejects.toMatchObject(unavailable);

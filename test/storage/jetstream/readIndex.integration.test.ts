@@ -23,7 +23,11 @@ test('read-only users back up the actors on three servers', async () => {
   onTestFinished(cluster.close);
   await Promise.all(cluster.servers.map((server) => server.start()));
   const url = cluster.servers[0]?.url ?? '';
-  const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [keyed(counter), singleton(auditor)] });
+  const tree = defineSupervisor({
+    name: 'app',
+    strategy: 'one_for_one',
+    children: [keyed(counter), singleton(auditor)],
+  });
   const system = await createSystem({ tree, nats: { servers: url } });
   onTestFinished(async () => void (await system.stop()));
   await system.actor(counter, 'a').send({ type: 'add', by: 1 });

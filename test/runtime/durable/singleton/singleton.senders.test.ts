@@ -11,7 +11,9 @@ test("senders that retry after the server's duplicate window count once", { tags
   const children = [singleton(auditor), keyed(account)];
   const first = await start(children);
   const keys = Array.from({ length: 100 }, (_, index) => `k${index}`);
-  await settle(Promise.all(keys.map((key) => first.system.actor(account, key).send({ type: 'deposit', id: key, amount: 1 }))));
+  await settle(
+    Promise.all(keys.map((key) => first.system.actor(account, key).send({ type: 'deposit', id: key, amount: 1 }))),
+  );
   const inbox = server.log('isochron-local-actor-auditor');
   const append = inbox.append.bind(inbox);
   vi.spyOn(inbox, 'append').mockImplementation((message, id) => {
