@@ -148,8 +148,8 @@ export class Ballast {
     const { stream } = this.#bucket;
     const { broker, address } = this.#context;
     const list = () => stream.state(this.#subjectOf('*'));
-    const state =
-      (await list().catch(undefinedIfMissing)) ?? (await broker.createBucket(actorsBucket(address.cluster)).then(list));
+    const create = () => broker.createBucket(actorsBucket(address.cluster)).then(list);
+    const state = (await list().catch(undefinedIfMissing)) ?? (await create());
     // The server reserves the space of streams that have a size limit, and `spaceReserve.ts` applies to those.
     if (state.maxBytes !== undefined) return;
     const { bytes, maxBytes } = await broker.accountUsage();
