@@ -101,12 +101,18 @@ export class PairErasure {
     const { address } = this.#context;
     const logs = this.#logs;
     const subject = `${logsOf(address, this.#pair).root}.filler`;
+    let previous = 0;
     const filler = await writeFiller(this.#context, logs, subject, async (message) => {
       const seq = await logs.append(message);
-      await logs.purge(subject, seq - 1);
+      // After a purge, nats-server 2.9 would still count the filler against the account.
+      if (previous > 0) await logs.remove(previous);
+      previous = seq;
       return seq;
     });
-    await visitBefore(logs, filler, async (message) => message.subject === subject || this.#moveLog(message));
+    await visitBefore(logs, filler, async (message) => {
+      // A run that failed may have left filler behind.
+      await (message.subject === subject ? logs.remove(message.seq) : this.#moveLog(message));
+    });
     await logs.remove(filler.endSeq);
   }
 

@@ -86,8 +86,8 @@ export const writeFiller = async (
     } catch (error) {
       if (!isBrokerFailure(error, 'full')) throw error;
       // Filler must not keep a store full, even if a process that died has written it.
-      const stored = await stream.last(subject);
-      if (stored !== undefined) await stream.remove(stored.seq);
+      for (let left = await stream.next(0, subject); left !== undefined; left = await stream.next(left.seq, subject))
+        await stream.remove(left.seq);
       if (data.length <= messageBytes.min) throw error;
       data = data.subarray(0, data.length >> 2);
     }
