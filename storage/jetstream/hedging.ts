@@ -40,9 +40,12 @@ export class HedgedReads {
     this.#clock = clock;
   }
 
-  /** @param timeoutMs the timeout of each attempt */
-  async run<T>(stream: string, timeoutMs: number, read: () => Promise<T>): Promise<T> {
-    const intervalMs = this.#failing.has(stream) ? electionHedgeMs : requestTimeoutMs;
+  /**
+   * @param timeoutMs the timeout of each attempt
+   * @param isDirect whether each attempt goes to a random replica, which may be cut off while the stream is healthy
+   */
+  async run<T>(stream: string, timeoutMs: number, read: () => Promise<T>, isDirect = false): Promise<T> {
+    const intervalMs = isDirect || this.#failing.has(stream) ? electionHedgeMs : requestTimeoutMs;
     try {
       const reply = await (timeoutMs > intervalMs ? hedgedRead(this.#clock, intervalMs, read) : read());
       this.#failing.delete(stream);

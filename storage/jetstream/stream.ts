@@ -143,7 +143,7 @@ export class JetStreamStream implements Stream {
         return undefined;
       });
     try {
-      return await this.#query(read);
+      return await this.#query(read, true);
     } catch (error) {
       // Nothing responds if the stream is missing, or if only earlier releases have used it.
       if (!isBrokerFailure(error, 'unavailable', 'timeout')) throw error;
@@ -163,10 +163,10 @@ export class JetStreamStream implements Stream {
     return fromLeaderReply(await this.#query(() => streams.getMessage(this.#name, query)));
   }
 
-  async #query<T>(request: () => Promise<T>): Promise<T> {
+  async #query<T>(request: () => Promise<T>, isDirect = false): Promise<T> {
     const { clock, quorum, reads } = this.#broker;
     const attempt = () => request().catch(throwBrokerError);
-    const read = () => (this.#isClustered ? reads.run(this.#name, this.#timeoutMs, attempt) : attempt());
+    const read = () => (this.#isClustered ? reads.run(this.#name, this.#timeoutMs, attempt, isDirect) : attempt());
     const isListed = async () => (await this.#broker.streamNames()).includes(this.#name);
     const reply = await (this.#broker.mayBeClustered ? confirmingMissing(clock, read, isListed) : read());
     if (quorum.isInDoubt)

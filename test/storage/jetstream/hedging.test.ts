@@ -4,6 +4,7 @@ import { sleep } from '../../../bus/waiting.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { BrokerError, type StoredMessage } from '../../../storage/broker.ts';
 import { HedgedReads, hedgedScan } from '../../../storage/jetstream/hedging.ts';
+import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 
 /** When a source starts to deliver, and how many messages it delivers. Without a count, it fails. */
 type Source = readonly [afterMs: number, count?: number];
@@ -62,4 +63,11 @@ test('reads are hedged sooner after a failure, until one succeeds', async () => 
   };
   await expect(reads.run('log', 2_000, () => Promise.reject(new BrokerError('timeout', 'timeout')))).rejects.toThrow();
   expect([await attemptsOfSlowRead(), await attemptsOfSlowRead()]).toEqual([3, 1]);
+});
+
+test('a direct read does not wait for a replica that is cut off', async () => {
+  const { clock, settled } = memoryNetwork();
+  let attempts = 0;
+  const read = () => new Promise((resolve) => ++attempts > 1 && resolve('record'));
+  expect(await settled(new HedgedReads(clock).run('records', 2_000, read, true), 1_000)).toBe('record');
 });
