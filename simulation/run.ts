@@ -95,9 +95,9 @@ export class Faults {
   }
 
   /** Advances the virtual clock to `untilMs` after the start, and applies each fault at its scheduled time. */
-  async play(untilMs: number): Promise<void> {
+  async play(untilMs: number, alreadyElapsedMs = 0): Promise<void> {
     const { clock } = this.#cluster;
-    const startMs = clock.elapsed();
+    const startMs = clock.elapsed() - alreadyElapsedMs;
     for (const step of this.#steps) {
       if (step.atMs > untilMs) break;
       await clock.advance(Math.max(0, startMs + step.atMs - clock.elapsed()));
@@ -155,6 +155,8 @@ export class Faults {
     switch (fault.type) {
       case 'crash':
         return this.#crash(node, fault.disk);
+      case 'keyLoss':
+        return this.#loseKeys(node, fault.disk);
       case 'killActor':
         // The result is not awaited, because it shows up in the trace.
         void cluster.killActor(node, fault.actor);
@@ -175,6 +177,15 @@ export class Faults {
       case 'traitor':
         return cluster.betray(node, fault.deed);
     }
+  }
+
+  #loseKeys(node: string, disk: 'keep' | 'lose'): Lift {
+    const restart = this.#crash(node, 'keep');
+    return () => {
+      if (disk === 'lose') this.#cluster.replaceDisk(node);
+      this.#watch.operator.replaceKeys(node);
+      restart();
+    };
   }
 
   #crash(node: string, disk: 'keep' | 'lose' | 'tear'): Lift {

@@ -7,6 +7,14 @@ import type { Log } from '../world/world.ts';
 import { callerOf, withCaller } from './caller.ts';
 import type { AnyDefinition } from './define.ts';
 
+const scheduledEvents = new WeakSet<AnyEventObject>();
+
+/** Marks an event from `every`. It passes through the mailbox, but the schema need not list it. */
+export const markScheduled = (event: AnyEventObject): AnyEventObject => {
+  scheduledEvents.add(event);
+  return event;
+};
+
 /** Returns the event as parsed by the schema. An invalid event is logged, and the result is undefined. */
 export const validateEvent = (
   { accepts }: AnyDefinition,
@@ -16,12 +24,13 @@ export const validateEvent = (
 ): AnyEventObject | undefined => {
   if (accepts === undefined) return event;
   try {
-    // A schema would reject or remove the caller.
+    // A schema would reject or remove the caller, and one that moves nested fields up could forge it.
     const caller = callerOf(event);
     const parsed = validateBySchema(accepts, withCaller(event, undefined));
     if (isPromiseLike(parsed)) throw new TypeError('the schema in `accepts` must validate synchronously');
-    return caller === undefined ? (parsed as AnyEventObject) : withCaller(parsed as AnyEventObject, caller);
+    return withCaller(parsed as AnyEventObject, caller);
   } catch (error) {
+    if (scheduledEvents.has(event)) return event;
     log.warn('event_refused', { event: event.type, error: errorText(error) });
     listener?.invalid(error);
     return undefined;

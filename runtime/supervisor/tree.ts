@@ -152,6 +152,9 @@ export const supervisor = (definition: SupervisorDefinition, options: ChildOptio
 
 // ── Supervisors ────────────────────────────────────────────────────────────────
 
+/** Sets `SupervisorRules.keepsStopped`. It is a symbol because it is not a public option. */
+export const keepsStoppedKey = Symbol('keepsStopped');
+
 /** A validated supervisor with all defaults applied, as returned by `defineSupervisor`. */
 export interface SupervisorDefinition {
   readonly name: string;
@@ -159,6 +162,7 @@ export interface SupervisorDefinition {
   readonly intensity: number;
   readonly periodMs: number;
   readonly autoShutdown: AutoShutdown;
+  readonly [keepsStoppedKey]?: true;
   /** The children, in start order. */
   readonly children: readonly ChildDefinition[];
   /**
@@ -214,7 +218,14 @@ export const rulesOf = (child: ChildDefinition): ChildRules => {
 
 export const supervisorRulesOf = (definition: SupervisorDefinition): SupervisorRules => {
   const { strategy, intensity, periodMs, autoShutdown, children } = definition;
-  return { strategy, intensity, periodMs, autoShutdown, children: children.map(rulesOf) };
+  return {
+    strategy,
+    intensity,
+    periodMs,
+    autoShutdown,
+    children: children.map(rulesOf),
+    ...(definition[keepsStoppedKey] && { keepsStopped: true }),
+  };
 };
 
 // ── A running child ────────────────────────────────────────────────────────────
@@ -225,6 +236,8 @@ export interface UnitView {
   readonly mailbox: number;
   readonly isolation: 'inline' | 'thread' | 'process';
   readonly pid: number | null;
+  /** Another name under which operators know the child. */
+  readonly label?: string | undefined;
 }
 
 /** The error text for a child that has no `look` method. */
@@ -244,6 +257,8 @@ export interface Unit {
    * `UnitHooks.undelivered`. If the child crashes during this call, the mailbox records the dead letter itself.
    */
   deliver?(event: AnyEventObject): unknown;
+  /** @internal Like `deliver`, for the resent dead letter of a task or a timer. */
+  redeliver?(event: AnyEventObject): unknown;
   /**
    * The number of events that were passed to another thread or process and not handled yet. See `UnitHooks.handled`.
    */
@@ -264,6 +279,8 @@ export interface Unit {
   look?(): MachineView | Promise<MachineView>;
   /** @internal The machine's final state, if it is stored outside this process. */
   readonly finalView?: MachineView | undefined;
+  /** @internal The machine's last committed state, if it is stored outside this process. */
+  readonly storedState?: PersistedState | undefined;
   /** Sets the observer of the machine's transitions. */
   watch?(observer: Observer | undefined): void;
   /** The keyed actors that the child hosts. */
@@ -306,6 +323,8 @@ export interface UnitHooks {
   dispatched?(): void;
   /** @internal The current event has taken effect, and is not to blame if a deferred event now fails. */
   applied?(): void;
+  /** @internal A singleton in another thread or process has ignored the event being delivered. */
+  unhandled?(): void;
   /**
    * @internal Reports that the last dispatch failed, whether or not the child exits.
    */

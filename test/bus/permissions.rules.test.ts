@@ -33,6 +33,7 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
       'ledger.show',
     ],
   ],
+  [['host'], ['health.counters']],
   [
     ['validator', 'device'],
     ['membership.offer', 'presence.ping', 'health.get', 'keys.derive', 'keys.get', 'mat.issue'],
@@ -88,6 +89,7 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
       'delivery.name',
       'ledger.start',
       'ledger.stop',
+      'ledger.recover',
     ],
   ],
   [

@@ -1,8 +1,15 @@
 /** `isochron ps`, `tree` and `top` show the processes and actors of a cluster as a table, a tree or a live screen. */
-import { type ClusterObserver, connectObserver, connectOperator, requestForActor } from '../../../cluster/connect.ts';
-import { messageOf, UsageError } from '../../../cluster/errors.ts';
+import {
+  type ClusterObserver,
+  connectObserver,
+  connectOperator,
+  parseActorAddress,
+  requestForActor,
+} from '../../../cluster/connect.ts';
+import { messageOf, UnknownIdError, UsageError } from '../../../cluster/errors.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
 import { every, sleepUnlessAborted } from '../../../runtime/clock/timing.ts';
+import type { KeyStatus } from '../../../runtime/core/keyedActors.ts';
 import { type Arguments, type Context, parseJsonOption } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
@@ -32,7 +39,17 @@ export const ps = async (context: Context, args: Arguments): Promise<ExitCode | 
   if (keyed !== undefined) return listKeys(context, keyed, args);
   const { gatherer } = await connectObserver(context);
   const gather = () => gatherer.gather({ trees: true });
-  const rowsOf = args.flag('all') ? allRows : nodeRows;
+  const id = args.text('id');
+  const rowsOf = (view: ClusterView) => {
+    if (id === undefined) return args.flag('all') ? allRows(view) : nodeRows(view);
+    const ids = new Set([
+      id,
+      ...subtreesOf(view, id)
+        .flatMap(withDescendants)
+        .map((child) => child.id),
+    ]);
+    return allRows(view).filter((row) => ids.has(row.id));
+  };
   const linesOf = (view: ClusterView) => [
     ...tableLines(childColumns, rowsOf(view), output),
     ...(args.flag('watch') ? explainUnresponsiveNodes(view) : []),
@@ -56,6 +73,9 @@ const listKeys = async (context: Context, actor: string, args: Arguments): Promi
   const keys: string[] = [];
   for (let total = 1; keys.length < total; ) {
     const found = await requestForActor(connection, address, 'actor.keys', { ...filter, id, after: keys.at(-1) });
+    // Releases up to 0.5 ignore the filter, and a cleanup script would then get the keys of active actors.
+    if (filter.status !== undefined && found.statuses === undefined)
+      throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --status`);
     total = found.keys.length === 0 ? 0 : found.total;
     keys.push(...found.keys);
   }
@@ -68,16 +88,39 @@ const keyFilterOf = (args: Arguments) => {
   const fields = where === undefined ? undefined : parseJsonOption('--where', where);
   if (fields !== undefined && (typeof fields !== 'object' || fields === null))
     throw new UsageError(`--where: expected a JSON object, such as '{"customer":"Ann"}'`);
-  return { state, search, where: fields as Record<string, unknown> | undefined };
+  const status = args.text('status') as KeyStatus | undefined;
+  return { state, status, details: status !== undefined, search, where: fields as Record<string, unknown> | undefined };
 };
 
 // ── Tree ────────────────────────────────────────────────────────────────────
 
-export const tree = async (context: Context): Promise<undefined> => {
+const withDescendants = (tree: DisplayedTree): readonly DisplayedTree[] => [
+  tree,
+  ...tree.children.flatMap(withDescendants),
+];
+
+/**
+ * Returns the tree of a node or actor. The result is empty if its node does not respond.
+ * @throws UnknownIdError
+ */
+const subtreesOf = (view: ClusterView, text: string): readonly DisplayedTree[] => {
+  const { id, to } = parseActorAddress(text);
+  const all = mergedTrees(view).flatMap(withDescendants);
+  const found = all.filter((child) => child.id === id);
+  if (found.length > 0 || view.nodes.some(({ name, tree }) => tree === undefined && [id, to].includes(name)))
+    return found;
+  throw new UnknownIdError(
+    id,
+    all.map((child) => child.id),
+  );
+};
+
+export const tree = async (context: Context, args: Arguments): Promise<undefined> => {
   const { output } = context;
   const { gatherer } = await connectObserver(context);
   const view = await gatherer.gather({ trees: true });
-  const trees = mergedTrees(view);
+  const id = args.text('id');
+  const trees = id === undefined ? mergedTrees(view) : subtreesOf(view, id);
   output.result({ cluster: view.cluster, trees }, (paint) =>
     trees
       .flatMap((tree) => renderTree(toTreeItem(tree, paint), (branch) => paint('dim', branch), output.width))
@@ -103,6 +146,7 @@ const labelOf = (tree: DisplayedTree, paint: Paint): string => {
     ...(restarts === 0 ? [] : [paint('yellow', `restarts ${restarts}`)]),
     ...(lastExit === undefined ? [] : [paint('dim', `last exit: ${plain(lastExit)}`)]),
     ...(status === 'running' ? [paint('dim', `up ${formatDuration(uptimeMs)}`)] : []),
+    ...(tree.label === undefined ? [] : [`(${plain(tree.label)})`]),
     ...(pid === null ? [] : [paint('dim', `pid ${pid}`)]),
   ];
   return parts.join('  ');

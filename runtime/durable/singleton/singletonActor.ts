@@ -25,6 +25,7 @@ import { ActorRecord, type RecordOptions } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
+import { isResentInternalEvent } from '../activation/outcomes.ts';
 import { probationOf } from '../activation/quarantine.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
@@ -68,6 +69,7 @@ interface CurrentDispatch {
   isReturned?: true;
   /** Whether the event has taken effect, even if a deferred event has failed since. */
   isApplied?: true;
+  isUnhandled?: true;
 }
 
 const outboxPollMs = 50;
@@ -106,6 +108,7 @@ export class SingletonActor implements Runner, UnitHooks {
       reach,
       deadLetters,
       undelivered,
+      definition,
       name: definition.name,
       probation: probationOf(world.clock),
       senderSweep: new SenderSweep(world),
@@ -238,7 +241,7 @@ export class SingletonActor implements Runner, UnitHooks {
       return { outcome: this.lastOutcome, error: exit?.type === 'error' ? exit.message : undefined };
     };
     try {
-      const isTaken = unit.deliver(event) !== false;
+      const isTaken = (isResentInternalEvent(id) ? unit.redeliver?.(event) : unit.deliver(event)) !== false;
       if (unit.inFlight === undefined || current.refusal !== undefined) return outcomeOf(isTaken);
     } catch {
       // The event cannot be copied to another thread or process, which the dead letter's reason reports.
@@ -247,7 +250,7 @@ export class SingletonActor implements Runner, UnitHooks {
     }
     return new Promise<void>((resolve) => {
       current.finish = resolve;
-    }).then(() => outcomeOf(true));
+    }).then(() => outcomeOf(current.isUnhandled !== true));
   }
 
   get #eventNotStartedError(): Error {
@@ -294,6 +297,10 @@ export class SingletonActor implements Runner, UnitHooks {
   applied(): void {
     this.record.dispatched();
     if (this.#currentDispatch !== undefined) this.#currentDispatch.isApplied = true;
+  }
+
+  unhandled(): void {
+    if (this.#currentDispatch !== undefined) this.#currentDispatch.isUnhandled = true;
   }
 
   discarded(): void {

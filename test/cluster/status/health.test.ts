@@ -1,6 +1,6 @@
 /** How checks become the status of a component, and how a validator finds a stalled ledger, in virtual time. */
 import { describe, expect, it, vi } from 'vitest';
-import { votesKey } from '../../../actors/ledger/rounds.ts';
+import { votesKey } from '../../../actors/ledger/voter.ts';
 import type { BusCore } from '../../../bus/core.ts';
 import { DeliveriesMonitor } from '../../../cluster/checks/deliveries.ts';
 import { LedgerMonitor } from '../../../cluster/checks/ledger.ts';
@@ -31,7 +31,7 @@ describe('a component', () => {
   it('is unknown if a validator of an earlier release does not report it', () => {
     expect(componentOf('ledger', [nodeOf('validator-1'), validator(2)])).toMatchObject({
       status: 'unknown',
-      detail: 'no report from validator-1; earlier releases do not report it',
+      detail: 'no report from validator-1, which may be starting, stopping or on an earlier release',
     });
   });
 

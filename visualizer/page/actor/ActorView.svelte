@@ -19,8 +19,9 @@ import Details from './Details.svelte';
 import { eventChoicesOf } from './eventDraft.ts';
 import type { Step } from './history.ts';
 import LogList from './LogList.svelte';
-import { getOrComputeLayout } from './layouts.ts';
+import { requestLayout } from './layouts.ts';
 import Outline from './Outline.svelte';
+import PendingPane from './PendingPane.svelte';
 import QuickEvents from './QuickEvents.svelte';
 import RunStrip from './RunStrip.svelte';
 import { errorSummary, lastStateChangeAt, runningTimers, transitionsBetweenSteps } from './readSteps.ts';
@@ -29,6 +30,7 @@ import SaveMenu from './SaveMenu.svelte';
 import SendForm from './SendForm.svelte';
 import SequenceView from './SequenceView.svelte';
 import StepList from './StepList.svelte';
+import { type Deadlines, followDeadlines } from './storedDeadlines.ts';
 import TimeBar from './TimeBar.svelte';
 import type { ActorTrace, TracedActor } from './trace.ts';
 import type { Selection } from './viewport.svelte.ts';
@@ -57,12 +59,13 @@ const views = $derived({
   sequence: 'Sequence',
   ...(runs.length > 1 && { runs: 'Runs' }),
 });
-const panes: Readonly<Record<string, string>> = $derived({
+const panes: Readonly<Record<string, string>> = $derived.by(() => ({
   context: 'Context',
+  ...(hasPendingPane && { pending: 'Pending' }),
   details: 'Details',
   send: 'Send event',
   ...(source.logs === undefined ? {} : { log: 'Log' }),
-});
+}));
 
 let recorder = $state.raw(new StepRecorder());
 /** The machine definition from an opened trace file. */
@@ -84,10 +87,14 @@ let nowMs = $state.raw(Date.now());
 $effect(() => {
   const next = new StepRecorder();
   recorder = next;
-  [traced, layout, selection, errorMessage, eventType] = [undefined, undefined, undefined, '', ''];
+  traced = undefined;
+  selection = undefined;
+  errorMessage = '';
+  eventType = '';
   return next.follow(source, id);
 });
 const live = $derived(recorder.about);
+const hasPendingPane = $derived(live?.isStored === true && !recorder.isTrace);
 const liveness = $derived.by((): ActorLiveness => {
   const known = source.livenessOf(id);
   const isUnread = known.kind === 'live' && live === undefined && recorder.errorMessage !== '';
@@ -111,14 +118,17 @@ const chart = $derived.by((): Statechart | undefined => {
     return undefined;
   }
 });
+const layoutKey = $derived(JSON.stringify([about?.actor, about?.definition]));
+// This depends on the key alone, so that reading the same definition again does not restart the layout.
 $effect(() => {
-  const drawn = chart;
+  const key = layoutKey;
+  const drawn = untrack(() => chart);
   layout = undefined;
-  if (drawn === undefined) return;
-  void getOrComputeLayout(JSON.stringify([about?.actor, about?.definition]), drawn).then((done) => {
-    if (drawn === chart) layout = done;
-  });
+  return drawn && requestLayout(key, drawn, (next) => (layout = next));
 });
+/** A machine without states has no state changes that repeated events could hide. */
+const hasStates = $derived((chart?.root.children.length ?? 0) > 0);
+let collapsesRepeats = $derived(hasStates);
 
 const names = $derived(
   chart === undefined
@@ -160,7 +170,13 @@ const selectedStep = $derived(recorder.isLive ? undefined : recorder.step);
 const shownMs = $derived(
   recorder.isLive ? nowMs - (Number.isFinite(recorder.aheadMs) ? recorder.aheadMs : 0) : (recorder.step?.atMs ?? 0),
 );
-const timers = $derived(chart === undefined ? [] : runningTimers(chart, recorder.steps, recorder.index, shownMs));
+let deadlines = $state.raw<Deadlines>();
+$effect(() =>
+  hasPendingPane && recorder.isLive ? followDeadlines(source, id, (next) => (deadlines = next)) : undefined,
+);
+const timers = $derived(
+  chart === undefined ? [] : runningTimers(chart, recorder.steps, recorder.index, shownMs, deadlines),
+);
 $effect(() => {
   if (!recorder.isLive || !isRunning || timers.length === 0) return;
   const timer = setTimeout(() => (nowMs = Date.now()), tickMs);
@@ -254,6 +270,8 @@ const open = (trace: ActorTrace): void => {
     />
     {#if errorMessage !== '' || (recorder.errorMessage !== '' && isRunning)}
       <p class="bad trouble" role="alert">{errorMessage || recorder.errorMessage}</p>
+    {:else if live?.unreadable !== undefined}
+      <p class="bad trouble" role="alert">This actor cannot be resumed: {live.unreadable}</p>
     {/if}
     {#if quickEventTypes.length > 0}
       <QuickEvents
@@ -272,6 +290,7 @@ const open = (trace: ActorTrace): void => {
           steps={recorder.steps}
           selected={selectedStep}
           onselect={selectStep}
+          {collapsesRepeats}
           {source}
           rows={rows.filter((row) => row.id !== id)}
         />
@@ -334,6 +353,7 @@ const open = (trace: ActorTrace): void => {
           steps={recorder.steps}
           selected={selectedStep}
           onselect={selectStep}
+          bind:collapsesRepeats
           bind:filterText
           bind:matchingRows
         />
@@ -359,6 +379,8 @@ const open = (trace: ActorTrace): void => {
           />
         {:else if pane === 'details' && chart !== undefined}
           <Details {chart} {selection} {timers} onselect={selectInChart} ontry={prepareEvent} />
+        {:else if pane === 'pending' && hasPendingPane}
+          <PendingPane {source} {id} />
         {:else if pane === 'log' && source.logs !== undefined}
           <LogList {source} {id} atMs={selectedStep?.atMs} onselect={(atMs) => selectStep({ atMs })} />
         {:else if snapshot !== undefined}
@@ -457,7 +479,12 @@ article > :global(.bar) {
 }
 
 .about > .tabs {
+  flex-wrap: wrap;
   margin: 8px 12px 0;
+}
+
+.about > .tabs button {
+  padding-inline: 4px;
 }
 
 .pane {

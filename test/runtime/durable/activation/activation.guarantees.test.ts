@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { AnyEventObject } from 'xstate';
 import { deferred } from '../../../../runtime/clock/timing.ts';
+import { anyDefinition } from '../../../../runtime/core/define.ts';
 import { type ActorRouter, nullRouter } from '../../../../runtime/core/recipient.ts';
 import { Activation, type Runner } from '../../../../runtime/durable/activation/activation.ts';
 import { ActorRecord } from '../../../../runtime/durable/activation/actorRecord.ts';
@@ -12,6 +13,7 @@ import { Probation } from '../../../../runtime/durable/activation/quarantine.ts'
 import { SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
 import type { KeyedRecord } from '../../../../runtime/durable/record.ts';
 import type { Ownership } from '../../../../storage/actorStorage.ts';
+import { counter } from '../../../support/durable/counter.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 
 /** The stored record, which outlives each activation. A write completes when `ready` resolves. */
@@ -60,6 +62,7 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
     host: {
       world,
       name: 'order',
+      definition: anyDefinition(counter),
       reach,
       deadLetters,
       senderSweep: new SenderSweep(world),
