@@ -34,6 +34,8 @@ export interface ReadItemsOptions {
 const passesWithoutHold = 2;
 /** Processes get at least this many passes and this much time to pause. */
 const holdMin = { passes: 8, ms: 3_000 };
+/** On overloaded servers, each pass outlasts its hold, and further holds would only stall the application. */
+const holdsMaxMs = 60_000;
 /** A read is retried for as long as the election of a stream leader takes. */
 const electionMs = 10_000;
 const concurrentCopies = 8;
@@ -75,7 +77,8 @@ const copyStates = async (
       if (cut === undefined) return all;
       if (pass < passesWithoutHold) continue;
       heldSinceMs ??= clock.elapsed();
-      if (pass >= passesWithoutHold + holdMin.passes && clock.elapsed() >= heldSinceMs + holdMin.ms) {
+      const heldMs = clock.elapsed() - heldSinceMs;
+      if (heldMs >= holdsMaxMs || (pass >= passesWithoutHold + holdMin.passes && heldMs >= holdMin.ms)) {
         cut.onMissed();
         return all;
       }
