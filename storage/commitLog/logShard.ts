@@ -6,17 +6,21 @@ import { coalesced } from '../../bus/waiting.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import { BrokerError, isBrokerFailure, type Stream, type Subscription } from '../broker.ts';
+import { ballastOf } from '../shared/ballast.ts';
 import { UnprovenRecords } from '../shared/deposedLeader.ts';
 import { claimSubject, shardCount } from '../shared/layout.ts';
 import { outdatedError } from '../shared/provenRead.ts';
 import { RecordTime } from '../shared/recordTime.ts';
 import type { LayoutContext, ShardStoreOptions } from '../shared/shardStore.ts';
+import { streamFullError } from '../shared/spaceReserve.ts';
 import { StorageLostError } from '../shared/watermarks.ts';
 import { FencedWriter } from '../shared/writer.ts';
-import { readCheckpointed } from './currentReads.ts';
-import { type LoggedChange, LogTail, readHead, type StoredEntry } from './logTail.ts';
+import { nextRound, type Round } from './checkpointRound.ts';
+import type { StoredEntry } from './logEntry.ts';
+import { type LoggedChange, LogTail, messageBytes, readHead } from './logTail.ts';
 import { LogWriter } from './logWriter.ts';
 import { checkpointSubject, indexHeader, pairOf, type ShardNames, shardNames } from './names.ts';
+import { adoptCheckpoint, readCheckpointed } from './readCheckpointed.ts';
 import { RecordStream, type RecordVersion } from './recordStream.ts';
 import { LayoutRegistry } from './registry.ts';
 import { createStreams } from './streams.ts';
@@ -27,13 +31,11 @@ import { createStreams } from './streams.ts';
  */
 const checkpointDelayMs = 5_000;
 const checkpointShare = 1 / 4;
-/** From this share of the limit onwards, the log is trimmed without waiting for an absent replica. */
-const urgentShare = 3 / 4;
 const retryMs = 500;
-/** The log is trimmed after about this many records, so that commits never wait for a long checkpoint. */
-const roundRecords = 64;
+/** The size of a round in a full store, which has to fit into the space that the ballast lends. */
+const smallRoundBytes = 16_000;
 /** An idle shard still logs its ownership probes, which are purged in batches of this size. */
-const purgeEntries = 64;
+const purgeEntries = { unlimited: 64, limited: 4 };
 
 interface LogShardOptions extends ShardStoreOptions {
   /** Called with the number of deletions that a checkpoint has saved. */
@@ -62,9 +64,9 @@ export class LogShard {
   #timer: object | undefined;
   #isBackingOff = false;
   #isSizeLimited = false;
+  /** It is set from the time that a checkpoint finds the store full until one succeeds. */
+  #refusal: BrokerError | undefined;
   #purgedIndex: number;
-  /** The number of requested checkpoints, for which another operation is waiting. */
-  #requestedCount = 0;
 
   private constructor(context: LayoutContext, options: LogShardOptions, head: StoredEntry) {
     const { broker, address, clock, reporter, watermarks } = context;
@@ -97,13 +99,13 @@ export class LogShard {
     this.#recordStream = broker.stream(names.records.name);
     this.#unproven = new UnprovenRecords(
       this.#recordStream,
-      clock,
+      context,
       coalesced(() => this.verify()),
     );
     this.#records = new RecordStream(this.#recordStream, names.recordPrefix, (record, knownSeq) =>
       readCheckpointed(context, names, record, () => this.#unproven.read(record, knownSeq)),
     );
-    this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeEntries);
+    this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeEntries.unlimited);
   }
 
   /** @throws StorageLostError */
@@ -131,7 +133,7 @@ export class LogShard {
     if (head.changedIndex > 0) shard.#noteLogged(head.seq);
     shard.#noteSaved(saved ?? 0);
     // The claim's compare-and-set will prove that this head, and so its checkpoint, is the latest.
-    watermarks.adopt(names.savedSource, head.checkpoint);
+    await adoptCheckpoint(context, names, head);
     if (watermarks.markOf(names.savedSource) > (saved ?? 0)) await shard.verify();
     return shard;
   }
@@ -141,17 +143,23 @@ export class LogShard {
   }
 
   setOwner(owner: string): Promise<number> {
-    return this.#log.update({ owner });
+    return this.#log.update({ owner }).catch(async (error: unknown) => {
+      // Earlier probes may make room for the next attempt.
+      if (isBrokerFailure(error, 'full')) await this.#purge();
+      throw error;
+    });
   }
 
   async load(): Promise<void> {
-    const { broker, address } = this.#context;
+    const { broker, address, reporter } = this.#context;
     const { number } = this.#options;
     const { head } = this.#log;
     // Owners do not subscribe to their logs, so a previous owner that is still alive learns of the claim from this.
     broker.publish(claimSubject(address, number), utf8(head.owner));
     await Promise.all([this.#tail.load(head), this.#fitLog()]);
+    if (this.#isSizeLimited) await this.#purge();
     this.#isLoaded = true;
+    for (const damage of this.#tail.damages) reporter.failed('replay', damage);
     this.#requests = broker.subscribe(checkpointSubject(address, number), (request) => {
       // The requester reads the log to learn the outcome, and `checkpoint` reports a failure.
       const respond = (): void => request.respond();
@@ -201,8 +209,7 @@ export class LogShard {
 
   /** Moves everything that is logged now to the record stream, and purges it from the log. */
   checkpoint(): Promise<void> {
-    this.#requestedCount++;
-    return this.#checkpoint().finally(() => this.#requestedCount--);
+    return this.#unproven.withoutWaiting(() => this.#checkpoint());
   }
 
   #checkpoint(): Promise<void> {
@@ -210,8 +217,10 @@ export class LogShard {
     const run = this.#checkpoints.then(async () => {
       this.#isCheckpointing = true;
       const target = this.#log.head;
-      do await this.#saveRound(target);
+      const refusal = this.#refusal;
+      do await (refusal ? this.#saveInFullStore(target, refusal) : this.#saveRound(nextRound(this.#tail, target)));
       while (this.#log.head.savedIndex < target.index && !this.#isFinished);
+      this.#refusal = undefined;
       if (this.#isSizeLimited) await this.#fitLog();
     });
     this.#checkpoints = run
@@ -236,34 +245,39 @@ export class LogShard {
     if (this.writer.hasEnded || isBrokerFailure(error, 'missing') || error instanceof StorageLostError)
       this.#options.onLost();
     else if (!this.#isFinished) this.#context.reporter.failed('checkpoint', error);
+    if (isBrokerFailure(error, 'full')) this.#refusal = error;
     this.#log.rejectBlocked(error);
     this.#isBackingOff = true;
     this.#startTimer(retryMs);
   }
 
-  async #saveRound(target: StoredEntry): Promise<void> {
-    const round: [string, LoggedChange][] = [];
-    let upTo = target;
-    for (const [token, change] of this.#tail.changes) {
-      const previous = round.at(-1)?.[1].entry;
-      if (change.entry.index > target.index) break;
-      if (previous !== undefined && previous !== change.entry && round.length >= roundRecords) {
-        upTo = previous;
-        break;
-      }
-      round.push([token, change]);
-    }
-    const versions = round.map(([token, change]) => this.#versionOf(token, change));
-    if (round.length > 0) {
+  /** Frees what needs no copying, and then saves a round only if it can finish, because each attempt grows the log. */
+  async #saveInFullStore(target: StoredEntry, refusal: BrokerError): Promise<void> {
+    const ballast = ballastOf(this.#context);
+    await this.#records.removeDeleted(this.#tail.changes);
+    const superseded = nextRound(this.#tail, target, 0);
+    if (superseded.upTo.index > this.#log.head.savedIndex) return ballast.spend(() => this.#saveRound(superseded));
+    const round = nextRound(this.#tail, target, smallRoundBytes);
+    const save = async (): Promise<void> => {
+      const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.#recordStream.state();
+      if (bytes + round.bytes + messageBytes > maxBytes) throw streamFullError(this.#names.records.name);
+      await this.#saveRound(round);
+    };
+    const hasOnlyDeletions = round.changes.every(([, { data }]) => data === undefined);
+    await (hasOnlyDeletions ? ballast.spend(save) : ballast.lend(refusal, save));
+  }
+
+  async #saveRound({ changes, upTo }: Round): Promise<void> {
+    const versions = changes.map(([token, change]) => this.#versionOf(token, change));
+    if (versions.length > 0) {
       await this.verify();
-      await this.#save(versions);
+      await this.#records.save(versions, () => this.#log.update());
       this.#options.onDeleted?.(versions.filter(({ data }) => data === undefined).length);
       // The next message would hide a rollback that has happened in the meantime.
       await this.verify();
       const savedSeq = await this.#recordStream.append({ subject: this.#names.saved, data: new Uint8Array() });
       this.#noteSaved(savedSeq);
-      const isUrgent = (): boolean => this.#isFinished || this.#requestedCount > 0 || this.#log.fill >= urgentShare;
-      if (!this.#context.broker.provesReads) await this.#unproven.awaitStepDown(savedSeq, isUrgent);
+      await this.#unproven.awaitStepDown(savedSeq, this.#log, () => !this.#isFinished);
       // The next owner repeats the checkpoint, and waits for the replica in turn.
       if (this.#isFinished) return;
     }
@@ -282,22 +296,6 @@ export class LogShard {
     };
   }
 
-  async #save(versions: readonly RecordVersion[]): Promise<void> {
-    const confirm = () => this.#log.update();
-    try {
-      await this.#records.save(versions, confirm);
-    } catch (error) {
-      if (!isBrokerFailure(error, 'full')) throw error;
-      // Later deletions in the tail make room for the next attempt.
-      const deletions = [...this.#tail.changes].filter(([, { data }]) => data === undefined);
-      await this.#records.save(
-        deletions.map(([token, change]) => this.#versionOf(token, change)),
-        confirm,
-      );
-      throw error;
-    }
-  }
-
   /** This needs no fence, because the log itself says that nobody needs these entries. */
   #purge(): Promise<void> {
     const { savedIndex, savedSeq } = this.#log.head;
@@ -310,7 +308,8 @@ export class LogShard {
     if (!this.#isLoaded) return;
     this.#tail.add(entry);
     if (entry.changes.length > 0) this.#noteLogged(entry.seq);
-    if (!this.#isCheckpointing && entry.savedIndex >= this.#purgedIndex + purgeEntries)
+    const batch = this.#isSizeLimited ? purgeEntries.limited : purgeEntries.unlimited;
+    if (!this.#isCheckpointing && entry.savedIndex >= this.#purgedIndex + batch)
       this.#purge().then(
         () => reporter.succeeded('checkpoint'),
         (error: unknown) => this.#isFinished || reporter.failed('checkpoint', error),

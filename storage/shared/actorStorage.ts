@@ -7,8 +7,9 @@ import * as commitLogNames from '../commitLog/names.ts';
 import { LayoutRegistry } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { SharedDeadLetterLog } from './deadLetterLog.ts';
+import { forcedDeletion } from './forcedDeletion.ts';
 import { type Retention, SharedHistoryLog } from './historyLog.ts';
-import { type ActorAddress, historyOf, lettersOf } from './layout.ts';
+import { type ActorAddress, historyOf, lettersOf, recordSubject, shardOf, shardStream } from './layout.ts';
 import { Shards } from './shards.ts';
 import { streamPerShard } from './streamPerShard.ts';
 
@@ -29,15 +30,23 @@ export const createSharedActorStorage = async ({ history, ...given }: SharedStor
   const { broker, address, clock } = options;
   if ((await new LayoutRegistry(broker, address, clock).resolve()) === 'stream-per-shard')
     return {
-      deadLetters: new SharedDeadLetterLog(broker, lettersOf(address)),
+      deadLetters: new SharedDeadLetterLog(broker, lettersOf(address), clock),
       history: new SharedHistoryLog(broker, historyOf(address), clock, history),
+      withRoomToDelete: forcedDeletion(options, (token) => ({
+        stream: shardStream(address, shardOf(token, address)),
+        subject: recordSubject(address, token),
+      })),
       join: (joining) => Shards.join({ ...options, ...joining, layout: streamPerShard }),
     };
   const historyMs = history?.updates ? history.maxAgeMs : undefined;
   const unlimited = history && { maxAgeMs: Number.POSITIVE_INFINITY, updates: false };
   return {
-    deadLetters: new SharedDeadLetterLog(broker, commitLogNames.lettersOf(address)),
+    deadLetters: new SharedDeadLetterLog(broker, commitLogNames.lettersOf(address), clock),
     history: new SharedHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimited),
+    withRoomToDelete: forcedDeletion(options, (token) => {
+      const { records, recordPrefix } = commitLogNames.shardNames(address, shardOf(token, address));
+      return { stream: records.name, subject: recordPrefix + token };
+    }),
     join: (joining) => Shards.join({ ...options, ...joining, layout: (context) => commitLog(context, historyMs) }),
   };
 };
@@ -50,5 +59,5 @@ export const singletonDeadLetters = async (
 ): Promise<DeadLetterLog> => {
   const registry = new LayoutRegistry(broker, address, clock);
   const isMoved = (await retry(() => registry.state(), { clock, withinMs: openMs })) === 'ready';
-  return new SharedDeadLetterLog(broker, isMoved ? commitLogNames.lettersOf(address) : lettersOf(address));
+  return new SharedDeadLetterLog(broker, isMoved ? commitLogNames.lettersOf(address) : lettersOf(address), clock);
 };

@@ -11,6 +11,7 @@ import {
 import { type Broker, isBrokerFailure } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import type { AckReceiver } from './acks.ts';
+import { ballastOf } from './ballast.ts';
 import { silenceMaxMs } from './heartbeats.ts';
 import { type ActorAddress, requestSubject } from './layout.ts';
 import type { ServerClock } from './serverClock.ts';
@@ -56,6 +57,8 @@ export class Shard implements Partition {
   readonly #store: ShardStore;
   /** When this process took over from an owner that had not released the shard. */
   #crashSeenMs = Number.NEGATIVE_INFINITY;
+  /** It is empty after a release, which a write that has waited for space must not undo. */
+  #owner: string;
   #isPreviousOwnerConnected = false;
   #confirming: Promise<void> | undefined;
 
@@ -65,6 +68,7 @@ export class Shard implements Partition {
     this.processId = processId;
     this.clock = clock;
     this.fence = { of: store.fenceName, number: 0, renew: (above) => this.#renewFence(above) };
+    this.#owner = processId;
     this.#options = claim;
     this.#store = store;
   }
@@ -126,7 +130,18 @@ export class Shard implements Partition {
    * @throws LeaseLostError if it does not
    */
   confirm(): Promise<number> {
-    return this.#write(this.#store.setOwner(this.processId));
+    return this.#write(ballastOf(this.#options).spend(() => this.#store.setOwner(this.#owner)));
+  }
+
+  /** Like `confirm`, for routine checks, which must not use up the space that is kept for deletions. */
+  probe(): Promise<unknown> {
+    const store = this.#store;
+    const write = store.reserve.admit(0, () => store.setOwner(this.#owner));
+    return this.#write<unknown>(
+      write.catch((error: unknown) =>
+        isBrokerFailure(error, 'full') ? store.writer.checkNotFenced() : Promise.reject(error),
+      ),
+    );
   }
 
   /** Confirms the claim after an outage, in which the server may have lost data. @throws LeaseLostError, StorageLostError */
@@ -141,12 +156,8 @@ export class Shard implements Partition {
 
   confirmed(): Promise<void> | undefined {
     if (this.clock.elapsed() < this.confirmedMs + readLeaseMs) return undefined;
-    this.#confirming ??= this.confirm()
-      .then(
-        () => undefined,
-        // While the server is full, no peer can store a claim either.
-        (error: unknown) => (isBrokerFailure(error, 'full') ? undefined : Promise.reject(error)),
-      )
+    this.#confirming ??= this.probe()
+      .then(() => undefined)
       .finally(() => {
         this.#confirming = undefined;
       });
@@ -155,7 +166,7 @@ export class Shard implements Partition {
 
   /** Confirms the claim, and measures the server's clock again. */
   async measureClock(): Promise<void> {
-    await this.#claimAndMeasure();
+    await this.#store.reserve.admit(0, () => this.#claimAndMeasure());
   }
 
   async #claimAndMeasure(): Promise<number> {
@@ -185,7 +196,8 @@ export class Shard implements Partition {
   /** Clears the claim, so that the next owner does not suspect a crash. */
   async release(): Promise<void> {
     await this.#store.finish();
-    await this.#write(this.#store.setOwner(''));
+    this.#owner = '';
+    await this.confirm();
   }
 
   async get(token: string): Promise<StoredRecord | undefined> {
@@ -199,7 +211,14 @@ export class Shard implements Partition {
   }
 
   commit(changes: readonly RecordChange[]): readonly Promise<void>[] {
-    return changes.map((change) => this.#write(this.#store.commit(change)));
+    return changes.map((change) => {
+      const { data, erases } = change;
+      const commit = () => this.#options.layout.hold.run(() => this.#store.commit(change));
+      const isDeletion = data === undefined || erases;
+      return this.#write(
+        isDeletion ? ballastOf(this.#options).spend(commit) : this.#store.reserve.admit(data.length, commit),
+      );
+    });
   }
 
   erased(): Promise<void> {

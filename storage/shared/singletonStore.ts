@@ -13,12 +13,14 @@ import {
   undefinedIfMissing,
 } from '../broker.ts';
 import { consumeUntilAborted, retry } from '../retry.ts';
+import { ballastOf } from './ballast.ts';
 import { Bucket, type BucketEntry, escapeKeyPart } from './bucket.ts';
 import { CommitHold } from './commitHold.ts';
 import { rereadIfOutdated } from './deposedLeader.ts';
+import { InboxTrimmer, trimBatchSize } from './inboxTrimmer.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { Lease } from './lease.ts';
-import { removeAll } from './readAll.ts';
+import { currentState } from './provenRead.ts';
 import {
   decodeSingleton,
   inboxStream,
@@ -75,8 +77,6 @@ const enqueueTimeoutMs = 8_000;
 const openTimeoutMs = 20_000;
 /** The interval between checks for lost data, and the shorter one while data is lost. */
 const verifyIntervalsMs = { intact: 5_000, lost: 1_000 };
-/** Handled events are removed from the inbox in batches of this size. */
-const trimBatchSize = 64;
 
 const createInbox = ({ broker, address, capacity }: SingletonStoreOptions): Promise<void> => {
   const config = { name: inboxStream(address), subject: inboxSubject(address), maxMessages: capacity + trimBatchSize };
@@ -89,6 +89,7 @@ export class SingletonStore {
   readonly #bucket: Bucket;
   readonly #inbox: Stream;
   readonly #lease: Lease;
+  readonly #trimmer: InboxTrimmer;
   readonly #hold: CommitHold;
   readonly #processId: string;
   readonly #watermarks: Watermarks;
@@ -104,9 +105,6 @@ export class SingletonStore {
   /** The generations of both watermarks at the last check. They change when an operator accepts a loss. */
   #generations: string | undefined;
   #isClosed = false;
-  /** Events up to this sequence number have been removed from the inbox. */
-  #trimmedSeq = 0;
-  #isTrimming = false;
   #lastSend: Promise<EnqueueOutcome> = Promise.resolve(0);
   #senderId: string | undefined;
   #sendCount = 0;
@@ -135,9 +133,11 @@ export class SingletonStore {
       clock,
       random,
       reporter: observer,
+      ballast: ballastOf(options),
       onHeld: options.onAcquired,
       onLost: options.onLost,
     });
+    this.#trimmer = new InboxTrimmer(this.#inbox, { clock, isWanted: () => this.isHeld, report: [observer, 'delete'] });
     this.#hold = new CommitHold(options);
     this.standIn = new SingletonStandIn(broker, address, this.#lease);
     this.#watcher = new SingletonWatcher(this.#bucket, options);
@@ -151,7 +151,7 @@ export class SingletonStore {
     const watermarks = new Watermarks({ broker, address, clock, reporter: observer });
     const mayCreate = () => watermarks.mayCreate(inboxStream(address));
     if (await retry(mayCreate, { clock, withinMs: openTimeoutMs })) await createInbox(options);
-    await Lease.createBuckets(broker, actorsBucket(address.cluster));
+    await Lease.createBuckets(broker, actorsBucket(address.cluster), { allowsProvenReads: true });
     return new SingletonStore(options, watermarks);
   }
 
@@ -206,7 +206,8 @@ export class SingletonStore {
       if (this.#needsVerification && !this.#isDataLost) await this.#verify();
       if (this.#isDataLost) return 'lost';
       try {
-        const seq = await this.#inbox.append({ subject: inboxSubject(address), ...message }, { id });
+        const write = () => this.#inbox.append({ subject: inboxSubject(address), ...message }, { id });
+        const seq = await ballastOf(this.#options).admit(message.data.length, write);
         const isReused = seq <= mark && generation === this.#watermarks.generationOf(inbox);
         // The actor would skip an event with a reused number, unless this is an old event that was deduplicated. The
         // mark is raised so that this append does not make the inbox look complete.
@@ -290,7 +291,7 @@ export class SingletonStore {
 
   /** Returns the sequence number of the newest event in the inbox. */
   async lastQueued(): Promise<number> {
-    return (await this.#inbox.state()).lastSeq;
+    return (await currentState(this.#inbox, this.#options.clock)).lastSeq;
   }
 
   /** Fences the earlier holders of the lease, and reads the record. @throws if the lease is lost first */
@@ -308,7 +309,7 @@ export class SingletonStore {
     await this.#verify();
     const hungDispatch = followsCrash ? await this.standIn.readHung() : undefined;
     if (!isHeld()) throw new LeaseLostError(address.name);
-    const entry = await this.#bucket.get(stateKey(address));
+    const entry = await this.#bucket.getCurrent(stateKey(address), clock);
     const { entries = {}, handled = 0 } = decodeSingleton(entry) ?? {};
     const record = { entries, handled: await this.#resolveLastHandled(handled, entry) };
     if (record.handled > handled) this.#checkRollback(entry);
@@ -321,11 +322,13 @@ export class SingletonStore {
     const commit = async (next: SingletonRecord): Promise<void> => {
       if (!mayWrite()) throw new LeaseLostError(address.name);
       const data = encodeCbor({ fence, handled: next.handled, entries: next.entries });
-      this.#watermarks.note(this.#watermarkSources.record, await writer.write({ subject, data }));
+      // Handling its events is what empties the inbox.
+      const seq = await ballastOf(this.#options).spend(() => writer.write({ subject, data }));
+      this.#watermarks.note(this.#watermarkSources.record, seq);
+      this.#trimmer.noteCommitted(next.handled);
       this.#watermarks.note(this.#watermarkSources.inbox, next.handled);
-      if (next.handled - this.#trimmedSeq >= trimBatchSize && !this.#isTrimming) void this.#trim(next.handled);
     };
-    this.#trimmedSeq = 0;
+    this.#trimmer.reset((await this.#inbox.state()).bytes);
     await commit(record);
     const claimedMs = clock.elapsed();
     return {
@@ -364,8 +367,8 @@ export class SingletonStore {
    * record then tells which events it reflects.
    */
   async #resolveLastHandled(handled: number, entry: BucketEntry | undefined): Promise<number> {
-    const read = () => this.#inbox.state();
-    const { firstSeq, lastSeq } = await rereadIfOutdated(this.#options.clock, read, (state) => state.lastSeq < handled);
+    const read = () => currentState(this.#inbox, this.#options.clock);
+    const { firstSeq, lastSeq } = await rereadIfOutdated(this.#options, read, (state) => state.lastSeq < handled);
     if (entry === undefined || lastSeq >= handled) return Math.max(handled, firstSeq - 1);
     for (let seq = lastSeq; seq >= Math.max(1, firstSeq); seq--) {
       const event = await this.#inbox.get(seq);
@@ -375,23 +378,6 @@ export class SingletonStore {
     return Math.max(0, firstSeq - 1);
   }
 
-  /** Handled events count against the capacity, so their removal is retried for as long as the lease is held. */
-  async #trim(handled: number): Promise<void> {
-    const { clock, observer } = this.#options;
-    const trim = async (): Promise<void> => {
-      const { firstSeq } = await this.#inbox.state();
-      await removeAll(
-        this.#inbox,
-        Array.from({ length: Math.max(0, handled + 1 - firstSeq) }, (_, index) => firstSeq + index),
-      );
-      this.#trimmedSeq = handled;
-    };
-    this.#isTrimming = true;
-    // The retry loop has reported the error, and the next owner trims the inbox.
-    await retry(trim, { clock, isWanted: () => this.isHeld, report: [observer, 'delete'] }).catch(() => undefined);
-    this.#isTrimming = false;
-  }
-
   /** Passes each event after `handled` to `handle`, one at a time, until the signal aborts. */
   async consume(handled: number, signal: AbortSignal, handle: (event: InboxEvent) => Promise<void>): Promise<void> {
     let from = handled + 1;
@@ -399,6 +385,7 @@ export class SingletonStore {
     await consumeUntilAborted(signal, { clock, report: [observer, 'receive'] }, async () => {
       for await (const message of this.#inbox.follow({ from }, signal)) {
         if (signal.aborted) return;
+        this.#trimmer.noteDelivered(message.data.length);
         await handle({
           seq: message.seq,
           data: message.data,
@@ -416,7 +403,7 @@ export class SingletonStore {
     const { address, clock } = this.#options;
     const loss = this.#watermarks.lossOf(this.#watermarkSources.record);
     if (loss !== undefined) throw loss;
-    const read = () => this.#bucket.get(stateKey(address)).catch(undefinedIfMissing);
+    const read = () => this.#bucket.getCurrent(stateKey(address), clock).catch(undefinedIfMissing);
     this.#watcher.report(await retry(read, { clock, withinMs: enqueueTimeoutMs, isWanted: () => !this.#isClosed }));
   }
 

@@ -6,11 +6,11 @@ import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import type { StoredMessage, Stream } from '../broker.ts';
 import { CommitHold } from './commitHold.ts';
+import { UnprovenStream } from './deposedLeader.ts';
 import {
   claimSubject,
   dueHeader,
   hungSubject,
-  readRecord,
   recordPrefix,
   recordSubject,
   shardConfig,
@@ -22,15 +22,15 @@ import { outdatedError, readProven } from './provenRead.ts';
 import { readAll } from './readAll.ts';
 import { RecordReader } from './recordReader.ts';
 import { RecordTime } from './recordTime.ts';
-import { copyOf, Eraser, writeFiller } from './secureErasure.ts';
+import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from './secureErasure.ts';
 import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from './shardStore.ts';
 import { SpaceReserve } from './spaceReserve.ts';
-import { isTombstone, removeTombstones, TombstoneCounter, tombstoneHeader, tombstoneHeaders } from './tombstones.ts';
+import { dropTombstones, isRedundant, TombstoneCounter, tombstoneHeader, tombstoneHeaders } from './tombstones.ts';
 import { FencedWriter } from './writer.ts';
 
 const erasureIntervalMs = 600_000;
-/** The number of recently written records whose sequence numbers are remembered. */
-const recentMax = 256;
+/** A tombstone and a claim each replace a message, so they need very little room. */
+const reservedShare = 0.01;
 
 export const streamPerShard = (context: LayoutContext): Layout => {
   const { broker, address, clock, reporter, watermarks } = context;
@@ -40,16 +40,19 @@ export const streamPerShard = (context: LayoutContext): Layout => {
     createStreams: async () => {
       const configs = shardNumbersOf(address).map((number) => shardConfig(address, number));
       // Creating the streams one after another would take half a minute on three servers.
-      await Promise.all(configs.map(async (one) => (await watermarks.mayCreate(one.name)) && broker.createStream(one)));
+      await Promise.all(
+        configs.map(async (config) => (await watermarks.mayCreate(config.name)) && broker.createStream(config)),
+      );
     },
     records,
+    hold,
     hungSubjects: shardNumbersOf(address).map((number) => hungSubject(address, number)),
     openShard: async (options) => {
       const config = shardConfig(address, options.number);
       const lastSeq = await watermarks.verify(config.name);
       if (lastSeq === undefined) await broker.createStream(config);
       const claim = await broker.stream(config.name).last(claimSubject(address, options.number));
-      return new StreamShard({ ...context, hold }, options, lastSeq ?? 0, Buffer.from(claim?.data ?? []).toString());
+      return new StreamShard(context, options, lastSeq ?? 0, Buffer.from(claim?.data ?? []).toString());
     },
     close: async () => {
       records.close();
@@ -58,30 +61,25 @@ export const streamPerShard = (context: LayoutContext): Layout => {
   };
 };
 
-interface ShardContext extends LayoutContext {
-  readonly hold: CommitHold;
-}
-
 class StreamShard implements ShardStore {
   readonly stream: Stream;
   readonly writer: FencedWriter;
+  readonly reserve: SpaceReserve;
   readonly fenceName: string;
   readonly previousOwner: string;
-  readonly #context: ShardContext;
+  readonly #context: LayoutContext;
   readonly #number: number;
   readonly #subject: string;
   /** A message on this subject means that an erasure is pending. */
   readonly #marker: string;
   readonly #time: RecordTime;
   readonly #eraser: Eraser;
-  readonly #reserve: SpaceReserve;
   readonly #tombstones: TombstoneCounter;
   #erasureCount = 0;
-  /** The sequence numbers of the records that were written last, by token and oldest first. */
-  readonly #recent = new Map<string, number>();
+  readonly #unproven: UnprovenStream;
   #owner = '';
 
-  constructor(context: ShardContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
+  constructor(context: LayoutContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
     const { broker, address, clock, reporter } = context;
     const { number, claimId } = options;
     const stream = broker.stream(shardStream(address, number));
@@ -93,9 +91,10 @@ class StreamShard implements ShardStore {
     this.#number = number;
     this.#subject = shardSubject(address, number);
     this.#marker = `${this.#subject}.forgotten`;
+    this.#unproven = new UnprovenStream(stream, () => this.#checkForRollback());
     this.#time = new RecordTime(clock, claimId);
     this.#eraser = new Eraser({ clock, reporter, erase: () => this.#erase(), intervalMs: () => erasureIntervalMs });
-    this.#reserve = new SpaceReserve(context, shardStream(address, number));
+    this.reserve = new SpaceReserve(context, shardStream(address, number), reservedShare);
     this.#tombstones = new TombstoneCounter(broker, stream, () => this.#eraser.schedule());
   }
 
@@ -116,56 +115,37 @@ class StreamShard implements ShardStore {
   }
 
   async get(token: string): Promise<StoredRecord | undefined> {
-    const message = await this.#readCurrent(token);
-    return message && { data: message.data, aheadMs: this.#time.aheadMsOf(message) };
+    const message = await this.#readCurrent(recordSubject(this.#context.address, token));
+    if (message === undefined || message.data.length === 0) return undefined;
+    return { data: message.data, aheadMs: this.#time.aheadMsOf(message) };
   }
 
-  async #readCurrent(token: string): Promise<StoredMessage | undefined> {
+  async #readCurrent(subject: string): Promise<StoredMessage | undefined> {
     const { address, clock } = this.#context;
-    const subject = recordSubject(address, token);
     const expected = this.writer.lastSeq;
     const proven = await readProven(this.stream, clock, {
-      subjects: [subject, claimSubject(address, this.#number)],
+      subjects: [...new Set([subject, claimSubject(address, this.#number)])],
       isCurrent: ({ lastSeq }) => lastSeq >= expected,
-      onOutdated: () => this.setOwner(this.#owner),
+      onOutdated: () => this.#checkForRollback(),
     });
-    if (proven === undefined) return this.#readUnproven(token);
-    const message = proven.get(subject);
-    return message?.data.length === 0 ? undefined : message;
+    return proven === undefined ? this.#unproven.read(subject, expected) : proven.get(subject);
   }
 
-  /**
-   * A deposed leader and a stream that was rolled back both return old records. That is checked where it is free, and for
-   * records with a due time, because their outbox events and tasks take effect before any write could reveal it.
-   */
-  async #readUnproven(token: string): Promise<StoredMessage | undefined> {
-    const read = () => readRecord(this.stream, this.#context.address, token);
-    const [writtenSeq, lastSeq] = [this.#recent.get(token), this.writer.lastSeq];
-    const message = await read();
-    if (writtenSeq !== undefined) {
-      if ((message?.seq ?? 0) >= writtenSeq) return message;
-    } else if (message?.header(dueHeader) === undefined) return message;
-    else if ((await this.stream.state()).lastSeq >= lastSeq && (await read())?.seq === message.seq) return message;
-    // If the stream was rolled back, this write is fenced, and the next claim reports the loss.
-    await this.setOwner(this.#owner);
-    throw outdatedError();
+  /** If the stream was rolled back, this write is fenced, and the next claim reports the loss. */
+  #checkForRollback(): Promise<unknown> {
+    return this.setOwner(this.#owner);
   }
 
-  commit(change: RecordChange): Promise<void> {
-    return this.#reserve.admit(change, () => this.#context.hold.run(() => this.#commit(change)));
-  }
-
-  async #commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {
+  async commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {
     const subject = recordSubject(this.#context.address, token);
     const headers = data === undefined ? tombstoneHeaders : this.#time.recordHeaders(dueMs);
     if (erases) this.#erasureCount++;
     // The marker comes first, so that the next owner finishes the erasure if this process dies after the write.
-    if (erases) await this.writer.write({ subject: this.#marker, data: new Uint8Array() });
+    if (erases) await this.writer.write({ subject: this.#marker, data: new Uint8Array() }).catch(skipMarkerIfFull);
     const seq = await this.writer.write({ subject, data: data ?? new Uint8Array(), headers }, waiter);
     this.#noteStored(seq);
-    this.#recent.delete(token);
+    this.#unproven.noteWritten(subject, data && seq);
     if (data === undefined) this.#tombstones.add(1);
-    else if (this.#recent.set(token, seq).size > recentMax) this.#recent.delete(this.#recent.keys().next().value ?? '');
     if (erases) this.#eraser.schedule();
   }
 
@@ -180,7 +160,8 @@ class StreamShard implements ShardStore {
     const due = new Map<string, number>();
     const prefix = recordPrefix(address, this.#number);
     let lastRecordSeq = 0;
-    await readAll(this.stream, { clock, from: 1, headersOnly: true, lastSeq: this.writer.lastSeq }, (message) => {
+    const { lastSeq } = this.writer;
+    const reachedSeq = await readAll(this.stream, { clock, from: 1, headersOnly: true, lastSeq }, (message) => {
       if (!message.subject.startsWith(prefix)) return;
       lastRecordSeq = message.seq;
       if (message.header(tombstoneHeader) !== undefined) this.#tombstones.add(1);
@@ -188,6 +169,10 @@ class StreamShard implements ShardStore {
       if (dueMs !== undefined)
         due.set(message.subject.slice(prefix.length), Number(dueMs) - this.#time.aheadMsOf(message));
     });
+    if (reachedSeq < lastSeq) {
+      await this.#checkForRollback();
+      throw outdatedError();
+    }
     // The previous owner may have died before it saved its mark, and releases up to 0.4 saved none.
     this.#noteStored(lastRecordSeq);
     return due;
@@ -208,36 +193,32 @@ class StreamShard implements ShardStore {
 
   async #erase(): Promise<void> {
     const erasureCount = this.#erasureCount;
-    const removed = await this.#compact();
-    // The copied tombstones have put the keys of erased actors into the new files.
-    if (removed > 0 && (await this.stream.last(this.#marker)) !== undefined) await this.#compact();
+    const copied = await this.#compact();
+    // Copied tombstones have put the keys of erased actors into the new files.
+    if (copied > 0 && (await this.stream.last(this.#marker)) !== undefined) await this.#compact();
     const marker = await this.stream.last(this.#marker);
     // A marker that was set during this run stays, because its record may be in one of the new files.
     if (marker !== undefined && erasureCount === this.#erasureCount) await this.stream.remove(marker.seq);
   }
 
-  /** Rewrites the stream, and returns the number of tombstones that it has removed. */
+  /** Rewrites the stream, and returns the number of tombstones that it had to copy because a purge is not safe. */
   async #compact(): Promise<number> {
     const { stream, writer } = this;
-    const filler = `${this.#subject}.filler`;
-    const written = await writeFiller(this.#context.broker, stream, (data) => writer.write({ subject: filler, data }));
-    const [first = 0, last = 0] = [written[0], written.at(-1)];
-    const tombstones: number[] = [];
-    const move = async (subject: string): Promise<void> => {
-      let isRemovable = false;
+    const { broker } = this.#context;
+    const filler = await writeFiller(this.#context, stream, `${this.#subject}.filler`, (message) =>
+      writer.write(message),
+    );
+    const copies: number[] = [];
+    await visitBefore(stream, filler, async (old) => {
+      if (isRedundant(old, filler) && broker.fencesSubjects) return;
       const seq = await writer.writeComputed(async () => {
-        const message = await stream.last(subject);
-        if (message === undefined || message.seq > last) return undefined;
-        isRemovable = isTombstone(message) && message.seq < first;
-        return copyOf(message);
+        const current = await this.#readCurrent(old.subject);
+        return current?.seq === old.seq ? copyOf(old) : undefined;
       });
-      if (seq !== undefined && isRemovable) tombstones.push(seq);
-    };
-    const { subjects } = await stream.state(`${this.#subject}.>`);
-    for (const one of Object.keys(subjects)) if (one !== filler) await move(one);
-    await stream.remove(last);
-    await removeTombstones(stream, tombstones, last);
+      if (seq !== undefined && isRedundant(old, filler)) copies.push(seq);
+    });
+    await dropTombstones(broker, stream, filler, copies);
     this.#tombstones.remeasure();
-    return tombstones.length;
+    return copies.length;
   }
 }

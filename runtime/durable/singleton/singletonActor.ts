@@ -27,6 +27,7 @@ import type { Batch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
 import { isResentInternalEvent } from '../activation/outcomes.ts';
 import { probationOf } from '../activation/quarantine.ts';
+import { SenderSweep } from '../activation/senderSweep.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
 import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
@@ -110,6 +111,7 @@ export class SingletonActor implements Runner, UnitHooks {
       definition,
       name: definition.name,
       probation: probationOf(world.clock),
+      senderSweep: new SenderSweep(world),
     };
     const onFailure = (error: unknown): void =>
       this.#ended.resolve(error instanceof RecordTooLargeError ? toExitReason(error) : undefined);

@@ -10,6 +10,7 @@ import type { Batch } from '../../../../runtime/durable/activation/batch.ts';
 import type { DeadLetterStore } from '../../../../runtime/durable/activation/deadLetters.ts';
 import { RequestTable, syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
 import { Probation } from '../../../../runtime/durable/activation/quarantine.ts';
+import { SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
 import type { KeyedRecord } from '../../../../runtime/durable/record.ts';
 import type { Ownership } from '../../../../storage/actorStorage.ts';
 import { counter } from '../../../support/durable/counter.ts';
@@ -64,6 +65,7 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
       definition: anyDefinition(counter),
       reach,
       deadLetters,
+      senderSweep: new SenderSweep(world),
       probation: new Probation(clock),
       undelivered: () => {},
     },
