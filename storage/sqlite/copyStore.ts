@@ -13,6 +13,7 @@ import {
   openSync,
   readdirSync,
   readSync,
+  realpathSync,
   rmSync,
   statSync,
   truncateSync,
@@ -35,7 +36,8 @@ export const openStoreCopy = (file: string): Pick<Store, 'get' | 'keys' | 'close
   const directory = mkdtempSync(join(tmpdir(), 'isochron-copy-'));
   try {
     const copy = join(directory, 'store');
-    copyConsistently(file, copy);
+    // The write-ahead log is beside the target of a symbolic link.
+    copyConsistently(realpathSync(file), copy);
     const store = openStore(copy);
     return {
       get: (key) => store.get(key),
