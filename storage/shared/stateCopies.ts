@@ -6,11 +6,12 @@ import type { SingletonItem, StoredItem } from '../actorStorage.ts';
 import { type Broker, messageIdHeader } from '../broker.ts';
 import { LogReader } from '../commitLog/logReader.ts';
 import type { LayoutName } from '../commitLog/registry.ts';
+import { encodeEntry } from '../entries.ts';
 import { Bucket, type BucketEntry } from './bucket.ts';
-import { type ActorAddress, actorsBucket } from './layout.ts';
+import { type ActorAddress, actorsBucket, withoutNamespace } from './layout.ts';
 import { readMessages } from './readAll.ts';
 import { RecordReader } from './recordReader.ts';
-import { decodeSingleton, inboxStream, stateKey } from './singletonRecord.ts';
+import { decodeSingleton, inboxStream, type SingletonRecord, stateKey } from './singletonRecord.ts';
 import { Watermarks } from './watermarks.ts';
 
 /** Sets data aside, and returns a function that reads it back. */
@@ -70,6 +71,16 @@ export const keyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool
   };
 };
 
+/** The bytes of a damaged record take the place of its state, so that only this singleton is unreadable in the copy. */
+const singletonRecordOf = ({ name }: ActorAddress, entry: BucketEntry | undefined): SingletonRecord => {
+  try {
+    return decodeSingleton(entry) ?? { handled: 0, entries: {} };
+  } catch {
+    const key = `actor.${withoutNamespace(name)}`;
+    return { handled: 0, entries: { [key]: encodeEntry(name, key, { damaged: entry?.value ?? null }) } };
+  }
+};
+
 export const singletonCopy = ({ broker, address, clock }: CopyContext): StateCopy => {
   let entry: BucketEntry | undefined;
   let inbox: SingletonItem['inbox'] | undefined;
@@ -81,14 +92,14 @@ export const singletonCopy = ({ broker, address, clock }: CopyContext): StateCop
       return inbox === undefined || entry?.revision !== previous?.revision;
     },
     readInbox: async () => {
-      const { handled = 0 } = decodeSingleton(entry) ?? {};
+      const { handled } = singletonRecordOf(address, entry);
       const queued = (await readMessages(broker.stream(inboxStream(address)), { clock })).filter(
         ({ seq }) => seq > handled,
       );
       inbox = queued.map((message) => ({ data: message.data, id: message.header(messageIdHeader) ?? '' }));
     },
     *items() {
-      const item: SingletonItem = { entries: decodeSingleton(entry)?.entries ?? {}, inbox: inbox ?? [] };
+      const item: SingletonItem = { entries: singletonRecordOf(address, entry).entries, inbox: inbox ?? [] };
       yield { kind: 'singleton', actor: address.name, name: '', data: encodeCbor(item) };
     },
   };
