@@ -1,5 +1,5 @@
 /** Model of the statechart of the share delivery service. */
-import { deliveriesMachine } from '../../../machines/deliveries.ts';
+import { type DeliveriesInput, deliveriesMachine } from '../../../machines/deliveries.ts';
 import { model } from './model.ts';
 import { failsOrReturns, matchesPrediction } from './predictions.ts';
 
@@ -24,17 +24,20 @@ export const deliveries = model<typeof deliveriesMachine>({
       description: 'a drain survives a restart of the actor',
       holds: ({ before }) => before.context.wasDrained !== true || before.at.join() === 'draining',
     },
-    matchesPrediction('maintenance repeats from the first use until the node is drained', (state, trigger) => {
-      if (state === 'draining')
-        return trigger === 'operator.resume'
-          ? { state: 'idle', context: { wasDrained: false }, effects: ['resumeServing', 'checkForStoredShares'] }
-          : {};
-      if (trigger === 'operator.drain') return { state: 'draining', effects: ['handOver'] };
-      if (trigger === (state === 'idle' ? 'delivery.used' : 'after'))
-        return { state: 'maintaining', effects: ['maintenance'] };
-      if (trigger === 'done') return { state: 'ready', delayMs: maintenanceIntervalMs };
-      if (trigger === 'error') return { state: 'ready', delayMs: maintenanceIntervalMs, effects: ['reportFailure'] };
-      return trigger === 'operator.rotate' && state !== 'idle' ? { effects: ['rotateKey'] } : {};
-    }),
+    matchesPrediction<DeliveriesInput>(
+      'maintenance repeats from the first use until the node is drained',
+      (state, trigger) => {
+        if (state === 'draining')
+          return trigger === 'operator.resume'
+            ? { state: 'idle', context: { wasDrained: false }, effects: ['resumeServing', 'checkForStoredShares'] }
+            : {};
+        if (trigger === 'operator.drain') return { state: 'draining', effects: ['handOver'] };
+        if (trigger === (state === 'idle' ? 'delivery.used' : 'after'))
+          return { state: 'maintaining', effects: ['maintenance'] };
+        if (trigger === 'done') return { state: 'ready', delayMs: maintenanceIntervalMs };
+        if (trigger === 'error') return { state: 'ready', delayMs: maintenanceIntervalMs, effects: ['reportFailure'] };
+        return trigger === 'operator.rotate' && state !== 'idle' ? { effects: ['rotateKey'] } : {};
+      },
+    ),
   ],
 });
