@@ -153,7 +153,8 @@ export class Ballast {
     // The server reserves the space of streams that have a size limit, and `spaceReserve.ts` applies to those.
     if (state.maxBytes !== undefined) return;
     const { bytes, maxBytes } = await broker.accountUsage();
-    const data = new Uint8Array(Math.min(pieceBytesMax, Math.ceil(maxBytes * pieceShareMax)));
+    // A piece must fit into one message together with its headers.
+    const data = new Uint8Array(Math.min(pieceBytesMax, Math.floor(broker.maxPayload / 2), Math.ceil(maxBytes * pieceShareMax)));
     const fitting = ((Number.isFinite(maxBytes) ? maxBytes : bytes) * share) / data.length;
     const wanted = Math.floor(fraction * Math.min(pieceCount.max, Math.max(pieceCount.min, fitting)));
     const stored = Object.keys(state.subjects);

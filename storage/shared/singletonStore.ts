@@ -294,13 +294,17 @@ export class SingletonStore {
     return (await currentState(this.#inbox, this.#options.clock)).lastSeq;
   }
 
-  /** Fences the earlier holders of the lease, and reads the record. @throws if the lease is lost first */
-  claim(): Promise<SingletonClaim> {
+  /**
+   * Fences the earlier holders of the lease, and reads the record.
+   * @param purpose with `replace`, the record counts as empty, so it may be damaged
+   * @throws if the lease is lost first
+   */
+  claim(purpose: 'resume' | 'replace' = 'resume'): Promise<SingletonClaim> {
     const { clock, observer } = this.#options;
-    return retry(() => this.#claim(), { clock, isWanted: () => this.isHeld, report: [observer, 'claim'] });
+    return retry(() => this.#claim(purpose), { clock, isWanted: () => this.isHeld, report: [observer, 'claim'] });
   }
 
-  async #claim(): Promise<SingletonClaim> {
+  async #claim(purpose: 'resume' | 'replace'): Promise<SingletonClaim> {
     const { address, clock, random, observer } = this.#options;
     const { fence, followsCrash } = this.#lease;
     const isHeld = (): boolean => fence !== undefined && this.#lease.fence === fence && !this.#isDataLost;
@@ -310,9 +314,9 @@ export class SingletonStore {
     const hungDispatch = followsCrash ? await this.standIn.readHung() : undefined;
     if (!isHeld()) throw new LeaseLostError(address.name);
     const entry = await this.#bucket.getCurrent(stateKey(address), clock);
-    const { entries = {}, handled = 0 } = decodeSingleton(entry) ?? {};
+    const { entries = {}, handled = 0 } = decodeSingleton(purpose === 'resume' ? entry : undefined) ?? {};
     const record = { entries, handled: await this.#resolveLastHandled(handled, entry) };
-    if (record.handled > handled) this.#checkRollback(entry);
+    if (purpose === 'resume' && record.handled > handled) this.#checkRollback(entry);
     const subject = this.#bucket.subjectOf(stateKey(address));
     const id = randomId(random);
     const writer = new FencedWriter(

@@ -268,7 +268,7 @@ const writeSharedSingleton = async (
   });
   try {
     await waitFor(to, actor, () => store.isHeld || undefined);
-    const claim = await store.claim();
+    const claim = await store.claim('replace');
     const name = withoutNamespace(actor);
     await claim.commit({
       ...toSingletonRecord(name, { key: name, senders: {}, entries }),

@@ -14,7 +14,7 @@ const open = async () => {
   const options = { ...listeners, broker: connect(), address, processName: 'a', capacity: 100, clock, random };
   const store = await settled(SingletonStore.open(options));
   const enqueueAll = () => settled(Promise.all(numbers.map((number) => store.enqueue(Uint8Array.of(number)))));
-  return { ...network, enqueueAll };
+  return { ...network, store, enqueueAll };
 };
 
 test("a process's events stay in order when some appends have to be retried", async () => {
@@ -32,4 +32,15 @@ test('during an outage, all queued events time out together, and later events ar
   expect(clock.elapsed()).toBeLessThan(11_000);
   server.faults.lostRequestRate = 0;
   expect((await enqueueAll()).every(Number.isInteger)).toBe(true);
+});
+
+test('a restore can replace a record that cannot be decoded', async () => {
+  const { clock, server, settled, store } = await open();
+  const subject = '$KV.isochron-local-actors.auditor.state';
+  server.log('KV_isochron-local-actors').append({ subject, data: Uint8Array.of(0x1c) });
+  await clock.advance(1_000);
+  const record = { handled: 0, entries: { state: Uint8Array.of(1) } };
+  const claim = await settled(store.claim('replace'));
+  await settled(claim.commit(record));
+  expect((await settled(store.claim())).record).toEqual(record);
 });
