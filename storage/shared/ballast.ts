@@ -154,7 +154,9 @@ export class Ballast {
     if (state.maxBytes !== undefined) return;
     const { bytes, maxBytes } = await broker.accountUsage();
     // A piece must fit into one message together with its headers.
-    const data = new Uint8Array(Math.min(pieceBytesMax, Math.floor(broker.maxPayload / 2), Math.ceil(maxBytes * pieceShareMax)));
+    const data = new Uint8Array(
+      Math.min(pieceBytesMax, Math.floor(broker.maxPayload / 2), Math.ceil(maxBytes * pieceShareMax)),
+    );
     const fitting = ((Number.isFinite(maxBytes) ? maxBytes : bytes) * share) / data.length;
     const wanted = Math.floor(fraction * Math.min(pieceCount.max, Math.max(pieceCount.min, fitting)));
     const stored = Object.keys(state.subjects);

@@ -4,7 +4,7 @@
  * Format: `actor.<id>.rejected` holds the newest `SetAsideState`. `actor.<id>.rejected.earlier` lists older ones that may
  * still be recovered, oldest first. Releases up to 0.5 ignore that list, and write neither flag.
  */
-import { encodeCbor } from '../../../bus/codec.ts';
+import { serialize } from 'node:v8';
 import type { Store, StoreValue } from '../../../storage/store.ts';
 
 export type SetAsideState = {
@@ -38,6 +38,7 @@ export const setAsideEntries = (
   newest: SetAsideState,
 ): Record<string, StoreValue> => {
   const kept = earlier.filter(isRecoverable).slice(-earlierStatesMax);
-  while (encodeCbor(kept).length > earlierBytesMax) kept.shift();
+  // An estimate is enough, and threads and processes do not load CBOR.
+  while (serialize(kept).length > earlierBytesMax) kept.shift();
   return { [`${key}.rejected`]: newest, [`${key}.rejected.earlier`]: kept };
 };
