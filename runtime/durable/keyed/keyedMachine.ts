@@ -359,7 +359,7 @@ export class KeyedMachine implements Runner, UnitHooks {
       const { length } = encodeCbor(encoded);
       const limit = recordLimitOf(host.world);
       if (length > limit) throw new RecordTooLargeError(this.record.key, length, limit);
-      this.record.done = { ...encoded, ...versionOf(host.definition), ...retention };
+      this.stored.finish({ ...encoded, ...versionOf(host.definition), ...retention });
     });
     if (error === undefined) return;
     host.world.log.error('output_not_stored', { unit: id, why: errorText(error) });

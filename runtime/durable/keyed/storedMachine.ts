@@ -73,6 +73,12 @@ export class StoredMachine {
     return version;
   }
 
+  /** Stores a new final state. Its times are current, so an earlier jump of the clock must not shift them. */
+  finish(done: ActorRecord['done']): void {
+    this.#adjustForClockJump();
+    this.#record.done = done;
+  }
+
   /** Makes a final state expire according to the current `keepMs`. */
   applyRetention(keepMs: number | undefined): void {
     const { done, senders } = this.#record;

@@ -16,6 +16,8 @@ const title = 'the bank stays safe under faults and recovers, with seed %i';
 test.each(seeds.slice(0, quickSeedCount))(title, expectSafeRun);
 test.each(seeds.slice(quickSeedCount))(title, { tags: 'slow' }, expectSafeRun);
 
+test('an actor that finishes just after a clock jump expires on time', { tags: 'slow' }, () => expectSafeRun(1_350));
+
 test('a seed determines the whole run', async () => {
   const traceOf = async (): Promise<readonly string[]> => {
     const lines: string[] = [];
