@@ -12,26 +12,26 @@ export const deepCopy = (value: unknown, copies = new Map<unknown, unknown>()): 
   };
   if (Array.isArray(value)) {
     const copy: unknown[] = remember([]);
-    for (const one of value) copy.push(deepCopy(one, copies));
+    for (const item of value) copy.push(deepCopy(item, copies));
     return copy;
   }
   if (value instanceof Map) {
     const copy = remember(new Map<unknown, unknown>());
-    for (const [key, one] of value) copy.set(deepCopy(key, copies), deepCopy(one, copies));
+    for (const [key, item] of value) copy.set(deepCopy(key, copies), deepCopy(item, copies));
     return copy;
   }
   if (value instanceof Set) {
     const copy = remember(new Set<unknown>());
-    for (const one of value) copy.add(deepCopy(one, copies));
+    for (const item of value) copy.add(deepCopy(item, copies));
     return copy;
   }
   if (value instanceof Date) return remember(new Date(value));
   if (ArrayBuffer.isView(value) && !(value instanceof DataView)) return remember(copyTypedArray(value));
   if (!isPlainObject(value)) return value;
   const copy: object = remember(Object.create(Object.getPrototypeOf(value) as object | null));
-  for (const [key, one] of Object.entries(value)) {
+  for (const [key, item] of Object.entries(value)) {
     Object.defineProperty(copy, key, {
-      value: deepCopy(one, copies),
+      value: deepCopy(item, copies),
       enumerable: true,
       writable: true,
       configurable: true,

@@ -105,7 +105,7 @@ export class DeferredEvents {
   #markAttempt(entry: DeferredEvent): void {
     if (!this.#isTransactional || entry.attempts === undefined) return;
     const marked = { ...entry, stored: encodeState({ event: entry.event, attempts: entry.attempts + 1 }) };
-    this.#durable?.saveDeferred(storedOf(this.#entries.map((one) => (one === entry ? marked : one))));
+    this.#durable?.saveDeferred(storedOf(this.#entries.map((other) => (other === entry ? marked : other))));
   }
 
   /** Removes and returns the events whose handlers have repeatedly ended their thread or process. */

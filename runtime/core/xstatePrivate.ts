@@ -207,7 +207,7 @@ export const replaceInlineParts = (
   const { invoke } = node.config;
   // The copy shares its `config` with the original machine, so that object is replaced instead of changed.
   if (invoke !== undefined)
-    node.config = { ...node.config, invoke: [invoke].flat().map((one) => ({ ...one, src: mapLogic(one.src) })) };
+    node.config = { ...node.config, invoke: [invoke].flat().map((item) => ({ ...item, src: mapLogic(item.src) })) };
 };
 
 // ── Child actors ────────────────────────────────────────────────────────────

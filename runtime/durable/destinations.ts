@@ -66,7 +66,7 @@ class KeyedDestination implements Destination {
 
   sendFromOutbox(events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]> {
     const { actors, token, key } = this.keyed;
-    return Promise.all(events.map((one) => actors.bring(token, key, one)));
+    return Promise.all(events.map((event) => actors.bring(token, key, event)));
   }
 
   snapshot(): Promise<MachineView> {

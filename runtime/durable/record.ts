@@ -47,7 +47,7 @@ const escapeKey = (key: string): string =>
 
 const unescapeToken = (token: string): string =>
   Buffer.from(
-    token.replace(/=(..)|./gs, (one, hex) => hex ?? one.charCodeAt(0).toString(16)),
+    token.replace(/=(..)|./gs, (character, hex) => hex ?? character.charCodeAt(0).toString(16)),
     'hex',
   ).toString();
 

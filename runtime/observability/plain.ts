@@ -148,11 +148,11 @@ class BoundedCopier {
   #copyList(source: Iterable<unknown>, floor: number): unknown[] {
     const copy: unknown[] = [];
     // An item of an array is read by its index, because it may have a getter that throws.
-    for (const one of Array.isArray(source) ? source.keys() : source) {
+    for (const item of Array.isArray(source) ? source.keys() : source) {
       if (this.#isFull(floor)) return [...copy, ellipsis];
-      if (Array.isArray(source)) copy.push(this.#copyPart(source, one as number, floor));
-      else if (source instanceof Map) copy.push(this.#copyEntry(one as [unknown, unknown], floor));
-      else copy.push(this.of(one, floor));
+      if (Array.isArray(source)) copy.push(this.#copyPart(source, item as number, floor));
+      else if (source instanceof Map) copy.push(this.#copyEntry(item as [unknown, unknown], floor));
+      else copy.push(this.of(item, floor));
     }
     return copy;
   }

@@ -103,8 +103,8 @@ export class ChildDestination implements Destination {
     if (child.current === undefined && child.lastExit?.type !== 'normal') return [];
     if (unit?.receive === undefined) throw new UnitNotFoundError(child.id);
     const answers: (boolean | undefined)[] = [];
-    for (const one of events) {
-      const answer = one.mayLeave ? await unit.receive(one) : undefined;
+    for (const event of events) {
+      const answer = event.mayLeave ? await unit.receive(event) : undefined;
       // This event must be retried, and later events must not overtake it.
       if (answer === undefined) break;
       answers.push(answer);

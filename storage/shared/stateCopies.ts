@@ -27,7 +27,7 @@ export interface StateCopy {
   readonly address: ActorAddress;
   /** Reads what has changed since the last successful call, and returns whether there was anything. */
   update(): Promise<boolean>;
-  /** Reads the queued events. They only accumulate while no state changes, so they need not stand still. */
+  /** Reads the queued events. They only accumulate while no state changes, so they need not pause. */
   readInbox?(): Promise<void>;
   items(): Iterable<StoredItem>;
 }

@@ -210,6 +210,7 @@ describe('an inspected application', () => {
     const context: Record<string, unknown> = {
       meter,
       card: '4111',
+      password: 'hunter2',
       rows: Array.from({ length: 100_000 }, Math.sqrt),
     };
     context.self = context;

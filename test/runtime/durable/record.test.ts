@@ -71,6 +71,6 @@ test.each([Number.NaN, Infinity])('a log entry and a backup with the due time %s
   const file = join(temporaryDirectory(), 'backup');
   await writeActorBackup(file, items(), 0);
   const read = [];
-  for await (const one of readBackup(file)) read.push(one);
+  for await (const found of readBackup(file)) read.push(found);
   expect(read).toEqual([item]);
 });
