@@ -64,6 +64,7 @@ export const createTestSyncManager = async (chain: TestChain, options: TestSyncO
     store = createMemoryStore(),
     log,
     metrics,
+    bytesPerSecond,
     ...managerOptions
   } = options;
   const random = createSeededRandom(seed);
@@ -72,7 +73,7 @@ export const createTestSyncManager = async (chain: TestChain, options: TestSyncO
   const bus = new MemoryHub({ clock }).connect({ cluster: 'local', ...busOptions });
   const observability = { ...(log === undefined ? {} : { log }), ...(metrics === undefined ? {} : { metrics }) };
   const world = createWorld({ name: 'me', clock: ownClock, random, bus, store, ...observability });
-  const network = createTestNetwork(ownClock, peers, managerOptions.bytesPerSecond);
+  const network = createTestNetwork(ownClock, peers, bytesPerSecond);
   const state = chain.state === undefined ? undefined : new KeyValueMachine(store);
   const { chain: name, validators } = chain;
   const starting = createSyncManager({ ...managerOptions, chain: name, validators, link: network, state, world });

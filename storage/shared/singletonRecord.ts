@@ -22,3 +22,11 @@ export const inboxSubject = ({ cluster, name }: ActorAddress): string => `iso.v1
 
 export const decodeSingleton = (entry: BucketEntry | undefined): SingletonRecord | undefined =>
   entry?.value && recordSchema.parse(decodeCbor(entry.value));
+
+export const isDecodable = (entry: BucketEntry): boolean => {
+  try {
+    return decodeSingleton(entry) !== undefined;
+  } catch {
+    return false;
+  }
+};

@@ -1,5 +1,5 @@
 import type { BusClock, BusRandom } from '../../bus/bus.ts';
-import { decodeCbor, encodeCbor } from '../../bus/codec.ts';
+import { encodeCbor } from '../../bus/codec.ts';
 import { LeaseLostError } from '../../bus/errors.ts';
 import { randomId } from '../../protocol/bytes.ts';
 import { crashWindowMs, type Ownership, type StorageObserver } from '../actorStorage.ts';
@@ -25,7 +25,7 @@ import {
   decodeSingleton,
   inboxStream,
   inboxSubject,
-  recordSchema,
+  isDecodable,
   type SingletonRecord,
   stateKey,
 } from './singletonRecord.ts';
@@ -283,8 +283,9 @@ export class SingletonStore {
   async #rewind(): Promise<void> {
     const key = stateKey(this.#options.address);
     const entry = await this.#bucket.get(key);
-    if (entry?.value === undefined) return;
-    const record = recordSchema.parse(decodeCbor(entry.value));
+    // The claim reports a damaged record. Only a restore can replace it, and that sets `handled` itself.
+    if (entry === undefined || !isDecodable(entry)) return;
+    const record = decodeSingleton(entry) as SingletonRecord;
     const handled = await this.#resolveLastHandled(record.handled, entry);
     if (handled < record.handled) await this.#bucket.put(key, encodeCbor({ ...record, handled }), entry.revision);
   }
@@ -333,7 +334,8 @@ export class SingletonStore {
       this.#watermarks.note(this.#watermarkSources.inbox, next.handled);
     };
     this.#trimmer.reset((await this.#inbox.state()).bytes);
-    await commit(record);
+    // The stored record must survive a restore that is interrupted, so a replacement fences with its own commit.
+    if (purpose === 'resume') await commit(record);
     const claimedMs = clock.elapsed();
     return {
       record,

@@ -70,8 +70,9 @@ describe('time requests', () => {
   it('are hedged while a validator hangs, and the first reply wins', { tags: 'slow' }, async () => {
     const held = deferred<typeof epochReply>();
     let requests = 0;
-    for (const bus of [validator, connect('validator-2', 'validator')])
-      bus.answer('epoch.get', () => (requests++ === 0 ? held.promise : epochReply));
+    const other = connect('validator-2', 'validator');
+    other.setReady(true);
+    for (const bus of [validator, other]) bus.answer('epoch.get', () => (requests++ === 0 ? held.promise : epochReply));
     const validators = ['validator-1', 'validator-2'];
     const bus = hub.connect({ cluster: 'lab', node: 'device-2', role: 'device', clock, random, validators });
     expect(await new Client(bus, login).epoch()).toEqual(epochReply);

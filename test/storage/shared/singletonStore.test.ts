@@ -42,5 +42,7 @@ test('a restore can replace a record that cannot be decoded', async () => {
   const record = { handled: 0, entries: { state: Uint8Array.of(1) } };
   const claim = await settled(store.claim('replace'));
   await settled(claim.commit(record));
+  // A restore that ends before its commit leaves the record as it is.
+  await settled(store.claim('replace'));
   expect((await settled(store.claim())).record).toEqual(record);
 });

@@ -48,7 +48,7 @@ test('events that arrive after an accepted loss of the newest ones are handled, 
   };
   const first = await open('first');
   const claim = await first.claim();
-  for (let i = 0; i < 2; i++) expect(await first.enqueue(new Uint8Array(1))).toBe('stored');
+  for (let i = 0; i < 2; i++) expect(await first.enqueue(new Uint8Array(1))).toBeTypeOf('number');
   // After a power cut, the server has two of five handled events. The delays give each write its own millisecond.
   await delay(clock, 5);
   await claim.commit({ ...claim.record, handled: 5 });
@@ -57,7 +57,7 @@ test('events that arrive after an accepted loss of the newest ones are handled, 
   await until('the saved watermark', async () => (await findDataLosses({ broker, clock, cluster: 'test' }))[0]);
   expect(await findDataLosses({ broker, clock, cluster: 'test', accepts: true })).toHaveLength(1);
   const second = await open('second');
-  expect(await second.enqueue(new Uint8Array(1))).toBe('stored');
+  expect(await second.enqueue(new Uint8Array(1))).toBeTypeOf('number');
   const next = await second.claim();
   expect(next.record).toMatchObject({ handled: 2 });
   expect(next.fence?.number).toBeGreaterThan(claim.fence?.number ?? Number.NaN);
