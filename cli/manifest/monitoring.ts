@@ -288,11 +288,12 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       },
       {
         name: 'lines',
-        aliases: ['count', 'limit', 'tail'],
+        aliases: ['count', 'limit'],
         short: 'n',
         summary: 'number of lines to show (default: 100, or all with --since)',
         value: countBetween(0, linesMax),
       },
+      { name: 'tail', summary: 'alias of --lines', value: countBetween(0, linesMax) },
       {
         name: 'level',
         summary: 'minimum log level',

@@ -48,7 +48,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
     if (texts.length > 0) await output.written(`${texts.join('\n')}\n`);
     return lines.length;
   };
-  const linesMax = args.number('lines') ?? (since === undefined ? linesDefault : undefined);
+  const linesMax = args.number('lines') ?? args.number('tail') ?? (since === undefined ? linesDefault : undefined);
   const shownCount = linesMax === undefined ? await showAll(context, reader, show) : await show(reader.read(linesMax));
   if (signal.aborted) return exitCodes.interrupted;
   if (!args.flag('follow')) {
