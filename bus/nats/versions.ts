@@ -9,6 +9,9 @@ export const replicatedVersionMin = [2, 9, 21] as const;
  */
 export const limitsVersionMin = [2, 10, 14] as const;
 
+/** After a crash, older servers may serve a recently deleted message again, unless it was also erased. */
+export const durableDeletionVersionMin = [2, 10, 0] as const;
+
 /** Older servers ignore `sync_interval: always` for the Raft log, or do not have that setting. */
 export const fsyncVersionMin = [2, 10, 23] as const;
 

@@ -13,6 +13,7 @@ import {
 } from '@nats-io/jetstream';
 import type { KV } from '@nats-io/kv';
 import { headers, type NatsConnection, nuid, TimeoutError } from 'nats';
+import { durableDeletionVersionMin, isAtLeast } from '../../bus/nats/versions.ts';
 import { concatBytes } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { deleteMessages, ignoreMissing, isWriteConflict } from '../../storage/jetstream/jetStream.ts';
@@ -142,11 +143,13 @@ export abstract class NatsBlobStore {
   }
 
   async removeContent(hash: string, revision: number): Promise<void> {
-    const { manager } = await this.opened();
+    const { connection, manager } = await this.opened();
     const found = await this.#find(hash);
     if (found?.revision !== revision) return;
+    // Erasing is slow. Parts that return after a crash have no metadata, so the next garbage collection removes them.
+    const mustErase = !isAtLeast(connection.info?.version ?? '0', durableDeletionVersionMin);
     // Deleting by sequence affects only this revision, and works on a full server.
-    const isGone = await manager.streams.deleteMessage(this.contentStream, revision, false).catch(ignoreMissing);
+    const isGone = await manager.streams.deleteMessage(this.contentStream, revision, mustErase).catch(ignoreMissing);
     // A concurrent `has` may have created a new revision.
     if (!isGone || (await this.#find(hash)) !== undefined) return;
     const { metadata, nuid } = found.info;
