@@ -4,7 +4,7 @@
  *
  * A validator derives the keys of all its devices. A device derives its own keys with its home validator, which is the
  * leader. A device with a radio first tries to agree on channel bits, so that applications get measured keys from the
- * start. If that fails, it uses the link secret alone, and tries again until an application has received those keys.
+ * start. If that fails, it uses the link secret alone, and retries until an application has received those keys.
  * The context is public, so secrets stay in the effects.
  */
 import { assign, setup } from 'xstate';

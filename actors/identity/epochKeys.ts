@@ -141,7 +141,7 @@ export class EpochKeys {
     return this.#derivationsAt(this.#byMac.get(mac));
   }
 
-  /** Whether an application may have received the current keys of a device. */
+  /** Whether an application may have received a device's current keys. */
   isInUse(mac: string): boolean {
     const slot = this.#byMac.get(mac);
     return slot !== undefined && this.#inUse.has(slot);
@@ -156,7 +156,7 @@ export class EpochKeys {
     return (this.#record(this.#byMac.get(mac))?.[offsets.channel] ?? 0) !== 0;
   }
 
-  /** Whether the keys of a device are on disk. */
+  /** Whether a device's keys are on disk. */
   isStored(mac: string): boolean {
     const slot = this.#byMac.get(mac);
     return slot !== undefined && this.shards[Math.floor(slot / devicesPerShard)]?.isChanged === false;
@@ -170,13 +170,13 @@ export class EpochKeys {
     return this.#read(this.#byPseudonym.get(pseudonym));
   }
 
-  /** Returns the superseded and the current keys of a device. */
+  /** Returns a device's superseded and current keys. */
   allOfDevice(mac: string): readonly KeyMaterial[] {
     return this.#slotsOf(mac).flatMap((slot) => this.#read(slot) ?? []);
   }
 
   /**
-   * Replaces the keys of a device. The previous keys can still be found by their pseudonym.
+   * Replaces a device's keys. The previous keys can still be found by their pseudonym.
    * @param mac in hex
    */
   put(mac: string, keys: KeyMaterial): void {

@@ -129,7 +129,7 @@ const deriveIfNeeded = (world: NodeActorWorld, request: BusRequest<DeriveRequest
   });
 };
 
-/** Replies with the current keys of a device. Only `keys.derive` creates or replaces keys. */
+/** Replies with a device's current keys. Only `keys.derive` creates or replaces keys. */
 const serveCurrentKeys = async (
   world: NodeActorWorld,
   verb: KeyVerb,

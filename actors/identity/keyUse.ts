@@ -1,5 +1,5 @@
 /**
- * The rules for when a validator may hand out or replace the keys of a device.
+ * The rules for when a validator may hand out or replace a device's keys.
  *
  * Keys are derived in advance from the public `test` bits. A measurement replaces them until an application has
  * received them. From then on they are *in use*, and every request gets them, whatever its nonce and feature vector.

@@ -85,7 +85,7 @@ export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: A
 };
 
 /**
- * Replaces the keys of a device without storing them.
+ * Replaces a device's keys without storing them.
  * @throws UnknownDeviceError, NotConfiguredError, KeyEngineError
  */
 export const makeKeys = (world: DeviceWorld & Pick<NodeActorWorld, 'random' | 'deriveKeys'>, spec: KeySpec): void => {

@@ -93,7 +93,7 @@ type KeyRequest = ServiceRequest<'get_key_material'> & Pick<DeriveRequest, 'feat
 /** Timeout for a device that can fall back to cached keys. It allows for one hung validator. */
 const cachedTimeoutMs = 1_500;
 
-/** Returns the cached keys of a device, preferably those that it shares with the leader. */
+/** Returns a device's cached keys, preferably those that it shares with the leader. */
 const findCachedKeys = (node: ServedNode, { deviceMac, epoch, pseudonym }: KeyRequest): KeyMaterial | undefined => {
   const { facts, identity } = node;
   const mac = toHex(identity.mac);

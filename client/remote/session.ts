@@ -174,7 +174,7 @@ export class Session {
     const error = new HttpError(body.status, body);
     this.#unanswered.add(subscriber);
     const { provenRoutes, failures } = this.#options;
-    // An `authorize` that parses the URL of an actor may throw on that of the shared stream.
+    // An `authorize` that parses an actor's URL may throw on the shared stream's URL.
     const mayNeedOwnUrl = error.status === 500 && (provenRoutes.has('single') || failures >= failuresBeforeFallback);
     if (mayNeedOwnUrl || isRefusal(error, true)) void this.#followSingle(subscriber);
     else this.#retryLater(subscriber, error);

@@ -51,7 +51,8 @@ export const isIdempotent = (
 
 /** Whether two states differ only in these context fields. */
 export const differOnlyIn = (fields: readonly string[], a: CapturedState, b: CapturedState): boolean => {
-  const [before, now] = [a.snapshot, b.snapshot];
+  const before = a.snapshot;
+  const now = b.snapshot;
   const names = new Set([...Object.keys(before.context), ...Object.keys(now.context)]);
   return (
     [...names].every((name) => fields.includes(name) || before.context[name] === now.context[name]) &&

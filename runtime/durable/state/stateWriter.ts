@@ -78,12 +78,14 @@ export class StateWriter {
   }
 
   #serializeTimers(clock: Clock) {
-    const [elapsedMs, nowMs] = [clock.elapsed(), clock.now()];
+    const elapsedMs = clock.elapsed();
+    const nowMs = clock.now();
     const rootPath: ActorPath = [];
     const pathOf = (actor: AnyActorRef) => (actor === this.#root ? rootPath : this.#byActor.get(actor)?.path);
     const { delayed, children } = this.#captured;
     return delayed.flatMap(({ send: { id, event, source, target }, delayMs, dueElapsedMs }, order) => {
-      const [from, to] = [pathOf(source), pathOf(target)];
+      const from = pathOf(source);
+      const to = pathOf(target);
       // An event to a stopped actor has no effect.
       if (from === undefined || to === undefined) return [];
       const times = { delayMs, dueMs: nowMs + dueElapsedMs - elapsedMs, leftMs: Math.max(dueElapsedMs - elapsedMs, 0) };
