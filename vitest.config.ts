@@ -1,5 +1,5 @@
 /**
- * The test projects: `house` (repository conventions), `unit` (virtual time and in-memory transports), `integration`
+ * The test projects: `conventions` (repository conventions), `unit` (virtual time and in-memory transports), `integration`
  * (real nats-servers and processes) and `long` (soak tests). CONTRIBUTING.md explains the tiers and tags.
  */
 import { availableParallelism } from 'node:os';
@@ -75,7 +75,7 @@ export default defineConfig(async ({ mode }) => {
         project('unit', 'test/**/*.test.ts', unitTimeoutMs, {
           ...tier,
           ...unitWorkers,
-          exclude: ['test/{house,long}/**', '**/*.integration.test.ts', ...tier.exclude],
+          exclude: ['test/{conventions,long}/**', '**/*.integration.test.ts', ...tier.exclude],
           setupFiles: ['test/support/seed.ts', 'test/support/runner/hangWatchdog.ts'],
           // Simulations allocate many short-lived objects, which a larger young generation collects more cheaply.
           execArgv: ['--max-semi-space-size=64'],
@@ -90,7 +90,7 @@ export default defineConfig(async ({ mode }) => {
           env: { NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/node') },
         }),
         // One worker is enough, because starting a second one takes longer than these tests.
-        project('house', 'test/house/**/*.test.ts', unitTimeoutMs, {
+        project('conventions', 'test/conventions/**/*.test.ts', unitTimeoutMs, {
           pool: 'threads',
           maxWorkers: 1,
           sequence: { groupOrder: 2 },

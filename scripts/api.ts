@@ -16,14 +16,14 @@ if (root === undefined) throw new Error('no package.json above scripts/');
 /** The package's entry points and their source files, in page order. */
 export const entryPoints = {
   isochron: 'index.ts',
-  'isochron/actor': 'actor.ts',
+  'isochron/actor': 'runtime/actor.ts',
   'isochron/remote': 'client/remote/index.ts',
   'isochron/inspect': 'client/inspect.ts',
   'isochron/client': 'client/index.ts',
   'isochron/wire': 'client/wire.ts',
   'isochron/delivery': 'client/delivery/index.ts',
   'isochron/hardware': 'hardware/index.ts',
-  'isochron/ledger': 'ledger.ts',
+  'isochron/ledger': 'actors/ledger/index.ts',
   'isochron/simulation': 'simulation/index.ts',
 } as const;
 type EntryPoint = keyof typeof entryPoints;

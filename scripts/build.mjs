@@ -51,9 +51,9 @@ try {
 }
 const declaring = writeDeclarations(root, tsc).catch(({ message }) => fail(message));
 const { bundle, withSlashes } = await import('./bundle.mjs');
-const { page } = await import('./page.mjs');
+const { webUi } = await import('./webUi.mjs');
 const { elk } = await import('./elk.mjs');
-const built = await Promise.all([bundle(root), page(root), elk(root)]);
+const built = await Promise.all([bundle(root), webUi(root), elk(root)]);
 const files = new Map(
   built.flat().map((file) => [withSlashes(file.fileName), 'code' in file ? file.code : file.source]),
 );
@@ -93,7 +93,7 @@ function replace(path, text) {
 /** Deletes outputs whose source no longer exists, so that nothing can import them, and outdated web UI assets. */
 function removeLeftovers() {
   for (const path of readdirSync(dist, { recursive: true, encoding: 'utf8' }).map(withSlashes)) {
-    const isOurs = /\.d\.ts$|\.js(\.map)?$|^chunks\/|^visualizer\/page\/assets\//.test(path);
+    const isOurs = /\.d\.ts$|\.js(\.map)?$|^chunks\/|^visualizer\/webUi\/assets\//.test(path);
     if (isOurs && !files.has(path) && !declarations.has(path)) rmSync(join(dist, path));
   }
 }

@@ -22,7 +22,10 @@ import { licencesOf } from './licences.mjs';
  * missing from this list still works, but loads more code than it needs.
  */
 const entries =
-  /^(cli\/main|actors\/(radio\/sampler|tokens\/signer)|runtime\/isolation\/guest(Thread|Process)|simulation\/(poolThread|index)|client\/(index|inspect|wire|(delivery|remote)\/index)|hardware\/index|index|actor|ledger)\.ts$/;
+  /^(cli\/main|actors\/(radio\/sampler|tokens\/signer)|runtime\/isolation\/guest(Thread|Process)|simulation\/(poolThread|index)|client\/(index|inspect|wire|(delivery|remote)\/index)|hardware\/index|index|runtime\/actor|actors\/ledger\/index)\.ts$/;
+
+/** Entry points that are published under another path than their source, by their name in `dist/`. */
+const publishedAs = { actor: 'runtime/actor', ledger: 'actors/ledger/index' };
 
 /** The entry module of actor threads, and the module that actor definitions import. */
 const guest = /(runtime\/isolation\/guestThread|\/actor)\.ts$/;
@@ -34,7 +37,7 @@ const light = /(cli\/main|client\/.*|hardware\/index)\.ts$/;
 const browser = /client\/remote\/index\.ts$/;
 
 /** Folders that are not published, so their code needs separate chunks. */
-const tools = /^(bench|chaos|scripts|test)\//;
+const tools = /^(bench|scripts|test)\//;
 
 /**
  * zod is compiled in because it consists of nearly a hundred modules, and nats.js because it works only with a single
@@ -152,6 +155,10 @@ const ownFiles = (root, sources) => {
     buildStart() {
       for (const path of sources) {
         files.set(path, this.emitFile({ type: 'chunk', id: join(root, path), fileName: path.replace(/ts$/, 'js') }));
+      }
+      for (const [name, source] of Object.entries(publishedAs)) {
+        this.emitFile({ type: 'chunk', id: join(root, `${source}.ts`), fileName: `${name}.js` });
+        this.emitFile({ type: 'asset', fileName: `${name}.d.ts`, source: `export * from './${source}.js';\n` });
       }
     },
     transform: {

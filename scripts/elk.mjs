@@ -13,7 +13,7 @@ Its source code: https://github.com/kieler/elkjs and https://github.com/eclipse-
 export const elk = (root) => {
   const read = (path) => readFileSync(join(root, 'node_modules/elkjs', path), 'utf8');
   return [
-    { fileName: join('visualizer', 'page', 'elk-worker.min.js'), source: read('lib/elk-worker.min.js') },
-    { fileName: join('visualizer', 'page', 'elk-worker.LICENSE.txt'), source: notice + read('LICENSE.md') },
+    { fileName: join('visualizer', 'webUi', 'elk-worker.min.js'), source: read('lib/elk-worker.min.js') },
+    { fileName: join('visualizer', 'webUi', 'elk-worker.LICENSE.txt'), source: notice + read('LICENSE.md') },
   ];
 };

@@ -1,7 +1,7 @@
 /** Generates docs/metrics.md from the tables that the metrics registry uses. */
 
 import { nodeMetrics } from '../actors/metricsTable.ts';
-import { replicationMetrics } from '../replication/region/status.ts';
+import { replicationMetrics } from '../replication/replica/status.ts';
 import { topChildrenMax } from '../runtime/observability/metrics/metricsActor.ts';
 import {
   type MetricSpec,

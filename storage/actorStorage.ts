@@ -1,6 +1,6 @@
 /**
- * The storage ports of durable actors. `local/` implements them for one process on a `Store` (SQLite or memory), and
- * `shared/` for many processes on a `Broker` (JetStream or memory). Records are opaque bytes here, addressed by a token:
+ * The storage ports of durable actors. `embedded/` implements them for one process on a `Store` (SQLite or memory), and
+ * `distributed/` for many processes on a `Broker` (JetStream or memory). Records are opaque bytes here, addressed by a token:
  * the actor's key in a form that is safe in subjects and entry names.
  */
 import type { BusClock } from '../bus/bus.ts';

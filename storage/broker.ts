@@ -1,6 +1,6 @@
 /**
- * The broker port: the few operations of NATS and JetStream that the protocols in `shared/` rely on.
- * `jetstream/broker.ts` implements it on a real server and `memory/broker.ts` in memory with injectable faults, so the
+ * The broker port: the few operations of NATS and JetStream that the protocols in `distributed/` rely on.
+ * `jetstream/broker.ts` implements it on a real server and `test/support/broker/broker.ts` in memory with injectable faults, so the
  * same ownership and failover code runs in production and in deterministic simulation.
  */
 import { IsochronError } from '../protocol/errors.ts';
@@ -156,7 +156,7 @@ export interface Broker {
   stream(name: string, timeoutMs?: number): Stream;
   /** Creates a stream unless it exists. With `update`, an existing stream takes on the given limits. */
   createStream(config: StreamConfig, update?: boolean): Promise<void>;
-  /** Creates the stream of a key-value bucket unless it exists. `shared/bucket.ts` reads and writes it. */
+  /** Creates the stream of a key-value bucket unless it exists. `distributed/bucket.ts` reads and writes it. */
   createBucket(name: string, options?: BucketOptions): Promise<void>;
   /**
    * Changes the subjects on which a stream listens, and returns whether they differed. Concurrent changes may be lost.

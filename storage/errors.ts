@@ -9,7 +9,7 @@
  * - Tables (storage/sqlite/tables.ts) roll back a transaction that cannot be committed. After a failed sync, its
  * changes are rejected but may survive, and the file is reopened before the next transaction.
  * - Keyed actors and jobs wait for free space.
- * - A file in a synced folder that cannot be written is retried (replication/region/writing.ts).
+ * - A file in a synced folder that cannot be written is retried (replication/replica/writing.ts).
  */
 import { IsochronError } from '../protocol/errors.ts';
 

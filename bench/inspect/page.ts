@@ -10,8 +10,8 @@ import type { CDPSession, Locator, Page } from 'playwright-core';
 import { rolldown } from 'rolldown';
 import { type Actor, assign, createActor, createMachine } from 'xstate';
 import { createInspect } from '../../client/inspect.ts';
-import { createProgramHub } from '../../cluster/console/programs.ts';
-import { serveConsole } from '../../cluster/console/server.ts';
+import { createProgramHub } from '../../cluster/webUi/programs.ts';
+import { serveConsole } from '../../cluster/webUi/server.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { openBrowser } from '../../test/support/web/browser.ts';
 import { bar, figure, type Part, quantile, type Scale } from '../report.ts';
@@ -132,7 +132,7 @@ const measureClicks = async ({ rounds, say }: Pick<Scale, 'rounds' | 'say'>) => 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 
 const pageKb = (): number => {
-  const folder = join(root, 'dist/visualizer/page');
+  const folder = join(root, 'dist/visualizer/webUi');
   const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
   const sizes = files.map(({ name, parentPath }) => {
     const content = readFileSync(join(parentPath, name));

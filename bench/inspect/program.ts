@@ -2,7 +2,7 @@
 import { createServer } from 'node:http';
 import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
-import { createProgramHub } from '../../cluster/console/programs.ts';
+import { createProgramHub } from '../../cluster/webUi/programs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { listenOnPort } from '../../runtime/observability/http.ts';
 import { Guest, ratios, rotated } from '../actors/rounds.ts';

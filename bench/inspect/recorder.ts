@@ -1,6 +1,6 @@
 /** The CPU cost of the flight recorder, measured against an identical actor whose recorder is disabled. */
 import { assign, createMachine } from 'xstate';
-import { defineActor } from '../../actor.ts';
+import { defineActor } from '../../runtime/actor.ts';
 import { StepCopier } from '../../runtime/observability/inspect/flightRecorder.ts';
 import { Child } from '../../runtime/supervisor/child.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';

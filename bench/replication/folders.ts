@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { callReplica } from '../../replication/program/controlApi.ts';
+import { callReplica } from '../../replication/process/controlApi.ts';
 import { delay } from '../../runtime/clock/timing.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { main } from '../cluster/realCluster.ts';

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { openReplica } from '../../replication/region/replica.ts';
+import { openReplica } from '../../replication/replica/replica.ts';
 import { NodeTables } from '../../storage/sqlite/tables.ts';
 import { bar, figure, type Part } from '../report.ts';
 import { foundOf } from './changes.ts';

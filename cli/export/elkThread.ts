@@ -10,7 +10,7 @@ interface WorkerScope {
 }
 
 /** The script is resolved inside `dist/`, where this thread also runs. */
-const script = new URL('../../visualizer/page/elk-worker.min.js', import.meta.url);
+const script = new URL('../../visualizer/webUi/elk-worker.min.js', import.meta.url);
 
 const scope: WorkerScope = { postMessage: (data) => parentPort?.postMessage(data) };
 compileFunction(readFileSync(script, 'utf8'), ['self'])(scope);

@@ -2,9 +2,9 @@
 import { resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
-import { callReplica } from '../../replication/program/controlApi.ts';
-import { mergeCommand, recoverCommand } from '../../replication/program/mergeCommand.ts';
-import type { Conflict, ConflictVersion } from '../../replication/region/status.ts';
+import { callReplica } from '../../replication/process/controlApi.ts';
+import { mergeCommand, recoverCommand } from '../../replication/process/mergeCommand.ts';
+import type { Conflict, ConflictVersion } from '../../replication/replica/status.ts';
 import type { Arguments, Context } from '../command.ts';
 import type { ExitCode } from '../exitCodes.ts';
 import { type DifferenceOptions, differenceLines, type TitledText } from '../render/differences.ts';

@@ -12,7 +12,7 @@ import {
   createShareCoordinator,
   formatServerAddresses,
   serverUrlsWithoutCredentials,
-} from '../../replication/program/credentials.ts';
+} from '../../replication/process/credentials.ts';
 import {
   createInvitation,
   type Invitation,
@@ -23,10 +23,10 @@ import {
   type PreparedJoin,
   parseInvitation,
   prepareJoin,
-} from '../../replication/program/invitation.ts';
-import { checkFolder } from '../../replication/program/region.ts';
-import { checkNameOption, readRegionFile, shareDefault } from '../../replication/program/regionFile.ts';
-import type { ConflictStrategy } from '../../replication/region/site.ts';
+} from '../../replication/process/invitation.ts';
+import { checkFolder } from '../../replication/process/region.ts';
+import { checkNameOption, readRegionFile, shareDefault } from '../../replication/process/regionFile.ts';
+import type { ConflictStrategy } from '../../replication/replica/site.ts';
 import { askHost } from '../../replication/server/hostLink.ts';
 import type { Arguments, Context } from '../command.ts';
 import { localDate, timeText } from '../times.ts';

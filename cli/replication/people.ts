@@ -1,9 +1,9 @@
 /** `isochron replicate people` lists the replicas of a sync group, and `replicate remove` removes one. */
 import { resolve } from 'node:path';
 import { UsageError } from '../../cluster/errors.ts';
-import { createShareCoordinator } from '../../replication/program/credentials.ts';
-import { fetchMembers, removeRegion, type ShareMembers } from '../../replication/program/members.ts';
-import { readRegionFile, saveShareKeys } from '../../replication/program/regionFile.ts';
+import { createShareCoordinator } from '../../replication/process/credentials.ts';
+import { fetchMembers, removeRegion, type ShareMembers } from '../../replication/process/members.ts';
+import { readRegionFile, saveShareKeys } from '../../replication/process/regionFile.ts';
 import type { Arguments, Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';

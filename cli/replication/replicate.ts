@@ -4,9 +4,9 @@ import { resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { selectedSubfolders } from '../../replication/disk/ignore.ts';
-import { callReplica } from '../../replication/program/controlApi.ts';
-import { type PlannedAction, planDryRun } from '../../replication/program/dryRun.ts';
-import { loadConflictStrategy, startRegion } from '../../replication/program/region.ts';
+import { callReplica } from '../../replication/process/controlApi.ts';
+import { type PlannedAction, planDryRun } from '../../replication/process/dryRun.ts';
+import { loadConflictStrategy, startRegion } from '../../replication/process/region.ts';
 import {
   ensureRegionFile,
   isReplicated,
@@ -15,8 +15,8 @@ import {
   readOrBuildRegionFile,
   readRegionFile,
   saveShareKeys,
-} from '../../replication/program/regionFile.ts';
-import { replicationMetrics } from '../../replication/region/status.ts';
+} from '../../replication/process/regionFile.ts';
+import { replicationMetrics } from '../../replication/replica/status.ts';
 import type { Coordinator } from '../../replication/server/coordinator.ts';
 import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
 import { runtimeMetrics } from '../../runtime/observability/metrics/metricsTable.ts';
@@ -109,7 +109,7 @@ const createCoordinator = async (
   about: RegionFile,
   onKeys?: (keys: readonly string[]) => void,
 ): Promise<Coordinator> => {
-  const credentials = await import('../../replication/program/credentials.ts');
+  const credentials = await import('../../replication/process/credentials.ts');
   const { createWarningHandlers } = await import('../../storage/jetstream/connection.ts');
   const warnings = createWarningHandlers((event, { needs, reason, replicas, risk, version }) =>
     context.output.warn(
@@ -133,7 +133,7 @@ const createCoordinator = async (
  * @param words the arguments that follow `isochron`
  */
 const installService = async (context: Context, folder: string, about: RegionFile, words: readonly string[]) => {
-  const { runAsService } = await import('../../replication/program/service.ts');
+  const { runAsService } = await import('../../replication/process/service.ts');
   const unit = await runAsService(`${about.share}-${about.region}`, { ...context, words });
   context.output.message(`systemd is now syncing ${plain(folder)}; check it with: systemctl --user status ${unit}`);
   return exitCodes.ok;

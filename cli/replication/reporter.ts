@@ -4,15 +4,15 @@ import { createInspect, type Sanitize } from '../../client/inspect.ts';
 import { cliProgramName, commandText } from '../../cluster/commandText.ts';
 import { messageOf } from '../../cluster/errors.ts';
 import type { RegionState } from '../../replication/messages/regionState.ts';
-import type { RunningRegion } from '../../replication/program/region.ts';
-import type { ReplicaContext, TransferProgress } from '../../replication/region/site.ts';
+import type { RunningRegion } from '../../replication/process/region.ts';
+import type { ReplicaContext, TransferProgress } from '../../replication/replica/site.ts';
 import {
   buildRegionState,
   buildRegionStatus,
   isReadOnlyReplica,
   type RegionStatus,
   type RegionView,
-} from '../../replication/region/status.ts';
+} from '../../replication/replica/status.ts';
 import { deferred } from '../../runtime/clock/timing.ts';
 import { isMachine } from '../../runtime/core/machineNames.ts';
 import type { Clock, World } from '../../runtime/world/world.ts';

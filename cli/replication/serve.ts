@@ -24,9 +24,9 @@ import {
   generateSealedKeys,
   joinCommand,
   secretBytes,
-} from '../../replication/program/invitation.ts';
-import { checkNameOption, findReplicatedFolder, shareDefault } from '../../replication/program/regionFile.ts';
-import { runAsService } from '../../replication/program/service.ts';
+} from '../../replication/process/invitation.ts';
+import { checkNameOption, findReplicatedFolder, shareDefault } from '../../replication/process/regionFile.ts';
+import { runAsService } from '../../replication/process/service.ts';
 import type { Clock } from '../../runtime/world/world.ts';
 import type { Arguments, Context } from '../command.ts';
 import type { ExitCode } from '../exitCodes.ts';

@@ -26,8 +26,8 @@ import { readDiskSpace } from '../../cluster/files/diskSpace.ts';
 import { moveFile } from '../../cluster/files/move.ts';
 import { pieceBytes } from '../messages/change.ts';
 import { joinPath, parentOf } from '../messages/paths.ts';
-import type { Archive, ArchivedFile } from '../region/disk.ts';
-import type { VersionHistory } from '../region/history/history.ts';
+import type { Archive, ArchivedFile } from '../replica/disk.ts';
+import type { VersionHistory } from '../replica/history/history.ts';
 import { linkOrCopy } from './fileOperations.ts';
 
 /** A file version that is being archived because another replica deleted or replaced it. */

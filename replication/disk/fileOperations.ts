@@ -18,7 +18,7 @@ import {
 import { systemCodeOf } from '../../cluster/errors.ts';
 import { copyFile } from '../../cluster/files/move.ts';
 import { acquirePiece, pieceBytes } from '../messages/change.ts';
-import type { TargetFile } from '../region/disk.ts';
+import type { TargetFile } from '../replica/disk.ts';
 
 /** Hard-links a file so that its original path never disappears. Falls back to a copy if hard links are unsupported. */
 export const linkOrCopy = (file: string, target: string): void => {

@@ -15,7 +15,7 @@ import { readableFile, writeFileAtomic } from '../../cluster/files/write.ts';
 import { withoutInvisible } from '../../protocol/text.ts';
 import type { Clock } from '../../runtime/world/world.ts';
 import { isWithin, parentOf, pathProblem, privateDirName, serverFolder } from '../messages/paths.ts';
-import { toReplicatedPath } from '../program/regionFile.ts';
+import { toReplicatedPath } from '../process/regionFile.ts';
 
 const ignoreFile = '.isochronignore';
 const localIgnoreFile = `${privateDirName}/ignore`;

@@ -4,7 +4,7 @@ import { hostname, uptime } from 'node:os';
 import { basename } from 'node:path';
 import { isLockFile, isLockOf, lockBytesMax, parseLockOwner } from '../messages/lockFiles.ts';
 import { joinPath, parentOf } from '../messages/paths.ts';
-import type { LockFile, LockFiles } from '../region/disk.ts';
+import type { LockFile, LockFiles } from '../replica/disk.ts';
 import { readPart, tryLstat } from './fileOperations.ts';
 
 const msPerSecond = 1_000;

@@ -6,7 +6,7 @@
 import { existsSync, lstatSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { dirname, relative, resolve, sep } from 'node:path';
 import { isWithin } from '../messages/paths.ts';
-import type { Mask } from '../region/disk.ts';
+import type { Mask } from '../replica/disk.ts';
 import { tryLstat } from './fileOperations.ts';
 
 /** The Linux mount table. It also lists bind mounts within one device. */

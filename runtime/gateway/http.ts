@@ -6,7 +6,7 @@ import type { AnyStateMachine } from 'xstate';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { eventSchema, subscribeSchema } from '../../protocol/keyed/messages.ts';
 import { sharedStreamPath } from '../../protocol/keyed/sharedStream.ts';
-import { inParallel } from '../../storage/shared/readAll.ts';
+import { inParallel } from '../../storage/distributed/readAll.ts';
 import { withCaller } from '../core/caller.ts';
 import type { AnyDefinition } from '../core/define.ts';
 import { DefinitionError, NoStateError } from '../core/errors.ts';

@@ -1,14 +1,14 @@
 /** Assembles the commit-log layout, in which all definitions of a namespace share a few streams. */
 import { coalesced } from '../../bus/waiting.ts';
 import type { RecordChange } from '../actorStorage.ts';
-import { CommitHold } from '../shared/commitHold.ts';
-import { dueHeader, shardNumbersOf, shardOf } from '../shared/layout.ts';
-import { outdatedError } from '../shared/provenRead.ts';
-import { readAll } from '../shared/readAll.ts';
-import { RecordTime, type Timestamp, timestampOf } from '../shared/recordTime.ts';
-import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from '../shared/shardStore.ts';
-import { SpaceReserve } from '../shared/spaceReserve.ts';
-import { tombstoneHeader } from '../shared/tombstones.ts';
+import { CommitHold } from '../distributed/commitHold.ts';
+import { dueHeader, shardNumbersOf, shardOf } from '../distributed/layout.ts';
+import { outdatedError } from '../distributed/provenRead.ts';
+import { readAll } from '../distributed/readAll.ts';
+import { RecordTime, type Timestamp, timestampOf } from '../distributed/recordTime.ts';
+import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
+import { SpaceReserve } from '../distributed/spaceReserve.ts';
+import { tombstoneHeader } from '../distributed/tombstones.ts';
 import { PairErasure } from './erasure.ts';
 import { startHistoryExpiry } from './historyExpiry.ts';
 import { LogReader } from './logReader.ts';

@@ -1,5 +1,5 @@
 /**
- * Secure erasure in the commit-log layout, by the method of `shared/secureErasure.ts`. The files of a pair of streams
+ * Secure erasure in the commit-log layout, by the method of `distributed/secureErasure.ts`. The files of a pair of streams
  * also hold the messages of other definitions, so a run moves those too: it has every older log checkpointed, and copies
  * every older record.
  *
@@ -7,11 +7,11 @@
  */
 import { randomId, toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
+import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/secureErasure.ts';
+import type { LayoutContext } from '../distributed/shardStore.ts';
+import { dropTombstones, isRedundant, TombstoneCounter } from '../distributed/tombstones.ts';
+import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
-import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../shared/secureErasure.ts';
-import type { LayoutContext } from '../shared/shardStore.ts';
-import { dropTombstones, isRedundant, TombstoneCounter } from '../shared/tombstones.ts';
-import { Watermarks } from '../shared/watermarks.ts';
 import { LogShard } from './logShard.ts';
 import { checkpointSubject, logsOf, recordsOf, shardNames } from './names.ts';
 

@@ -1,7 +1,7 @@
 /** Deletes expired history segments. The server cannot, because each definition in the stream has its own retention. */
 import { type StoredMessage, undefinedIfMissing } from '../broker.ts';
-import { originalStoredMs } from '../shared/secureErasure.ts';
-import type { LayoutContext } from '../shared/shardStore.ts';
+import { originalStoredMs } from '../distributed/secureErasure.ts';
+import type { LayoutContext } from '../distributed/shardStore.ts';
 import { historyOf } from './names.ts';
 
 /** A segment outlives its retention by at most a tenth, within these limits. */

@@ -3,9 +3,9 @@ import { z } from 'zod';
 import { decodeCbor } from '../../bus/codec.ts';
 import { BrokerError, type MessageHeaders, type StoredMessage } from '../broker.ts';
 import { encodePlain } from '../cborWriter.ts';
-import { unreadableRecord } from '../shared/layout.ts';
-import type { Timestamp } from '../shared/recordTime.ts';
-import { writeIdHeader } from '../shared/writer.ts';
+import { unreadableRecord } from '../distributed/layout.ts';
+import type { Timestamp } from '../distributed/recordTime.ts';
+import { writeIdHeader } from '../distributed/writer.ts';
 
 /** Release 0.5 could write a due time that is not finite, which counts as none. */
 const dueTimeSchema = z.number().nullable().catch(null);

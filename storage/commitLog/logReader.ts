@@ -5,11 +5,11 @@
 import { coalesced } from '../../bus/waiting.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
 import { BrokerError, type Stream, type Subscription, undefinedIfMissing } from '../broker.ts';
-import { dueMsOf, shardNumbersOf, shardOf } from '../shared/layout.ts';
-import { currentView, outdatedError } from '../shared/provenRead.ts';
-import { readAll } from '../shared/readAll.ts';
-import { type RecordVersion, RecordWatchers } from '../shared/recordWatchers.ts';
-import type { LayoutContext } from '../shared/shardStore.ts';
+import { dueMsOf, shardNumbersOf, shardOf } from '../distributed/layout.ts';
+import { currentView, outdatedError } from '../distributed/provenRead.ts';
+import { readAll } from '../distributed/readAll.ts';
+import { type RecordVersion, RecordWatchers } from '../distributed/recordWatchers.ts';
+import type { LayoutContext } from '../distributed/shardStore.ts';
 import { decodeEntry } from './logEntry.ts';
 import { LogTail } from './logTail.ts';
 import {

@@ -6,9 +6,9 @@ import type { BusClock } from '../../bus/bus.ts';
 import { atEndOfTurn } from '../../bus/waiting.ts';
 import type { RecordChange } from '../actorStorage.ts';
 import { BrokerError, type StreamState } from '../broker.ts';
-import type { RecordTime } from '../shared/recordTime.ts';
-import type { Watermark } from '../shared/watermarks.ts';
-import type { FencedWriter } from '../shared/writer.ts';
+import type { RecordTime } from '../distributed/recordTime.ts';
+import type { Watermark } from '../distributed/watermarks.ts';
+import type { FencedWriter } from '../distributed/writer.ts';
 import { encodeEntry, type LogEntry, type StoredEntry, summaryHeaders } from './logEntry.ts';
 import type { LogTail } from './logTail.ts';
 

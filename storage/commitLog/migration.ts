@@ -12,12 +12,12 @@ import { compareBytes } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { deadLetterLimits } from '../actorStorage.ts';
 import { type Broker, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
+import { createLetterStream } from '../distributed/deadLetterLog.ts';
+import { type ActorAddress, dueHeader, type OldStream, parseStreamName, shardNumbers } from '../distributed/layout.ts';
+import { inParallel, pagesOf } from '../distributed/readAll.ts';
+import { copyOf } from '../distributed/secureErasure.ts';
+import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
-import { createLetterStream } from '../shared/deadLetterLog.ts';
-import { type ActorAddress, dueHeader, type OldStream, parseStreamName, shardNumbers } from '../shared/layout.ts';
-import { inParallel, pagesOf } from '../shared/readAll.ts';
-import { copyOf } from '../shared/secureErasure.ts';
-import { Watermarks } from '../shared/watermarks.ts';
 import { splitWithToken } from '../tokens.ts';
 import { historyOf, lettersOf, namespaceOf, shardNames, shardStreamsOf, tokenIn } from './names.ts';
 import {

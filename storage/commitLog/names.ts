@@ -1,6 +1,6 @@
 /** The streams and subjects of the commit-log layout. They are a stored format, which `storage/README.md` describes. */
 import type { StreamConfig } from '../broker.ts';
-import { type ActorAddress, baseSubject, type MessageLocation, qualifiedName } from '../shared/layout.ts';
+import { type ActorAddress, baseSubject, type MessageLocation, qualifiedName } from '../distributed/layout.ts';
 import { splitWithToken } from '../tokens.ts';
 
 /** The shards of all definitions in a namespace are spread over this many pairs of a log stream and a record stream. */

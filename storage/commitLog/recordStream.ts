@@ -9,8 +9,8 @@
  * stale write would bring the record back. A new record therefore starts as an empty placeholder, which readers ignore.
  */
 import { BrokerError, isBrokerFailure, type MessageHeaders, type StoredMessage, type Stream } from '../broker.ts';
-import { inParallel } from '../shared/readAll.ts';
-import { tombstoneHeaders } from '../shared/tombstones.ts';
+import { inParallel } from '../distributed/readAll.ts';
+import { tombstoneHeaders } from '../distributed/tombstones.ts';
 import type { LoggedChange } from './logTail.ts';
 import { indexHeader } from './names.ts';
 

@@ -10,11 +10,11 @@ import type { BusClock } from '../../bus/bus.ts';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
+import { Bucket } from '../distributed/bucket.ts';
+import { type ActorAddress, actorsBucket, parseStreamName } from '../distributed/layout.ts';
+import { currentState } from '../distributed/provenRead.ts';
+import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
-import { Bucket } from '../shared/bucket.ts';
-import { type ActorAddress, actorsBucket, parseStreamName } from '../shared/layout.ts';
-import { currentState } from '../shared/provenRead.ts';
-import { Watermarks } from '../shared/watermarks.ts';
 import { guardSubject, isLogStream, logsOf, namespaceOf, shardStreamsOf } from './names.ts';
 import { createStreams } from './streams.ts';
 

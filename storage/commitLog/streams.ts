@@ -1,7 +1,12 @@
 /** Creates the streams that the definitions of a namespace share. */
 import type { StreamConfig } from '../broker.ts';
-import { actorsBucket } from '../shared/layout.ts';
-import { loadAllWatermarks, StorageLostError, streamExists, type WatermarksOptions } from '../shared/watermarks.ts';
+import { actorsBucket } from '../distributed/layout.ts';
+import {
+  loadAllWatermarks,
+  StorageLostError,
+  streamExists,
+  type WatermarksOptions,
+} from '../distributed/watermarks.ts';
 
 /** A stream that held data of any definition stays missing after a deletion, so that it can be restored. */
 const verdictOn = async (options: WatermarksOptions, name: string): Promise<'create' | 'skip' | StorageLostError> => {

@@ -1,12 +1,12 @@
 /**
  * A single-writer log on a JetStream stream, for tables that every validator replicates. Such tables need all changes
- * in one order, whereas a shard (storage/shared/shard.ts) keeps only the last version of each record. A lease decides
+ * in one order, whereas a shard (storage/distributed/shard.ts) keeps only the last version of each record. A lease decides
  * which node writes (actors/delivery/storage/primary.ts).
  *
  * Each append is a compare-and-set on the last sequence number of the whole stream. A condition on one subject is not
  * enough, because nats-server 2.9.10 to 2.9.20 check it too early and may accept two writers. The writer periodically
  * appends a snapshot of all tables and removes the entries before it. After a failed write, the tables are reconciled
- * with the log (storage/replicated/tables.ts), so this module does not have to resolve lost acknowledgements.
+ * with the log (storage/replicatedTables/tables.ts), so this module does not have to resolve lost acknowledgements.
  *
  * Stored format, in the stream `delivery`:
  * - `delivery.log`: a flag byte (1 begins an entry, 2 ends it), then the CBOR `[version, [[what, cells], …]]`. `what`
@@ -36,7 +36,7 @@ import { raiseReplicas } from './replicas.ts';
 interface LogLocation {
   /** The sequence number in the stream. */
   readonly at: number;
-  /** The writer's own identifier for this position (`LogPosition` in storage/replicated/logPosition.ts). */
+  /** The writer's own identifier for this position (`LogPosition` in storage/replicatedTables/logPosition.ts). */
   readonly position?: string | undefined;
 }
 interface WrittenEntry extends LogLocation {

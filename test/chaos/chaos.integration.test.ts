@@ -8,16 +8,16 @@ import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { listClusterProcesses } from '../../chaos/cluster.ts';
-import type { ChaosFault } from '../../chaos/plan.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { sendSignal } from '../../runtime/isolation/childProcess.ts';
 import { relayTo } from '../support/faults/relay.ts';
 import { requireNatsServer } from '../support/servers/natsServer.ts';
 import { until } from '../support/until.ts';
+import { listClusterProcesses } from './runner/cluster.ts';
+import type { ChaosFault } from './runner/plan.ts';
 
 const clock = createClock();
-const mainFile = fileURLToPath(new URL('../../dist/chaos/main.js', import.meta.url));
+const mainFile = fileURLToPath(new URL('../../dist/test/chaos/runner/main.js', import.meta.url));
 /** Any seed works. It is fixed so that a failure can be reproduced. */
 const seed = 20;
 

@@ -1,8 +1,5 @@
 /** Tests that chaos plans are determined by their seed, and that the invariants detect the violations they describe. */
 import { describe, expect, it } from 'vitest';
-import type { FaultEvent } from '../../chaos/faults.ts';
-import { type ChaosView, type ChaosWatcher, chaosInvariants } from '../../chaos/invariants.ts';
-import { type ChaosFault, describeFault, endOf, generatePlan, hashOf, type PlanOptions } from '../../chaos/plan.ts';
 import { type ClusterMaterial, generateClusterMaterial } from '../../protocol/material.ts';
 import { verifySnapshot } from '../../protocol/membership/verify.ts';
 import { termOf, type UnsignedMessage } from '../../protocol/messages.ts';
@@ -15,6 +12,9 @@ import { createSeededRandom } from '../../runtime/world/random.ts';
 import type { TraceEntry } from '../../simulation/trace.ts';
 import { childOf } from '../support/cluster/clusterViews.ts';
 import { beaconFields } from '../support/protocol/messages.ts';
+import type { FaultEvent } from './runner/faults.ts';
+import { type ChaosView, type ChaosWatcher, chaosInvariants } from './runner/invariants.ts';
+import { type ChaosFault, describeFault, endOf, generatePlan, hashOf, type PlanOptions } from './runner/plan.ts';
 
 const options: PlanOptions = { seed: 7, preset: 'lab', validators: 3, devices: 1, durationMs: 600_000 };
 const seeds = Array.from({ length: 50 }, (_, seed) => seed);

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { RunStore } from '../../cluster/console/runStore.ts';
+import { RunStore } from '../../cluster/webUi/runStore.ts';
 import type { ProgramEnvelope, ProgramUpdate } from '../../protocol/programs/reports.ts';
 import { root } from '../support/repository.ts';
 import { temporaryDirectory } from '../support/temporary.ts';

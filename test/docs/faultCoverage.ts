@@ -78,7 +78,7 @@ Shared secrets | Replies are lost | actors/delivery/deliveries | a client that l
 Shared secrets | A node is killed | actors/delivery/deliveries.integration | five clients on three transports get their shares despite a server crash and a key rotation
 Shared secrets | A node is killed | long/deliveryFailover | with %i validators, killing the serving one neither loses a share nor confirms one twice
 Shared secrets | A disk is full or failing | actors/delivery/deliveries.faults | a full disk rejects a new secret atomically, and existing shares are still delivered
-Shared secrets | A disk is lost | storage/replicated/tables | a new writer has every acknowledged write, and the previous writer is fenced
+Shared secrets | A disk is lost | storage/replicatedTables/tables | a new writer has every acknowledged write, and the previous writer is fenced
 Shared secrets | A disk is lost | actors/delivery/storage/backups | a lost database is reported until a backup is restored or the loss is accepted
 Shared secrets | A clock is wrong or jumps | actors/delivery/deliveries | a client with a wrong clock adopts the server's time
 Shared secrets | A clock is wrong or jumps | actors/delivery/deliveries | correcting the server's clock rejects no valid request and accepts no replay
@@ -88,16 +88,16 @@ Shared secrets | An input causes a hang or crash | cluster/delivery/serve | hund
 Folder sync | A server stalls | long/lostReplies | the log of a synced folder stores each acknowledged write exactly once
 Folder sync | Replies are lost | replication/server/coordinator.integration | a blob is complete even if the acknowledgement of its last message was lost
 Folder sync | A node is killed | replication/replication.integration | three folders converge without data loss after random edits and process kills
-Folder sync | A disk is full or failing | replication/region/transfer/sending | a file of %i bytes is not downloaded until the disk has space
+Folder sync | A disk is full or failing | replication/replica/transfer/sending | a file of %i bytes is not downloaded until the disk has space
 Folder sync | A disk is full or failing | replication/server/coordinator.integration | a full server is reported with advice, and everything is sent once it has space
-Folder sync | A disk is lost | replication/region/replica.recovery | content that the server has lost is uploaded again by a replica that has it
-Folder sync | A disk is lost | replication/region/deletionGuard | a disk mounted over a directory neither deletes the hidden files nor syncs its own
-Folder sync | A disk is lost | replication/region/scanning | after a mass deletion, new files still sync and the deletions wait for confirmation
-Folder sync | A clock is wrong or jumps | replication/region/replica.recovery | setting the clock back does not delay queued changes
-Folder sync | A clock is wrong or jumps | replication/region/replica.recovery | a file written while the clock was hours ahead syncs once it is corrected, as do later edits
-Folder sync | A stale process or old data returns | replication/region/replica.recovery | a server restored from a backup is repopulated, and no replica misses later changes
-Folder sync | An input causes a hang or crash | replication/region/replica | %s: %s is rejected and reported, and other changes are still applied
-Folder sync | An input causes a hang or crash | replication/region/transfer/sending | a named pipe at the path of an incoming file does not block the replica
+Folder sync | A disk is lost | replication/replica/replica.recovery | content that the server has lost is uploaded again by a replica that has it
+Folder sync | A disk is lost | replication/replica/deletionGuard | a disk mounted over a directory neither deletes the hidden files nor syncs its own
+Folder sync | A disk is lost | replication/replica/scanning | after a mass deletion, new files still sync and the deletions wait for confirmation
+Folder sync | A clock is wrong or jumps | replication/replica/replica.recovery | setting the clock back does not delay queued changes
+Folder sync | A clock is wrong or jumps | replication/replica/replica.recovery | a file written while the clock was hours ahead syncs once it is corrected, as do later edits
+Folder sync | A stale process or old data returns | replication/replica/replica.recovery | a server restored from a backup is repopulated, and no replica misses later changes
+Folder sync | An input causes a hang or crash | replication/replica/replica | %s: %s is rejected and reported, and other changes are still applied
+Folder sync | An input causes a hang or crash | replication/replica/transfer/sending | a named pipe at the path of an incoming file does not block the replica
 `;
 
 export interface Coverage {

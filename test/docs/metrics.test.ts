@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { nodeMetrics } from '../../actors/metricsTable.ts';
-import { replicationMetrics } from '../../replication/region/status.ts';
+import { replicationMetrics } from '../../replication/replica/status.ts';
 import type { MetricSpec } from '../../runtime/observability/metrics/metricsTable.ts';
 import { metricsPage } from '../../scripts/metrics.ts';
 import { isProduct, readRepository } from '../support/repository.ts';

@@ -9,7 +9,7 @@ import { test } from 'vitest';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 const files = [
-  'test/cluster/console/play.test.ts',
+  'test/cluster/webUi/play.test.ts',
   'test/runtime/core/engine.test.ts',
   'test/runtime/core/xstatePrivate.test.ts',
   'test/runtime/durable/state/durable.test.ts',

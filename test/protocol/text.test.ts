@@ -12,7 +12,7 @@ import { shellQuote } from '../../cluster/commandText.ts';
 import { natsUrl } from '../../cluster/files/clusterFiles.ts';
 import { parseMultiaddr } from '../../protocol/membership/multiaddr.ts';
 import { leadingZerosProblem } from '../../protocol/text.ts';
-import { renderUnitFile } from '../../replication/program/service.ts';
+import { renderUnitFile } from '../../replication/process/service.ts';
 
 const special = [...'\u001b\u0007\r\n\t\u007f\u009b\u202e\u2028\ufffe \'"`\\$%;,=+-@!*#~1aé😀'];
 const pieces = [

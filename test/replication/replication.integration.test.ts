@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
-import { encodeInvitation } from '../../replication/program/invitation.ts';
+import { encodeInvitation } from '../../replication/process/invitation.ts';
 import { type Ended, linesOf, type Running } from '../support/cli.ts';
 import { disturb } from '../support/replication/disturbedFolders.ts';
 import { replicatedFolders } from '../support/replication/replicatedFolders.ts';

@@ -2,9 +2,9 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { PlacementListener } from '../../storage/actorStorage.ts';
-import { createLocalActorStorage } from '../../storage/local/actorStorage.ts';
-import { LocalPartition } from '../../storage/local/partition.ts';
-import { createSharedActorStorage } from '../../storage/shared/actorStorage.ts';
+import { createSharedActorStorage } from '../../storage/distributed/actorStorage.ts';
+import { createLocalActorStorage } from '../../storage/embedded/actorStorage.ts';
+import { LocalPartition } from '../../storage/embedded/partition.ts';
 import { openStore } from '../../storage/sqlite/store.ts';
 import { actorStorageContract } from '../support/contracts/actorStorageContract.ts';
 import { layouts, selectLayout } from '../support/durable/layouts.ts';

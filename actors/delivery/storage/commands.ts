@@ -7,7 +7,7 @@ import { toBase64 } from '../../../protocol/bytes.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
 import { findApprovingAdmin } from '../../../protocol/delivery/signed.ts';
-import type { CommandChecks, Commands } from '../../../storage/replicated/commands.ts';
+import type { CommandChecks, Commands } from '../../../storage/replicatedTables/commands.ts';
 import type { SqlValue, Tables } from '../../../storage/store.ts';
 import { laterTables } from './schema.ts';
 

@@ -16,7 +16,7 @@ import {
   hasAllEntries,
   type LogPosition,
   parsePosition,
-} from '../../../storage/replicated/logPosition.ts';
+} from '../../../storage/replicatedTables/logPosition.ts';
 import { membersFact } from '../../facts.ts';
 import type { NodeActorWorld } from '../../world.ts';
 

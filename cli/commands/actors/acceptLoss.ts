@@ -1,9 +1,9 @@
 /** `isochron accept-loss` lets durable actors continue after their streams were deleted or rolled back. */
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
 import { UsageError } from '../../../cluster/errors.ts';
+import { type DataLoss, findDataLosses } from '../../../storage/distributed/losses.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
-import { type DataLoss, findDataLosses } from '../../../storage/shared/losses.ts';
 import type { Arguments, Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { count } from '../../render/text.ts';

@@ -111,7 +111,7 @@ const warnAboutLongSocketPaths = ({ output }: Context, { nodes }: LoadedCluster)
 /** Serves the web UI and returns its address. A failure is only logged, because the cluster works without it. */
 const serveWebUi = async (context: Context, files: LoadedCluster, cluster: RunningCluster): Promise<string | null> => {
   const [{ serveClusterWebUi }, { Gatherer }] = await Promise.all([
-    import('../../../cluster/console/server.ts'),
+    import('../../../cluster/webUi/server.ts'),
     import('../../../cluster/status/gather.ts'),
   ]);
   const gatherer = new Gatherer({ bus: cluster.bus, clock: context.clock, host: () => cluster.tree() });

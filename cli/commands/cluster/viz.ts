@@ -5,13 +5,13 @@
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { listApplications, tryFindCluster } from '../../../cluster/connect.ts';
-import { simulateMachine } from '../../../cluster/console/play.ts';
-import { createProgramHub } from '../../../cluster/console/programs.ts';
-import { createRunStore, serveClusterWebUi, serveConsole } from '../../../cluster/console/server.ts';
 import { ClusterUnavailableError, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles, readNkey } from '../../../cluster/files/clusterFiles.ts';
 import { type FoundCluster, InMemoryClusterError, NoClusterError } from '../../../cluster/findCluster.ts';
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
+import { simulateMachine } from '../../../cluster/webUi/play.ts';
+import { createProgramHub } from '../../../cluster/webUi/programs.ts';
+import { createRunStore, serveClusterWebUi, serveConsole } from '../../../cluster/webUi/server.ts';
 import { openFolderHub } from '../../../replication/index.ts';
 import { type Arguments, type Context, parseJsonOption } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';

@@ -2,8 +2,8 @@
 import { decodeCborExactly } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
+import { withoutNamespace } from '../../../storage/distributed/layout.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
-import { withoutNamespace } from '../../../storage/shared/layout.ts';
 import { blockerOf, type Finding } from '../evolution/findings.ts';
 import { matchFinalState, matchStoredState, type StateEntry, type StoredFinalState } from '../evolution/matchStored.ts';
 import { matchRecord, type NamedDefinition } from '../keyed/storedActor.ts';

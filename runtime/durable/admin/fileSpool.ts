@@ -2,7 +2,7 @@
 import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Spool } from '../../../storage/shared/stateCopies.ts';
+import type { Spool } from '../../../storage/distributed/stateCopies.ts';
 
 export const openFileSpool = (): { readonly spool: Spool; readonly close: () => void } => {
   const directory = mkdtempSync(join(tmpdir(), 'isochron-spool-'));

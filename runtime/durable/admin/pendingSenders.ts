@@ -2,10 +2,10 @@
 import { decodeCbor } from '../../../bus/codec.ts';
 import { sleep } from '../../../bus/waiting.ts';
 import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
+import type { Spool } from '../../../storage/distributed/stateCopies.ts';
+import { readSharedStates } from '../../../storage/distributed/storedItems.ts';
+import { readLocalStates } from '../../../storage/embedded/storedItems.ts';
 import { decodeEntry } from '../../../storage/entries.ts';
-import { readLocalStates } from '../../../storage/local/storedItems.ts';
-import type { Spool } from '../../../storage/shared/stateCopies.ts';
-import { readSharedStates } from '../../../storage/shared/storedItems.ts';
 import type { World } from '../../world/world.ts';
 import { outboxSuffix } from '../activation/actorRecord.ts';
 import { hasBroker, withBroker } from '../openStorage.ts';

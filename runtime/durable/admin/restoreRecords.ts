@@ -10,15 +10,15 @@ import type {
   StoredItem,
 } from '../../../storage/actorStorage.ts';
 import { type Broker, BrokerError } from '../../../storage/broker.ts';
-import { createLocalActorStorage } from '../../../storage/local/actorStorage.ts';
-import { LocalSingletonStore } from '../../../storage/local/singletonStore.ts';
-import { createSharedActorStorage } from '../../../storage/shared/actorStorage.ts';
-import { Bucket } from '../../../storage/shared/bucket.ts';
-import { actorsBucket, withoutNamespace } from '../../../storage/shared/layout.ts';
-import { findDataLosses } from '../../../storage/shared/losses.ts';
-import { stateKey } from '../../../storage/shared/singletonRecord.ts';
-import { SingletonStore } from '../../../storage/shared/singletonStore.ts';
-import { findRunningActors } from '../../../storage/shared/storedItems.ts';
+import { createSharedActorStorage } from '../../../storage/distributed/actorStorage.ts';
+import { Bucket } from '../../../storage/distributed/bucket.ts';
+import { actorsBucket, withoutNamespace } from '../../../storage/distributed/layout.ts';
+import { findDataLosses } from '../../../storage/distributed/losses.ts';
+import { stateKey } from '../../../storage/distributed/singletonRecord.ts';
+import { SingletonStore } from '../../../storage/distributed/singletonStore.ts';
+import { findRunningActors } from '../../../storage/distributed/storedItems.ts';
+import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
+import { LocalSingletonStore } from '../../../storage/embedded/singletonStore.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
 import type { Clock, Random } from '../../world/world.ts';
 import { keyOf } from '../record.ts';

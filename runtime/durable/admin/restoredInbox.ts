@@ -4,8 +4,8 @@
  */
 import { decodeCbor } from '../../../bus/codec.ts';
 import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
+import { withoutNamespace } from '../../../storage/distributed/layout.ts';
 import { checksumBytes, decodeEntry, encodeEntry, entryFromCbor } from '../../../storage/entries.ts';
-import { withoutNamespace } from '../../../storage/shared/layout.ts';
 import { originsSuffix, outboxSuffix } from '../activation/actorRecord.ts';
 import { DeduplicationTable, restoredSenderPrefix } from '../activation/deduplication.ts';
 import type { KeyedRecord } from '../record.ts';

@@ -6,6 +6,8 @@ import { existsSync } from 'node:fs';
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
 import type { Broker } from '../../../storage/broker.ts';
+import { type ReadItemsOptions, readSharedItems } from '../../../storage/distributed/storedItems.ts';
+import { readLocalItems } from '../../../storage/embedded/storedItems.ts';
 import { JetStreamBroker, openBroker } from '../../../storage/jetstream/broker.ts';
 import {
   connectJetStream,
@@ -13,8 +15,6 @@ import {
   SharedJetStream,
   type StreamOptions,
 } from '../../../storage/jetstream/connection.ts';
-import { readLocalItems } from '../../../storage/local/storedItems.ts';
-import { type ReadItemsOptions, readSharedItems } from '../../../storage/shared/storedItems.ts';
 import { openStoreCopy } from '../../../storage/sqlite/copyStore.ts';
 import { createClock } from '../../clock/clock.ts';
 import type { Clock } from '../../world/world.ts';

@@ -2,7 +2,7 @@
 import type { AnyStateMachine } from 'xstate';
 import type { ActorStorage } from '../../../storage/actorStorage.ts';
 import { type Broker, isBrokerFailure } from '../../../storage/broker.ts';
-import { createLocalActorStorage } from '../../../storage/local/actorStorage.ts';
+import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
 import { retry } from '../../../storage/retry.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
@@ -43,7 +43,7 @@ const openShared = async <T>(broker: Broker, settings: StorageSettings, user: St
   const { world, monitor, isWanted, join } = user;
   const { clock, random, bus } = world;
   const { historyMs } = settings;
-  const { createSharedActorStorage } = await import('../../../storage/shared/actorStorage.ts');
+  const { createSharedActorStorage } = await import('../../../storage/distributed/actorStorage.ts');
   const untilReachable = <R>(open: () => Promise<R>): Promise<R> =>
     retry(open, {
       clock,
@@ -67,7 +67,7 @@ const resolveName = async (
   const { service, bus, log, clock } = world;
   const { name, machine } = definition;
   if (service === undefined) return name;
-  const { resolveKeyedName } = await import('../../../storage/shared/namespaces.ts');
+  const { resolveKeyedName } = await import('../../../storage/distributed/namespaces.ts');
   const resolved = await resolveKeyedName({
     ...service,
     broker,

@@ -2,10 +2,11 @@
  * Releases up to 0.5 used a long key that starts with `==` as its own token, even if a subject cannot contain it. Only a local
  * store could hold such an actor. This migration moves it to the token that its key has now.
  */
+
+import { deadLetterPrefix } from '../../../storage/embedded/deadLetterLog.ts';
+import { historyPrefix } from '../../../storage/embedded/historyLog.ts';
+import { duePrefix, recordPrefix } from '../../../storage/embedded/partition.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
-import { deadLetterPrefix } from '../../../storage/local/deadLetterLog.ts';
-import { historyPrefix } from '../../../storage/local/historyLog.ts';
-import { duePrefix, recordPrefix } from '../../../storage/local/partition.ts';
 import type { Store, StoreValue } from '../../../storage/store.ts';
 import { splitWithToken } from '../../../storage/tokens.ts';
 import { decodeRecord, encodeRecord, hashPrefix, resolveIdPart } from '../record.ts';

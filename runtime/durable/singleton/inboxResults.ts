@@ -2,8 +2,9 @@
  * Tells a sender what became of an event in a singleton's inbox, whichever process handled it. A record holds the sequence
  * number of its last event, and lists the most recent events that failed, because a watcher may skip records.
  */
+
+import type { SingletonRecord } from '../../../storage/distributed/singletonRecord.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
-import type { SingletonRecord } from '../../../storage/shared/singletonRecord.ts';
 import type { MachineView } from '../../core/view.ts';
 import type { ProgramContext } from '../../supervisor/tree.ts';
 

@@ -5,9 +5,9 @@
 import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
+import { LocalDeadLetterLog } from '../../../storage/embedded/deadLetterLog.ts';
+import { isOwnKey, LocalSingletonStore, singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import { checksumBytes, valueBytesMax } from '../../../storage/entries.ts';
-import { LocalDeadLetterLog } from '../../../storage/local/deadLetterLog.ts';
-import { isOwnKey, LocalSingletonStore, singletonNameOf } from '../../../storage/local/singletonStore.ts';
 import { retry } from '../../../storage/retry.ts';
 import type { Store } from '../../../storage/store.ts';
 import type { DeadLetterSource, EventOutcome } from '../../core/deadLetterQueue.ts';

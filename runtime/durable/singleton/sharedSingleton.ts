@@ -5,11 +5,11 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Broker } from '../../../storage/broker.ts';
+import type { SingletonRecord } from '../../../storage/distributed/singletonRecord.ts';
+import type { InboxEvent, SingletonClaim, SingletonStore } from '../../../storage/distributed/singletonStore.ts';
+import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import { checksumBytes, decodeEntry, encodeEntry, entryFromCbor } from '../../../storage/entries.ts';
-import { singletonNameOf } from '../../../storage/local/singletonStore.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
-import type { SingletonRecord } from '../../../storage/shared/singletonRecord.ts';
-import type { InboxEvent, SingletonClaim, SingletonStore } from '../../../storage/shared/singletonStore.ts';
 import { deadline, deferred } from '../../clock/timing.ts';
 import type { DeadLetterSource, EventOutcome } from '../../core/deadLetterQueue.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
@@ -121,9 +121,9 @@ export class SharedSingleton implements Unit {
     const { world } = this.#site;
     const { clock, random, identity, bus, service } = world;
     const [{ SingletonStore }, { resolveSingletonName }, { singletonDeadLetters }] = await Promise.all([
-      import('../../../storage/shared/singletonStore.ts'),
-      import('../../../storage/shared/namespaces.ts'),
-      import('../../../storage/shared/actorStorage.ts'),
+      import('../../../storage/distributed/singletonStore.ts'),
+      import('../../../storage/distributed/namespaces.ts'),
+      import('../../../storage/distributed/actorStorage.ts'),
     ]);
     const { cluster } = bus;
     const name = await resolveSingletonName({

@@ -7,7 +7,7 @@ import type { Bus } from '../../../bus/bus.ts';
 import { sleep } from '../../../bus/waiting.ts';
 import { randomId } from '../../../protocol/bytes.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
-import { singletonNameOf } from '../../../storage/local/singletonStore.ts';
+import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import type { Store } from '../../../storage/store.ts';
 import { type Deferred, deferred } from '../../clock/timing.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';

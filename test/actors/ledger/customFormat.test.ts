@@ -9,7 +9,7 @@ import {
   type Question,
   type SyncManager,
   type SyncManagerOptions,
-} from '../../../ledger.ts';
+} from '../../../actors/ledger/index.ts';
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import { createSigner, ed25519Verify, sha256 } from '../../../protocol/crypto.ts';
 import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';

@@ -9,7 +9,7 @@ import { nkeys } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { startNatsServer } from '../../../cluster/host/natsServer.ts';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
-import { createJetStreamAccess } from '../../../replication/program/credentials.ts';
+import { createJetStreamAccess } from '../../../replication/process/credentials.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import type { CreateSystemOptions } from '../../../runtime/system/createSystem.ts';
 import { openWorld } from '../../../runtime/world/libraryWorld.ts';

@@ -3,7 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { run } from '../../../cli/replication/replicate.ts';
-import { ensureRegionFile } from '../../../replication/program/regionFile.ts';
+import { ensureRegionFile } from '../../../replication/process/regionFile.ts';
 import { argumentsOf, commandContext } from '../../support/commandContext.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 

@@ -3,9 +3,9 @@ import { expect, it } from 'vitest';
 import { actorProblemOf } from '../../../cluster/status/actorProblems.ts';
 import { healthReportOf } from '../../../cluster/status/health.ts';
 import type { ProgramEnvelope } from '../../../protocol/programs/reports.ts';
-import { actorWarnings, clusterWarnings } from '../../../visualizer/page/overview/warnings.ts';
-import { buildRows } from '../../../visualizer/page/programs/runs.ts';
-import { buildActorRows } from '../../../visualizer/page/tree/rows.ts';
+import { actorWarnings, clusterWarnings } from '../../../visualizer/webUi/overview/warnings.ts';
+import { buildRows } from '../../../visualizer/webUi/programs/runs.ts';
+import { buildActorRows } from '../../../visualizer/webUi/tree/rows.ts';
 import { childOf, nodeOf, silentNode, treeOf, viewOf } from '../../support/cluster/clusterViews.ts';
 
 const crash = { type: 'error', detail: 'error(CRASH): no route' } as const;

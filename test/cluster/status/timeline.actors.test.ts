@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { actorProblemOf } from '../../../cluster/status/actorProblems.ts';
 import { Timeline } from '../../../cluster/status/timeline.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
-import { buildActorRows } from '../../../visualizer/page/tree/rows.ts';
+import { buildActorRows } from '../../../visualizer/webUi/tree/rows.ts';
 import { childOf, nodeOf, viewOf } from '../../support/cluster/clusterViews.ts';
 
 const killed = { restarts: 1, lastExit: { type: 'killed', detail: 'killed(SIGKILL)' }, killedBy: 'alice' } as const;

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { hashOf, pieceBytes } from '../../../replication/messages/change.ts';
-import { type RunningRegion, startRegion } from '../../../replication/program/region.ts';
+import { type RunningRegion, startRegion } from '../../../replication/process/region.ts';
 import { natsCoordinator } from '../../../replication/server/coordinator.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';

@@ -4,7 +4,7 @@ import { appendFileSync, mkdirSync, readFileSync, renameSync, symlinkSync, write
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parseIgnore, readIgnore, restrictToSubfolders, selectedSubfolders } from '../../../replication/disk/ignore.ts';
-import { scanChanged } from '../../../replication/region/scanning.ts';
+import { scanChanged } from '../../../replication/replica/scanning.ts';
 import { createSeededRandom, integerBelow } from '../../../runtime/world/random.ts';
 import { clock, createMemoryServer, memberOf, pairOf } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

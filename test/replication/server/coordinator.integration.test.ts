@@ -8,7 +8,7 @@ import { TimeoutError } from 'nats';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { hashOf } from '../../../replication/messages/change.ts';
-import { startRegion } from '../../../replication/program/region.ts';
+import { startRegion } from '../../../replication/process/region.ts';
 import { type Coordinator, natsCoordinator } from '../../../replication/server/coordinator.ts';
 import { rethrowWithAdvice } from '../../../replication/server/explain.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';

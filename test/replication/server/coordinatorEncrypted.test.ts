@@ -7,16 +7,16 @@ import { concatBytes, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { hashOf, partBytes, pieceBytes } from '../../../replication/messages/change.ts';
 import { Sealer } from '../../../replication/messages/seal.ts';
-import { withEncryption } from '../../../replication/program/credentials.ts';
+import { withEncryption } from '../../../replication/process/credentials.ts';
 import {
   createInvitation,
   encodeInvitation,
   type Invitation,
   parseInvitation,
   prepareJoin,
-} from '../../../replication/program/invitation.ts';
-import { ensureRegionFile } from '../../../replication/program/regionFile.ts';
-import { collectGarbage } from '../../../replication/region/transfer/garbageCollection.ts';
+} from '../../../replication/process/invitation.ts';
+import { ensureRegionFile } from '../../../replication/process/regionFile.ts';
+import { collectGarbage } from '../../../replication/replica/transfer/garbageCollection.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import {
   clock,

@@ -7,7 +7,7 @@ import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.t
 import { actor } from '../../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
-import { MemoryBroker } from '../../../storage/memory/broker.ts';
+import { MemoryBroker } from '../../support/broker/broker.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 
 const order = defineActor({

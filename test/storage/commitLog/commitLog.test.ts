@@ -5,9 +5,9 @@ import { utf8 } from '../../../protocol/bytes.ts';
 import { decodeEntry } from '../../../storage/commitLog/logEntry.ts';
 import { tailLimits } from '../../../storage/commitLog/logWriter.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
-import { noFaults } from '../../../storage/memory/brokerServer.ts';
-import { shardConfig, shardOf } from '../../../storage/shared/layout.ts';
-import { readSharedItems } from '../../../storage/shared/storedItems.ts';
+import { shardConfig, shardOf } from '../../../storage/distributed/layout.ts';
+import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
+import { noFaults } from '../../support/broker/brokerServer.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 import { joinStorage, textOf } from '../../support/durable/storageOwner.ts';
 

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
-import { readSharedItems } from '../../../storage/shared/storedItems.ts';
+import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 

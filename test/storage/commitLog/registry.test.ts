@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { migrate } from '../../../storage/commitLog/migration.ts';
 import { commitLogDefinitions, LayoutRegistry } from '../../../storage/commitLog/registry.ts';
-import { actorsBucket } from '../../../storage/shared/layout.ts';
+import { actorsBucket } from '../../../storage/distributed/layout.ts';
 import { selectLayout } from '../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 

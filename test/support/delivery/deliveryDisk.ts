@@ -29,7 +29,7 @@ import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
-import { CommandRegistry } from '../../../storage/replicated/commands.ts';
+import { CommandRegistry } from '../../../storage/replicatedTables/commands.ts';
 import { openBackups } from '../../../storage/sqlite/backups.ts';
 import { openTables } from '../../../storage/sqlite/tables.ts';
 import type { SqlValue, Tables } from '../../../storage/store.ts';

@@ -6,13 +6,13 @@ import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { Tracing } from '../../../runtime/world/world.ts';
-import { MemoryBroker } from '../../../storage/memory/broker.ts';
-import { MemoryBrokerServer } from '../../../storage/memory/brokerServer.ts';
 import { createMemoryStore, type StoreImage } from '../../../storage/memory/store.ts';
+import { MemoryBroker } from '../broker/broker.ts';
+import { MemoryBrokerServer } from '../broker/brokerServer.ts';
 // The runtime loads these lazily, which takes real time while `settle` uses up virtual time.
-import '../../../storage/shared/actorStorage.ts';
-import '../../../storage/shared/namespaces.ts';
-import '../../../storage/shared/singletonStore.ts';
+import '../../../storage/distributed/actorStorage.ts';
+import '../../../storage/distributed/namespaces.ts';
+import '../../../storage/distributed/singletonStore.ts';
 import { keptLog, type Line } from '../runtime/runtime.ts';
 
 export const storageKinds = ['a local store', 'a broker'] as const;

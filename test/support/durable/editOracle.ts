@@ -8,7 +8,7 @@ import { stateNodesOf, withChildMachines } from '../../../runtime/core/machineNa
 import { activeStatesOf } from '../../../runtime/core/xstatePrivate.ts';
 import { checkStoredActors } from '../../../runtime/durable/admin/checkStored.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { readLocalItems } from '../../../storage/local/storedItems.ts';
+import { readLocalItems } from '../../../storage/embedded/storedItems.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import type { Store } from '../../../storage/store.ts';
 import {

@@ -1,7 +1,7 @@
 /** Selects the stored layout of a test's definitions. */
 import type { Broker } from '../../../storage/broker.ts';
 import type { LayoutName } from '../../../storage/commitLog/registry.ts';
-import { type ActorAddress, shardConfig } from '../../../storage/shared/layout.ts';
+import { type ActorAddress, shardConfig } from '../../../storage/distributed/layout.ts';
 
 export const layouts: readonly LayoutName[] = ['commit-log', 'stream-per-shard'];
 

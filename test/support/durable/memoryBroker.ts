@@ -2,8 +2,8 @@
 import { createVirtualClock, type NodeClock } from '../../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { StorageObserver } from '../../../storage/actorStorage.ts';
-import { MemoryBroker } from '../../../storage/memory/broker.ts';
-import { MemoryBrokerServer } from '../../../storage/memory/brokerServer.ts';
+import { MemoryBroker } from '../broker/broker.ts';
+import { MemoryBrokerServer } from '../broker/brokerServer.ts';
 
 export const unobserved: StorageObserver = { failed: () => {}, succeeded: () => {}, ownershipChanged: () => {} };
 

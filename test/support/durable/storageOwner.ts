@@ -2,7 +2,7 @@
 import { sleep } from '../../../bus/waiting.ts';
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import type { Partition, RecordChange } from '../../../storage/actorStorage.ts';
-import { createSharedActorStorage } from '../../../storage/shared/actorStorage.ts';
+import { createSharedActorStorage } from '../../../storage/distributed/actorStorage.ts';
 import { type memoryNetwork, unobserved } from './memoryBroker.ts';
 
 export const textOf = (data: Uint8Array | undefined): string | undefined => data && fromUtf8(data);

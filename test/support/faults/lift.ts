@@ -3,8 +3,8 @@
  * Add a new fault to the file for its target: disks, clocks, processes, writes, the network (relay.ts) or a nats-server
  * (server.ts). offices.ts and answers.ts provide a workload to run under faults, and check its results.
  *
- * Cluster-wide faults are defined elsewhere: in simulation/scenario.ts for virtual time, and in chaos/plan.ts (applied
- * by chaos/faults.ts) and chaos/badDays.ts for real processes. test/docs/faultCoverage.ts maps each guarantee and
+ * Cluster-wide faults are defined elsewhere: in simulation/scenario.ts for virtual time, and in test/chaos/runner/plan.ts (applied
+ * by test/chaos/runner/faults.ts) and test/chaos/runner/badDays.ts for real processes. test/docs/faultCoverage.ts maps each guarantee and
  * failure mode to a test. A new failure mode there needs a row in docs/failures.md, which
  * test/docs/faultCoverage.test.ts checks.
  */

@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { RegionRecords, regionDatabaseName, regionSchema } from '../../../replication/region/records.ts';
+import { RegionRecords, regionDatabaseName, regionSchema } from '../../../replication/replica/records.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { delay } from '../../../runtime/clock/timing.ts';
 import { createSeededRandom, integerBelow, type SeededRandom } from '../../../runtime/world/random.ts';

@@ -4,22 +4,22 @@ import { MemoryHub } from '../../../bus/memory.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { hashOf } from '../../../replication/messages/change.ts';
-import type { ScannedFile } from '../../../replication/region/comparing.ts';
-import { resolveAllConflicts } from '../../../replication/region/conflicts.ts';
-import { mirrorRemoteLocks } from '../../../replication/region/openDocuments.ts';
-import { openReplica } from '../../../replication/region/replica.ts';
-import { scanAll } from '../../../replication/region/scanning.ts';
+import type { ScannedFile } from '../../../replication/replica/comparing.ts';
+import { resolveAllConflicts } from '../../../replication/replica/conflicts.ts';
+import { mirrorRemoteLocks } from '../../../replication/replica/openDocuments.ts';
+import { openReplica } from '../../../replication/replica/replica.ts';
+import { scanAll } from '../../../replication/replica/scanning.ts';
 import {
   type ConflictStrategy,
   createReplicaContext,
   type FolderContext,
   type ReplicaContext,
-} from '../../../replication/region/site.ts';
-import { exchangeState } from '../../../replication/region/status.ts';
-import { fetchMessages, joinShare, mergeFetchedChanges } from '../../../replication/region/transfer/receiving.ts';
-import { republish } from '../../../replication/region/transfer/republishing.ts';
-import { pushQueued, uploadMissing } from '../../../replication/region/transfer/sending.ts';
-import { applyPendingWrites } from '../../../replication/region/writing.ts';
+} from '../../../replication/replica/site.ts';
+import { exchangeState } from '../../../replication/replica/status.ts';
+import { fetchMessages, joinShare, mergeFetchedChanges } from '../../../replication/replica/transfer/receiving.ts';
+import { republish } from '../../../replication/replica/transfer/republishing.ts';
+import { pushQueued, uploadMissing } from '../../../replication/replica/transfer/sending.ts';
+import { applyPendingWrites } from '../../../replication/replica/writing.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import type { ActorWorld } from '../../../runtime/core/define.ts';

@@ -1,7 +1,7 @@
 /** Runs the web UI endpoint that applications report to, on a standalone server. */
 import { createServer } from 'node:http';
-import { createProgramHub } from '../../../cluster/console/programs.ts';
-import type { RunStore } from '../../../cluster/console/runStore.ts';
+import { createProgramHub } from '../../../cluster/webUi/programs.ts';
+import type { RunStore } from '../../../cluster/webUi/runStore.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { listenOnPort } from '../../../runtime/observability/http.ts';
 

@@ -1,8 +1,8 @@
 import type { ReportedTransition } from '../../../visualizer/chart/activity.ts';
 import { readStatechart } from '../../../visualizer/chart/statechart.ts';
 
-import { StepHistory } from '../../../visualizer/page/actor/history.ts';
-import type { InspectionEnvelope } from '../../../visualizer/page/source.ts';
+import { StepHistory } from '../../../visualizer/webUi/actor/history.ts';
+import type { InspectionEnvelope } from '../../../visualizer/webUi/source.ts';
 
 export const failure = { type: 'xstate.error.actor.0.shop.busy', error: { message: 'no network' } };
 export const snapshotOf = (value: unknown, context: unknown) => ({ value, context, tags: [], status: 'active' });

@@ -13,7 +13,7 @@ import { approvalBytes } from '../../../../protocol/delivery/seal.ts';
 import { nkeySigner } from '../../../../protocol/nkeys.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
-import { type ChangeLog, ReplicatedTables } from '../../../../storage/replicated/tables.ts';
+import { type ChangeLog, ReplicatedTables } from '../../../../storage/replicatedTables/tables.ts';
 import { openTables } from '../../../../storage/sqlite/tables.ts';
 import { validatorIn } from '../../../support/delivery/deliveryDisk.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';

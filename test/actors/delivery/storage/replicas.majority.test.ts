@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { Replicas } from '../../../../actors/delivery/storage/replicas.ts';
 import type { NodeActorWorld } from '../../../../actors/world.ts';
-import { parsePosition } from '../../../../storage/replicated/logPosition.ts';
+import { parsePosition } from '../../../../storage/replicatedTables/logPosition.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 
 const current = '5 a:1';

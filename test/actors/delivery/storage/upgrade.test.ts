@@ -17,7 +17,7 @@ import type { Share } from '../../../../protocol/delivery/limits.ts';
 import { backupInfo } from '../../../../protocol/delivery/seal.ts';
 import { sealFor } from '../../../../protocol/identity/seal.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
-import { type ChangeLog, ReplicatedTables } from '../../../../storage/replicated/tables.ts';
+import { type ChangeLog, ReplicatedTables } from '../../../../storage/replicatedTables/tables.ts';
 import { validatorIn } from '../../../support/delivery/deliveryDisk.ts';
 import { secretsIn } from '../../../support/diskReader.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';

@@ -18,7 +18,7 @@ import {
   simulateNetworkPartitionScenario,
   TestChain,
   type TestSyncManager,
-} from '../../../../ledger.ts';
+} from '../../../../actors/ledger/index.ts';
 import { blockAt } from '../../../../simulation/ledger/testChain.ts';
 
 const height = 300;

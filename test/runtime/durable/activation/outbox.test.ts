@@ -15,7 +15,7 @@ import { jobs } from '../../../../runtime/jobs/jobs.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
 import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
-import { createLocalActorStorage } from '../../../../storage/local/actorStorage.ts';
+import { createLocalActorStorage } from '../../../../storage/embedded/actorStorage.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
 
 /** Remembers the last numbers that it received, and counts those that arrived in sequence. */

@@ -5,8 +5,8 @@ import { anyDefinition, defineActor } from '../../../../runtime/core/define.ts';
 import { action } from '../../../../runtime/core/placeholder.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
-import { LocalDeadLetterLog } from '../../../../storage/local/deadLetterLog.ts';
-import { SharedDeadLetterLog } from '../../../../storage/shared/deadLetterLog.ts';
+import { SharedDeadLetterLog } from '../../../../storage/distributed/deadLetterLog.ts';
+import { LocalDeadLetterLog } from '../../../../storage/embedded/deadLetterLog.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
 
 /** An account that stays `open`, and handles refunds in these states. */

@@ -4,7 +4,7 @@ import { assign, setup } from 'xstate';
 import { fromUtf8, utf8 } from '../../../../protocol/bytes.ts';
 import { defineActor } from '../../../../runtime/core/define.ts';
 import { type KeyedOptions, keyed } from '../../../../runtime/durable/keyed/keyed.ts';
-import { Bucket } from '../../../../storage/shared/bucket.ts';
+import { Bucket } from '../../../../storage/distributed/bucket.ts';
 import { createDeployment, type ProcessOptions, storageKinds } from '../../../support/durable/deployment.ts';
 
 const counter = defineActor({

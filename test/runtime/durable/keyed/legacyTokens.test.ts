@@ -4,7 +4,7 @@ import { assign, createMachine } from 'xstate';
 import { defineActor } from '../../../../runtime/core/define.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { KeyedUnit } from '../../../../runtime/durable/keyed/keyedUnit.ts';
-import { readLocalItems } from '../../../../storage/local/storedItems.ts';
+import { readLocalItems } from '../../../../storage/embedded/storedItems.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
 
 const add = { actions: assign({ count: ({ context }) => context.count + 1 }) as never };

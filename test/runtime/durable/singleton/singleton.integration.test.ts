@@ -9,11 +9,11 @@ import { DeadLetterStore } from '../../../../runtime/durable/activation/deadLett
 import { SingletonActor } from '../../../../runtime/durable/singleton/singletonActor.ts';
 import { MemoStore } from '../../../../runtime/world/memory.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
+import { findDataLosses } from '../../../../storage/distributed/losses.ts';
+import { SingletonStore } from '../../../../storage/distributed/singletonStore.ts';
+import { LocalDeadLetterLog } from '../../../../storage/embedded/deadLetterLog.ts';
 import { JetStreamBroker } from '../../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
-import { LocalDeadLetterLog } from '../../../../storage/local/deadLetterLog.ts';
-import { findDataLosses } from '../../../../storage/shared/losses.ts';
-import { SingletonStore } from '../../../../storage/shared/singletonStore.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 import { startJetStream } from '../../../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';

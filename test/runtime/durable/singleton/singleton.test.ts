@@ -7,9 +7,9 @@ import { ActorStore } from '../../../../runtime/durable/activation/actorStore.ts
 import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
 import { defineVerb } from '../../../../runtime/system/userVerbs.ts';
 import { createSeededRandom } from '../../../../runtime/world/random.ts';
+import { Bucket } from '../../../../storage/distributed/bucket.ts';
+import { decodeSingleton } from '../../../../storage/distributed/singletonRecord.ts';
 import { encodeEntry } from '../../../../storage/entries.ts';
-import { Bucket } from '../../../../storage/shared/bucket.ts';
-import { decodeSingleton } from '../../../../storage/shared/singletonRecord.ts';
 import {
   createDeployment,
   type ProcessOptions,

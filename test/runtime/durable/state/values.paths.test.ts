@@ -16,9 +16,9 @@ import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
 import { valueFromBytes, valueToBytes } from '../../../../runtime/durable/state/valueBytes.ts';
 import { decodeState, encodeState, encodeValue } from '../../../../runtime/durable/state/values.ts';
 import { guardMissingParts, sendMessage } from '../../../../runtime/isolation/serialization.ts';
-import { readLocalItems } from '../../../../storage/local/storedItems.ts';
+import { readSharedItems } from '../../../../storage/distributed/storedItems.ts';
+import { readLocalItems } from '../../../../storage/embedded/storedItems.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
-import { readSharedItems } from '../../../../storage/shared/storedItems.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 

@@ -1,7 +1,7 @@
 /** Takes a backup amid the faults. Restored onto an empty server, it must satisfy the same invariants as the bank itself. */
 import { restoreItems } from '../../../../runtime/durable/admin/restoreRecords.ts';
 import type { StoredItem } from '../../../../storage/actorStorage.ts';
-import { readSharedItems } from '../../../../storage/shared/storedItems.ts';
+import { readSharedItems } from '../../../../storage/distributed/storedItems.ts';
 import { memoryNetwork } from '../memoryBroker.ts';
 import type { Clients, Sent } from './clients.ts';
 import { findRevived } from './deletions.ts';

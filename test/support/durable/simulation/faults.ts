@@ -1,9 +1,9 @@
 /** The faults that the simulation injects. Each one lasts for a given time and then undoes itself. */
 import { pairOf } from '../../../../storage/commitLog/names.ts';
-import type { BrokerFaults } from '../../../../storage/memory/brokerServer.ts';
-import type { StreamLog } from '../../../../storage/memory/streamLog.ts';
-import { stepDownMs } from '../../../../storage/shared/deposedLeader.ts';
-import { shardNumbersOf } from '../../../../storage/shared/layout.ts';
+import { stepDownMs } from '../../../../storage/distributed/deposedLeader.ts';
+import { shardNumbersOf } from '../../../../storage/distributed/layout.ts';
+import type { BrokerFaults } from '../../broker/brokerServer.ts';
+import type { StreamLog } from '../../broker/streamLog.ts';
 import type { BankProcess, Environment } from './process.ts';
 
 type Fault = (target: BankProcess, forMs: number, environment: Environment) => void;

@@ -1,10 +1,10 @@
 /** Reads the state of the simulated bank. */
 import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
 import { decodeEntry } from '../../../../storage/commitLog/logEntry.ts';
-import type { MemoryBrokerServer } from '../../../../storage/memory/brokerServer.ts';
-import { entryOf } from '../../../../storage/shared/bucket.ts';
-import { dueHeader } from '../../../../storage/shared/layout.ts';
-import { decodeSingleton } from '../../../../storage/shared/singletonRecord.ts';
+import { entryOf } from '../../../../storage/distributed/bucket.ts';
+import { dueHeader } from '../../../../storage/distributed/layout.ts';
+import { decodeSingleton } from '../../../../storage/distributed/singletonRecord.ts';
+import type { MemoryBrokerServer } from '../../broker/brokerServer.ts';
 import { account, accountKeys, auditor, emptyAccount, keepMs } from './bank.ts';
 
 /** Returns the stored due times by actor. Commit logs are newer than records, so they are read last. */

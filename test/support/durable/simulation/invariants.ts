@@ -1,6 +1,6 @@
 /** The safety properties of the bank's final state. */
 import { indexHeader } from '../../../../storage/commitLog/names.ts';
-import type { StreamLog } from '../../../../storage/memory/streamLog.ts';
+import type { StreamLog } from '../../broker/streamLog.ts';
 import { type Account, auditor, creditId } from './bank.ts';
 import type { Sent } from './clients.ts';
 

@@ -4,8 +4,8 @@ import { silentLog } from '../../../../runtime/observability/log/log.ts';
 import { type ActorSystem, createSystem } from '../../../../runtime/system/createSystem.ts';
 import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import type { Log } from '../../../../runtime/world/world.ts';
-import type { MemoryBroker } from '../../../../storage/memory/broker.ts';
-import type { BrokerFaults, LinkState } from '../../../../storage/memory/brokerServer.ts';
+import type { MemoryBroker } from '../../broker/broker.ts';
+import type { BrokerFaults, LinkState } from '../../broker/brokerServer.ts';
 import type { memoryNetwork } from '../memoryBroker.ts';
 import { type Account, account, bankTree, watchedKey } from './bank.ts';
 

@@ -1,0 +1,76 @@
+/** Computes what a sync would do, using a copy of the replica's database. Nothing is written or sent. */
+import { rmSync } from 'node:fs';
+import { resolve } from 'node:path';
+import type { ActorWorld } from '../../runtime/core/define.ts';
+import { silentLog } from '../../runtime/observability/log/log.ts';
+import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
+import type { Clock } from '../../runtime/world/world.ts';
+import { NodeTables } from '../../storage/sqlite/tables.ts';
+import { NodeDisk } from '../disk/nodeDisk.ts';
+import type { ChangeEvent, ChangeType } from '../messages/change.ts';
+import { losersOf } from '../messages/versions.ts';
+import { resolveAllConflicts } from '../replica/conflicts.ts';
+import { openReplica } from '../replica/replica.ts';
+import { scanAll } from '../replica/scanning.ts';
+import { createReplicaContext, type ReplicaContext } from '../replica/site.ts';
+import { checkJoinable, fetchMessages, mergeFetchedChanges } from '../replica/transfer/receiving.ts';
+import { copyDatabaseToTemp } from './controlApi.ts';
+import { databasePathIn } from './regionFile.ts';
+
+export interface PlannedAction {
+  /** `send` is a local change, `write` a remote change, and `conflict` a file that was changed on both sides. */
+  readonly would: 'send' | 'write' | 'conflict';
+  readonly type: ChangeType;
+  readonly path: string;
+  readonly region: string;
+}
+
+interface DryRunOptions extends Pick<ReplicaContext, 'coordinator' | 'share' | 'strategy'> {
+  readonly folder: string;
+  readonly region: string;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+const toPlannedAction = (would: PlannedAction['would'], { file, region, type }: ChangeEvent): PlannedAction => ({
+  would,
+  type: file.kind === 'deleted' ? 'DELETE' : type,
+  path: file.path,
+  region,
+});
+
+/** @throws BusUnavailableError */
+export const planDryRun = async (options: DryRunOptions): Promise<readonly PlannedAction[]> => {
+  const { clock, coordinator, region, share, signal, strategy } = options;
+  const folder = resolve(options.folder);
+  const tempDir = copyDatabaseToTemp(folder);
+  const copies = new NodeTables(databasePathIn(tempDir), clock);
+  try {
+    const replica = openReplica(region, copies.open, clock);
+    const context = {
+      ...createReplicaContext({ replica, coordinator, strategy, share }),
+      disk: new NodeDisk(folder, { isReadOnly: true }),
+    };
+    const noopActor = { id: 'nobody', send: () => false };
+    // The sync steps use only these parts of a World.
+    const world = { clock, log: silentLog, metrics: createMetrics(), actor: () => noopActor } as unknown as ActorWorld;
+    await checkJoinable(context);
+    await scanAll(world, context, signal);
+    for (let isMore = true; isMore; ) {
+      ({ isMore } = await fetchMessages(world, context));
+      await mergeFetchedChanges(world, context);
+    }
+    await resolveAllConflicts(world, context);
+    const { records } = replica;
+    return [
+      ...records.next(clock.now(), -1, true).map(({ change }) => toPlannedAction('send', change)),
+      ...records.due('', -1).map(({ versions }) => toPlannedAction('write', versions[0])),
+      ...records
+        .conflicts(-1)
+        .flatMap(({ versions }) => losersOf(versions).map((one) => toPlannedAction('conflict', one))),
+    ];
+  } finally {
+    copies.close();
+    rmSync(tempDir, { recursive: true, force: true });
+  }
+};

@@ -1,0 +1,377 @@
+/**
+ * Creates and redeems share invitations. An invitation is one line of text: `isochron1`, then the secret, share,
+ * region, servers and a checksum in base32, then `1`. For an encrypted share, the server holds the share key encrypted
+ * with that secret until the invitation is used.
+ *
+ * The `isochron2` format adds a CA key after the secret, and is used for features that older releases lack. If the CA
+ * key is present, the server is run by `isochron replicate serve`, which accepts credentials derived from the secret.
+ */
+
+import { UsageError } from '../../cluster/errors.ts';
+import { concatBytes, fromBase64, fromHex, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
+import { equalBytes, sha256 } from '../../protocol/crypto.ts';
+import { IsochronError } from '../../protocol/errors.ts';
+import { nkeyOf } from '../../protocol/identity/identity.ts';
+import { fromBase32, toBase32 } from '../../protocol/nkeys.ts';
+import type { Clock, Random } from '../../runtime/world/world.ts';
+import { NodeTables } from '../../storage/sqlite/tables.ts';
+import { withLoopbackIfLocal } from '../host/addresses.ts';
+import { regionPattern } from '../messages/change.ts';
+import { ReplicationError } from '../messages/errors.ts';
+import { type AccessLevel, invitationCredentials, invitationLifetimeMs, toTlsUrls } from '../messages/hosting.ts';
+import { Sealer, shareKeyBytes } from '../messages/seal.ts';
+import { openReplica } from '../replica/replica.ts';
+import type { ReplicaContext } from '../replica/site.ts';
+import { checkJoinable, regionEntryKey } from '../replica/transfer/receiving.ts';
+import type { Coordinator, RequestHost } from '../server/coordinator.ts';
+import { invitationPrefix, removeOldInvitations } from '../server/coordinatorEncrypted.ts';
+import { formatServerAddresses, natsUrlDefault, withEncryption } from './credentials.ts';
+import { defaultRegionName, joinHost, waitUntilAdmitted } from './hosted.ts';
+import {
+  databasePathIn,
+  isReplicated,
+  openExclusive,
+  type RegionFile,
+  readOrBuildRegionFile,
+  readRegionFile,
+  removeRegionFile,
+  resolveHostedServers,
+  writeRegionFile,
+} from './regionFile.ts';
+
+export interface Invitation {
+  readonly share: string;
+  /** The suggested name for the new replica. The invitee may choose another. */
+  readonly region?: string | undefined;
+  /** The server addresses, without credentials. */
+  readonly nats: string;
+  /** Unlocks the key of an encrypted share, or derives the credentials for joining. */
+  readonly secret?: Uint8Array | undefined;
+  /** The pinned CA key (`compressedPublicKeyOf`) of a server run by `isochron replicate serve`. */
+  readonly authority?: Uint8Array | undefined;
+}
+
+export const secretBytes = 16;
+const checksumBytes = 4;
+const emptyBytes = new Uint8Array();
+const notAnInvitationMessage = 'this is not an invitation from isochron replicate invite';
+const retryHint = 'copy the whole line again, or create a new one with: isochron replicate invite';
+
+// ── Encoding
+
+export const encodeInvitation = ({ authority, nats, region = '', secret = emptyBytes, share }: Invitation): string => {
+  const about = utf8([share, region, nats].join(' '));
+  const known = authority === undefined ? emptyBytes : withLengthPrefix(authority);
+  const body = concatBytes(withLengthPrefix(secret), known, about);
+  const version = authority === undefined ? 1 : 2;
+  return `isochron${version}${toBase32(concatBytes(body, sha256(body).subarray(0, checksumBytes))).toLowerCase()}1`;
+};
+
+const withLengthPrefix = (bytes: Uint8Array): Uint8Array => concatBytes(Uint8Array.of(bytes.length), bytes);
+const readLengthPrefixed = (bytes: Uint8Array) => {
+  const end = 1 + (bytes[0] ?? 0);
+  return { first: bytes.slice(1, end), rest: bytes.subarray(end) };
+};
+
+/**
+ * Parses an invitation, tolerating the line breaks, quotes and spaces that email and chat clients add.
+ * @throws UsageError if it is incomplete or corrupt
+ */
+export const parseInvitation = (text: string): Invitation => {
+  const [, version, line = '', end] = /isochron([1-9])([a-z2-7]*)(1?)/.exec(alphanumericsOf(text)) ?? [];
+  if (version === undefined) throw new UsageError(notAnInvitationMessage);
+  if (Number(version) > 2)
+    throw new UsageError('this invitation is from a newer version of isochron: upgrade this machine first');
+  if (end === '') throw new UsageError(`the invitation line is truncated: ${retryHint}`);
+  const bytes = fromBase32(line.toUpperCase()) ?? emptyBytes;
+  const body = bytes.subarray(0, -checksumBytes);
+  if (
+    bytes.length <= checksumBytes ||
+    !equalBytes(sha256(body).subarray(0, checksumBytes), bytes.subarray(-checksumBytes))
+  )
+    throw new UsageError(`a character in the invitation is missing or wrong: ${retryHint}`);
+  const { first: secret, rest } = readLengthPrefixed(body);
+  const { first: authority, rest: about } = version === '1' ? { first: emptyBytes, rest } : readLengthPrefixed(rest);
+  const [share = '', region = '', nats = ''] = fromUtf8(about).split(' ');
+  // Both values are untrusted input and appear in messages.
+  if (!regionPattern.test(share) || !/^[!-~]+$/.test(nats)) throw new UsageError(notAnInvitationMessage);
+  const nonEmpty = (bytes: Uint8Array) => (bytes.length === 0 ? undefined : bytes);
+  return { share, nats, region: region || undefined, secret: nonEmpty(secret), authority: nonEmpty(authority) };
+};
+
+/** Whether a command-line argument is an invitation, rather than a path. */
+export const looksLikeInvitation = (text: string): boolean => /^isochron[1-9][a-z2-7]{20,}1?$/.test(text);
+
+/** Whether the invitation is incomplete and may continue on the next line. */
+export const isIncomplete = (text: string): boolean => /isochron[12][a-z2-7]*$/.test(alphanumericsOf(text));
+
+const alphanumericsOf = (text: string): string => text.toLowerCase().replace(/[^a-z0-9]/g, '');
+
+// ── Inviting ────────────────────────────────────────────────────────────────
+
+const keyPurpose = 'share key';
+/** The current and previous keys of an encrypted share. */
+type ShareKeys = Pick<RegionFile, 'shareKey' | 'oldKeys'>;
+const createInvitationSealer = (secret: Uint8Array, share: string, random: Random): Sealer =>
+  new Sealer(secret, share, (length) => random.bytes(length));
+const invitationEntryKey = (sealer: Sealer): string =>
+  `${invitationPrefix}${toHex(sealer.mark('invitation', emptyBytes)).slice(0, 2 * secretBytes)}`;
+
+/** Encrypts the share's keys. Returns undefined for an unencrypted share. */
+const sealKeys = (sealer: Sealer, { oldKeys = [], shareKey }: ShareKeys): string | undefined =>
+  shareKey && toBase64(sealer.seal(keyPurpose, fromHex([shareKey, ...oldKeys].join(''))));
+
+/** Generates the key for a new encrypted share, sealed with the secret of its first invitation. */
+export const generateSealedKeys = (secret: Uint8Array, share: string, random: Random): string | undefined =>
+  sealKeys(createInvitationSealer(secret, share, random), { shareKey: toHex(random.bytes(shareKeyBytes)) });
+
+const unsealKeys = (sealer: Sealer, text: string): ShareKeys => {
+  const [shareKey, ...oldKeys] = toHex(sealer.open(keyPurpose, fromBase64(text))).match(/.{64}/g) ?? [];
+  return { shareKey, ...(oldKeys.length === 0 ? {} : { oldKeys }) };
+};
+
+interface InviteOptions extends Pick<Invitation, 'nats' | 'region'> {
+  /** The access level. Only a server run by `isochron replicate serve` can enforce it. */
+  readonly may?: AccessLevel;
+}
+
+export interface IssuedInvitation {
+  readonly line: string;
+  /** The command that the invitee pastes into a terminal. */
+  readonly command: string;
+  /** The expiry time. If absent, the invitation never expires. */
+  readonly untilMs?: number;
+}
+
+/** Creates an invitation for the servers that this folder uses, along with the join command. */
+export const issueInvitation = async (
+  coordinator: Coordinator,
+  localRegion: RegionFile,
+  options: Omit<InviteOptions, 'nats'>,
+  random: Random,
+): Promise<IssuedInvitation> => {
+  const nats =
+    localRegion.authority === undefined
+      ? (localRegion.nats ?? natsUrlDefault)
+      : formatServerAddresses(localRegion.nats);
+  const created = await createInvitation(coordinator, localRegion, { ...options, nats }, random);
+  return { ...created, command: joinCommand(localRegion.share, created.line) };
+};
+
+export const joinCommand = (share: string, line: string): string => `isochron replicate join ~/${share} ${line}`;
+
+/**
+ * Creates an invitation and returns its line and expiry time, if it has one.
+ * @throws ReplicationError `SHARE_MISSING`, `REGION_TAKEN`, `NOT_ALLOWED`
+ */
+export const createInvitation = async (
+  coordinator: Coordinator,
+  localRegion: RegionFile,
+  { may = 'write', ...about }: InviteOptions,
+  random: Random,
+): Promise<{ readonly line: string; readonly untilMs?: number }> => {
+  const { oldKeys, share, shareKey } = localRegion;
+  if (coordinator.askHost !== undefined)
+    return inviteHosted(coordinator.askHost, localRegion, { ...about, may }, random);
+  const secret = random.bytes(secretBytes);
+  const sealer = createInvitationSealer(secret, share, random);
+  if (may === 'read')
+    throw new ReplicationError(
+      'NOT_ALLOWED',
+      `isochron does not manage the credentials at ${about.nats}, so only its owner can grant read-only access. Read-only invitations need a server run by isochron replicate serve`,
+    );
+  if ((await coordinator.entry(regionEntryKey(localRegion.region))) === undefined)
+    throw new ReplicationError(
+      'SHARE_MISSING',
+      `'${localRegion.region}' has not joined '${share}' at ${about.nats} yet: replicate the folder first, or specify its server with --nats`,
+    );
+  if (about.region !== undefined) await checkNameAvailable(coordinator, share, about.region);
+  if (shareKey === undefined) return { line: encodeInvitation({ ...about, share }) };
+  const key = invitationEntryKey(sealer);
+  await coordinator.setEntry(key, sealKeys(sealer, localRegion) ?? '', 0);
+  const nowMs = (await coordinator.entry(key))?.storedMs ?? 0;
+  await removeOldInvitations(coordinator, nowMs);
+  // Older releases support only one key, so a rotated share needs the `isochron2` format.
+  const line = encodeInvitation({ ...about, share, secret, authority: oldKeys === undefined ? undefined : emptyBytes });
+  return { line, untilMs: nowMs + invitationLifetimeMs };
+};
+
+/** Creates an invitation on a server run by `isochron replicate serve`. */
+export const inviteHosted = async (
+  askHost: RequestHost,
+  localRegion: ShareKeys & Pick<RegionFile, 'authority' | 'share'>,
+  { may = 'write', nats, region }: InviteOptions,
+  random: Random,
+): Promise<{ readonly line: string; readonly untilMs: number }> => {
+  const { authority = '', share } = localRegion;
+  const secret = random.bytes(secretBytes);
+  const shareKey = sealKeys(createInvitationSealer(secret, share, random), localRegion);
+  const invitation = { key: invitationCredentials(secret).publicKey, may, ...(region && { region }) };
+  const { untilMs } = await askHost({
+    ask: 'invite',
+    invitation: { ...invitation, ...(shareKey && { shareKey }) },
+  });
+  return { line: encodeInvitation({ nats, region, share, secret, authority: fromHex(authority) }), untilMs };
+};
+
+/**
+ * Checks that a region name is unused.
+ * @param localRegion the replica's public key, if it already has one
+ */
+const checkNameAvailable = async (
+  coordinator: Coordinator,
+  share: string,
+  region: string,
+  localRegion?: string,
+): Promise<void> => {
+  const entry = await coordinator.entry(regionEntryKey(region));
+  if (entry !== undefined && entry.text !== localRegion)
+    throw new ReplicationError(
+      'REGION_TAKEN',
+      `'${share}' already has a replica named '${region}': choose another --region`,
+    );
+};
+
+// ── Joining ─────────────────────────────────────────────────────────────────
+
+interface JoinOptions extends Pick<ReplicaContext, 'strategy'> {
+  readonly folder: string;
+  readonly invitation: Invitation;
+  /** Overrides the value in the invitation. */
+  readonly region: string | undefined;
+  readonly nats: string | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly coordinator: (about: RegionFile) => Coordinator;
+}
+
+export interface PreparedJoin {
+  /** The region file that the folder will have after joining. */
+  readonly about: RegionFile;
+  /**
+   * Redeems the invitation.
+   * @throws ReplicationError `INVITATION_OVER` if another folder redeemed it first
+   */
+  readonly join: () => Promise<void>;
+}
+
+/**
+ * Checks whether a folder can join with an invitation. Nothing changes until `join` is called. The command is
+ * idempotent for a folder that has already joined with the same invitation.
+ * @throws UsageError, and ReplicationError `INVITATION_OVER`, `REGION_TAKEN`, `STRATEGY_DIFFERS`, `KEY_DIFFERS`
+ */
+export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> => {
+  const { folder, invitation, random, strategy } = options;
+  const { share } = invitation;
+  const known = isReplicated(folder) ? readRegionFile(folder) : undefined;
+  const { authority } = invitation;
+  const invitedServer = { authority: authority && toHex(authority), nats: serverUrlsOf(invitation) };
+  const nats = options.nats === undefined ? invitedServer.nats : resolveHostedServers(options.nats, invitedServer);
+  const chosenRegion = options.region ?? (known === undefined ? invitation.region : undefined);
+  const region = chosenRegion ?? (known === undefined && authority !== undefined ? defaultRegionName() : undefined);
+  const about = { ...readOrBuildRegionFile(folder, { region, share }, random), nats };
+  if (known !== undefined && hasSynced(options, known)) {
+    // The folder may have been removed from the share and invited again.
+    if (isSameHostedShare(known, invitation)) return prepareHostedJoin(options, { ...known, nats }, true, true);
+    if (authority === undefined && known.nats === nats) return { about: known, join: async () => undefined };
+    throw new UsageError(`${folder} is already replicated: to leave its sync group, move .isochron/ out of it`);
+  }
+  if (authority !== undefined)
+    return prepareHostedJoin(options, { ...about, authority: toHex(authority) }, chosenRegion !== undefined);
+  const plainCoordinator = options.coordinator({ ...about, shareKey: undefined });
+  const acceptance =
+    invitation.secret === undefined ? undefined : await prepareAcceptance(plainCoordinator, options, known);
+  const joinedRegionFile = { ...about, ...acceptance?.keys };
+  const coordinator = withEncryption(plainCoordinator, joinedRegionFile, random);
+  await checkJoinable({ coordinator, share, strategy });
+  await checkNameAvailable(
+    coordinator,
+    share,
+    joinedRegionFile.region,
+    nkeyOf(fromHex(joinedRegionFile.key)).publicKey,
+  );
+  const join = async (): Promise<void> => {
+    await acceptance?.use();
+    writeRegionFile(folder, joinedRegionFile);
+    await plainCoordinator.close();
+  };
+  return { about: joinedRegionFile, join };
+};
+
+/** Returns the server URLs. An invitation omits the `tls://` prefix for a hosted server. */
+const serverUrlsOf = ({ authority, nats }: Invitation): string =>
+  authority === undefined ? nats : toTlsUrls(withLoopbackIfLocal(nats.split(',')));
+
+const isSameHostedShare = (known: RegionFile, { authority, share }: Invitation): boolean =>
+  authority !== undefined && known.share === share && known.authority === toHex(authority);
+
+/**
+ * Joins through the host, which issues credentials and the keys of an encrypted share.
+ * @param wasMember whether the folder has been in the share before
+ */
+const prepareHostedJoin = (
+  options: JoinOptions,
+  about: RegionFile,
+  isChosen: boolean,
+  wasMember = false,
+): PreparedJoin => {
+  const { clock, coordinator, folder, invitation, random } = options;
+  const { secret = emptyBytes, share } = invitation;
+  const isKnown = isReplicated(folder);
+  const join = async (): Promise<void> => {
+    // Persist the key first, so that the command can be retried if the reply is lost.
+    if (!wasMember) writeRegionFile(folder, about);
+    const reply = await joinHost({ about, isChosen, secret }, clock).catch((error: unknown) => {
+      // A former member continues with its existing credentials.
+      if (wasMember) return undefined;
+      if (!isKnown && error instanceof IsochronError && error.status < 500) removeRegionFile(folder);
+      throw error;
+    });
+    if (reply === undefined) return;
+    const keys =
+      reply.shareKey === undefined ? {} : unsealKeys(createInvitationSealer(secret, share, random), reply.shareKey);
+    const joinedRegionFile = { ...about, region: reply.region, ...keys };
+    writeRegionFile(folder, joinedRegionFile);
+    const link = coordinator(joinedRegionFile);
+    await waitUntilAdmitted(link, clock);
+    await link.close();
+  };
+  return { about, join };
+};
+
+/** Whether the folder has ever synced. Returns false for a folder that was rejected because it lacked the share key. */
+const hasSynced = ({ clock, folder }: JoinOptions, { region }: RegionFile): boolean => {
+  const tables = new NodeTables(databasePathIn(folder), clock);
+  try {
+    return openExclusive(folder, () => openReplica(region, tables.open, clock)).position !== undefined;
+  } finally {
+    tables.close();
+  }
+};
+
+/** Returns the keys of an encrypted share, and a function that redeems the invitation. */
+const prepareAcceptance = async (
+  plainCoordinator: Coordinator,
+  options: JoinOptions,
+  known: RegionFile | undefined,
+) => {
+  const { clock, invitation, random } = options;
+  const { secret = emptyBytes, share } = invitation;
+  const sealer = createInvitationSealer(secret, share, random);
+  const key = invitationEntryKey(sealer);
+  const expiredError = new ReplicationError(
+    'INVITATION_OVER',
+    `this invitation is no longer valid at ${options.nats ?? invitation.nats}: it was used, or is more than a day old. Create a new one with: isochron replicate invite`,
+  );
+  const found = await plainCoordinator.entry(key);
+  if (found !== undefined && found.storedMs >= clock.now() - invitationLifetimeMs) {
+    const use = async (): Promise<void> => {
+      if (!(await plainCoordinator.removeEntry(key, found.revision))) throw expiredError;
+    };
+    return { keys: unsealKeys(sealer, found.text), use };
+  }
+  // This folder may have already redeemed the invitation but not synced yet.
+  if (known?.shareKey === undefined) throw expiredError;
+  const { oldKeys, shareKey } = known;
+  return { keys: { shareKey, ...(oldKeys && { oldKeys }) }, use: async () => undefined };
+};

@@ -1,0 +1,166 @@
+/** Lists and removes the members of a share. */
+import { encodeCborArray } from '../../bus/codec.ts';
+import { fromHex } from '../../protocol/bytes.ts';
+import { ed25519Sign } from '../../protocol/crypto.ts';
+import type { Clock } from '../../runtime/world/world.ts';
+import { hashOf, signBody } from '../messages/change.ts';
+import { ReplicationError } from '../messages/errors.ts';
+import type { AccessLevel } from '../messages/hosting.ts';
+import { isOnline, parseRegionState } from '../messages/regionState.ts';
+import { stateKeyPrefix } from '../replica/status.ts';
+import { inactiveAfterMsDefault } from '../replica/transfer/garbageCollection.ts';
+import { regionEntryKey } from '../replica/transfer/receiving.ts';
+import type { Coordinator } from '../server/coordinator.ts';
+import type { RegionFile } from './regionFile.ts';
+
+interface Member {
+  readonly region: string;
+  readonly may: AccessLevel;
+  readonly isSelf: boolean;
+  readonly isRunning: boolean;
+  /** When the member last published its state, in Unix ms. Absent if it never has. */
+  readonly atMs?: number;
+}
+
+export interface ShareMembers {
+  readonly share: string;
+  /** Whether `isochron replicate serve` runs the server. On any other server, only its owner can revoke credentials. */
+  readonly isOwnServer: boolean;
+  /** Whether this replica may invite and remove members. */
+  readonly mayInvite: boolean;
+  readonly people: readonly Member[];
+}
+
+export interface RemovalResult {
+  readonly region: string;
+  /** What was revoked: the member's credentials (`login`), the share key (`key`), or both. */
+  readonly ended: readonly ('login' | 'key')[];
+  /** Notes for the user on what the removed member still has and what remains to be done. */
+  readonly notes: readonly string[];
+}
+
+type LocalIdentity = Pick<RegionFile, 'key' | 'nats' | 'region' | 'share'>;
+
+const listMemberNames = async (coordinator: Coordinator): Promise<readonly string[]> => {
+  const start = regionEntryKey('');
+  return coordinator.members === undefined
+    ? (await coordinator.keys(start)).map((key) => key.slice(start.length))
+    : [...(await coordinator.members()).keys()];
+};
+
+export const fetchMembers = async (
+  coordinator: Coordinator,
+  localRegion: LocalIdentity,
+  clock: Pick<Clock, 'now'>,
+): Promise<ShareMembers> => {
+  const host = await coordinator.askHost?.({ ask: 'state' });
+  const known =
+    host?.people ?? (await listMemberNames(coordinator)).map((region) => ({ region, may: 'write' as const }));
+  const people: Member[] = [];
+  for (const { may, region } of known) {
+    const entry = await coordinator.entry(`${stateKeyPrefix}${region}`);
+    const atMs = entry?.storedMs;
+    const isRunning = atMs !== undefined && isOnline({ ...parseRegionState(entry?.text), atMs }, clock.now());
+    people.push({
+      region,
+      may,
+      isSelf: region === localRegion.region,
+      isRunning,
+      ...(atMs === undefined ? {} : { atMs }),
+    });
+  }
+  return { share: localRegion.share, isOwnServer: host !== undefined, mayInvite: host?.may !== 'read', people };
+};
+
+// ── Removing a member
+
+/**
+ * Removes a member: revokes its credentials if `isochron replicate serve` runs the server, and rotates the key of an
+ * encrypted share.
+ * @throws ReplicationError `REGION_UNKNOWN`, `REGIONS_OUTDATED`, `NOT_ALLOWED`
+ */
+export const removeRegion = async (
+  coordinator: Coordinator,
+  localRegion: LocalIdentity,
+  region: string,
+  clock: Pick<Clock, 'now'>,
+): Promise<RemovalResult> => {
+  const { share } = localRegion;
+  const { isOwnServer, mayInvite, people } = await fetchMembers(coordinator, localRegion, clock);
+  if (!mayInvite)
+    throw new ReplicationError(
+      'NOT_ALLOWED',
+      `this folder has read-only access to '${share}', so it cannot remove members`,
+    );
+  if (region === localRegion.region)
+    throw new ReplicationError(
+      'NOT_ALLOWED',
+      `'${region}' is this folder's own replica: to leave the sync group, stop syncing and move .isochron/ out of the folder`,
+    );
+  if (!people.some((one) => one.region === region)) {
+    const others = people.flatMap((one) => (one.isSelf ? [] : [one.region]));
+    throw new ReplicationError(
+      'REGION_UNKNOWN',
+      `'${share}' has no member '${region}'; other members: ${others.join(', ') || 'none'}`,
+    );
+  }
+  const isEncrypted = coordinator.rotateKey !== undefined;
+  if (!isOwnServer && !isEncrypted)
+    throw new ReplicationError(
+      'NOT_ALLOWED',
+      `'${share}' is not encrypted, and isochron does not manage the credentials at ${localRegion.nats ?? 'its server'}: only the owner of that server can remove '${region}', by revoking its credentials`,
+    );
+  // Two removals may race. The loser reloads the member list and retries.
+  while (isEncrypted && !(await rotateKey(coordinator, localRegion, region, clock.now())));
+  await coordinator.askHost?.({ ask: 'remove', region });
+  // Delete the member's entries, so that other replicas stop waiting for it.
+  for (const key of [`${stateKeyPrefix}${region}`, `clock.${region}`]) {
+    const entry = await coordinator.entry(key);
+    if (entry !== undefined) await coordinator.removeEntry(key, entry.revision);
+  }
+  return {
+    region,
+    ended: [...(isOwnServer ? (['login'] as const) : []), ...(isEncrypted ? (['key'] as const) : [])],
+    notes: removalNotes(region, isOwnServer, localRegion.nats),
+  };
+};
+
+const removalNotes = (region: string, isOwnServer: boolean, nats = 'the server'): readonly string[] => [
+  `'${region}' keeps its current copy of the files and can still read them; change any passwords that they contain.`,
+  ...(isOwnServer
+    ? []
+    : [
+        `It can still log in to ${nats}, where it can delete stored data and see who is active: ask the owner of that server to revoke its credentials.`,
+      ]),
+];
+
+const rotateKey = async (
+  coordinator: Coordinator,
+  localRegion: LocalIdentity,
+  removed: string,
+  nowMs: number,
+): Promise<boolean> => {
+  const host = await coordinator.askHost?.({ ask: 'state' });
+  const known = host?.people.map(({ key, region }) => [region, key] as const) ?? (await coordinator.members?.()) ?? [];
+  const members = new Map([...known].filter(([region]) => region !== removed));
+  const outdated: string[] = [];
+  for (const region of members.keys()) {
+    const entry = await coordinator.entry(`${stateKeyPrefix}${region}`);
+    const isInactive = entry === undefined || entry.storedMs < nowMs - inactiveAfterMsDefault;
+    if (!isInactive && parseRegionState(entry.text)?.learnsKeys !== true) outdated.push(region);
+  }
+  if (outdated.length > 0)
+    throw new ReplicationError(
+      'REGIONS_OUTDATED',
+      `update isochron on ${outdated.join(', ')} first, and run it there once: the installed version cannot read data encrypted with a new key. Nothing has been changed`,
+    );
+  if ((await coordinator.rotateKey?.(members)) === false) return false;
+  await announceNewKey(coordinator, localRegion);
+  return true;
+};
+
+/** Publishes an empty message. The other replicas fetch the new key when they cannot decrypt it with the old one. */
+const announceNewKey = async (coordinator: Coordinator, { key, region, share }: LocalIdentity): Promise<void> => {
+  const message = signBody(share, region, encodeCborArray([]), (bytes) => ed25519Sign(fromHex(key), bytes));
+  await coordinator.publish(region, hashOf(message), message);
+};

@@ -1,0 +1,323 @@
+/**
+ * Starts one replica: its folder, database, file watcher and actors.
+ *
+ * Directories are watched rather than files. `fs.watch` needs one watch per directory on Linux, and a single recursive
+ * one on macOS and Windows. A scan of the reported paths then finds what changed. chokidar also watches and tracks
+ * every file, which took 800 MB for 100,000 files. Trade-off: changes that the operating system does not report are
+ * found only by the next full scan.
+ */
+import { existsSync, type FSWatcher, statSync, watch } from 'node:fs';
+import { basename, resolve, sep } from 'node:path';
+import { MemoryHub } from '../../bus/memory.ts';
+import { FileError, systemCodeOf } from '../../cluster/errors.ts';
+import { readText } from '../../cluster/files/read.ts';
+import { importFile } from '../../cluster/machineFile.ts';
+import { fromHex, utf8 } from '../../protocol/bytes.ts';
+import { errorText } from '../../protocol/errors.ts';
+import { generateKexKey, nkeyOf } from '../../protocol/identity/identity.ts';
+import { deadline } from '../../runtime/clock/timing.ts';
+import { checkTree, type HealthServer, serveHealth } from '../../runtime/observability/health.ts';
+import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
+import type { SupervisorDefinition } from '../../runtime/supervisor/tree.ts';
+import { type ActorSystem, createSystem } from '../../runtime/system/createSystem.ts';
+import type { ActorRef } from '../../runtime/system/ref.ts';
+import { version } from '../../runtime/version.ts';
+import { createIdentity } from '../../runtime/world/identity.ts';
+import { createWorld } from '../../runtime/world/libraryWorld.ts';
+import type { Clock, Log, Metrics, Random, World } from '../../runtime/world/world.ts';
+import { createMemoryStore } from '../../storage/memory/store.ts';
+import { NodeTables } from '../../storage/sqlite/tables.ts';
+import { restrictToSubfolders } from '../disk/ignore.ts';
+import { NodeDisk } from '../disk/nodeDisk.ts';
+import { withLoopbackIfLocal } from '../host/addresses.ts';
+import { isHostDirectory } from '../host/hostFile.ts';
+import { hashOf } from '../messages/change.ts';
+import type { HostState } from '../messages/hosting.ts';
+import { replicationTree, type WatchDisk } from '../replica/actors.ts';
+import { retentionKey } from '../replica/history/retention.ts';
+import { mirrorLocks } from '../replica/openDocuments.ts';
+import { openReplica } from '../replica/replica.ts';
+import {
+  type ConflictStrategy,
+  type CustomStrategy,
+  createReplicaContext,
+  type ReplicaContext,
+  type TransferProgress,
+} from '../replica/site.ts';
+import { publishStopped, replicationLagSeconds, replicationMetrics, trackProgress } from '../replica/status.ts';
+import type { Coordinator } from '../server/coordinator.ts';
+import { serveControlApi } from './controlApi.ts';
+import {
+  databasePathIn,
+  ensureRegionFile,
+  openExclusive,
+  type RegionFile,
+  type RegionSettings,
+  saveAddresses,
+} from './regionFile.ts';
+
+interface RegionOptions
+  extends RegionSettings,
+    Pick<
+      ReplicaContext,
+      'allowsManyDeletions' | 'awayMs' | 'collectMs' | 'isOnce' | 'onProgress' | 'onRound' | 'onFailure' | 'onDataLost'
+    > {
+  readonly folder: string;
+  readonly strategy: ConflictStrategy;
+  /** Retention period of old versions in ms. It is stored in the folder. */
+  readonly keepMs?: number | undefined;
+  /** The subfolders to sync, if not all. They are stored in the folder. */
+  readonly only?: readonly string[];
+  /** The port for the health and metrics endpoints. */
+  readonly healthPort?: number | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log?: Log;
+  readonly metrics?: Metrics;
+  /** Creates the inspector for the replica's statecharts. */
+  readonly inspect?: (context: ReplicaContext) => World['inspect'];
+  readonly coordinator: (regionFile: RegionFile) => Coordinator | Promise<Coordinator>;
+  /** Starts the actors in an existing supervision tree. By default they run in their own actor system. */
+  readonly supervise?: (tree: SupervisorDefinition, world: World) => RegionSystem;
+}
+
+/** The part of an actor system that a replica uses. */
+export interface RegionSystem extends Pick<ActorSystem, 'stop' | 'tree'> {
+  actor(name: string): ActorRef;
+}
+
+export interface RunningRegion {
+  readonly region: string;
+  readonly share: string;
+  readonly isEncrypted: boolean;
+  readonly site: ReplicaContext;
+  readonly system: RegionSystem;
+  /** The URL of the health and metrics endpoints. */
+  readonly healthUrl: string | undefined;
+  stop(): Promise<void>;
+}
+
+/** @throws UsageError, FileError, StoreError, the errors of the coordinator */
+export const startRegion = async (options: RegionOptions): Promise<RunningRegion> => {
+  const folder = resolve(options.folder);
+  checkFolder(folder);
+  const { clock, random } = options;
+  const regionFile = ensureRegionFile(folder, options, random);
+  const { key, region, share } = regionFile;
+  const tables = new NodeTables(databasePathIn(folder), clock, options.log);
+  const replica = openExclusive(folder, () => openReplica(region, tables.open, clock));
+  const { keepMs } = options;
+  if (keepMs !== undefined) await replica.tables.write(() => replica.records.setValue(retentionKey, keepMs));
+  if (options.only?.length) restrictToSubfolders(folder, options.only);
+  const disk = new NodeDisk(folder, { clock, history: replica.history });
+  const coordinator = await options.coordinator(regionFile);
+  const onProgress = (progress: TransferProgress): void => {
+    trackProgress(context, progress);
+    options.onProgress?.(progress);
+  };
+  const onHost = ({ addresses }: HostState): void => saveAddresses(folder, withLoopbackIfLocal(addresses));
+  const context: ReplicaContext = createReplicaContext({
+    ...options,
+    onProgress,
+    onHost,
+    replica,
+    disk,
+    coordinator,
+    share,
+  });
+  const bus = new MemoryHub({ clock }).connect({ cluster: share, node: region, role: 'validator', clock, random });
+  const { log, metrics } = options;
+  const world = {
+    ...createWorld({
+      name: region,
+      cluster: share,
+      clock,
+      random,
+      bus,
+      store: createMemoryStore(),
+      ...(log === undefined ? {} : { log }),
+      ...(metrics === undefined ? {} : { metrics }),
+      identity: createRegionIdentity(region, share, fromHex(key), random),
+    }),
+    inspect: options.inspect?.(context),
+  };
+  const watchDisk = watchFolder(disk, (error) => world.log.warn('watch_failed', { error: errorText(error) }));
+  const tree = replicationTree(context, watchDisk);
+  const system: RegionSystem = options.supervise?.(tree, world) ?? (await createSystem({ tree, world }));
+  context.allowDeletions = () => {
+    context.deletionGuard.allow();
+    disk.acceptMasks();
+    system.actor('folder').send({ type: 'operator.rescan' });
+    return context.deletionGuard.heldCount;
+  };
+  const stopped = new AbortController();
+  const triggerSync = (): void => {
+    system.actor('folder').send({ type: 'disk.changed' });
+    system.actor('replication').send({ type: 'changes.queued' });
+  };
+  const controlApi = serveControlApi(folder, context, { clock, onChanged: triggerSync, signal: stopped.signal });
+  await controlApi.catch((error) => world.log.warn('questions_unanswered', { error: errorText(error) }));
+  const health = await startHealthServer(options, context, system);
+  const stop = async (): Promise<void> => {
+    stopped.abort();
+    await health?.close();
+    const isOnline = !context.failures.has('link_failed') && context.published.urgent !== '';
+    await system.stop();
+    if (isOnline) await announceStop(world, context);
+    await mirrorLocks({ disk, replica }, []);
+    await coordinator.close();
+    tables.close();
+  };
+  return {
+    region,
+    share,
+    isEncrypted: regionFile.shareKey !== undefined,
+    site: context,
+    system,
+    healthUrl: health?.url,
+    stop,
+  };
+};
+
+/** Timeout for publishing the stopped state, so that an unresponsive server does not delay the exit. */
+const announceStopTimeoutMs = 1_000;
+
+/** Publishes the stopped state. If this fails, other replicas detect the stop by timeout. */
+const announceStop = async (
+  world: Pick<World, 'clock' | 'identity' | 'log'>,
+  context: ReplicaContext,
+): Promise<void> => {
+  try {
+    await deadline(world.clock, announceStopTimeoutMs, () => publishStopped(world, context));
+  } catch (error) {
+    world.log.info('stop_not_published', { error: errorText(error) });
+  }
+};
+
+/** @throws FileError */
+export const checkFolder = (folder: string): void => {
+  const found = statSync(folder, { throwIfNoEntry: false });
+  if (found === undefined) throw new FileError(folder, '', 'expected a folder, but the path does not exist');
+  if (!found.isDirectory()) throw new FileError(folder, '', 'expected a folder, found a file');
+  if (isHostDirectory(folder))
+    throw new FileError(folder, '', 'contains the keys of a folder server: choose another folder for the files');
+};
+
+const createRegionIdentity = (name: string, cluster: string, seed: Uint8Array, random: Random) =>
+  createIdentity({
+    name,
+    cluster,
+    memberSeed: nkeyOf(seed).seed,
+    kexSecret: generateKexKey((length) => random.bytes(length)).secret,
+  });
+
+/** Registers the metrics and starts the health server. Gauges that change while idle are computed on read. */
+const startHealthServer = async (
+  { clock, healthPort: port, metrics = createMetrics() }: RegionOptions,
+  context: ReplicaContext,
+  system: RegionSystem,
+): Promise<HealthServer | undefined> => {
+  const { replica, share } = context;
+  const { region } = replica;
+  // Initialise the counters to 0, so that Prometheus sees the first increment.
+  const { strategy: strategies } = replicationMetrics.conflicts_total.labels;
+  for (const strategy of strategies) metrics.counter('conflicts_total', { region, strategy });
+  metrics.counter('sync_failures_total', { region });
+  metrics.beforeRead(() => {
+    metrics.gauge('sync_queue_size', replica.records.queueSize, { region });
+    metrics.gauge('sync_lag_seconds', replicationLagSeconds(context, clock.now()), { region });
+  });
+  if (port === undefined) return undefined;
+  const checks = () => [checkTree(system.tree())];
+  return serveHealth({ port, clock, metrics, checks, about: { cluster: share, node: region, version } });
+};
+
+// ── File watching
+
+/** These platforms support native recursive watches. */
+const isRecursiveWatch = ['darwin', 'win32'].includes(process.platform);
+
+/** A node in the tree of watched directories. */
+class WatchNode {
+  watcher: FSWatcher | undefined;
+  readonly #children = new Map<string, WatchNode>();
+
+  at(names: readonly string[]): WatchNode {
+    const [name, ...rest] = names;
+    if (name === undefined) return this;
+    const next = this.#children.get(name) ?? new WatchNode();
+    this.#children.set(name, next);
+    return next.at(rest);
+  }
+
+  /** Stops watching a renamed child, because another directory may now have its name. */
+  forget(name: string): void {
+    this.#children.get(name)?.close();
+    this.#children.delete(name);
+  }
+
+  close(): void {
+    this.watcher?.close();
+    for (const one of this.#children.values()) one.close();
+  }
+}
+
+/**
+ * Watches each directory before it is listed, so that no change is missed. `onFailure` is called if the system runs out
+ * of watches, after which only full scans detect changes.
+ */
+export const watchFolder =
+  (disk: NodeDisk, onFailure: (error: unknown) => void): WatchDisk =>
+  (touched, signal) => {
+    const rootNode = new WatchNode();
+    let canWatch = true;
+    const fail = (error: unknown): void => {
+      if (canWatch) onFailure(error);
+      canWatch = false;
+    };
+    const start = (folder: string, at: string, watchNode: WatchNode): FSWatcher =>
+      watch(at, { recursive: isRecursiveWatch }, (event, found) => {
+        const name = (found ?? '').split(sep).join('/');
+        if (event === 'rename') watchNode.forget(name);
+        // For a name that is not valid NFC, rescan the directory to learn its on-disk spelling.
+        const isPlain = name !== '' && name === name.normalize('NFC') && !name.includes('\ufffd');
+        const path = [folder, isPlain ? name : ''].filter(Boolean).join('/');
+        if (disk.locks.noteTouched(path) || !disk.isIgnored(path)) touched(path);
+      }).on('error', fail);
+    disk.onList = (folder, at) => {
+      if (isRecursiveWatch && folder !== '') return;
+      const watchNode = rootNode.at(folder.split('/').filter(Boolean));
+      if (watchNode.watcher !== undefined || !canWatch) return;
+      try {
+        watchNode.watcher = start(folder, at, watchNode);
+      } catch (error) {
+        // A directory that has already been deleted is not an error.
+        if (!['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error))) fail(error);
+      }
+    };
+    const stop = (): void => {
+      disk.onList = undefined;
+      rootNode.close();
+    };
+    signal.addEventListener('abort', stop, { once: true });
+  };
+
+// ── Custom conflict strategies
+
+const hashChars = 8;
+
+/**
+ * Parses a strategy: `lww`, `fork` or the path of a module.
+ * @throws FileError
+ */
+export const loadConflictStrategy = async (text: string, cwd: string): Promise<ConflictStrategy> => {
+  const word = text.toLowerCase();
+  if (word === 'lww' || word === 'fork') return word;
+  const file = resolve(cwd, text);
+  if (!existsSync(file))
+    throw new FileError(file, '', 'no such file; the strategy must be lww, fork, or a module that exports choose');
+  const { choose }: Partial<CustomStrategy> = await importFile(file);
+  if (typeof choose !== 'function') throw new FileError(file, '', 'does not export a `choose` function');
+  // The name includes a content hash, so that all replicas must use the same version of the module.
+  return { name: `${basename(file)} (${hashOf(utf8(readText(file))).slice(0, hashChars)})`, choose };
+};

@@ -1,0 +1,166 @@
+/**
+ * Implements `restore --to` for a destination outside the share. The share is not modified. Files outside it have no
+ * version history, so an existing file is never overwritten.
+ */
+import { lstatSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { moveIfAbsent } from '../../cluster/files/move.ts';
+import { errorText } from '../../protocol/errors.ts';
+import { delay } from '../../runtime/clock/timing.ts';
+import { readPart, setTimes } from '../disk/fileOperations.ts';
+import { decodePieceList, type FileMetadata, hashOf, pieceBytes } from '../messages/change.ts';
+import { ReplicationError, simplifyErrorText } from '../messages/errors.ts';
+import { readAndHash, Yielder } from '../replica/disk.ts';
+import { explainNoVersion, peerUploadTimeoutMs, type RestoreResult } from '../replica/history/restoring.ts';
+import {
+  destinationPathOf,
+  findLocalReaders,
+  type RestoreContext,
+  type RestorePreview,
+  type RestoreRequest,
+  type TaskContext,
+  viewAtTime,
+} from '../replica/history/rewinding.ts';
+
+const retryMs = 1_000;
+
+/**
+ * Restores files to `to`, which must be an absolute path.
+ * @throws ReplicationError `VERSION_UNKNOWN`
+ */
+export const restoreOutside = async (
+  restoreContext: RestoreContext,
+  request: RestoreRequest,
+  context: TaskContext,
+): Promise<RestoreResult> => {
+  const yielder = new Yielder(context.clock, context.signal);
+  const { files } = await viewAtTime(restoreContext, request, yielder);
+  if (files.length === 0) throw new ReplicationError('VERSION_UNKNOWN', explainNoVersion(restoreContext, request.path));
+  const done = { restored: [] as string[], same: 0, failed: [] as { path: string; reason: string }[] };
+  // Request all missing content up front. Other replicas can then upload it while the first files are being written,
+  // and the timeout applies only once.
+  const missing = files.filter((file) => findLocalReaders(restoreContext, file).length === 0);
+  const deadline = { endMs: context.clock.elapsed() + peerUploadTimeoutMs };
+  for (const { hash, size } of missing) restoreContext.downloads?.missing.set(hash, size);
+  try {
+    for (const file of files) {
+      const path = destinationPathOf(request, file);
+      try {
+        const existing = await compareExisting(path, file, yielder);
+        if (existing === 'other')
+          throw new Error('another file exists there, and files outside the synced folder are never overwritten');
+        if (existing === 'same') done.same++;
+        else {
+          await createFileAtomically(path, file, (writePiece) =>
+            readContent(restoreContext, file, writePiece, yielder, { ...context, deadline }),
+          );
+          done.restored.push(path);
+        }
+      } catch (error) {
+        context.signal.throwIfAborted();
+        done.failed.push({ path, reason: simplifyErrorText(errorText(error)) });
+      }
+    }
+  } finally {
+    for (const { hash } of files) restoreContext.downloads?.missing.delete(hash);
+  }
+  const isNewer = files.some((file) => file.path === request.path && file.modifiedMs > request.atMs);
+  return { ...done, coming: [], newer: [], removed: [], isNewer };
+};
+
+export const previewOutside = async (
+  restoreContext: RestoreContext,
+  request: RestoreRequest,
+  context: TaskContext,
+): Promise<RestorePreview> => {
+  const yielder = new Yielder(context.clock, context.signal);
+  const found = { missing: [] as string[], same: 0, elsewhere: 0 };
+  for (const file of (await viewAtTime(restoreContext, request, yielder)).files) {
+    const path = destinationPathOf(request, file);
+    const existing = await compareExisting(path, file, yielder);
+    if (existing === 'same') found.same++;
+    if (existing !== 'nothing') continue;
+    found.missing.push(path);
+    if (findLocalReaders(restoreContext, file).length === 0) found.elsewhere++;
+  }
+  return { ...found, changed: [], later: [], repositories: [] };
+};
+
+const compareExisting = async (
+  path: string,
+  file: FileMetadata,
+  yielder: Yielder,
+): Promise<'nothing' | 'same' | 'other'> => {
+  const found = lstatSync(path, { throwIfNoEntry: false });
+  if (found === undefined) return 'nothing';
+  if (!found.isFile() || found.size !== file.size) return 'other';
+  const hash = await readAndHash(file.size, (at, length) => readPart(path, at, length), yielder);
+  return hash === file.hash ? 'same' : 'other';
+};
+
+type WritePiece = (at: number, piece: Uint8Array) => Promise<void>;
+
+/** Creates the file atomically. */
+const createFileAtomically = async (
+  path: string,
+  file: FileMetadata,
+  fill: (writePiece: WritePiece) => Promise<void>,
+): Promise<void> => {
+  mkdirSync(dirname(path), { recursive: true });
+  const tempDir = mkdtempSync(join(dirname(path), '.isochron-restore-'));
+  const tempFile = join(tempDir, 'draft');
+  try {
+    const handle = await open(tempFile, 'wx', (file.isExecutable ? 0o777 : 0o666) & (file.isPrivate ? 0o700 : 0o777));
+    const writePiece: WritePiece = async (at, piece) => {
+      for (let done = 0; done < piece.length; )
+        done += (await handle.write(piece, done, piece.length - done, at + done)).bytesWritten;
+    };
+    await fill(writePiece).finally(() => handle.close());
+    setTimes(tempFile, file);
+    if (!moveIfAbsent(tempFile, path)) throw new Error('another file was created there in the meantime');
+  } finally {
+    rmSync(tempDir, { recursive: true, force: true });
+  }
+};
+
+type DownloadContext = TaskContext & { readonly deadline: { endMs: number } };
+
+/** Reads content from the local disk if possible, and otherwise from the server. */
+const readContent = async (
+  restoreContext: RestoreContext,
+  file: FileMetadata,
+  writePiece: WritePiece,
+  yielder: Yielder,
+  context: DownloadContext,
+): Promise<void> => {
+  const { hash, size } = file;
+  for (const read of findLocalReaders(restoreContext, file))
+    if ((await readAndHash(size, read, yielder, writePiece)) === hash) return;
+  const first = await loadWhenAvailable(restoreContext, file, hash, context);
+  if (size <= pieceBytes) return writePiece(0, first);
+  for (const [at, name] of decodePieceList(first).entries())
+    await writePiece(at * pieceBytes, await loadWhenAvailable(restoreContext, file, name, context));
+};
+
+const loadWhenAvailable = async (
+  { coordinator, downloads, others, publishRequests }: RestoreContext,
+  file: FileMetadata,
+  name: string,
+  { clock, deadline, signal }: DownloadContext,
+): Promise<Uint8Array> => {
+  if (coordinator === undefined)
+    throw new Error('its content is not on this disk; retry while isochron replicate is running');
+  for (;;) {
+    const content = await coordinator.load(name);
+    if (content !== undefined && hashOf(content) === name) {
+      deadline.endMs = clock.elapsed() + peerUploadTimeoutMs;
+      return content;
+    }
+    if (!others?.size || clock.elapsed() > deadline.endMs)
+      throw new Error('its content is not on this disk, and no other computer has sent it');
+    downloads?.missing.set(file.hash, file.size);
+    publishRequests?.();
+    await delay(clock, retryMs, signal);
+  }
+};

@@ -1,0 +1,30 @@
+/**
+ * The `isochron/actor` entry point, for modules that define isolated actors. Each thread or process loads such a module
+ * again on every start, so this entry point omits the bus, the store and the logger that `isochron` loads.
+ */
+
+export { IsochronError } from '../protocol/errors.ts';
+export { deadline, delay, every } from './clock/timing.ts';
+export { now } from './core/attribution.ts';
+export { callerOf } from './core/caller.ts';
+export {
+  type ActorDefinition,
+  type ActorWorld,
+  anyDefinition,
+  defineActor,
+  type EffectsOf,
+  hears,
+  noticesOf,
+  type Refusal,
+  refuse,
+  type Send,
+} from './core/define.ts';
+export { StartDeclinedError } from './core/errors.ts';
+export { type Fact, fact } from './core/facts.ts';
+export { action, activity, task } from './core/placeholder.ts';
+export type { Recipient } from './core/recipient.ts';
+export { transfer } from './isolation/transfer.ts';
+export { defineJob, type JobOptions, type JobRun } from './jobs/defineJob.ts';
+export type { JobDefinition } from './jobs/job.ts';
+export type { Notice } from './system/notices.ts';
+export { ask, defineMessage, defineVerb, type OwnMessage, type OwnVerb, say } from './system/userVerbs.ts';

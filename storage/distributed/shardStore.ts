@@ -1,0 +1,73 @@
+/**
+ * What a stored layout provides to `Shards`, which decides the ownership of shards in the same way for all layouts.
+ * `storage/streamPerShard/streamPerShard.ts` is the layout of versions 0.3 and 0.4, and `../commitLog/` is the current one.
+ */
+import type { BusClock, BusRandom } from '../../bus/bus.ts';
+import type { RecordChange, RecordSource, StoredRecord } from '../actorStorage.ts';
+import type { Broker, Stream } from '../broker.ts';
+import type { FailureReporter } from '../retry.ts';
+import type { CommitHold } from './commitHold.ts';
+import type { ActorAddress } from './layout.ts';
+import type { SpaceReserve } from './spaceReserve.ts';
+import type { Watermarks } from './watermarks.ts';
+import type { FencedWriter, FencedWriterOptions } from './writer.ts';
+
+export interface LayoutContext {
+  readonly broker: Broker;
+  readonly address: ActorAddress;
+  /** It follows the server's time once a shard has been claimed. */
+  readonly clock: BusClock;
+  readonly random: Pick<BusRandom, 'bytes'>;
+  readonly reporter: FailureReporter;
+  readonly watermarks: Watermarks;
+}
+
+/** The stored data of one definition, as one process uses it. */
+export interface Layout {
+  readonly hold: CommitHold;
+  readonly records: RecordSource;
+  /** For each shard, the subject on which a watchdog records a hung dispatch. */
+  readonly hungSubjects: readonly string[];
+  /** Creates the streams that hold the records, except those that were lost. */
+  createStreams(): Promise<void>;
+  /** Reads the position of a shard, and writes nothing. @throws StorageLostError */
+  openShard(options: ShardStoreOptions): Promise<ShardStore>;
+  /** Stops the background work. It resolves when the work in progress has ended. */
+  close(): Promise<void>;
+}
+
+export interface ShardStoreOptions extends Pick<FencedWriterOptions, 'mayWrite' | 'sharedAcks'> {
+  readonly number: number;
+  /** An id for this claim alone. */
+  readonly claimId: string;
+  /** Called when the shard has to be claimed again. */
+  readonly onLost: () => void;
+}
+
+/** The stored data of one shard, for the duration of one claim. */
+export interface ShardStore {
+  /** The stream that `setOwner` writes to. */
+  readonly stream: Stream;
+  readonly writer: Pick<FencedWriter, 'hasEnded' | 'checkNotFenced'>;
+  readonly reserve: SpaceReserve;
+  /** Fencing tokens with the same name come from the same sequence. */
+  readonly fenceName: string;
+  /** The id of the previous owner. It is empty after a graceful release. */
+  readonly previousOwner: string;
+  /** Returns the last message on the shard's subject in `Layout.hungSubjects`. */
+  readHung(): Promise<Uint8Array | undefined>;
+  /** Makes a fenced write, and returns its sequence number. The first one fences all earlier owners. */
+  setOwner(processId: string): Promise<number>;
+  /** Prepares for reads and commits, after the first `setOwner`. */
+  load(): Promise<void>;
+  /** Checks the data that a fenced write does not cover. @throws StorageLostError */
+  verify?(): Promise<void>;
+  get(token: string): Promise<StoredRecord | undefined>;
+  commit(change: RecordChange): Promise<void>;
+  dueTimes(): Promise<ReadonlyMap<string, number>>;
+  erased(): Promise<void>;
+  /** Ends the background work before a graceful release. */
+  finish(): Promise<void>;
+  /** Stops writing at once. */
+  end(): void;
+}

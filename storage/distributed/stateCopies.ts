@@ -1,0 +1,106 @@
+/** Copies of the stored states of one definition, which a backup updates until all of them are from the same moment. */
+import type { BusClock } from '../../bus/bus.ts';
+import { encodeCbor } from '../../bus/codec.ts';
+import { compareBytes } from '../../protocol/bytes.ts';
+import type { SingletonItem, StoredItem } from '../actorStorage.ts';
+import { type Broker, messageIdHeader } from '../broker.ts';
+import { LogReader } from '../commitLog/logReader.ts';
+import type { LayoutName } from '../commitLog/registry.ts';
+import { encodeEntry } from '../entries.ts';
+import { RecordReader } from '../streamPerShard/recordReader.ts';
+import { Bucket, type BucketEntry } from './bucket.ts';
+import { type ActorAddress, actorsBucket, withoutNamespace } from './layout.ts';
+import { readMessages } from './readAll.ts';
+import { decodeSingleton, inboxStream, type SingletonRecord, stateKey } from './singletonRecord.ts';
+import { Watermarks } from './watermarks.ts';
+
+/** Sets data aside, and returns a function that reads it back. */
+export type Spool = (data: Uint8Array) => () => Uint8Array;
+
+interface CopyContext {
+  readonly broker: Broker;
+  readonly address: ActorAddress;
+  readonly clock: BusClock;
+}
+
+export interface StateCopy {
+  readonly address: ActorAddress;
+  /** Reads what has changed since the last successful call, and returns whether there was anything. */
+  update(): Promise<boolean>;
+  /** Reads the queued events. They only accumulate while no state changes, so they need not pause. */
+  readInbox?(): Promise<void>;
+  items(): Iterable<StoredItem>;
+}
+
+/** Only watchers report failures, and a scan throws its own. */
+const reporter = { failed: () => {}, succeeded: () => {} };
+
+export const keyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool): StateCopy => {
+  const { broker, address, clock } = context;
+  const watermarks = new Watermarks(context);
+  const log = layout === 'commit-log' ? new LogReader({ ...context, reporter, watermarks }) : undefined;
+  const reader = log ?? new RecordReader(broker, address, clock, reporter, watermarks);
+  // This ends only the reader's watchers.
+  reader.close();
+  const records = new Map<string, { readonly read: () => Uint8Array; readonly dueMs: number | undefined }>();
+  let isChanged = true;
+  let commitCount: number | undefined;
+  const set = (token: string, data: Uint8Array, dueMs?: number): void => {
+    const known = records.get(token);
+    // A checkpoint stores the same version again.
+    if (known !== undefined && compareBytes(known.read(), data) === 0) return;
+    records.set(token, { read: spool(data), dueMs });
+    isChanged = true;
+  };
+  const remove = (token: string): void => {
+    if (records.delete(token) || log === undefined) isChanged = true;
+  };
+  return {
+    address,
+    update: async () => {
+      await reader.scan({ set, remove });
+      const hasChanged = isChanged || commitCount !== log?.commitCount;
+      isChanged = false;
+      commitCount = log?.commitCount;
+      return hasChanged;
+    },
+    *items() {
+      for (const [name, { read, dueMs }] of records)
+        yield { kind: 'record', actor: address.name, name, data: read(), dueMs };
+    },
+  };
+};
+
+/** The bytes of a damaged record take the place of its state, so that only this singleton is unreadable in the copy. */
+const singletonRecordOf = ({ name }: ActorAddress, entry: BucketEntry | undefined): SingletonRecord => {
+  try {
+    return decodeSingleton(entry) ?? { handled: 0, entries: {} };
+  } catch {
+    const key = `actor.${withoutNamespace(name)}`;
+    return { handled: 0, entries: { [key]: encodeEntry(name, key, { damaged: entry?.value ?? null }) } };
+  }
+};
+
+export const singletonCopy = ({ broker, address, clock }: CopyContext): StateCopy => {
+  let entry: BucketEntry | undefined;
+  let inbox: SingletonItem['inbox'] | undefined;
+  return {
+    address,
+    update: async () => {
+      const previous = entry;
+      entry = await new Bucket(broker, actorsBucket(address.cluster)).getCurrent(stateKey(address), clock);
+      return inbox === undefined || entry?.revision !== previous?.revision;
+    },
+    readInbox: async () => {
+      const { handled } = singletonRecordOf(address, entry);
+      const queued = (await readMessages(broker.stream(inboxStream(address)), { clock })).filter(
+        ({ seq }) => seq > handled,
+      );
+      inbox = queued.map((message) => ({ data: message.data, id: message.header(messageIdHeader) ?? '' }));
+    },
+    *items() {
+      const item: SingletonItem = { entries: singletonRecordOf(address, entry).entries, inbox: inbox ?? [] };
+      yield { kind: 'singleton', actor: address.name, name: '', data: encodeCbor(item) };
+    },
+  };
+};

@@ -1,0 +1,157 @@
+/**
+ * Reads the records of all shards directly from the broker, so it also works while no process owns them. After the first
+ * scan, it reads only what has changed.
+ *
+ * A compaction removes the tombstones. The reader notices that the stream has fewer subjects than it knows, and
+ * then lists the subjects to find out which ones are gone.
+ */
+import type { BusClock } from '../../bus/bus.ts';
+import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
+import { type Broker, BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
+import {
+  type ActorAddress,
+  dueMsOf,
+  readRecord,
+  recordPrefix,
+  recordSubject,
+  shardNumbersOf,
+  shardOf,
+  shardStream,
+  shardSubject,
+} from '../distributed/layout.ts';
+import { currentState, currentView } from '../distributed/provenRead.ts';
+import { readAll, visitLastOfEach } from '../distributed/readAll.ts';
+import { RecordWatchers } from '../distributed/recordWatchers.ts';
+import { copyHeader } from '../distributed/secureErasure.ts';
+import type { Watermarks } from '../distributed/watermarks.ts';
+import type { FailureReporter } from '../retry.ts';
+
+/** The replies to a scan's requests may be queued behind many messages. */
+const scanTimeoutMs = 10_000;
+
+interface ScannedShard {
+  readonly number: number;
+  readonly stream: Stream;
+  readonly subjects: Set<string>;
+  lastSeq: number;
+  generation: number;
+}
+
+export class RecordReader implements RecordSource {
+  readonly #broker: Broker;
+  readonly #address: ActorAddress;
+  readonly #clock: BusClock;
+  readonly #createReader: () => RecordReader;
+  readonly #watchers: RecordWatchers;
+  readonly #watermarks: Watermarks;
+  #shards: readonly ScannedShard[] | undefined;
+
+  constructor(
+    broker: Broker,
+    address: ActorAddress,
+    clock: BusClock,
+    reporter: FailureReporter,
+    watermarks: Watermarks,
+  ) {
+    this.#watermarks = watermarks;
+    this.#broker = broker;
+    this.#createReader = () => new RecordReader(broker, address, clock, reporter, watermarks);
+    this.#address = address;
+    this.#clock = clock;
+    this.#watchers = new RecordWatchers({
+      broker,
+      clock,
+      reporter,
+      read: async (token, seenSeq, needsProof) => {
+        const message = await this.#read(token, seenSeq, needsProof);
+        return message && { data: message.data, version: message.seq };
+      },
+      subscribe: (token, onWrite) => {
+        const writes = broker.subscribe(recordSubject(address, token), (write) => {
+          if (write.data.length > 0 && write.header(copyHeader) === undefined) onWrite(write.data);
+        });
+        return () => writes.unsubscribe();
+      },
+    });
+  }
+
+  async get(token: string): Promise<Uint8Array | undefined> {
+    return (await this.#read(token))?.data;
+  }
+
+  watch(token: string, onChange: (data: Uint8Array) => void): () => void {
+    return this.#watchers.watch(token, onChange);
+  }
+
+  scanOnce(visitor: RecordVisitor): Promise<void> {
+    const reader = this.#createReader();
+    return reader.scan(visitor).finally(() => reader.close());
+  }
+
+  async scan(visitor: RecordVisitor): Promise<void> {
+    this.#shards ??= shardNumbersOf(this.#address).map((number) => ({
+      number,
+      stream: this.#broker.stream(shardStream(this.#address, number), scanTimeoutMs),
+      subjects: new Set(),
+      lastSeq: 0,
+      generation: 0,
+    }));
+    await this.#watermarks.refresh();
+    // All shards must have settled before the caller can start another scan.
+    const results = await Promise.allSettled(this.#shards.map((shard) => this.#scanShard(shard, visitor)));
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+
+  close(): void {
+    this.#watchers.close();
+  }
+
+  /** The watermark is checked only if there is a sign of lost data, because the check takes two more reads. */
+  async #read(token: string, seenSeq = 0, needsProof = true): Promise<StoredMessage | undefined> {
+    const name = shardStream(this.#address, shardOf(token, this.#address));
+    const stream = this.#broker.stream(name);
+    const read = async () =>
+      readRecord(needsProof ? await currentView(stream, this.#clock) : stream, this.#address, token);
+    if (this.#watermarks.lossOf(name) === undefined) {
+      const found = await read().then((message) => ({ message }), undefinedIfMissing);
+      if (found !== undefined && (found.message?.seq ?? seenSeq) >= seenSeq) return found.message;
+    }
+    return (await this.#watermarks.verify(name)) === undefined ? undefined : read();
+  }
+
+  async #scanShard(shard: ScannedShard, visitor: RecordVisitor): Promise<void> {
+    const { number, stream, subjects } = shard;
+    const name = shardStream(this.#address, number);
+    const [expected, generation] = [this.#watermarks.markOf(name), this.#watermarks.generationOf(name)];
+    const view = await currentView(stream, this.#clock).catch(undefinedIfMissing);
+    const { lastSeq = 0, subjectCount = 0 } = (await view?.state().catch(undefinedIfMissing)) ?? {};
+    if (lastSeq < expected) {
+      await this.#watermarks.verify(name);
+      throw new BrokerError('unavailable', `the stream ${name} changed while it was read`);
+    }
+    // The stream has been recreated or rolled back, so its sequence numbers are being reused.
+    if (lastSeq < shard.lastSeq || generation !== shard.generation) shard.lastSeq = 0;
+    shard.generation = generation;
+    const prefix = recordPrefix(this.#address, number);
+    const visit = (message: StoredMessage): void => {
+      const { subject, data } = message;
+      subjects.add(subject);
+      if (!subject.startsWith(prefix)) return;
+      if (data.length === 0) visitor.remove(subject.slice(prefix.length));
+      else visitor.set(subject.slice(prefix.length), data, dueMsOf(message));
+    };
+    const reachedSeq = await readAll(stream, { clock: this.#clock, from: shard.lastSeq + 1, lastSeq }, visit);
+    const list = () => currentState(stream, this.#clock, `${shardSubject(this.#address, number)}.>`);
+    // Either the last messages were removed, or a deposed leader has denied that they exist.
+    if (view !== undefined && reachedSeq < view.readIndex)
+      await visitLastOfEach(view, Object.keys((await list()).subjects), reachedSeq, visit);
+    shard.lastSeq = lastSeq;
+    if (subjects.size <= subjectCount) return;
+    const current = await list().catch(undefinedIfMissing);
+    for (const subject of subjects) {
+      if (Object.hasOwn(current?.subjects ?? {}, subject)) continue;
+      subjects.delete(subject);
+      if (subject.startsWith(prefix)) visitor.remove(subject.slice(prefix.length));
+    }
+  }
+}

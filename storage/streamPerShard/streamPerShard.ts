@@ -1,0 +1,230 @@
+/**
+ * The layout of versions 0.3 and 0.4: each shard is one stream, which holds one message for each record and has one
+ * fenced writer. Namespaces keep this layout until they are migrated.
+ */
+import { utf8 } from '../../protocol/bytes.ts';
+import type { RecordChange, StoredRecord } from '../actorStorage.ts';
+import type { StoredMessage, Stream } from '../broker.ts';
+import { CommitHold } from '../distributed/commitHold.ts';
+import { UnprovenStream } from '../distributed/deposedLeader.ts';
+import {
+  claimSubject,
+  dueHeader,
+  hungSubject,
+  recordPrefix,
+  recordSubject,
+  shardConfig,
+  shardNumbersOf,
+  shardStream,
+  shardSubject,
+} from '../distributed/layout.ts';
+import { outdatedError, readProven } from '../distributed/provenRead.ts';
+import { readAll } from '../distributed/readAll.ts';
+import { RecordTime } from '../distributed/recordTime.ts';
+import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/secureErasure.ts';
+import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
+import { SpaceReserve } from '../distributed/spaceReserve.ts';
+import {
+  dropTombstones,
+  isRedundant,
+  TombstoneCounter,
+  tombstoneHeader,
+  tombstoneHeaders,
+} from '../distributed/tombstones.ts';
+import { FencedWriter } from '../distributed/writer.ts';
+import { RecordReader } from './recordReader.ts';
+
+const erasureIntervalMs = 600_000;
+/** A tombstone and a claim each replace a message, so they need very little room. */
+const reservedShare = 0.01;
+
+export const streamPerShard = (context: LayoutContext): Layout => {
+  const { broker, address, clock, reporter, watermarks } = context;
+  const records = new RecordReader(broker, address, clock, reporter, watermarks);
+  const hold = new CommitHold(context);
+  return {
+    createStreams: async () => {
+      const configs = shardNumbersOf(address).map((number) => shardConfig(address, number));
+      // Creating the streams one after another would take half a minute on three servers.
+      await Promise.all(
+        configs.map(async (config) => (await watermarks.mayCreate(config.name)) && broker.createStream(config)),
+      );
+    },
+    records,
+    hold,
+    hungSubjects: shardNumbersOf(address).map((number) => hungSubject(address, number)),
+    openShard: async (options) => {
+      const config = shardConfig(address, options.number);
+      const lastSeq = await watermarks.verify(config.name);
+      if (lastSeq === undefined) await broker.createStream(config);
+      const claim = await broker.stream(config.name).last(claimSubject(address, options.number));
+      return new StreamShard(context, options, lastSeq ?? 0, Buffer.from(claim?.data ?? []).toString());
+    },
+    close: async () => {
+      records.close();
+      hold.close();
+    },
+  };
+};
+
+class StreamShard implements ShardStore {
+  readonly stream: Stream;
+  readonly writer: FencedWriter;
+  readonly reserve: SpaceReserve;
+  readonly fenceName: string;
+  readonly previousOwner: string;
+  readonly #context: LayoutContext;
+  readonly #number: number;
+  readonly #subject: string;
+  /** A message on this subject means that an erasure is pending. */
+  readonly #marker: string;
+  readonly #time: RecordTime;
+  readonly #eraser: Eraser;
+  readonly #tombstones: TombstoneCounter;
+  #erasureCount = 0;
+  readonly #unproven: UnprovenStream;
+  #owner = '';
+
+  constructor(context: LayoutContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
+    const { broker, address, clock, reporter } = context;
+    const { number, claimId } = options;
+    const stream = broker.stream(shardStream(address, number));
+    this.stream = stream;
+    this.writer = new FencedWriter({ ...options, stream, clock, reporter, id: claimId, name: address.name }, lastSeq);
+    this.fenceName = `${address.name}.${number}`;
+    this.previousOwner = previousOwner;
+    this.#context = context;
+    this.#number = number;
+    this.#subject = shardSubject(address, number);
+    this.#marker = `${this.#subject}.forgotten`;
+    this.#unproven = new UnprovenStream(stream, () => this.#checkForRollback());
+    this.#time = new RecordTime(clock, claimId);
+    this.#eraser = new Eraser({ clock, reporter, erase: () => this.#erase(), intervalMs: () => erasureIntervalMs });
+    this.reserve = new SpaceReserve(context, shardStream(address, number), reservedShare);
+    this.#tombstones = new TombstoneCounter(broker, stream, () => this.#eraser.schedule());
+  }
+
+  async readHung(): Promise<Uint8Array | undefined> {
+    return (await this.stream.last(hungSubject(this.#context.address, this.#number)))?.data;
+  }
+
+  setOwner(processId: string): Promise<number> {
+    this.#owner = processId;
+    return this.writer.write({ subject: claimSubject(this.#context.address, this.#number), data: utf8(processId) });
+  }
+
+  async load(): Promise<void> {
+    this.stream.last(this.#marker).then(
+      (marker) => marker && this.#eraser.schedule(),
+      (error: unknown) => this.#context.reporter.failed('erase', error),
+    );
+  }
+
+  async get(token: string): Promise<StoredRecord | undefined> {
+    const message = await this.#readCurrent(recordSubject(this.#context.address, token));
+    if (message === undefined || message.data.length === 0) return undefined;
+    return { data: message.data, aheadMs: this.#time.aheadMsOf(message) };
+  }
+
+  async #readCurrent(subject: string): Promise<StoredMessage | undefined> {
+    const { address, clock } = this.#context;
+    const expected = this.writer.lastSeq;
+    const proven = await readProven(this.stream, clock, {
+      subjects: [...new Set([subject, claimSubject(address, this.#number)])],
+      isCurrent: ({ lastSeq }) => lastSeq >= expected,
+      onOutdated: () => this.#checkForRollback(),
+    });
+    return proven === undefined ? this.#unproven.read(subject, expected) : proven.get(subject);
+  }
+
+  /** If the stream was rolled back, this write is fenced, and the next claim reports the loss. */
+  #checkForRollback(): Promise<unknown> {
+    return this.setOwner(this.#owner);
+  }
+
+  async commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {
+    const subject = recordSubject(this.#context.address, token);
+    const headers = data === undefined ? tombstoneHeaders : this.#time.recordHeaders(dueMs);
+    if (erases) this.#erasureCount++;
+    // The marker comes first, so that the next owner finishes the erasure if this process dies after the write.
+    if (erases) await this.writer.write({ subject: this.#marker, data: new Uint8Array() }).catch(skipMarkerIfFull);
+    const seq = await this.writer.write({ subject, data: data ?? new Uint8Array(), headers }, waiter);
+    this.#noteStored(seq);
+    this.#unproven.noteWritten(subject, data && seq);
+    if (data === undefined) this.#tombstones.add(1);
+    if (erases) this.#eraser.schedule();
+  }
+
+  /** Only records raise the mark, because a stream that has lost nothing but claims is complete. */
+  #noteStored(seq: number): void {
+    const { watermarks, address } = this.#context;
+    if (!this.writer.hasEnded) watermarks.note(shardStream(address, this.#number), seq);
+  }
+
+  async dueTimes(): Promise<ReadonlyMap<string, number>> {
+    const { address, clock } = this.#context;
+    const due = new Map<string, number>();
+    const prefix = recordPrefix(address, this.#number);
+    let lastRecordSeq = 0;
+    const { lastSeq } = this.writer;
+    const reachedSeq = await readAll(this.stream, { clock, from: 1, headersOnly: true, lastSeq }, (message) => {
+      if (!message.subject.startsWith(prefix)) return;
+      lastRecordSeq = message.seq;
+      if (message.header(tombstoneHeader) !== undefined) this.#tombstones.add(1);
+      const dueMs = message.header(dueHeader);
+      if (dueMs !== undefined)
+        due.set(message.subject.slice(prefix.length), Number(dueMs) - this.#time.aheadMsOf(message));
+    });
+    if (reachedSeq < lastSeq) {
+      await this.#checkForRollback();
+      throw outdatedError();
+    }
+    // The previous owner may have died before it saved its mark, and releases up to 0.4 saved none.
+    this.#noteStored(lastRecordSeq);
+    return due;
+  }
+
+  erased(): Promise<void> {
+    return this.#eraser.erased();
+  }
+
+  finish(): Promise<void> {
+    return this.#eraser.close();
+  }
+
+  end(): void {
+    this.writer.end();
+    void this.#eraser.close();
+  }
+
+  async #erase(): Promise<void> {
+    const erasureCount = this.#erasureCount;
+    const copied = await this.#compact();
+    // Copied tombstones have put the keys of erased actors into the new files.
+    if (copied > 0 && (await this.stream.last(this.#marker)) !== undefined) await this.#compact();
+    const marker = await this.stream.last(this.#marker);
+    // A marker that was set during this run stays, because its record may be in one of the new files.
+    if (marker !== undefined && erasureCount === this.#erasureCount) await this.stream.remove(marker.seq);
+  }
+
+  /** Rewrites the stream, and returns the number of tombstones that it had to copy because a purge is not safe. */
+  async #compact(): Promise<number> {
+    const { stream, writer } = this;
+    const { broker } = this.#context;
+    const filler = await writeFiller(this.#context, stream, `${this.#subject}.filler`, (message) =>
+      writer.write(message),
+    );
+    const copies: number[] = [];
+    await visitBefore(stream, filler, async (old) => {
+      if (isRedundant(old, filler) && broker.fencesSubjects) return;
+      const seq = await writer.writeComputed(async () => {
+        const current = await this.#readCurrent(old.subject);
+        return current?.seq === old.seq ? copyOf(old) : undefined;
+      });
+      if (seq !== undefined && isRedundant(old, filler)) copies.push(seq);
+    });
+    await dropTombstones(broker, stream, filler, copies);
+    this.#tombstones.remeasure();
+    return copies.length;
+  }
+}

@@ -1,0 +1,52 @@
+/** Evaluates the simple rules in deploy/alerts.yaml, which compare one metric. promtool tests the others. */
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { parse } from 'yaml';
+import { cliMainFile } from '../../../cluster/commandText.ts';
+import { type ExpositionSample, parseExposition } from '../../support/exposition.ts';
+import { nodeNames, type Site } from './site.ts';
+
+const checkoutDir = join(dirname(cliMainFile), '..', '..');
+const { groups } = parse(readFileSync(join(checkoutDir, 'deploy', 'alerts.yaml'), 'utf8')) as {
+  groups: readonly { readonly rules: readonly { readonly alert: string; readonly expr: string }[] }[];
+};
+
+const comparisonPattern = /^(\w+)(?:\{(\w+)="([^"]*)"\})? (==|>|<) ([\d.]+)$/;
+const aggregationPattern = /^(count|sum) by \(cluster\) \((.+)\) (==|>|<) ([\d.]+)$/;
+
+const evaluateComparison = (value: number, operator: string, limit: string): boolean =>
+  operator === '==' ? value === Number(limit) : operator === '>' ? value > Number(limit) : value < Number(limit);
+
+/**
+ * Returns the firing alerts without the `Isochron` prefix, such as `NodeDown validator-1`. `for` clauses are ignored.
+ */
+export const firingAlerts = async (site: Site): Promise<readonly string[]> => {
+  const scraped = await Promise.all(nodeNames.map((name) => scrapeSamples(site, name)));
+  const samples = scraped.flat();
+  const select = (expression: string): readonly ExpositionSample[] => {
+    const [, metric, label = '', wanted, operator, limit = ''] = comparisonPattern.exec(expression) ?? [];
+    const found = samples.filter(({ name, labels }) => name === (metric ?? expression) && labels[label] === wanted);
+    return operator === undefined ? found : found.filter(({ value }) => evaluateComparison(value, operator, limit));
+  };
+  return groups
+    .flatMap(({ rules }) => rules)
+    .flatMap(({ alert, expr }) => {
+      const name = alert.replace('Isochron', '');
+      const [, aggregation, inner = '', operator = '', limit = ''] = aggregationPattern.exec(expr) ?? [];
+      if (aggregation === undefined)
+        return comparisonPattern.test(expr) ? select(expr).map(({ labels }) => `${name} ${labels.instance}`) : [];
+      const found = select(inner);
+      const value = aggregation === 'count' ? found.length : found.reduce((sum, sample) => sum + sample.value, 0);
+      return found.length > 0 && evaluateComparison(value, operator, limit) ? [`${name} site`] : [];
+    });
+};
+
+const scrapeSamples = async (
+  site: Site,
+  instance: (typeof nodeNames)[number],
+): Promise<readonly ExpositionSample[]> => {
+  const text = await site.fetch('metrics', instance);
+  const own = text === '' ? [] : parseExposition(text).flatMap(({ samples }) => samples);
+  const up = { name: 'up', labels: { job: 'isochron' }, value: text === '' ? 0 : 1 };
+  return [up, ...own].map((sample) => ({ ...sample, labels: { ...sample.labels, instance } }));
+};

@@ -1,0 +1,241 @@
+/**
+ * `npm run chaos -- --hosts` causes a series of outages on five emulated hosts. During each one, it checks that
+ * `status`, `doctor`, the probes and the alerts report it correctly (docs/simulation.md).
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Output } from '../../../cli/output.ts';
+import { errorText } from '../../../protocol/errors.ts';
+import { delay } from '../../../runtime/clock/timing.ts';
+import type { Clock } from '../../../runtime/world/world.ts';
+import { noHosts } from '../../support/cluster/hosts.ts';
+import { wrongClockArgs } from '../../support/faults/clocks.ts';
+import { fillDisk } from '../../support/faults/disks.ts';
+import type { Lift } from '../../support/faults/lift.ts';
+import { firingAlerts } from './alerts.ts';
+import { ChaosError } from './cluster.ts';
+import { type NodeName, Site, serverOf } from './site.ts';
+
+interface Outage {
+  readonly what: string;
+  /** Causes the outage. Returns a function that ends it, or nothing if it cannot be undone. */
+  readonly begin: (site: Site, head: NodeName) => Promise<Lift | undefined> | Lift | undefined;
+  /** Patterns that the indicators must match. `{head}` is replaced with the leader at the start of the outage. */
+  readonly expected: Readonly<Partial<Record<Indicator, string>>>;
+  /** A false diagnosis that no output may contain. */
+  readonly never?: RegExp;
+}
+
+/** An indicator that an operator reads. `readyz <node>` is a probe on the host of that node. */
+type Indicator = 'status' | 'doctor' | 'alerts' | `readyz ${NodeName}`;
+
+const [noProblems, partitioned] = ['^(ready)?$', /partition/];
+const dayMs = 86_400_000;
+const [first, second, third] = ['validator-1', 'validator-2', 'validator-3'] as const;
+const outages: readonly Outage[] = [
+  {
+    what: 'no fault',
+    begin: () => undefined,
+    expected: { status: noProblems, doctor: noProblems, alerts: noProblems, [`readyz ${first}`]: noProblems },
+  },
+  {
+    what: 'the leader has lost power',
+    begin: (site, head) => site.cutPower(head),
+    expected: { status: '{head} (is not connected|is not responding)', doctor: '{head}', alerts: 'NodeDown {head}' },
+    never: partitioned,
+  },
+  {
+    what: `${second} hangs`,
+    begin: (site) => site.freeze(second),
+    expected: { status: second, doctor: second, alerts: `NodeDown ${second}`, [`readyz ${second}`]: '^no answer$' },
+    never: partitioned,
+  },
+  {
+    what: `the link between ${first} and the other validators is cut; the admin workstation reaches both sides`,
+    begin: (site) => {
+      const { run } = site.host(first);
+      run(blackholeRouteCommands('add'));
+      return () => run(blackholeRouteCommands('del'));
+    },
+    expected: { status: 'network partition: .*--nats', doctor: 'partition', [`readyz ${first}`]: 'no tokens' },
+  },
+  {
+    what: `${second} and ${third} are partitioned away from the admin workstation`,
+    begin: (site) => site.plug('far', second, third),
+    expected: {
+      status: 'partition, or 2 machines are down.*no tokens',
+      doctor: 'partition',
+      alerts: `NodeDown ${second}; NodeDown ${third}; NoTokens ${first}`,
+      [`readyz ${second}`]: noProblems,
+    },
+  },
+  {
+    what: `the disk of ${third} is full`,
+    begin: (site) => fillDisk(site.folder(third)),
+    expected: {
+      status: `${third}: .*full`,
+      doctor: `${third}: .*full`,
+      alerts: `DiskFull ${third}`,
+      [`readyz ${third}`]: 'full',
+    },
+    never: new RegExp(`(${first}|${second}|device-1): [^;]*full`),
+  },
+  {
+    what: `the clock of ${second} is a day ahead`,
+    begin: (site) => {
+      site.cutPower(second);
+      site.start(second, wrongClockArgs(dayMs));
+      return () => site.cutPower(second)();
+    },
+    expected: { status: `${second}'s clock is 24 hours ahead`, doctor: `${second}'s clock` },
+  },
+  {
+    what: `another process is using the server port of ${second}`,
+    begin: (site) => {
+      site.cutPower(second);
+      site.host(second).start(process.execPath, ['-e', "require('net').createServer().listen(4222)"]);
+      site.start(second);
+      return () => site.cutPower(second)();
+    },
+    expected: { status: `${second}: .*port`, doctor: `${second}: .*port`, alerts: `ServerMissing ${second}` },
+  },
+  {
+    what: 'a machine boots from a cloned SD card of device-1',
+    begin: (site) => site.startCopy('device-1', 'safe'),
+    expected: { status: 'two machines are running as device-1', doctor: 'device-1' },
+  },
+  {
+    what: 'device-1 was removed but keeps running',
+    begin: async (site) => {
+      await site.isochron(`membership remove device-1 --yes --dir ${site.dir}`);
+      return undefined;
+    },
+    expected: {
+      status: noProblems,
+      doctor: noProblems,
+      alerts: 'NoMember device-1',
+      'readyz device-1': 'unconfigured',
+    },
+  },
+];
+
+const blackholeRouteCommands = (change: 'add' | 'del'): string =>
+  [second, third].map((name) => `ip route ${change} blackhole ${new URL(serverOf(name)).hostname}`).join(';');
+
+// ── Reading the indicators ──────────────────────────────────────────────────
+
+interface StatusJson {
+  readonly head: NodeName | null;
+  readonly problems: readonly string[];
+}
+
+const fetchStatus = async (site: Site): Promise<StatusJson> =>
+  JSON.parse(await site.isochron(`status --json --dir ${site.dir}`));
+
+const readIndicator = async (site: Site, light: Indicator): Promise<string> => {
+  if (light === 'status') return (await fetchStatus(site)).problems.join('; ');
+  // Event loop lag alerts are ignored, because all hosts share one machine whose load triggers them.
+  if (light === 'alerts') return (await firingAlerts(site)).filter((one) => !one.startsWith('LoopLate')).join('; ');
+  if (light === 'doctor') {
+    const { checks } = JSON.parse(await site.isochron(`doctor --json --dir ${site.dir}`));
+    const wrong = (checks as { name: string; status: string; detail: string }[]).filter(
+      ({ status }) => status !== 'ok',
+    );
+    return wrong.map(({ name, detail }) => `${name}: ${detail}`).join('; ');
+  }
+  const text = await site.fetch('readyz', light.slice('readyz '.length) as NodeName);
+  if (text === '') return 'no answer';
+  const { checks } = JSON.parse(text) as { checks: { ready: boolean; reason?: string }[] };
+  return checks.flatMap(({ ready, reason }) => (ready ? [] : [reason])).join('; ') || 'ready';
+};
+
+/** nats-server 2.9 needs a minute to notice a cut cable, because nothing closes the connection. */
+const detectionTimeoutMs = 90_000;
+const pollIntervalMs = 2_000;
+
+interface IndicatorResult {
+  readonly day: string;
+  readonly light: Indicator;
+  readonly right: boolean;
+  readonly said: string;
+  readonly afterMs: number;
+}
+
+/** Polls an indicator until it is correct or the timeout expires. */
+const checkIndicator = async (
+  site: Site,
+  clock: Clock,
+  day: Outage,
+  head: NodeName,
+  light: Indicator,
+): Promise<IndicatorResult> => {
+  const startMs = clock.elapsed();
+  const wanted = new RegExp((day.expected[light] ?? '').replaceAll('{head}', head));
+  for (;;) {
+    const said = await readIndicator(site, light).catch((error: unknown) => `the query failed: ${errorText(error)}`);
+    const afterMs = clock.elapsed() - startMs;
+    const right = wanted.test(said) && day.never?.test(said) !== true;
+    if (right || afterMs > detectionTimeoutMs) return { day: day.what, light, right, said, afterMs };
+    await delay(clock, pollIntervalMs);
+  }
+};
+
+/**
+ * Waits until `status` reports a leader and no problems.
+ * @throws ChaosError
+ */
+const waitUntilHealthy = async (site: Site, clock: Clock): Promise<NodeName> => {
+  const endMs = clock.elapsed() + 2 * detectionTimeoutMs;
+  let last = '';
+  while (clock.elapsed() < endMs) {
+    try {
+      const { head, problems } = await fetchStatus(site);
+      if (head !== null && problems.length === 0) return head;
+      last = problems.join('; ');
+    } catch (error) {
+      last = errorText(error);
+    }
+    await delay(clock, pollIntervalMs);
+  }
+  throw new ChaosError(`the site did not become healthy again: ${last}`);
+};
+
+// ── The run ─────────────────────────────────────────────────────────────────
+
+/**
+ * Resolves with the number of indicators that were wrong.
+ * @throws ChaosError
+ */
+export const runOutages = async (output: Output, clock: Clock, signal: AbortSignal): Promise<number> => {
+  if (noHosts !== undefined) throw new ChaosError(`network namespaces cannot be created on this machine: ${noHosts}`);
+  const site = new Site(mkdtempSync(join(tmpdir(), 'isochron-days-')));
+  let wrong = 0;
+  try {
+    await site.open();
+    for (const day of outages) {
+      const head = await waitUntilHealthy(site, clock);
+      signal.throwIfAborted();
+      const end = await day.begin(site, head);
+      output.message(`\n${day.what}${day.what.includes('leader') ? ` (${head})` : ''}`);
+      for (const light of Object.keys(day.expected) as Indicator[]) {
+        const result = await checkIndicator(site, clock, day, head, light);
+        signal.throwIfAborted();
+        if (!result.right) wrong++;
+        output.result(result, (paint) => formatIndicatorResult(result, paint));
+      }
+      end?.();
+    }
+  } finally {
+    await site.close();
+    rmSync(site.root, { recursive: true, force: true, maxRetries: 5 });
+  }
+  return wrong;
+};
+
+const indicatorWidth = 20;
+
+const formatIndicatorResult = ({ light, right, said, afterMs }: IndicatorResult, paint: Output['paint']): string => {
+  const mark = right ? paint('green', 'ok   ') : paint('red', 'WRONG');
+  return `  ${mark}  ${light.padEnd(indicatorWidth)}  ${said || 'nothing'}  ${paint('dim', `(${Math.round(afterMs / 1_000)} s)`)}`;
+};

@@ -1,0 +1,228 @@
+/** Tests share membership, key rotation, and the folder server's limits and configuration. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, vi } from 'vitest';
+import { toHex, utf8 } from '../../../protocol/bytes.ts';
+import { sha256 } from '../../../protocol/crypto.ts';
+import { generateKexKey, nkeyOf } from '../../../protocol/identity/identity.ts';
+import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
+import { freeSpaceOf, needsNewLimit } from '../../../replication/host/capacity.ts';
+import { hostConfig } from '../../../replication/host/hostConfig.ts';
+import { createHostDirectory, readHostFile } from '../../../replication/host/hostFile.ts';
+import { withEncryption } from '../../../replication/process/credentials.ts';
+import { createInvitation, parseInvitation, prepareJoin } from '../../../replication/process/invitation.ts';
+import { fetchMembers, removeRegion } from '../../../replication/process/members.ts';
+import { checkFolder } from '../../../replication/process/region.ts';
+import { type RegionFile, resolveHostedServers } from '../../../replication/process/regionFile.ts';
+import { createIdentity } from '../../../runtime/world/identity.ts';
+import { createSeededRandom } from '../../../runtime/world/random.ts';
+import { clock, createMemoryServer, exchange, type Member, memberOf } from '../../support/replication/members.ts';
+import type { MemoryServer } from '../../support/replication/memoryServer.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { treeOf } from '../../support/trees.ts';
+
+const random = createSeededRandom(1);
+const bytes = (length: number): Uint8Array => random.bytes(length);
+const pieces = 'film '.repeat(4_000);
+
+interface Person extends Member {
+  readonly about: RegionFile;
+  readonly folder: string;
+}
+
+/** Creates a replica that signs with the key in its region file, as `startRegion` does. */
+const personOf = (
+  meeting: MemoryServer,
+  region: string,
+  keys: Partial<RegionFile> = { shareKey: '07'.repeat(32) },
+): Person => {
+  const folder = temporaryDirectory();
+  const seed = sha256(utf8(region));
+  const about = { region, share: 'files', key: toHex(seed), ...keys };
+  const { site, world } = memberOf(region, meeting, folder);
+  const identity = createIdentity({
+    name: region,
+    cluster: 'files',
+    memberSeed: nkeyOf(seed).seed,
+    kexSecret: generateKexKey(bytes).secret,
+  });
+  const coordinator = withEncryption(site.coordinator, about, random);
+  return {
+    about,
+    folder,
+    site: { ...site, coordinator },
+    world: { ...world, identity: { ...world.identity, ...identity } },
+  };
+};
+
+it('a member removed from an encrypted share cannot read new data, and its messages are rejected', async () => {
+  const meeting = createMemoryServer();
+  const [anna, ben, eve] = ['anna', 'ben', 'eve'].map((name) => personOf(meeting, name)) as [Person, Person, Person];
+  writeFileSync(join(eve.folder, 'plan'), 'by eve');
+  writeFileSync(join(anna.folder, 'old film'), pieces);
+  await exchange(anna, ben, eve, anna, ben, eve);
+
+  const removed = await removeRegion(anna.site.coordinator, anna.about, 'eve', clock);
+  expect(removed).toMatchObject({
+    ended: ['key'],
+    notes: [expect.stringContaining('keeps'), expect.stringContaining('log in')],
+  });
+  const { people } = await fetchMembers(anna.site.coordinator, anna.about, clock);
+  expect(people.map(({ region }) => region)).toEqual(['anna', 'ben']);
+
+  writeFileSync(join(anna.folder, 'secret'), 'not for eve');
+  writeFileSync(join(ben.folder, 'new film'), `new ${pieces}`);
+  await exchange(anna, ben, anna);
+  await expect(exchange(eve)).rejects.toMatchObject({
+    code: 'KEY_DIFFERS',
+    message: expect.stringContaining('anna has removed'),
+  });
+  // Eve uses her own client with the old key.
+  const { coordinator } = personOf(meeting, 'eve').site;
+  await coordinator.publish('eve', 'forged', utf8('anything'));
+  const refused = (await ben.site.coordinator.read(1, 99)).filter(({ region }) => region === 'eve').at(-1);
+  expect(refused?.data).toHaveLength(0);
+  await exchange(anna, ben);
+  expect(treeOf(ben.folder)).toEqual(treeOf(anna.folder));
+  expect(Object.keys(treeOf(ben.folder))).toEqual(['new film', 'old film', 'plan', 'secret']);
+
+  // A new member can read everything, including Eve's earlier files.
+  const nats = 'tls://nats.example.com';
+  const kept: string[][] = [];
+  const again = withEncryption(
+    meeting.link(() => true),
+    ben.about,
+    random,
+    (all) => void kept.push([...all]),
+  );
+  await again.open();
+  const [shareKey, ...oldKeys] = kept[0] ?? [];
+  expect(oldKeys).toEqual([ben.about.shareKey]);
+  const { line } = await createInvitation(again, { ...ben.about, shareKey, oldKeys }, { nats, region: 'carl' }, random);
+  const joining = await prepareJoin({
+    folder: temporaryDirectory(),
+    invitation: parseInvitation(line),
+    region: undefined,
+    nats: undefined,
+    strategy: 'lww',
+
+    clock,
+    random,
+    coordinator: (about) =>
+      withEncryption(
+        meeting.link(() => true),
+        about,
+        random,
+      ),
+  });
+  const carl = personOf(meeting, 'carl', { shareKey: joining.about.shareKey, oldKeys: joining.about.oldKeys });
+  await exchange(carl, anna, carl);
+  expect(treeOf(carl.folder)).toEqual(treeOf(anna.folder));
+});
+
+it('when two members are removed concurrently, neither gets the new key and the others can read everything', async () => {
+  const meeting = createMemoryServer();
+  const [anna, ben, eve, max] = ['anna', 'ben', 'eve', 'max'].map((name) => personOf(meeting, name)) as [
+    Person,
+    Person,
+    Person,
+    Person,
+  ];
+  await exchange(anna, ben, eve, max, anna, ben, eve, max);
+  const { coordinator } = ben.site;
+  const rotateKey = coordinator.rotateKey?.bind(coordinator);
+  vi.spyOn(coordinator, 'rotateKey').mockImplementationOnce(async (members) => {
+    await removeRegion(anna.site.coordinator, anna.about, 'eve', clock);
+    return rotateKey?.(members) ?? false;
+  });
+  await removeRegion(coordinator, ben.about, 'max', clock);
+  for (const one of [eve, max]) await expect(exchange(one)).rejects.toMatchObject({ code: 'KEY_DIFFERS' });
+  for (const { folder, about } of [anna, ben]) writeFileSync(join(folder, about.region), 'new');
+  await exchange(anna, ben, anna);
+  expect(treeOf(anna.folder)).toEqual({ anna: 'new', ben: 'new' });
+  expect(treeOf(ben.folder)).toEqual(treeOf(anna.folder));
+});
+
+it('a new server address keeps the old port by default, and a server directory cannot be shared', () => {
+  const own = { authority: '02'.repeat(33), nats: 'tls://10.0.0.1:4223,tls://studio.local:4223' };
+  expect(resolveHostedServers('tls://10.0.0.9', own)).toBe('tls://10.0.0.9:4223');
+  expect(resolveHostedServers('10.0.0.9:4300, fd00::9', own)).toBe('tls://10.0.0.9:4300,tls://[fd00::9]:4223');
+  expect(resolveHostedServers('nats://10.0.0.9', { nats: own.nats })).toBe('nats://10.0.0.9');
+
+  const dir = temporaryDirectory();
+  createHostDirectory(dir, { port: 4_222 }, random);
+  expect(() => checkFolder(dir)).toThrow('contains the keys of a folder server');
+  expect(new NodeDisk(dir).isIgnored('home/isochron-server', true)).toBe(true);
+});
+
+it('removal is rejected if a replica is too old for key rotation, or if it would revoke nothing', async () => {
+  const meeting = createMemoryServer();
+  const [anna, ben, old] = ['anna', 'ben', 'old'].map((name) => personOf(meeting, name)) as [Person, Person, Person];
+  await exchange(anna, ben, old);
+  const state = JSON.parse((await old.site.coordinator.entry('state.old'))?.text ?? '');
+  await old.site.coordinator.setEntry('state.old', JSON.stringify({ ...state, learnsKeys: undefined }));
+  const remove = (region: string) => removeRegion(anna.site.coordinator, anna.about, region, clock);
+  await expect(remove('ben')).rejects.toMatchObject({
+    code: 'REGIONS_OUTDATED',
+    message: expect.stringContaining('on old first'),
+  });
+  await expect(remove('bne')).rejects.toThrow('other members: ben, old');
+  await expect(remove('anna')).rejects.toThrow('is this folder');
+  await exchange(ben);
+
+  const open = createMemoryServer();
+  const [one, two] = ['one', 'two'].map((name) => personOf(open, name, {})) as [Person, Person];
+  await exchange(one, two);
+  await expect(removeRegion(one.site.coordinator, one.about, 'two', clock)).rejects.toThrow(
+    'only the owner of that server',
+  );
+});
+
+it.each([
+  ['has free space', { usedBytes: 10, capacityBytes: 105, isDiskLow: false }, false, false],
+  ['is nearly full, and the disk has no more', { usedBytes: 95, capacityBytes: 100, isDiskLow: false }, false, true],
+  [
+    'is nearly full, and the disk has a little more',
+    { usedBytes: 95, capacityBytes: 105, isDiskLow: false },
+    true,
+    true,
+  ],
+  ['is nearly empty, and the disk has much more', { usedBytes: 1, capacityBytes: 200, isDiskLow: false }, true, false],
+  ['has a disk that others have filled', { usedBytes: 10, capacityBytes: 5, isDiskLow: true }, true, true],
+  ['is waiting for disk space', { usedBytes: 100, capacityBytes: 5, isDiskLow: true }, false, true],
+])(
+  'the storage limit and warning are correct for a server that %s',
+  (_what, { isDiskLow, capacityBytes, usedBytes }, isWrong, isNearlyFull) => {
+    const mega = 1_048_576;
+    const room = { usedBytes: usedBytes * mega, capacityBytes: capacityBytes * mega, isDiskLow, isDiskFull: false };
+    expect([needsNewLimit(100, room), freeSpaceOf(100, room).isNearlyFull]).toEqual([isWrong, isNearlyFull]);
+  },
+);
+
+it('the original server file format still opens, and only current members get credentials', () => {
+  const dir = temporaryDirectory();
+  const key = (letter: string): string => `U${letter.repeat(55)}`;
+  const text = `{
+    "port": 4222, "addresses": ["studio.example.com"], "roomMb": 512000, "login": "${nkeyOf(new Uint8Array(32)).seed}",
+    "shares": { "files": {
+      "people": {
+        "anna": { "key": "${key('A')}", "may": "write", "sinceMs": 1 },
+        "rita": { "key": "${key('B')}", "may": "read", "sinceMs": 1 },
+        "ben": { "key": "${key('C')}", "may": "write", "sinceMs": 1, "isRemoved": true }
+      },
+      "invitations": [{ "key": "${key('D')}", "may": "read", "untilMs": 2, "region": "carl", "shareKey": "x", "usedBy": "${key('E')}" }],
+      "isEncrypted": true
+    } }
+  }`;
+  writeFileSync(join(dir, 'folders.json'), text);
+  const host = readHostFile(dir);
+  expect(host).toEqual(JSON.parse(text));
+  const logins = (hostConfig(dir, host, { host: '0.0.0.0', storeFileMb: 100 }).accounts ?? []).map(
+    ({ name, users }) => [name, ...users.map((one) => one.natsKey)],
+  );
+  expect(logins.slice(1)).toEqual([
+    ['door', key('D')],
+    ['share-files', key('A')],
+    ['share-files-readers', key('B')],
+  ]);
+});

@@ -1,0 +1,39 @@
+/** Tests the activity feed shown in the web UI. */
+// @module-tag slow
+import { mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, it } from 'vitest';
+import { recentActivity } from '../../../../replication/replica/history/activity.ts';
+import { clock, pairOf } from '../../../support/replication/members.ts';
+
+const hourMs = 3_600_000;
+
+it('additions, changes, deletions and commits are grouped by author and time', async () => {
+  const { here, there, eu, us, exchangeAll } = pairOf();
+  const write = async (folder: string, text: string, ...paths: readonly string[]): Promise<void> => {
+    await clock.advance(hourMs);
+    for (const path of paths) {
+      mkdirSync(dirname(join(folder, path)), { recursive: true });
+      writeFileSync(join(folder, path), text);
+      utimesSync(join(folder, path), clock.now() / 1_000, clock.now() / 1_000);
+    }
+    for (let i = 0; i < 2; i++) await exchangeAll();
+  };
+  await write(here, 'one', 'photos/a', 'photos/b', 'photos/c', 'plan', 'site/.git/refs/heads/main', 'site/.git/index');
+  await write(there, 'two', 'photos/a', 'photos/b');
+  await write(here, 'two', 'site/.git/refs/heads/main', 'site/.git/index');
+  await clock.advance(hourMs);
+  rmSync(join(there, 'plan'));
+  await exchangeAll();
+  await exchangeAll();
+  const seen = [eu, us].map(({ site }) =>
+    recentActivity(site.replica).map(({ paths, region, what }) => [region, what, [...paths].sort().join(' ')]),
+  );
+  const news = [
+    ['us', 'deleted', 'plan'],
+    ['eu', 'committed', 'site'],
+    ['us', 'changed', 'photos/a photos/b'],
+    ['eu', 'added', 'photos/c'],
+  ];
+  expect(seen).toEqual([news, news]);
+});

@@ -1,0 +1,207 @@
+/** Keyed actors and singletons whose streams are deleted or rolled back, on the in-memory broker. */
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { assign, setup } from 'xstate';
+import { defineActor } from '../../../runtime/core/define.ts';
+import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
+import { tokenOf } from '../../../runtime/durable/record.ts';
+import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
+import { BrokerError } from '../../../storage/broker.ts';
+import { guardSubject, logsOf, shardNames } from '../../../storage/commitLog/names.ts';
+import { shardOf, shardStream } from '../../../storage/distributed/layout.ts';
+import { findDataLosses } from '../../../storage/distributed/losses.ts';
+import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
+import { createDeployment } from '../../support/durable/deployment.ts';
+import { layouts, selectLayout } from '../../support/durable/layouts.ts';
+
+const counter = defineActor({
+  name: 'counter',
+  durable: { version: 1 },
+  machine: setup({
+    types: { context: {} as { readonly sum: number }, events: {} as { readonly type: 'add' } },
+  }).createMachine({
+    context: { sum: 0 },
+    on: { add: { actions: assign({ sum: ({ context }) => context.sum + 1 }) } },
+  }),
+});
+const address = { cluster: 'local', name: 'counter' };
+const add = { type: 'add' } as const;
+const lost = { code: 'STORAGE_LOST' };
+const bucket = 'KV_isochron-local-actors';
+const inbox = 'isochron-local-actor-counter';
+/** This is longer than the intervals at which watermarks are saved and checked. */
+const noticeMs = 12_000;
+
+const deploy = () => {
+  const deployment = createDeployment();
+  const { clock, connect, settle } = deployment;
+  const accept = async () => {
+    const losses = await settle(findDataLosses({ broker: connect(), clock, cluster: 'local', accepts: true }));
+    await clock.advance(noticeMs);
+    return losses.length;
+  };
+  return { ...deployment, accept };
+};
+
+describe.each(layouts)('a keyed actor in the %s layout', (layout) => {
+  const startCounting = async () => {
+    const deployment = deploy();
+    const { server, settle, start, connect } = deployment;
+    await settle(selectLayout(layout, connect(), address));
+    const process = await start([keyed(counter)]);
+    const actor = process.system.actor(counter, 'a');
+    await settle(actor.send(add));
+    const shard = shardOf(tokenOf('counter', 'a'));
+    const name = layout === 'commit-log' ? shardNames(address, shard).logs.name : shardStream(address, shard);
+    const log = server.log(name);
+    const firstSeq = log.state().lastSeq;
+    await settle(actor.send(add));
+    return { ...deployment, process, actor, name, log, oldCopy: log.copyUpTo(firstSeq) };
+  };
+
+  test('refuses events after a rollback, until the loss is accepted', async () => {
+    const { server, settle, accept, process, actor, name, oldCopy } = await startCounting();
+    server.streams.set(name, oldCopy);
+    expect(await settle(actor.request(add))).toEqual({ outcome: 'failed', reason: 'unreadable' });
+    expect(process.logged('storage_lost').map(({ fields }) => fields.stream)).toEqual([name]);
+    await expect(settle(process.system.keys(counter))).rejects.toMatchObject(lost);
+    await expect(settle(process.system.peek(counter, 'a'))).rejects.toMatchObject(lost);
+    expect(await accept()).toBe(1);
+    expect(await settle(actor.send(add))).toBe(true);
+    expect((await settle(process.system.peek(counter, 'a')))?.context.sum).toBe(2);
+  });
+
+  test('does not recreate a stream that was deleted while no process ran, and resumes when it is restored', async () => {
+    const { clock, connect, server, settle, start, process, name, log } = await startCounting();
+    await process.stop();
+    server.streams.delete(name);
+    const actor = (await start([keyed(counter)])).system.actor(counter, 'a');
+    expect(await settle(actor.send(add))).toBe(false);
+    expect(server.streams.has(name)).toBe(false);
+    await expect(settle(readSharedItems(connect(), 'local', clock).next())).rejects.toMatchObject(lost);
+    server.streams.set(name, log);
+    expect(await settle(actor.send(add))).toBe(true);
+    expect((await settle(actor.snapshot())).context.sum).toBe(3);
+  });
+
+  test('does not recreate a deleted stream if the request for its state times out', async () => {
+    const { connect, server, start, process, name } = await startCounting();
+    await process.stop();
+    server.streams.delete(name);
+    const streams = Object.getPrototypeOf(connect().stream(name));
+    const { state } = streams;
+    // The bucket's keys are listed with a filter, and that request still succeeds.
+    const spy = vi.spyOn(streams, 'state').mockImplementation(function (this: object, filter) {
+      return filter === undefined ? Promise.reject(new BrokerError('timeout', 'timeout')) : state.call(this, filter);
+    });
+    onTestFinished(() => spy.mockRestore());
+    await start([keyed(counter)]);
+    expect(server.streams.has(name)).toBe(false);
+  });
+
+  test('notices that the server has lost everything, including the saved watermarks', async () => {
+    const { server, settle, accept, actor } = await startCounting();
+    server.streams.clear();
+    expect(await settle(actor.send(add))).toBe(false);
+    expect(await accept()).toBeGreaterThan(0);
+    expect(await settle(actor.send(add))).toBe(true);
+    expect((await settle(actor.snapshot())).context.sum).toBe(1);
+  });
+});
+
+test.each([
+  [5_000, 0],
+  [30_000, 1],
+])('in a cluster of nats-server 2.9, a rollback for %i ms logs %i losses', async (durationMs, losses) => {
+  const { clock, server, settle, start } = deploy();
+  server.faults.overwriteRaceMs = 1;
+  const process = await start([keyed(counter)]);
+  const actor = process.system.actor(counter, 'a');
+  await settle(actor.send(add));
+  const name = shardStream(address, shardOf(tokenOf('counter', 'a')));
+  const log = server.log(name);
+  server.streams.set(name, log.copyUpTo(1));
+  const sent = actor.send(add);
+  await clock.advance(durationMs);
+  server.streams.set(name, log);
+  expect([await settle(sent), process.logged('storage_lost').length]).toEqual([losses === 0, losses]);
+});
+
+describe('after an accepted loss of the commit log', () => {
+  const indexed = defineActor({ name: 'counter', durable: { version: 1, index: ['sum'] }, machine: counter.machine });
+  const startCounting = async () => {
+    const deployment = deploy();
+    const { system } = await deployment.start([keyed(indexed)]);
+    const send = async (key: string, count: number): Promise<void> => {
+      for (let sent = 0; sent < count; sent++) await deployment.settle(system.actor(indexed, key).send(add));
+    };
+    const sums = async () => (await deployment.settle(system.keys(indexed))).actors.map(({ fields }) => fields.sum);
+    await send('a', 20);
+    await deployment.clock.advance(noticeMs);
+    return { ...deployment, send, sums };
+  };
+
+  test('listings show new events, and the guard against earlier releases is back', async () => {
+    const { clock, server, accept, send, sums } = await startCounting();
+    expect(await sums()).toEqual([20]);
+    for (const pair of [0, 1]) server.streams.delete(logsOf(address, pair).config.name);
+    await clock.advance(noticeMs);
+    await accept();
+    await send('a', 1);
+    expect(await sums()).toEqual([21]);
+    await clock.advance(noticeMs);
+    expect(await sums()).toEqual([21]);
+    expect(server.log(logsOf(address, 0).config.name).subjects).toContain(guardSubject(address));
+  });
+});
+
+test('accepting the loss of one definition leaves the others in its deleted streams refused', async () => {
+  const { clock, connect, server, settle, start } = deploy();
+  const other = defineActor({ name: 'other', durable: { version: 1 }, machine: counter.machine });
+  const children = [keyed(counter), keyed(other)];
+  const first = await start(children);
+  for (const definition of [counter, other]) await settle(first.system.actor(definition, 'a').send(add));
+  await clock.advance(noticeMs);
+  await first.stop();
+  for (const name of server.streams.keys()) if (name !== bucket) server.streams.delete(name);
+  await settle(findDataLosses({ broker: connect(), clock, cluster: 'local', actors: ['counter'], accepts: true }));
+  const { system } = await start(children);
+  expect(await settle(system.actor(counter, 'a').send(add))).toBe(true);
+  expect(await settle(system.actor(other, 'a').send(add))).toBe(false);
+});
+
+describe('a singleton', () => {
+  const startCounting = async (count: number) => {
+    const deployment = deploy();
+    const process = await deployment.start([singleton(counter)]);
+    const actor = process.system.actor(counter);
+    for (let sent = 0; sent < count; sent++) await deployment.settle(actor.send(add));
+    await deployment.clock.advance(noticeMs);
+    return { ...deployment, process, actor };
+  };
+
+  test.each(['deleted', 'rolled back'])('skips no event after its inbox was %s', async (how) => {
+    const { clock, server, settle, accept, process, actor } = await startCounting(3);
+    if (how === 'deleted') server.streams.delete(inbox);
+    else server.streams.set(inbox, server.log(inbox).copyUpTo(1));
+    expect(await settle(actor.send(add))).toBe(false);
+    expect(process.logged('storage_lost')).toHaveLength(1);
+    expect(await accept()).toBe(1);
+    const { sum } = (await settle(actor.snapshot())).context;
+    expect(sum).toBeGreaterThanOrEqual(3);
+    expect(await settle(actor.send(add))).toBe(true);
+    await clock.advance(1_000);
+    expect((await settle(actor.snapshot())).context.sum).toBe(sum + 1);
+  });
+
+  test('does not start from scratch after the bucket was deleted while no process ran', async () => {
+    const { clock, server, settle, start, accept, process } = await startCounting(70);
+    await process.stop();
+    server.streams.delete(bucket);
+    const next = await start([singleton(counter)]);
+    await clock.advance(noticeMs);
+    expect(next.logged('storage_lost')).toHaveLength(1);
+    expect(await settle(next.system.actor(counter).send(add))).toBe(false);
+    expect(await accept()).toBe(1);
+    expect(await settle(next.system.actor(counter).send(add))).toBe(true);
+  });
+});

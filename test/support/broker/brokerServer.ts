@@ -1,0 +1,192 @@
+/** The server side of the in-memory broker: the streams, the subscriptions and the faults that all connections share. */
+import type { BusClock, BusRandom } from '../../../bus/bus.ts';
+import { BrokerError, type IncomingMessage, type StreamConfig } from '../../../storage/broker.ts';
+import { matchesFilter, overlaps, type StreamHost, StreamLog } from './streamLog.ts';
+
+/** Each field may be changed at any time. Rates are probabilities from 0 to 1 for each stream operation. */
+export interface BrokerFaults {
+  /** The maximum one-way delay. Messages of one connection stay in order. */
+  latencyMs: number;
+  /** The operation never reaches the stream. */
+  lostRequestRate: number;
+  /** The operation takes effect, but its reply is lost. */
+  lostAckRate: number;
+  /** The operation or its reply is held back for up to `lateMs`, and later ones overtake it, as during an election. */
+  lateRate: number;
+  lateMs: number;
+  /** How far the follower that serves scans and consumers is behind the leader, at most 60,000 ms. */
+  followerLagMs: number;
+  /** Every append fails with `full`. */
+  isFull: boolean;
+  /** The account's storage limit. An append that would exceed it fails with `full`, so smaller ones may still succeed. */
+  accountBytesMax: number;
+  /** The server's `max_file_store`, which clients cannot see. Appends fail with `full` once it has been exceeded. */
+  serverBytesMax: number;
+  /** The size limit of every stream, as in an account that requires one. An append beyond it fails with `full`. */
+  streamBytesMax: number | undefined;
+  /**
+   * The time between checking `lastSubjectSeq` and overwriting the subject. On a replicated nats-server before 2.9.21,
+   * all overwrites that arrive within that time succeed.
+   */
+  overwriteRaceMs: number;
+}
+
+export const noFaults: Readonly<BrokerFaults> = {
+  latencyMs: 1,
+  lostRequestRate: 0,
+  lostAckRate: 0,
+  lateRate: 0,
+  lateMs: 4_000,
+  followerLagMs: 0,
+  isFull: false,
+  accountBytesMax: Number.POSITIVE_INFINITY,
+  serverBytesMax: Number.POSITIVE_INFINITY,
+  streamBytesMax: undefined,
+  overwriteRaceMs: 0,
+};
+
+/**
+ * - `majority`: everything works.
+ * - `minority`: core messages flow only among the connections on this side, and stream operations time out.
+ * - `down`: nothing flows, and the server has not noticed that the connection is broken.
+ */
+export type LinkState = 'majority' | 'minority' | 'down';
+
+export interface Subscriber {
+  readonly filter: string;
+  readonly connection: { readonly link: LinkState };
+  readonly deliver: (message: Omit<IncomingMessage, 'respond'>, reply: Reply | undefined) => void;
+}
+
+/** Carries a response from the side of the network on which it was sent back to the requester. */
+export type Reply = (data: Uint8Array, side: LinkState) => void;
+
+/** Both leaders of a stream reply to a read, and the client takes the first reply. */
+const deposedReplyRate = 0.5;
+
+export class MemoryBrokerServer implements StreamHost {
+  readonly faults: BrokerFaults = { ...noFaults };
+  readonly clock: Pick<BusClock, 'now' | 'elapsed' | 'after'>;
+  readonly random: Pick<BusRandom, 'fraction'>;
+  readonly streams = new Map<string, StreamLog>();
+  /** The streams that are electing a leader. Their operations time out. */
+  readonly leaderless = new Set<string>();
+  /** The outdated copies of leaders that have been replaced without knowing it yet. */
+  readonly cutOffLeaders = new Map<string, StreamLog>();
+  /** Those of them that have returned, and answer reads again. */
+  readonly deposed = new Map<string, StreamLog>();
+  deposedReplies = 0;
+  /** It is false for a nats-server before 2.12. */
+  provesReads = true;
+  /** It must be set before any process starts. */
+  shardCount: number | undefined;
+  fileBytes: number | undefined;
+  readonly #exactSubscribers = new Map<string, Set<Subscriber>>();
+  readonly #wildcardSubscribers = new Set<Subscriber>();
+  #offsetMs = 0;
+
+  constructor(clock: MemoryBrokerServer['clock'], random: MemoryBrokerServer['random']) {
+    this.clock = clock;
+    this.random = random;
+  }
+
+  now(): number {
+    return this.clock.now() + this.#offsetMs;
+  }
+
+  elapsed(): number {
+    return this.clock.elapsed();
+  }
+
+  /** Makes the server's wall clock jump. */
+  stepClock(byMs: number): void {
+    this.#offsetMs += byMs;
+  }
+
+  /** Kills all servers, which recover their streams from disk at once. */
+  crash(): void {
+    for (const log of this.streams.values()) log.recover();
+  }
+
+  happens(rate: number): boolean {
+    return rate > 0 && this.random.fraction() < rate;
+  }
+
+  /** @throws BrokerError `missing` */
+  log(name: string): StreamLog {
+    const log = this.streams.get(name);
+    if (log === undefined) throw new BrokerError('missing', `the stream ${name} does not exist`);
+    log.expire();
+    return log;
+  }
+
+  /** Returns the copy whose reply to a read arrives first. @throws BrokerError `missing` */
+  responder(name: string): StreamLog {
+    const deposed = this.deposed.get(name);
+    if (deposed === undefined || !this.happens(deposedReplyRate)) return this.log(name);
+    this.deposedReplies++;
+    return deposed;
+  }
+
+  get usedBytes(): number {
+    let bytes = 0;
+    for (const log of this.streams.values()) bytes += log.bytes;
+    return bytes;
+  }
+
+  /** Like nats-server, this gives no credit for the message that an append would replace. */
+  hasSpace(log: StreamLog, bytes: number): boolean {
+    const { isFull, accountBytesMax, serverBytesMax, streamBytesMax = Number.POSITIVE_INFINITY } = this.faults;
+    if (isFull || log.bytes + bytes > streamBytesMax) return false;
+    if (Number.isFinite(serverBytesMax) && this.usedBytes > serverBytesMax) return false;
+    return !Number.isFinite(accountBytesMax) || this.usedBytes + bytes <= accountBytesMax;
+  }
+
+  create(config: StreamConfig, update: boolean): void {
+    const log = this.streams.get(config.name);
+    if (log === undefined) this.#checkOverlap(config.name, [config.subject]);
+    if (log === undefined) this.streams.set(config.name, new StreamLog(config, this));
+    else if (update) log.config = { ...log.config, ...config };
+  }
+
+  /** @throws BrokerError `missing` or `conflict` */
+  setSubjects(name: string, subjects: readonly string[]): void {
+    this.#checkOverlap(name, subjects);
+    this.log(name).subjects = subjects;
+  }
+
+  #checkOverlap(name: string, subjects: readonly string[]): void {
+    for (const [other, log] of this.streams)
+      if (other !== name && log.subjects.some((taken) => subjects.some((subject) => overlaps(subject, taken))))
+        throw new BrokerError('conflict', 'subjects overlap with an existing stream');
+  }
+
+  /** Returns a function that removes the subscriber. */
+  subscribe(subscriber: Subscriber): () => void {
+    const { filter } = subscriber;
+    const set = /[*>]/.test(filter) ? this.#wildcardSubscribers : (this.#exactSubscribers.get(filter) ?? new Set());
+    if (set !== this.#wildcardSubscribers) this.#exactSubscribers.set(filter, set);
+    set.add(subscriber);
+    return () => set.delete(subscriber);
+  }
+
+  /** Delivers a core message within one side of the network, and returns whether that side knows of a subscriber. */
+  route(
+    side: LinkState,
+    subject: string,
+    data: Uint8Array,
+    headers: Record<string, string> = {},
+    reply?: Reply,
+  ): boolean {
+    const message = { subject, data, header: (name: string) => headers[name] };
+    let isWanted = false;
+    const offer = ({ connection, deliver }: Subscriber): void => {
+      isWanted ||= connection.link === side || connection.link === 'down';
+      if (connection.link === side) deliver(message, reply);
+    };
+    for (const subscriber of this.#exactSubscribers.get(subject) ?? []) offer(subscriber);
+    for (const subscriber of this.#wildcardSubscribers)
+      if (matchesFilter(subscriber.filter, subject)) offer(subscriber);
+    return isWanted;
+  }
+}

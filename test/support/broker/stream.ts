@@ -1,0 +1,185 @@
+/** The stream port of the in-memory broker. */
+import type { BusClock } from '../../../bus/bus.ts';
+import { sleep } from '../../../bus/waiting.ts';
+import { utf8 } from '../../../protocol/bytes.ts';
+import {
+  type AppendCondition,
+  type Broker,
+  BrokerError,
+  type NewMessage,
+  type ReplicaView,
+  type ScanOptions,
+  type StoredMessage,
+  type Stream,
+  type StreamState,
+} from '../../../storage/broker.ts';
+import type { MemoryBrokerServer } from './brokerServer.ts';
+import { LoggedMessage, matchesFilter, type StreamLog } from './streamLog.ts';
+
+export type Verdict<T> = { readonly value: T } | { readonly error: BrokerError };
+export type Operation<T> = (settle: (verdict: Verdict<T>) => void) => void;
+
+/** What a stream needs from its connection. */
+interface Connection extends Pick<Broker, 'provesReads'> {
+  readonly server: MemoryBrokerServer;
+  readonly clock: Pick<BusClock, 'after'>;
+  readonly reachesStreams: boolean;
+  submit<T>(operation: Operation<T>, settle: (verdict: Verdict<T>) => void, published?: NewMessage): void;
+  call<T>(timeoutMs: number, operation: Operation<T>, published?: NewMessage): Promise<T>;
+}
+
+/** These match the JetStream implementation. */
+const scanTimeoutMs = 10_000;
+export const maxPayload = 1_048_576;
+/** How often a consumer that cannot reach its stream tries again. */
+const reconnectMs = 500;
+export const noData = new Uint8Array();
+
+export const captureVerdict = <T>(run: () => T): Verdict<T> => {
+  try {
+    return { value: run() };
+  } catch (error) {
+    if (!(error instanceof BrokerError)) throw error;
+    return { error };
+  }
+};
+
+export class MemoryStream implements Stream {
+  readonly #broker: Connection;
+  readonly #name: string;
+  readonly #timeoutMs: number;
+
+  constructor(broker: Connection, name: string, timeoutMs: number) {
+    this.#broker = broker;
+    this.#name = name;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** @throws BrokerError `rejected` if the message is too large to send */
+  #appendOperation(message: NewMessage, condition: AppendCondition): Operation<number> {
+    const { server } = this.#broker;
+    if (message.data.length > maxPayload) throw new BrokerError('rejected', 'the payload exceeds max_payload');
+    return (settle) => {
+      if (server.leaderless.has(this.#name)) return;
+      const log = server.streams.get(this.#name);
+      // An append is an ordinary request on its subject, so a missing stream looks like a missing subscriber.
+      if (log === undefined || !log.subjects.some((filter) => matchesFilter(filter, message.subject)))
+        return settle({ error: new BrokerError('unavailable', 'no stream accepted the message') });
+      if (!server.hasSpace(log, message.data.length))
+        return settle({ error: new BrokerError('full', 'insufficient resources') });
+      const checked = captureVerdict(() => server.log(this.#name).check(message.subject, condition));
+      if ('error' in checked) return settle(checked);
+      const append = (): void => settle({ value: checked.value ?? log.append(message, condition.id) });
+      const raceMs = condition.lastSubjectSeq ? server.faults.overwriteRaceMs : 0;
+      if (raceMs === 0) append();
+      else server.clock.after(raceMs, append);
+    };
+  }
+
+  async append(message: NewMessage, condition: AppendCondition = {}): Promise<number> {
+    return this.#broker.call(this.#timeoutMs, this.#appendOperation(message, condition), message);
+  }
+
+  appendAndNotify(message: NewMessage, condition: AppendCondition, ackSubject: string): void {
+    const notify = (verdict: Verdict<number>): void => {
+      const ack = 'error' in verdict ? { kind: verdict.error.kind, message: verdict.error.message } : verdict;
+      this.#broker.server.route('majority', ackSubject, utf8(JSON.stringify(ack)));
+    };
+    this.#broker.submit(this.#appendOperation(message, condition), notify, message);
+  }
+
+  #query<T>(run: (log: StreamLog) => T, timeoutMs = this.#timeoutMs): Promise<T> {
+    const { server } = this.#broker;
+    return this.#broker.call(timeoutMs, (settle) => {
+      if (!server.leaderless.has(this.#name)) settle(captureVerdict(() => run(server.log(this.#name))));
+    });
+  }
+
+  #read<T>(run: (log: StreamLog) => T): Promise<T> {
+    return this.#query(() => run(this.#broker.server.responder(this.#name)));
+  }
+
+  get(seq: number): Promise<StoredMessage | undefined> {
+    return this.#read((log) => log.get(seq));
+  }
+
+  last(subject: string): Promise<StoredMessage | undefined> {
+    return this.#read((log) => log.last(subject));
+  }
+
+  async lastOfEach(subjects: readonly string[]): Promise<ReplicaView | undefined> {
+    if (!this.#broker.provesReads) return undefined;
+    return this.#read((log) => {
+      const found = subjects.flatMap((subject) => log.last(subject) ?? []);
+      const messages = new Map(found.map((message) => [message.subject, message]));
+      return { messages, lastSeq: found.length === 0 ? 0 : log.state().lastSeq };
+    });
+  }
+
+  next(after: number, filter: string): Promise<StoredMessage | undefined> {
+    return this.#read((log) => log.next(after, filter));
+  }
+
+  state(filter?: string): Promise<StreamState> {
+    const { faults, cutOffLeaders } = this.#broker.server;
+    return this.#read((log) => ({
+      ...log.state(filter),
+      maxBytes: log.config.maxBytes ?? faults.streamBytesMax,
+      hasAbsentReplica: cutOffLeaders.has(log.config.name),
+    }));
+  }
+
+  async readIndex(): Promise<number> {
+    return this.#broker.provesReads ? this.#query((log) => log.state().lastSeq) : 0;
+  }
+
+  remove(seq: number): Promise<boolean> {
+    return this.#query((log) => log.remove(seq));
+  }
+
+  purge(filter: string, upTo: number): Promise<void> {
+    return this.#query((log) => log.purge(filter, upTo));
+  }
+
+  async scan({ from, filter, headersOnly }: ScanOptions, visit: (message: StoredMessage) => void): Promise<void> {
+    const { faults } = this.#broker.server;
+    for (const message of await this.#query((log) => log.replicated(faults.followerLagMs, from, filter), scanTimeoutMs))
+      visit(headersOnly ? withoutData(message) : message);
+  }
+
+  /** Like an ordered consumer, it continues after an outage without a gap. */
+  async *follow({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
+    const broker = this.#broker;
+    const { server, clock } = broker;
+    const log = await this.#query((found) => found);
+    for (let after = from - 1; !signal.aborted; ) {
+      const message = log.next(after, filter);
+      if (message === undefined) {
+        await waitForAppend(log, signal);
+        continue;
+      }
+      const lagMs = message.appendedMs + server.faults.followerLagMs - server.elapsed();
+      const delayMs = server.faults.latencyMs * server.random.fraction() + Math.min(Math.max(0, lagMs), reconnectMs);
+      await sleep(clock, broker.reachesStreams ? delayMs : reconnectMs);
+      if (signal.aborted || !broker.reachesStreams || lagMs > reconnectMs) continue;
+      after = message.seq;
+      yield message;
+    }
+  }
+}
+
+const withoutData = (message: LoggedMessage): StoredMessage => {
+  const { seq, subject, storedMs, appendedMs } = message;
+  return new LoggedMessage(seq, { subject, data: noData, headers: message.headers() }, storedMs, appendedMs);
+};
+
+const waitForAppend = (log: StreamLog, signal: AbortSignal): Promise<void> =>
+  new Promise((resolve) => {
+    const wake = (): void => {
+      log.waiting.delete(wake);
+      signal.removeEventListener('abort', wake);
+      resolve();
+    };
+    log.waiting.add(wake);
+    signal.addEventListener('abort', wake);
+  });
