@@ -3,6 +3,9 @@ import type { Scene, TourStep } from './scene.ts';
 import { tourDevice, tourValidators } from './tourCluster.ts';
 import { type DescribeTransition, describeLeafChange } from './transitions.ts';
 
+/** A device with a radio enters `deriving` only if its first key agreement fails. */
+const rotationStates = ['firstAgreement', 'deriving'];
+
 const keyRotation: TourStep = {
   actor: 'keyRotation',
   title: 'Key rotation',
@@ -12,8 +15,8 @@ const keyRotation: TourStep = {
     const actor = await scene.watch(`${tourDevice}/keyRotation`);
     await actor.expect(
       'the start of a key derivation',
-      ({ event, toLeaf }) => event !== undefined && toLeaf === 'deriving',
-      (transition) => (transition.toLeaf === 'deriving' ? describeLeafChange(transition) : undefined),
+      ({ event, toLeaf }) => event !== undefined && rotationStates.includes(toLeaf),
+      (transition) => (rotationStates.includes(transition.toLeaf) ? describeLeafChange(transition) : undefined),
     );
     const { context } = await actor.expect('new keys', ({ tags }) => tags.includes('current'), describeLeafChange);
     return `${tourDevice} has new keys for epoch ${context.epoch}.`;
