@@ -14,7 +14,6 @@
 export { IsochronError } from './protocol/errors.ts';
 export type { EngineKeys, EngineLink, KeyEngine } from './protocol/identity/keyEngine.ts';
 export { createClock } from './runtime/clock/clock.ts';
-export { DeadlineError, deadline, delay, every } from './runtime/clock/timing.ts';
 export { now } from './runtime/core/attribution.ts';
 export { callerOf, withCaller } from './runtime/core/caller.ts';
 export type { KeptLetter, LettersAsked, LettersPage } from './runtime/core/deadLetterQueue.ts';
@@ -133,5 +132,7 @@ export {
 export type { WaitOptions } from './runtime/system/waits.ts';
 export { createVirtualWorld, type VirtualWorld, type VirtualWorldOptions } from './runtime/world/libraryWorld.ts';
 export type { ProgramWorld as World } from './runtime/world/programWorld.ts';
-export type { Clock, Log, Metrics } from './runtime/world/world.ts';
+export type { Log, Metrics } from './runtime/world/world.ts';
 export type { Store } from './storage/store.ts';
+export type { Clock } from './timing/clock.ts';
+export { DeadlineError, deadline, delay, every } from './timing/waiting.ts';

@@ -138,17 +138,6 @@ export interface Bus {
 
 // ── Dependencies ────────────────────────────────────────────────────────────
 
-/** Time and timers in milliseconds. The World's `Clock`, `Random` and `Metrics` satisfy these three interfaces. */
-export interface BusClock {
-  now(): number;
-  elapsed(): number;
-  after(delayMs: number, run: () => void): object;
-  cancel(timer: object): void;
-  soon(run: () => void): void;
-  /** @internal Use `atEndOfTurn` (waiting.ts). */
-  immediate?(run: () => void): void;
-}
-
 export interface BusRandom {
   bytes(length: number): Uint8Array;
   /** Returns a uniform number in [0, 1). */

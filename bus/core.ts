@@ -2,10 +2,11 @@
 import type { Verbs } from '../protocol/declaration.ts';
 import type { Role } from '../protocol/roles.ts';
 import { verbs as verbTable } from '../protocol/verbs.ts';
+import type { Clock } from '../timing/clock.ts';
+import { settlesWithin } from '../timing/waiting.ts';
 import type {
   AskOptions,
   Bus,
-  BusClock,
   BusMessage,
   BusMetrics,
   BusRandom,
@@ -42,7 +43,6 @@ import {
   senderReader,
   subjectsOf,
 } from './subjects.ts';
-import { settlesWithin } from './waiting.ts';
 
 /**
  * The default size of the inbound queue. It holds several seconds of work, after which messages are too stale to be
@@ -59,7 +59,7 @@ export interface BusOptions {
   readonly node: string;
   /** A cluster node's role; applications have none. Validators and applications reply to requests to `any`. */
   readonly role?: Role;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly random: BusRandom;
   readonly metrics?: BusMetrics;
   /** Called for each message that was not sent or not delivered. It is always counted in `bus_refused_total` too. */

@@ -2,7 +2,7 @@
  * Tracks many request timeouts with few timers. Requests with the same timeout expire in FIFO order, so each distinct
  * timeout needs only one queue and one timer. Under load, a timer per request would cost more than the request itself.
  */
-import type { BusClock } from './bus.ts';
+import type { Clock } from '../timing/clock.ts';
 
 export interface Expirable {
   readonly timeoutMs: number;
@@ -18,10 +18,10 @@ interface Queue {
 }
 
 export class Deadlines {
-  readonly #clock: BusClock;
+  readonly #clock: Clock;
   readonly #queues = new Map<number, Queue>();
 
-  constructor(clock: BusClock) {
+  constructor(clock: Clock) {
     this.#clock = clock;
   }
 

@@ -8,7 +8,8 @@
  *
  * Trade-off: a validator that joined after the requester connected gets requests only if all the others fail.
  */
-import type { BusClock, FrameHeaders } from './bus.ts';
+import type { Clock } from '../timing/clock.ts';
+import type { FrameHeaders } from './bus.ts';
 import type { Deadlines, Expirable } from './deadlines.ts';
 import { AskTimeoutError, NoRespondersError, RemoteError } from './errors.ts';
 import { isRetryable } from './hedgedRequests.ts';
@@ -34,7 +35,7 @@ interface FailoverOptions {
   readonly validators: readonly string[];
   /** The position at which the round-robin order starts. It should differ between requesters. */
   readonly offset: number;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly deadlines: Deadlines;
   readonly probe: (to: string, timeoutMs: number) => Promise<unknown>;
 }

@@ -2,7 +2,8 @@
  * The bounded queue between the transport and the handlers. A flood of messages must not delay heartbeat and election
  * timers, so messages are queued while timers are overdue. If the queue is full, new messages are dropped and reported.
  */
-import type { BusClock, Frame, FrameHandler } from './bus.ts';
+import type { Clock } from '../timing/clock.ts';
+import type { Frame, FrameHandler } from './bus.ts';
 
 /** How late timers may run before messages are queued. This is far below the shortest interval of any actor. */
 export const timerLagMaxMs = 40;
@@ -15,7 +16,7 @@ interface QueuedFrame {
 }
 
 interface InboundQueueOptions {
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly pendingMax: number;
   /** Called once per overflow, when the queue is full and starts to drop messages. */
   readonly onSlow: (pending: number) => void;

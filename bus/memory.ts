@@ -2,16 +2,8 @@
  * An in-memory NATS for tests and simulations. A hub acts as the server and runs on the given clock, so it can lose,
  * delay and duplicate messages or partition the network. Payloads are encoded and decoded as usual.
  */
-import type {
-  BusClock,
-  BusStatus,
-  Frame,
-  FrameHandler,
-  FrameHeaders,
-  HeaderList,
-  Transport,
-  Unsubscribe,
-} from './bus.ts';
+import type { Clock } from '../timing/clock.ts';
+import type { BusStatus, Frame, FrameHandler, FrameHeaders, HeaderList, Transport, Unsubscribe } from './bus.ts';
 import { BusCore, type BusOptions } from './core.ts';
 import { BusUnavailableError } from './errors.ts';
 import type { Air } from './udp.ts';
@@ -42,7 +34,7 @@ export interface InTransit {
 }
 
 export interface MemoryHubOptions {
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly link?: Link;
   readonly maxPayload?: number;
   /** Simulates a malicious sender. It returns replacement data for a message, or undefined to suppress it. */
@@ -65,7 +57,7 @@ interface Subscription {
 
 /** An in-memory NATS server. It calls `link` once for each message and receiver. */
 export class MemoryHub {
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly maxPayload: number;
   readonly #options: MemoryHubOptions;
   readonly #subscriptions = new Set<Subscription>();
@@ -343,13 +335,13 @@ const matches = (pattern: readonly string[], subject: readonly string[]): boolea
 const datagramMax = 65_507;
 
 interface MemoryAirOptions {
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly link?: Link;
 }
 
 /** An in-memory UDP broadcast network. `link` decides which datagrams each node receives. */
 export class MemoryAir {
-  readonly #clock: BusClock;
+  readonly #clock: Clock;
   readonly #link: Link;
   readonly #sockets = new Map<string, MemorySocket>();
 

@@ -4,7 +4,8 @@
  */
 import type { Verbs } from '../protocol/declaration.ts';
 import { type GivenRequest, type Verb, type VerbReply, verbs } from '../protocol/verbs.ts';
-import type { AskOptions, Bus, BusClock, BusRandom, Frame, HeaderList, Transport } from './bus.ts';
+import type { Clock } from '../timing/clock.ts';
+import type { AskOptions, Bus, BusRandom, Frame, HeaderList, Transport } from './bus.ts';
 import { checkSize, contentTypeHeader, decodeFrame, encodePayload, frameFormat, headerList } from './codec.ts';
 import { Deadlines, type Expirable } from './deadlines.ts';
 import {
@@ -65,7 +66,7 @@ interface OutgoingRequest {
 interface RequesterOptions {
   readonly transport: Transport;
   readonly subjects: Subjects;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly random: BusRandom;
   readonly verbs: Verbs;
   /** The validators to which a request to `any` may be hedged. */

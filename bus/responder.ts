@@ -6,8 +6,8 @@
 import type { z } from 'zod';
 import type { VerbSpec, Verbs } from '../protocol/declaration.ts';
 import { IsochronError } from '../protocol/errors.ts';
+import type { Clock } from '../timing/clock.ts';
 import type {
-  BusClock,
   BusRefusal,
   CustomSubject,
   Format,
@@ -77,7 +77,7 @@ interface ResponderOptions {
   /** Subscribes through the inbound queue. */
   readonly subscribe: (subject: string, queue: string | undefined, handler: FrameHandler) => Unsubscribe;
   readonly subjects: Subjects;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly verbs: Verbs;
   readonly service: ServiceIdentity;
   /** Whether this node serves requests to `any` when it is ready. */

@@ -6,7 +6,8 @@ import { createSocket, type Socket } from 'node:dgram';
 import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { IsochronError } from '../protocol/errors.ts';
-import type { BusClock, Unsubscribe } from './bus.ts';
+import type { Clock } from '../timing/clock.ts';
+import type { Unsubscribe } from './bus.ts';
 
 export interface Air {
   /** Sends one datagram. It may be lost, and the sender may receive it too. */
@@ -28,7 +29,7 @@ export interface UdpOptions extends UdpAddress {
    * listen.
    */
   readonly leads: boolean;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   /** Called when a datagram could not be sent. */
   readonly onLost?: (error: Error) => void;
   /** Called with the local addresses on which datagrams are received, initially and whenever they change. */

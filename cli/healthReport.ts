@@ -8,7 +8,7 @@ import { socketPathProblem } from '../cluster/service/listen.ts';
 import { isNodeRunning } from '../cluster/status/localNode.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import type { HealthReport } from '../protocol/health.ts';
-import { sleepUnlessAborted } from '../runtime/clock/timing.ts';
+import { sleepUnlessAborted } from '../timing/waiting.ts';
 import type { Context } from './command.ts';
 
 /**

@@ -5,7 +5,7 @@
  */
 import { closeSync, constants, existsSync, fstatSync, openSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { systemCodeOf } from '../cluster/errors.ts';
-import { sleepUnlessAborted } from '../runtime/clock/timing.ts';
+import { sleepUnlessAborted } from '../timing/waiting.ts';
 import type { Context } from './command.ts';
 
 /** How long an open pipe may stay silent. Programs often leave a child's stdin open without ever writing to it. */

@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { UsageError } from '../cluster/errors.ts';
 import { IsochronError } from '../protocol/errors.ts';
-import { sleepUnlessAborted } from '../runtime/clock/timing.ts';
+import { sleepUnlessAborted } from '../timing/waiting.ts';
 import type { Context } from './command.ts';
 import { type ExitCode, exitCodes } from './exitCodes.ts';
 import { escapeKeepingColours } from './output.ts';

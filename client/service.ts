@@ -15,7 +15,7 @@ import {
   servicePath,
 } from '../protocol/service/methods.ts';
 import { createClock } from '../runtime/clock/clock.ts';
-import { deadline } from '../runtime/clock/timing.ts';
+import { deadline } from '../timing/waiting.ts';
 import { NoServiceError, ReplyError } from './errors.ts';
 
 /** The default timeout is longer than the node's own deadline for replying. */

@@ -4,7 +4,7 @@
  */
 
 export { IsochronError } from '../protocol/errors.ts';
-export { deadline, delay, every } from './clock/timing.ts';
+export { deadline, delay, every } from '../timing/waiting.ts';
 export { now } from './core/attribution.ts';
 export { callerOf } from './core/caller.ts';
 export {

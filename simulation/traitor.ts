@@ -10,9 +10,9 @@ import type { NodeMaterial } from '../protocol/material.ts';
 import type { RadioMessage, UnsignedMessage } from '../protocol/messages.ts';
 import { type Topic, topics } from '../protocol/topics.ts';
 import { decodeMessage, signMessage } from '../protocol/wire.ts';
-import { every } from '../runtime/clock/timing.ts';
 import type { VirtualClock } from '../runtime/clock/virtualClock.ts';
 import type { SeededRandom } from '../runtime/world/random.ts';
+import { every } from '../timing/waiting.ts';
 import type { Deed } from './scenario.ts';
 
 /** Interval between forged or replayed messages. */

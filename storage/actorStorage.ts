@@ -3,7 +3,7 @@
  * `distributed/` for many processes on a `Broker` (JetStream or memory). Records are opaque bytes here, addressed by a token:
  * the actor's key in a form that is safe in subjects and entry names.
  */
-import type { BusClock } from '../bus/bus.ts';
+import type { Clock } from '../timing/clock.ts';
 import type { FailureReporter } from './retry.ts';
 
 /** Receives what operators need to know about storage. */
@@ -40,7 +40,7 @@ export interface HungDispatch {
 /** This process's exclusive right to write some records. */
 export interface Ownership extends Liveness {
   /** The clock on which all possible owners agree. With a broker, it follows the server's time. */
-  readonly clock: BusClock;
+  readonly clock: Clock;
   /** Whether this process may act for the records right now. */
   readonly isHeld: boolean;
   /** Whether the previous owner died a short time ago, possibly because of a poison message. */

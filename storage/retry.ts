@@ -1,6 +1,8 @@
 /** The retry loop of the storage and durable-actor layers. It retries transient errors and rethrows permanent ones. */
-import type { BusClock } from '../bus/bus.ts';
-import { sleep } from '../bus/waiting.ts';
+
+import { backoffMs } from '../timing/backoff.ts';
+import type { Clock } from '../timing/clock.ts';
+import { delay } from '../timing/waiting.ts';
 import { isBrokerFailure } from './broker.ts';
 
 /** Receives the failures of background operations, which have no caller to reject. */
@@ -10,35 +12,43 @@ export interface FailureReporter {
 }
 
 export interface RetryOptions {
-  readonly clock: Pick<BusClock, 'after' | 'elapsed'>;
+  readonly clock: Clock;
   /** The time after which the last error is thrown. By default there is no limit. */
   readonly withinMs?: number;
   /** Whether the result is still needed. It is checked before every retry. */
   readonly isWanted?: () => boolean;
   readonly isTransient?: (error: unknown) => boolean;
-  readonly report?: readonly [reporter: FailureReporter, operation: string];
+  readonly reporter?: FailureReporter;
+  /** The name under which `reporter` receives the results. */
+  readonly operation?: string;
 }
 
 /** Whether a retry may succeed without any change to the request. */
 export const isTransient = (error: unknown): boolean => !isBrokerFailure(error, 'rejected');
 
 /** Exponential backoff. It is capped low, because a failover takes only seconds and callers are waiting. */
-export const backoffMs = (failures: number): number => Math.min(500, 50 * 1.5 ** failures);
+export const retryDelayMs = (retries: number): number => backoffMs(retries, { minMs: 50, maxMs: 500, factor: 1.5 });
 
 /** @throws the last error, if it is permanent, the time is up or the result is no longer wanted */
 export const retry = async <T>(attempt: () => Promise<T>, options: RetryOptions): Promise<T> => {
-  const { clock, withinMs = Number.POSITIVE_INFINITY, isWanted = () => true, report } = options;
+  const {
+    clock,
+    withinMs = Number.POSITIVE_INFINITY,
+    isWanted = () => true,
+    reporter,
+    operation = 'request',
+  } = options;
   const endMs = clock.elapsed() + withinMs;
   for (let failures = 0; ; failures++) {
     try {
       const result = await attempt();
-      report?.[0].succeeded(report[1]);
+      reporter?.succeeded(operation);
       return result;
     } catch (error) {
       if (!isWanted()) throw error;
-      report?.[0].failed(report[1], error);
+      reporter?.failed(operation, error);
       if (!(options.isTransient ?? isTransient)(error) || clock.elapsed() >= endMs) throw error;
-      await sleep(clock, backoffMs(failures));
+      await delay(clock, retryDelayMs(failures));
       if (!isWanted()) throw error;
     }
   }
@@ -47,7 +57,7 @@ export const retry = async <T>(attempt: () => Promise<T>, options: RetryOptions)
 /** Restarts a consumer whenever it fails or the server ends it. */
 export const consumeUntilAborted = async (
   signal: AbortSignal,
-  options: Required<Pick<RetryOptions, 'clock' | 'report'>>,
+  options: Required<Pick<RetryOptions, 'clock' | 'reporter' | 'operation'>>,
   consume: () => Promise<void>,
 ): Promise<void> => {
   const attempt = async (): Promise<never> => {

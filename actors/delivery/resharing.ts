@@ -19,8 +19,8 @@ import {
 import { sealShare } from '../../protocol/delivery/seal.ts';
 import type { Contribution, ContributionReply } from '../../protocol/delivery/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 import type { Tables } from '../../storage/store.ts';
+import { delay } from '../../timing/waiting.ts';
 import { recordEvent } from './auditLog.ts';
 import { checkHolderSet, readHolderSet, verifyHolderSet } from './holderSets.ts';
 import { startLiveDeliveries } from './liveProgress.ts';

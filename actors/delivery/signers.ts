@@ -9,7 +9,7 @@ import { envelopeSchema } from '../../protocol/membership/envelope.ts';
 import type { AdminProof, SnapshotJson } from '../../protocol/membership/types.ts';
 import { verifyAdminProof } from '../../protocol/membership/verify.ts';
 import { decodeNkeyPublic } from '../../protocol/nkeys.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { clusterNow, membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import type { KeyApproval, RegisteredClient } from './storage/records.ts';

@@ -11,7 +11,7 @@ import type { BusRequest } from '../../bus/bus.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { type DeriveRequest, hasMeasurement, type KeyRequest } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 import { clockFact, clusterNow, keyValidityOf } from '../facts.ts';
 import { links } from '../radio/links.ts';
 import type { NodeActorWorld } from '../world.ts';

@@ -11,7 +11,7 @@ import { toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { type DeriveRequest, hasMeasurement, type KeyMaterialReply } from '../../protocol/identity/verbs.ts';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 import { clockFact, membersFact } from '../facts.ts';
 import { decryptKeyReply, fetchKeysFromPeers, type KeyLookup } from '../tokens/keys.ts';
 import type { NodeActorWorld } from '../world.ts';

@@ -9,7 +9,7 @@ import {
 } from '../../protocol/identity/featureKeys.ts';
 import type { DeriveRequest } from '../../protocol/identity/verbs.ts';
 import { quantiseVector } from '../../protocol/radio/quantise.ts';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 import { configFact } from '../facts.ts';
 import { type ChannelName, testChannel } from '../radio/links.ts';
 import { NotConfiguredError } from '../time/epoch.ts';

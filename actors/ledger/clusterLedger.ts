@@ -4,9 +4,9 @@ import type { LedgerValidator, ProvenHeader, ValidatorSet } from '../../protocol
 import { ledgerValidatorsOf, needsRecovery } from '../../protocol/ledger/recovery.ts';
 import { decodeDelta } from '../../protocol/ledger/state.ts';
 import { type RoundReply, type RoundRequest, termOfView, viewsPerTerm } from '../../protocol/ledger/verbs.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 import { rawDeflate } from '../../runtime/rawDeflate.ts';
 import type { StoreValue } from '../../storage/store.ts';
+import { delay } from '../../timing/waiting.ts';
 import { leaderFact, membersFact } from '../facts.ts';
 import type { SignedSnapshot } from '../membership/currentSnapshot.ts';
 import type { NodeActorWorld } from '../world.ts';

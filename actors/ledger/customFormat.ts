@@ -11,7 +11,7 @@ import { concatBytes } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { type BlockHeader, blockHash, decodeBlocks, encodeHeader, noStateRoot } from '../../protocol/ledger/block.ts';
-import { isPromiseLike } from '../../runtime/clock/timing.ts';
+import { isPromiseLike } from '../../timing/promises.ts';
 import { readConsecutive } from './blockFormat.ts';
 import type { BlockStore } from './blockStore.ts';
 import type { BlockFormat, BlockRange, ChainTip, PeerId } from './chain.ts';

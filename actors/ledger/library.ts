@@ -31,7 +31,7 @@ import {
   type StateChunk,
   type StateDelta,
 } from '../../protocol/ledger/state.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { BlockRange, PeerId } from './chain.ts';
 import { NoPeerError, SyncArgumentError } from './errors.ts';
 import type { SyncPeerManager } from './sync/peers.ts';

@@ -4,8 +4,8 @@
  */
 
 import { type CaptureCounts, type CsiFrame, type CsiSource, countDamaged, SourceError } from '../../hardware/ports.ts';
-import { delay } from '../../runtime/clock/timing.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import type { FrameCollection } from './window.ts';
 
 /** Number of frames read before yielding to the event loop. A recording delivers frames without any pause. */

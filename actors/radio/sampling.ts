@@ -10,7 +10,7 @@ import { toHex } from '../../protocol/bytes.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import type { FeatureConfig } from '../../protocol/messages.ts';
 import { pilotTimes } from '../../protocol/time/featureConfig.ts';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 import { clusterNow, configFact, epochAnchorOf, membersFact } from '../facts.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';

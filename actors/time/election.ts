@@ -37,9 +37,9 @@ import {
 import type { ElectionFactor } from '../../protocol/parameters.ts';
 import type { ElectionReply } from '../../protocol/time/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
-import { every } from '../../runtime/clock/timing.ts';
 import { type AnswersOf, type EffectsOf, hears, type ReceiversOf, refuse } from '../../runtime/core/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
+import { every } from '../../timing/waiting.ts';
 import { clockFact, clusterNow, type LeaderFact, leaderFact, membersFact } from '../facts.ts';
 import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';

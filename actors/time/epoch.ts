@@ -44,7 +44,7 @@ import { signMessage } from '../../protocol/wire.ts';
 import { type AnswersOf, type EffectsOf, hears, type Refusal, refuse } from '../../runtime/core/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { memo } from '../../runtime/world/memory.ts';
-import type { Timer } from '../../runtime/world/world.ts';
+import type { Timer } from '../../timing/clock.ts';
 import {
   clockFact,
   clusterNow,

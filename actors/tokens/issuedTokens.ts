@@ -15,7 +15,7 @@ import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { type IssuedToken, tokensPerReplyMax } from '../../protocol/tokens/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { clusterNow, currentEpoch, membersFact, NotSynchronizedError } from '../facts.ts';
 import { keyring } from '../identity/keyring.ts';
 import type { NodeActorWorld } from '../world.ts';

@@ -16,7 +16,8 @@ import { type Commitment, readShareHeader, type SignatureShare } from '../../pro
 import { decodeMat, generateMatId } from '../../protocol/tokens/mats.ts';
 import type { CommitmentJson, MatReply, SignRequest } from '../../protocol/tokens/verbs.ts';
 import { encodeUnsigned, signedBytes } from '../../protocol/wire.ts';
-import { DeadlineError, deadline, deferred, delay } from '../../runtime/clock/timing.ts';
+import { deferred } from '../../timing/promises.ts';
+import { DeadlineError, deadline, delay } from '../../timing/waiting.ts';
 import { assertEpochTolerated, clusterNow, membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { type SignerResult, signer } from './signer.ts';

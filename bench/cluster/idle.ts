@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 import { type Bench, BenchError, type BenchReport, bar, figure, machine, quantile } from '../report.ts';
 import { type RealCluster, startCluster } from './realCluster.ts';
 

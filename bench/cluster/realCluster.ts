@@ -10,9 +10,9 @@ import { connectNats } from '../../bus/nats/transport.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { EpochReply } from '../../protocol/time/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import { BenchError } from '../report.ts';
 
 interface Ready {

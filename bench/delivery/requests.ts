@@ -16,8 +16,8 @@ import { openCurve } from '../../protocol/delivery/curve.ts';
 import { backupInfo, requestBytes } from '../../protocol/delivery/seal.ts';
 import type { ShareRequest } from '../../protocol/delivery/verbs.ts';
 import { sealFor } from '../../protocol/identity/seal.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 import { createRandom } from '../../runtime/world/random.ts';
+import { delay } from '../../timing/waiting.ts';
 import { main, type RealCluster, startCluster } from '../cluster/realCluster.ts';
 import { bar, type Figure, figure, median, type Part, quantile, type Scale } from '../report.ts';
 

@@ -23,15 +23,16 @@ import { decodeMat, type MatVerifierState, validateMat } from '../../protocol/to
 import type { MatReply } from '../../protocol/tokens/verbs.ts';
 import { signedBytes, signMessage } from '../../protocol/wire.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 import { silentLog } from '../../runtime/observability/log/log.ts';
 import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { MemoStore } from '../../runtime/world/memory.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import type { Clock, Identity } from '../../runtime/world/world.ts';
+import type { Identity } from '../../runtime/world/world.ts';
 import { openStore } from '../../storage/sqlite/store.ts';
 import type { Store } from '../../storage/store.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import { startCluster } from '../cluster/realCluster.ts';
 import { BenchError, bar, benchOf, figure, figureOf, median, type Part, quantile, type Scale } from '../report.ts';
 import { burst } from './burst.ts';

@@ -10,8 +10,8 @@ import { toHex } from '../../protocol/bytes.ts';
 import { x25519Public } from '../../protocol/crypto.ts';
 import { enrolDevicesMax } from '../../protocol/identity/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 import { createRandom } from '../../runtime/world/random.ts';
+import { delay } from '../../timing/waiting.ts';
 import { type RealCluster, startCluster } from '../cluster/realCluster.ts';
 import { bar, figure, type Part, type Scale } from '../report.ts';
 

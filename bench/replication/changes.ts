@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { utf8 } from '../../protocol/bytes.ts';
 import { hashOf } from '../../replication/messages/change.ts';
 import type { ScannedFile } from '../../replication/replica/comparing.ts';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 import { bar, figure, findPeers, median, type Part } from '../report.ts';
 import { clock, type Load, openRegion, openTestbed, type Testbed } from './regions.ts';
 

@@ -16,8 +16,8 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { callReplica } from '../../replication/process/controlApi.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 import { createRandom } from '../../runtime/world/random.ts';
+import { delay } from '../../timing/waiting.ts';
 import { main } from '../cluster/realCluster.ts';
 import { bar, figure, median, type Part } from '../report.ts';
 import { clock, type Load, openTestbed, type Pair, until } from './regions.ts';

@@ -11,13 +11,13 @@ import { openReplica } from '../../replication/replica/replica.ts';
 import { createReplicaContext, type ReplicaContext } from '../../replication/replica/site.ts';
 import { natsCoordinator } from '../../replication/server/coordinator.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
 import { createWorld } from '../../runtime/world/libraryWorld.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';
 import { NodeTables } from '../../storage/sqlite/tables.ts';
+import { delay } from '../../timing/waiting.ts';
 import { BenchError, type Scale } from '../report.ts';
 
 export interface Load extends Scale {

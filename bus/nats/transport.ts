@@ -3,10 +3,11 @@
  * and keep running while its server is unreachable.
  */
 import { errors, type Msg, type NatsConnection, type Status, type Subscription } from 'nats';
-import type { BusClock, BusRandom, BusStatus, FrameHandler, Transport, Unsubscribe } from '../bus.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { settlesWithin } from '../../timing/waiting.ts';
+import type { BusRandom, BusStatus, FrameHandler, Transport, Unsubscribe } from '../bus.ts';
 import { BusCore, type BusOptions } from '../core.ts';
 import { BusUnavailableError } from '../errors.ts';
-import { settlesWithin } from '../waiting.ts';
 import { createConnector, type ServerLogin } from './credentials.ts';
 import { createPublisher, installReader } from './natsPrivate.ts';
 import { retryAcrossReloads } from './reloads.ts';
@@ -76,7 +77,7 @@ interface DesiredSubscription {
 }
 
 class NatsTransport implements Transport {
-  readonly #clock: BusClock;
+  readonly #clock: Clock;
   readonly #options: NatsOptions;
   #connect: () => Promise<NatsConnection>;
   readonly #desired = new Set<DesiredSubscription>();

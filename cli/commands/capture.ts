@@ -1,7 +1,7 @@
 /** `isochron capture` shows channel measurements from a radio, a recording or a simulation. It needs no cluster. */
 import { UsageError } from '../../cluster/errors.ts';
 import { type CsiFrame, type CsiSource, SourceError } from '../../hardware/ports.ts';
-import { every, sleepUnlessAborted } from '../../runtime/clock/timing.ts';
+import { every, sleepUnlessAborted } from '../../timing/waiting.ts';
 import { CsvRows } from '../capture/csv.ts';
 import { captureSummaryDocument } from '../capture/formats.ts';
 import { createFrameTransform, FrameFilter, type Input, openInputs, resolveInput } from '../capture/input.ts';

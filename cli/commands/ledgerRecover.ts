@@ -17,7 +17,7 @@ import {
 import type { Envelope } from '../../protocol/membership/envelope.ts';
 import { validatorNamesOf } from '../../protocol/membership/types.ts';
 import { nkeySigner } from '../../protocol/nkeys.ts';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 import type { Arguments, Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { confirm } from '../terminal.ts';

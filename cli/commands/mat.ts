@@ -7,7 +7,7 @@ import { fromBase64, readMac, toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { decodeMat } from '../../protocol/tokens/mats.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
-import { sleepUnlessAborted } from '../../runtime/clock/timing.ts';
+import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import type { Arguments, CommandSpec, Context } from '../command.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';

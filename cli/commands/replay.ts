@@ -2,10 +2,10 @@
 import { resolve } from 'node:path';
 import { unreadableFileError } from '../../cluster/files/read.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { sleepUnlessAborted } from '../../runtime/clock/timing.ts';
 import { version } from '../../runtime/version.ts';
 import { SimulationPool } from '../../simulation/pool.ts';
 import { TraceReader } from '../../simulation/traceFile.ts';
+import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import type { Arguments, Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { plain } from '../render/text.ts';

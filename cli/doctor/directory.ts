@@ -29,9 +29,9 @@ import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { MembershipError, revokedKeysMax, type Snapshot } from '../../protocol/membership/types.ts';
 import { readShareHeader } from '../../protocol/tokens/groupKey.ts';
-import type { Clock } from '../../runtime/world/world.ts';
 import { openStore } from '../../storage/sqlite/store.ts';
 import { openTables } from '../../storage/sqlite/tables.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { commandOnNode } from '../healthReport.ts';
 import { type CheckResult, fail, ok, warn } from './machine.ts';
 

@@ -8,9 +8,9 @@ import { isAtLeast, replicatedVersionMin } from '../../bus/nats/versions.ts';
 import { messageOf } from '../../cluster/errors.ts';
 import { stateDirectory } from '../../cluster/findCluster.ts';
 import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
-import { delay } from '../../runtime/clock/timing.ts';
-import type { Clock } from '../../runtime/world/world.ts';
 import { openStore } from '../../storage/sqlite/store.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import type { Context } from '../command.ts';
 
 export type CheckStatus = 'ok' | 'warn' | 'fail';

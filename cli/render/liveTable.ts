@@ -4,8 +4,8 @@
  */
 import { type ClusterView, changesBetween } from '../../cluster/status/view.ts';
 import { errorText } from '../../protocol/errors.ts';
-import { every, sleepUnlessAborted } from '../../runtime/clock/timing.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { every, sleepUnlessAborted } from '../../timing/waiting.ts';
 import type { Paint } from '../output.ts';
 import { inlineScreen, type Screen, type TerminalStream } from '../terminal.ts';
 import { timeText } from '../times.ts';

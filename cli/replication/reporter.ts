@@ -13,9 +13,10 @@ import {
   type RegionStatus,
   type RegionView,
 } from '../../replication/replica/status.ts';
-import { deferred } from '../../runtime/clock/timing.ts';
 import { isMachine } from '../../runtime/core/machineNames.ts';
-import type { Clock, World } from '../../runtime/world/world.ts';
+import type { World } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { deferred } from '../../timing/promises.ts';
 import type { Context } from '../command.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../exitCodes.ts';
 import { withProgramName } from '../hints.ts';

@@ -27,7 +27,7 @@ import {
 } from '../../replication/process/invitation.ts';
 import { checkNameOption, findReplicatedFolder, shareDefault } from '../../replication/process/regionFile.ts';
 import { runAsService } from '../../replication/process/service.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { Arguments, Context } from '../command.ts';
 import type { ExitCode } from '../exitCodes.ts';
 import { exitCodes } from '../exitCodes.ts';

@@ -9,7 +9,8 @@ import { watchActors } from '../../cluster/logs/liveStream.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { Verb, VerbReply, VerbRequest } from '../../protocol/verbs.ts';
-import { deferred, delay } from '../../runtime/clock/timing.ts';
+import { deferred } from '../../timing/promises.ts';
+import { delay } from '../../timing/waiting.ts';
 import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import {

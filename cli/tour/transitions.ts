@@ -1,7 +1,7 @@
 /** The transitions of watched actors, queued so that a step can check them in order and miss none. */
 import type { LiveStep } from '../../cluster/logs/liveStream.ts';
 import { liveEnvelopeSchema } from '../../protocol/supervisor/verbs.ts';
-import { deferred } from '../../runtime/clock/timing.ts';
+import { deferred } from '../../timing/promises.ts';
 
 export interface ObservedTransition {
   /** The actor id, such as `validator-1/election`. */

@@ -41,7 +41,8 @@ import { decodeNkeyPublic } from '../../protocol/nkeys.ts';
 import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import type { Clock, Random } from '../../runtime/world/world.ts';
+import type { Random } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { type DeliveryKey, DeliveryKeyError, publicKeyToLine } from './key.ts';
 import { type CallLimits, type DeliveryTransport, type RetryOptions, retryDefaults, withRetries } from './transport.ts';
 

@@ -31,7 +31,8 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { Envelope } from '../../protocol/membership/envelope.ts';
 import type { AdminProof } from '../../protocol/membership/types.ts';
 import type { GivenRequest, VerbReply } from '../../protocol/verbs.ts';
-import type { Clock, Random } from '../../runtime/world/world.ts';
+import type { Random } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { Dealings } from './dealings.ts';
 
 type DealerVerb =

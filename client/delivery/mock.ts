@@ -24,8 +24,8 @@ import type {
 } from '../../protocol/delivery/verbs.ts';
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 import { createRandom } from '../../runtime/world/random.ts';
+import { delay } from '../../timing/waiting.ts';
 import { DeliveryClient, type DeliveryClientOptions } from './client.ts';
 import type { DeliveryKey } from './key.ts';
 import { type CallLimits, type DeliveryTransport, ServerUnreachableError } from './transport.ts';

@@ -20,8 +20,9 @@ import type {
 } from '../../protocol/delivery/verbs.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { GivenRequest, Verb, VerbReply } from '../../protocol/verbs.ts';
-import { delay } from '../../runtime/clock/timing.ts';
-import type { Clock, Random } from '../../runtime/world/world.ts';
+import type { Random } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 
 export interface DeliveryTransport {
   request(message: ShareRequest, limits: CallLimits): Promise<ShareReply>;

@@ -5,7 +5,7 @@
 import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Fix, HealthCheck } from '../../protocol/health.ts';
-import { deadline } from '../../runtime/clock/timing.ts';
+import { deadline } from '../../timing/waiting.ts';
 import { primaryFromRedirect } from '../delivery/forward.ts';
 import { messageOf } from '../errors.ts';
 import { isStoppedOrFailed, showLogFix, startChildFix } from '../status/health.ts';

@@ -6,10 +6,10 @@ import type { NodeWorld } from '../../actors/world.ts';
 import type { BusCore } from '../../bus/core.ts';
 import type { Fix, HealthCheck } from '../../protocol/health.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
-import { sleepUnlessAborted } from '../../runtime/clock/timing.ts';
 import { flattenTree } from '../../runtime/observability/health.ts';
 import type { System } from '../../runtime/system/system.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { sleepUnlessAborted } from '../../timing/waiting.ts';
 
 export interface Monitor {
   /** Never rejects: a failure becomes the result of `check`. */

@@ -3,7 +3,7 @@ import { askVerb } from '../../bus/requester.ts';
 import { errorText } from '../../protocol/errors.ts';
 import type { Fix, HealthCheck } from '../../protocol/health.ts';
 import type { HardwareStatus } from '../../protocol/radio/verbs.ts';
-import { deadline } from '../../runtime/clock/timing.ts';
+import { deadline } from '../../timing/waiting.ts';
 import { isStoppedOrFailed, showLogFix, startChildFix } from '../status/health.ts';
 import { checkResultBuilders, DebouncedFault, findChild, type Monitor, type MonitoredNode } from './monitor.ts';
 

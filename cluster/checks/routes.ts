@@ -9,7 +9,7 @@ import { fetchServerStats } from '../../bus/nats/serverStats.ts';
 import type { HealthCheck } from '../../protocol/health.ts';
 import { toServerUrls } from '../../protocol/membership/multiaddr.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { messageOf } from '../errors.ts';
 import { type ClusterFiles, resolveTlsFiles } from '../files/clusterFiles.ts';
 import { deriveSystemAccountKey, initialValidatorNames } from '../files/servers/serverFile.ts';

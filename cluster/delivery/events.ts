@@ -6,9 +6,9 @@ import { listEvents } from '../../actors/delivery/auditLog.ts';
 import { deliverySchema } from '../../actors/delivery/storage/schema.ts';
 import type { DeliveryEvent } from '../../protocol/delivery/verbs.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
-import type { Clock } from '../../runtime/world/world.ts';
 import { StoreError } from '../../storage/errors.ts';
 import { openTables } from '../../storage/sqlite/tables.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { FileError } from '../errors.ts';
 
 /**

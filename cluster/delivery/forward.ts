@@ -7,7 +7,7 @@ import type { NodeWorld } from '../../actors/world.ts';
 import type { BusCore } from '../../bus/core.ts';
 import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 
 export type ClientVerb =
   | 'delivery.request'

@@ -2,8 +2,8 @@
 import { deliveringFact } from '../../actors/facts.ts';
 import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { every } from '../../runtime/clock/timing.ts';
 import type { System } from '../../runtime/system/system.ts';
+import { every } from '../../timing/waiting.ts';
 import { type ForwardingContext, primaryFromRedirect } from './forward.ts';
 
 export interface DeliveryHealth {

@@ -13,7 +13,8 @@ import { type ClusterMaterial, generateClusterMaterial, type NodeMaterial } from
 import { encodeAdminBundle } from '../../protocol/membership/sign.ts';
 import { type Parameters, type Preset, parseParameters } from '../../protocol/parameters.ts';
 import { isName } from '../../protocol/roles.ts';
-import type { Clock, Random } from '../../runtime/world/world.ts';
+import type { Random } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { systemCodeOf, TargetNotEmptyError } from '../errors.ts';
 import { shortTemporaryFolder, temporaryPrefix } from '../findCluster.ts';
 import { addDemo } from '../host/demo.ts';

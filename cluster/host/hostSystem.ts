@@ -7,8 +7,9 @@ import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import type { Backoff, ExitReason } from '../../runtime/supervisor/model.ts';
 import { type ChildDefinition, type ProgramDefinition, program } from '../../runtime/supervisor/tree.ts';
 import { System } from '../../runtime/system/system.ts';
-import type { Clock, Identity, Log, Metrics, Random, Tracing } from '../../runtime/world/world.ts';
+import type { Identity, Log, Metrics, Random, Tracing } from '../../runtime/world/world.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { LoadedCluster } from '../files/readCluster.ts';
 
 export interface HostSystemOptions {

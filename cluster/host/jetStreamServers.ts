@@ -13,8 +13,9 @@ import { createConnector, type ServerLogin } from '../../bus/nats/credentials.ts
 import { type ServerConfig, serverName } from '../../bus/nats/serverConfig.ts';
 import { rankMaxOf } from '../../protocol/membership/successor.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
-import type { Clock, Log, Timer } from '../../runtime/world/world.ts';
+import type { Log } from '../../runtime/world/world.ts';
 import { findPeers, moveReplicas, type Peers, peerIdOf, removePeer } from '../../storage/jetstream/peers.ts';
+import type { Clock, Timer } from '../../timing/clock.ts';
 import { messageOf } from '../errors.ts';
 import { hostAndPort } from '../files/clusterFiles.ts';
 import { deriveSystemAccountKey, initialValidatorNames } from '../files/servers/serverFile.ts';

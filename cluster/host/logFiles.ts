@@ -1,6 +1,7 @@
 /** Rotating NDJSON log files for the processes that `up` runs, one per process. */
 import { createStream, type RotatingFileStream } from 'rotating-file-stream';
-import type { Clock, LogFields } from '../../runtime/world/world.ts';
+import type { LogFields } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { makeDirectory } from '../files/write.ts';
 
 /** The size at which a file is rotated. It holds a few days of a lab node's log. */

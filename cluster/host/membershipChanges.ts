@@ -14,8 +14,9 @@ import { verifyAllowingSlowClock, verifySuccessor } from '../../protocol/members
 import type { VerbRequest } from '../../protocol/verbs.ts';
 import type { ProgramDefinition } from '../../runtime/supervisor/tree.ts';
 import type { System } from '../../runtime/system/system.ts';
-import type { Clock, Log } from '../../runtime/world/world.ts';
+import type { Log } from '../../runtime/world/world.ts';
 import { StoreError } from '../../storage/errors.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { messageOf, systemCodeOf } from '../errors.ts';
 import { type ClusterFiles, clusterPaths } from '../files/clusterFiles.ts';
 import { membershipDrafts } from '../files/membershipFiles.ts';

@@ -2,13 +2,14 @@
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import { tracedBus } from '../../bus/traced.ts';
-import { deferred } from '../../runtime/clock/timing.ts';
 import { createLog } from '../../runtime/observability/log/log.ts';
 import { openTracing } from '../../runtime/observability/trace.ts';
 import { describeExit, type ExitReason } from '../../runtime/supervisor/model.ts';
 import type { ProgramDefinition } from '../../runtime/supervisor/tree.ts';
 import { version } from '../../runtime/version.ts';
-import type { Clock, Log, Metrics, Random, Tracing } from '../../runtime/world/world.ts';
+import type { Log, Metrics, Random, Tracing } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { deferred } from '../../timing/promises.ts';
 import { clusterPaths, tlsOption } from '../files/clusterFiles.ts';
 import { type NodeFiles, urlsOf } from '../files/nodeFiles.ts';
 import type { LoadedCluster } from '../files/readCluster.ts';

@@ -18,7 +18,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { processExitReason, sendSignal } from '../../runtime/isolation/childProcess.ts';
 import { withoutSecrets } from '../../runtime/observability/log/redact.ts';
 import { describeExit, type ExitReason } from '../../runtime/supervisor/model.ts';
-import type { Clock, Timer } from '../../runtime/world/world.ts';
+import type { Clock, Timer } from '../../timing/clock.ts';
 import { systemCodeOf } from '../errors.ts';
 import { secretFile, writeFileAtomic } from '../files/write.ts';
 import { findNatsServer } from '../install/findNatsServer.ts';

@@ -12,7 +12,7 @@ import { onProcessExit, processExitReason } from '../../runtime/isolation/childP
 import type { ExitReason } from '../../runtime/supervisor/model.ts';
 import type { ProgramDefinition, Unit, UnitHooks, UnitView } from '../../runtime/supervisor/tree.ts';
 import { type Hang, type LivenessOptions, monitorWatchdogPipe } from '../../runtime/watchdog/liveness.ts';
-import type { Timer } from '../../runtime/world/world.ts';
+import type { Timer } from '../../timing/clock.ts';
 import { cliMainFile } from '../commandText.ts';
 import { readableFile, writeFileAtomic } from '../files/write.ts';
 import type { LogFile } from './logFiles.ts';

@@ -3,9 +3,9 @@
  * connection to the node's process. While that process is restarting, clients get a 503 response with `Retry-After`.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { sleepUnlessAborted } from '../../runtime/clock/timing.ts';
 import { addressText, errorResponse, listenOnPort } from '../../runtime/observability/http.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import { messageOf } from '../errors.ts';
 import { type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
 import { isPortTaken, listenOnSocket, portRetryMs, serviceHostDefault } from '../service/listen.ts';

@@ -5,7 +5,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { BusDeniedError } from '../../bus/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 import { callerName, connectOperator, type OperatorConnection } from '../connect.ts';
 import { type ClusterFiles, clusterPaths, readNkey, tlsOption } from '../files/clusterFiles.ts';
 import { nodePaths } from '../files/nodeFiles.ts';

@@ -22,8 +22,9 @@ import {
 } from '../../protocol/membership/multiaddr.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { verifyAllowingSlowClock } from '../../protocol/membership/verify.ts';
-import { sleepUnlessAborted } from '../../runtime/clock/timing.ts';
-import type { Clock, Random } from '../../runtime/world/world.ts';
+import type { Random } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import { messageOf, systemCodeOf } from '../errors.ts';
 import { type NodeConfigJson, nodeConfigSchema, parametersOf, readNkey, tlsOption } from '../files/clusterFiles.ts';
 import { isBrokenJson, quarantinePath, restoreMembership } from '../files/emptiedFiles.ts';

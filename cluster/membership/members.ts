@@ -8,7 +8,7 @@ import { envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { compareSnapshots } from '../../protocol/membership/successor.ts';
 import { validatorNamesOf } from '../../protocol/membership/types.ts';
 import type { Verb } from '../../protocol/verbs.ts';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 import { callerName, type OperatorConnection } from '../connect.ts';
 import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership } from '../files/clusterFiles.ts';
 import { membershipDrafts, readRouteSecret, singleServerDrafts } from '../files/membershipFiles.ts';

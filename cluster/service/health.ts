@@ -8,7 +8,7 @@ import type { Bus } from '../../bus/bus.ts';
 import { BusUnavailableError } from '../../bus/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { isCoreComponent, type LocalHealthReport } from '../../protocol/health.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { Gatherer } from '../status/gather.ts';
 import { healthReportOf } from '../status/health.ts';
 import { offlineCode } from '../status/view.ts';

@@ -21,9 +21,10 @@ import {
   servicePath,
   serviceTimeoutMs,
 } from '../../protocol/service/methods.ts';
-import { deadline } from '../../runtime/clock/timing.ts';
 import { type HttpResponse, jsonResponse, writeResponse } from '../../runtime/observability/http.ts';
-import type { Clock, Log } from '../../runtime/world/world.ts';
+import type { Log } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { deadline } from '../../timing/waiting.ts';
 import { gatherHealthReport } from './health.ts';
 import {
   BodyTooLargeError,

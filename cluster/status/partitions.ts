@@ -3,7 +3,7 @@
  * looks for the missing nodes through the cluster's other servers.
  */
 import type { Bus } from '../../bus/bus.ts';
-import { DeadlineError, deadline } from '../../runtime/clock/timing.ts';
+import { DeadlineError, deadline } from '../../timing/waiting.ts';
 import { messageOf } from '../errors.ts';
 import { readClusterFiles, tlsOption } from '../files/clusterFiles.ts';
 import type { Caller } from '../findCluster.ts';

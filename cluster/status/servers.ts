@@ -6,7 +6,7 @@ import { fetchServerStats, type ServerStats } from '../../bus/nats/serverStats.t
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
 import { toServerUrls } from '../../protocol/membership/multiaddr.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { type ClusterFiles, clusterPaths, readNkey, resolveTlsFiles } from '../files/clusterFiles.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
 import { deriveSystemAccountKey, initialValidatorNames } from '../files/servers/serverFile.ts';

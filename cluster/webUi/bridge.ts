@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { pipeline, Transform } from 'node:stream';
 import type { ServerLogin } from '../../bus/nats/credentials.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { openUpstream } from './upstream.ts';
 
 /** Completes the handshake only once a server is reachable, so that the browser sees a failed connection otherwise. */

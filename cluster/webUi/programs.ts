@@ -35,7 +35,7 @@ import {
   reportSchema,
 } from '../../protocol/programs/reports.ts';
 import { jsonResponse, writeResponse } from '../../runtime/observability/http.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import {
   BodyTooLargeError,
   HttpMethodError,

@@ -19,7 +19,7 @@ import {
 } from '../../runtime/observability/http.ts';
 import { withoutSecrets } from '../../runtime/observability/log/redact.ts';
 import { version } from '../../runtime/version.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { systemCodeOf } from '../errors.ts';
 import {
   type ClusterFiles,

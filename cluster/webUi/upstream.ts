@@ -5,8 +5,8 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { ServerLogin } from '../../bus/nats/credentials.ts';
 import { checkServers, isIpAddress, loginTimeoutMs, type ServerTlsOptions } from '../../bus/nats/servers.ts';
-import { deadline } from '../../runtime/clock/timing.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { deadline } from '../../timing/waiting.ts';
 import { readServerInfo } from '../host/serverInfo.ts';
 
 export interface Upstream {

@@ -13,7 +13,7 @@ import { FileError, systemCodeOf, UsageError } from '../../cluster/errors.ts';
 import { readText } from '../../cluster/files/read.ts';
 import { readableFile, writeFileAtomic } from '../../cluster/files/write.ts';
 import { withoutInvisible } from '../../protocol/text.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { isWithin, parentOf, pathProblem, privateDirName, serverFolder } from '../messages/paths.ts';
 import { toReplicatedPath } from '../process/regionFile.ts';
 

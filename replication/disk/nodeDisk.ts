@@ -31,7 +31,7 @@ import { promisify } from 'node:util';
 import { messageOf, systemCodeOf } from '../../cluster/errors.ts';
 import { readDiskSpace } from '../../cluster/files/diskSpace.ts';
 import { moveFile, moveIfAbsent, partialFileName } from '../../cluster/files/move.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { pieceBytes } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { isWithin, joinPath, parentOf, pathProblem, privateDirName } from '../messages/paths.ts';

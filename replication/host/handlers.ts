@@ -1,5 +1,5 @@
 /** Request handlers of the folder server, for share members and for join requests. */
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import {
   type AccessLevel,

@@ -2,7 +2,7 @@
 import { encodeCborArray } from '../../bus/codec.ts';
 import { fromHex } from '../../protocol/bytes.ts';
 import { ed25519Sign } from '../../protocol/crypto.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { hashOf, signBody } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';

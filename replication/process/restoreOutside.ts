@@ -7,7 +7,7 @@ import { open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { moveIfAbsent } from '../../cluster/files/move.ts';
 import { errorText } from '../../protocol/errors.ts';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 import { readPart, setTimes } from '../disk/fileOperations.ts';
 import { decodePieceList, type FileMetadata, hashOf, pieceBytes } from '../messages/change.ts';
 import { ReplicationError, simplifyErrorText } from '../messages/errors.ts';

@@ -12,9 +12,9 @@ import {
   type VersionChoice,
 } from '../../machines/conflictResolver.ts';
 import { errorText } from '../../protocol/errors.ts';
-import { deferred } from '../../runtime/clock/timing.ts';
 import type { ActorWorld } from '../../runtime/core/define.ts';
 import { createActor, fromPromise } from '../../runtime/core/xstate.ts';
+import { deferred } from '../../timing/promises.ts';
 import type { ChangeEvent } from '../messages/change.ts';
 import { isDisposable } from '../messages/gitFiles.ts';
 import { repositoryOf } from '../messages/paths.ts';

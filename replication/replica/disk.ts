@@ -3,8 +3,8 @@
  * other actor can run between a check and the operation that depends on it.
  */
 
-import { delay } from '../../runtime/clock/timing.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import { contentHash, type FileKind, type FileMetadata, hashOf, pieceBytes, releasePiece } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
 

@@ -9,8 +9,8 @@
  * start needs a full scan.
  */
 import { utf8 } from '../../protocol/bytes.ts';
-import type { Clock } from '../../runtime/world/world.ts';
 import type { Tables } from '../../storage/store.ts';
+import type { Clock } from '../../timing/clock.ts';
 import {
   type ChangeEvent,
   changeIdOf,

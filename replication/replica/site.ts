@@ -2,7 +2,7 @@
  * The in-memory context that a replica's actors share: its identity, its view of the other replicas, and the transfers
  * in progress.
  */
-import type { Timer } from '../../runtime/world/world.ts';
+import type { Timer } from '../../timing/clock.ts';
 import type { FileMetadata } from '../messages/change.ts';
 import type { ReplicationError } from '../messages/errors.ts';
 import type { HostState } from '../messages/hosting.ts';

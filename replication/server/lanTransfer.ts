@@ -8,9 +8,9 @@ import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import { fromHex, fromUtf8, toHex, u32Bytes } from '../../protocol/bytes.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { every } from '../../runtime/clock/timing.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import type { Clock } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { every } from '../../timing/waiting.ts';
 import { acquirePiece, blobBytesMax, pieceBytes, releasePiece } from '../messages/change.ts';
 
 const keyBytes = 32;

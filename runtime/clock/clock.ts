@@ -9,7 +9,7 @@
  * Callbacks keep the caller's `AsyncLocalStorage` context, even when an error reaches `uncaughtException`.
  */
 import { uptime } from 'node:os';
-import type { Clock, Timer } from '../world/world.ts';
+import type { Clock, Timer } from '../../timing/clock.ts';
 
 /** The longest delay that Node's timers support (a signed 32-bit integer). Longer delays are chained. */
 const nodeDelayMsMax = 2 ** 31 - 1;

@@ -4,8 +4,9 @@
  * afterwards.
  */
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
+import type { Clock, Timer } from '../../timing/clock.ts';
 import { busyAfterMs } from '../watchdog/activityBoard.ts';
-import type { Clock, Log, Timer } from '../world/world.ts';
+import type { Log } from '../world/world.ts';
 
 /** The sampling interval. It resolves noticeable delays at the cost of 50 wake-ups per second. */
 const resolutionMs = 20;

@@ -7,7 +7,7 @@
  * settle between two callbacks. The order depends only on the calls made, so every run is reproducible.
  */
 
-import type { Clock, Timer } from '../world/world.ts';
+import type { Clock, Timer } from '../../timing/clock.ts';
 import { checkDelay } from './clock.ts';
 import {
   type CallbackOwner,

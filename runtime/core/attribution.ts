@@ -8,8 +8,8 @@
  * runtime therefore wraps the promises that it returns in an `async` function, which rejects in the caller's context.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Clock } from '../../timing/clock.ts';
 import { createClock } from '../clock/clock.ts';
-import type { Clock } from '../world/world.ts';
 
 /** An incarnation to which errors can be attributed. */
 export interface AttributionTarget {

@@ -19,7 +19,8 @@ import type {
   Subscription,
 } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
-import { isPromiseLike } from '../clock/timing.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { isPromiseLike } from '../../timing/promises.ts';
 import type { DispatchCause } from '../durable/state/crashRecovery.ts';
 import { applyRepair, planRepair, type Repair } from '../durable/state/failedTasks.ts';
 import { MachineState } from '../durable/state/machineState.ts';
@@ -33,7 +34,6 @@ import { type IdempotentTasks, UnrestorableError } from '../durable/state/restor
 import type { TaskSlots } from '../durable/state/taskSlots.ts';
 import { type EventPreview, previewEvent } from '../observability/preview.ts';
 import { board } from '../watchdog/activityBoard.ts';
-import type { Clock } from '../world/world.ts';
 import { type AnyDefinition, placeholdersOf } from './define.ts';
 import { guardedCopyOf } from './guardedMachine.ts';
 import { hasEventType, isMachine } from './machineNames.ts';

@@ -6,6 +6,7 @@
 import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { ScheduleRunner, type Times } from '../durable/schedules.ts';
 import type { Repair } from '../durable/state/failedTasks.ts';
 import { finalStateOf, lostOutputEvent, storeFirstStorable, withoutOutput } from '../durable/state/finished.ts';
@@ -18,7 +19,6 @@ import type { ExitReason } from '../supervisor/model.ts';
 import type { Unit, UnitHooks, UnitView } from '../supervisor/tree.ts';
 import type { DeadReason } from '../system/deadLetters.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
-import type { Clock } from '../world/world.ts';
 import { ActorStatus } from './actorStatus.ts';
 import { dispatchAttributedTo, runAttributedTo } from './attribution.ts';
 import { DeferredEvents } from './deferredEvents.ts';

@@ -12,9 +12,10 @@
  */
 import { inspect } from 'node:util';
 import type { AnyEventObject } from 'xstate';
+import type { Clock } from '../../timing/clock.ts';
 import type { ActorMeters } from '../observability/metrics/metricsActor.ts';
 import type { DeadReason } from '../system/deadLetters.ts';
-import type { Clock, TraceContext, Tracing } from '../world/world.ts';
+import type { TraceContext, Tracing } from '../world/world.ts';
 import { runUnattributed } from './attribution.ts';
 import { Fifo } from './fifo.ts';
 import { isInWatchedDispatch } from './watchedDispatch.ts';

@@ -5,7 +5,7 @@
  *
  * There may be ten thousand scopes and most own little, so each collection is created lazily.
  */
-import type { Clock, Timer } from '../world/world.ts';
+import type { Clock, Timer } from '../../timing/clock.ts';
 
 /** The incarnation that owns a scope. */
 export interface ScopeOwner {

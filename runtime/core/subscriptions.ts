@@ -7,7 +7,9 @@ import type { BusMessage, BusRequest } from '../../bus/bus.ts';
 import type { TopicSpec } from '../../protocol/declaration.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { type Topic, topics } from '../../protocol/topics.ts';
-import { deadline, isPromiseLike } from '../clock/timing.ts';
+import type { Clock, Timer } from '../../timing/clock.ts';
+import { isPromiseLike } from '../../timing/promises.ts';
+import { deadline } from '../../timing/waiting.ts';
 import { type BurstLog, createBurstLog } from '../observability/log/logBurst.ts';
 import {
   type ActorRuntimeInfo,
@@ -18,7 +20,6 @@ import {
   validateBySchema,
 } from '../system/userVerbs.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
-import type { Clock, Timer } from '../world/world.ts';
 import { type AttributionTarget, runAttributedTo, runUnattributed } from './attribution.ts';
 import { type ActorWorld, type AnyDefinition, type HearsEntry, type Refusal, refuse } from './define.ts';
 import type { Engine } from './engine.ts';

@@ -1,7 +1,7 @@
 /** Validates incoming events against the schema in a definition's `accepts`. */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
-import { isPromiseLike } from '../clock/timing.ts';
+import { isPromiseLike } from '../../timing/promises.ts';
 import { validateBySchema } from '../system/userVerbs.ts';
 import type { Log } from '../world/world.ts';
 import { callerOf, withCaller } from './caller.ts';

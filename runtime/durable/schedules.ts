@@ -12,9 +12,10 @@ import { Cron } from 'croner';
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import type { Store, StoreValue } from '../../storage/store.ts';
+import type { Clock, Timer } from '../../timing/clock.ts';
 import { now } from '../core/attribution.ts';
 import { DefinitionError } from '../core/errors.ts';
-import type { Clock, Timer, World } from '../world/world.ts';
+import type { World } from '../world/world.ts';
 
 /** A cron pattern such as `0 7 * * 1`, or an ISO 8601 date. The default time zone is that of the process. */
 export type CalendarTime = string | { readonly at: string; readonly timeZone: string };

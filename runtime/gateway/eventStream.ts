@@ -6,9 +6,9 @@
  * state whose id is a hash, so a client can resume on any process, and no log of past messages is needed.
  */
 import { utf8 } from '../../protocol/bytes.ts';
-import { every } from '../clock/timing.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { every } from '../../timing/waiting.ts';
 import type { KeyedActorTarget } from '../core/keyedActors.ts';
-import type { Clock } from '../world/world.ts';
 import type { SharedState, StateFeeds } from './stateFeeds.ts';
 
 /** Proxies commonly close a connection that is idle for 60 seconds, and clients detect a dead one by the silence. */

@@ -2,8 +2,8 @@ import { decodeFrame } from '../../bus/codec.ts';
 import { BadRequestError } from '../../bus/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { requestIdSchema } from '../../protocol/keyed/messages.ts';
-import { deadline } from '../clock/timing.ts';
-import type { Clock } from '../world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { deadline } from '../../timing/waiting.ts';
 
 /** A client that takes longer than this to send its body would hold memory without limit. */
 const bodyTimeoutMs = 10_000;

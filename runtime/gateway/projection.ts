@@ -1,6 +1,6 @@
 /** The projection: the only way in which the state of a keyed actor reaches a caller over HTTP or NATS. */
 import type { WireView } from '../../protocol/keyed/messages.ts';
-import { isPromiseLike } from '../clock/timing.ts';
+import { isPromiseLike } from '../../timing/promises.ts';
 import type { ActorsByKey } from '../core/keyedActors.ts';
 import { type MachineView, publicView } from '../core/view.ts';
 import { withoutExcepted } from '../durable/keyed/remoteViews.ts';

@@ -2,8 +2,9 @@
  * Fans the states of keyed actors out to event streams. All subscribers of an actor share one watch and their reads, and a
  * state is encoded once for each audience, when the first connection is ready for it.
  */
-import { coalesced } from '../../bus/waiting.ts';
+
 import { randomId, utf8 } from '../../protocol/bytes.ts';
+import { coalesced } from '../../timing/promises.ts';
 import type { KeyedActorTarget } from '../core/keyedActors.ts';
 import type { MachineView } from '../core/view.ts';
 import type { ActorSystem } from '../system/createSystem.ts';

@@ -3,9 +3,9 @@
  * reason. An exit that was not announced is never considered normal.
  */
 import type { ChildProcess } from 'node:child_process';
+import type { Clock } from '../../timing/clock.ts';
 import { toExitReason } from '../core/errors.ts';
 import type { ExitReason } from '../supervisor/model.ts';
-import type { Clock } from '../world/world.ts';
 
 /** How long to keep reading a process's pipes after its exit. Another process may still hold them open. */
 const drainMs = 500;

@@ -6,7 +6,8 @@
 import { channel } from 'node:diagnostics_channel';
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
-import { every } from '../clock/timing.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { every } from '../../timing/waiting.ts';
 import type { AnyDefinition } from '../core/define.ts';
 import { DefinitionError, StartDeclinedError, toExitReason, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance.ts';
@@ -19,7 +20,6 @@ import type { ExitReason } from '../supervisor/model.ts';
 import type { UnitHooks } from '../supervisor/tree.ts';
 import { installCrashHandlers } from '../system/strayErrors.ts';
 import { startHeartbeat, startWatchdog } from '../watchdog/watchdog.ts';
-import type { Clock } from '../world/world.ts';
 import { guestArgument, registeredDefinitions, withLoadingFlag } from './builtModule.ts';
 import { GuestOutbox } from './guestOutbox.ts';
 import { callHost, createGuestWorld, type GuestWorld } from './guestWorld.ts';

@@ -6,6 +6,7 @@
 
 import type { Bus, BusStatus, Unsubscribe } from '../../bus/bus.ts';
 import type { Store } from '../../storage/store.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { createClock } from '../clock/clock.ts';
 import { FactBoard } from '../core/facts.ts';
 import { eventSourceOf } from '../core/recipient.ts';
@@ -14,7 +15,6 @@ import { MemoStore } from '../world/memory.ts';
 import { createRandom } from '../world/random.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import type {
-  Clock,
   Counter,
   Histogram,
   Identity,

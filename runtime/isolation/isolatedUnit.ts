@@ -16,6 +16,7 @@
 import { writeSync } from 'node:fs';
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
+import type { Timer } from '../../timing/clock.ts';
 import { clockOriginOf } from '../clock/clock.ts';
 import { type AnyDefinition, factsPublishedBy } from '../core/define.ts';
 import { DefinitionError, UnitStateError } from '../core/errors.ts';
@@ -31,7 +32,6 @@ import { type ExitReason, type Isolation, isAbnormal } from '../supervisor/model
 import type { ProgramContext, Unit, UnitHooks, UnitView } from '../supervisor/tree.ts';
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
-import type { Timer } from '../world/world.ts';
 import { guestArgument, invalidModuleMessage, isModuleUrl, resolveCompiledModule } from './builtModule.ts';
 import { HostWorld } from './hostWorld.ts';
 import { HostProcesses, InFlightEvents } from './leftBehind.ts';

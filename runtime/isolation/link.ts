@@ -5,12 +5,12 @@ import type { Duplex, Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { deserialize } from 'node:v8';
 import { isMainThread, MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
-import { every } from '../clock/timing.ts';
+import type { Clock, Timer } from '../../timing/clock.ts';
+import { every } from '../../timing/waiting.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import { type Activity, ActivityBoard, checkIntervalMsOf, HangDetector } from '../watchdog/activityBoard.ts';
 import { isInspectorOpen } from '../watchdog/inspector.ts';
 import { monitorWatchdogPipe } from '../watchdog/liveness.ts';
-import type { Clock, Timer } from '../world/world.ts';
 import { guestArgument, isGuest, resolveCompiledModule } from './builtModule.ts';
 import { guestProcessExitReason, guestThreadExitReason, onProcessExit, sendSignal } from './childProcess.ts';
 import {

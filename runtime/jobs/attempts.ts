@@ -11,7 +11,8 @@
  */
 
 import type { Liveness } from '../../storage/actorStorage.ts';
-import { deferred, sleepUnlessAborted } from '../clock/timing.ts';
+import { deferred } from '../../timing/promises.ts';
+import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import type { ActorWorld } from '../core/define.ts';
 import type { ActorsByKey } from '../core/keyedActors.ts';
 import { isAbortedByActorExit } from '../core/scope.ts';

@@ -1,5 +1,5 @@
 /** Defines a job: a function that the workers of a pool run. To the runtime, a worker is an ordinary actor. */
-import { isPromiseLike } from '../clock/timing.ts';
+import { isPromiseLike } from '../../timing/promises.ts';
 import { type ActorDefinition, type ActorWorld, anyDefinition, defineActor } from '../core/define.ts';
 import { action } from '../core/placeholder.ts';
 import { post } from '../core/recipient.ts';

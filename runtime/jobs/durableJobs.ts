@@ -5,7 +5,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { randomId } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
-import { DeadlineError, deadline } from '../clock/timing.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { DeadlineError, deadline } from '../../timing/waiting.ts';
 import { anyDefinition, defineActor } from '../core/define.ts';
 import type { ActorsByKey } from '../core/keyedActors.ts';
 import { action, task } from '../core/placeholder.ts';
@@ -16,7 +17,6 @@ import { keyed } from '../durable/keyed/keyed.ts';
 import { encodeWithin, recordBytesMax, tokenOf } from '../durable/record.ts';
 import type { ChildDefinition } from '../supervisor/tree.ts';
 import type { ActorRef } from '../system/ref.ts';
-import type { Clock } from '../world/world.ts';
 import { type AttemptCounts, type AttemptEvent, JobAttempts, type RunningJobs } from './attempts.ts';
 import { deserializeFailure, type SerializedFailure, serializeFailure } from './defineJob.ts';
 import type { RunOptions } from './job.ts';

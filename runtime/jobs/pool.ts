@@ -5,7 +5,8 @@
  * Trade-off: `restart` and `kill` apply to the whole pool, and not to a single worker.
  */
 
-import { DeadlineError } from '../clock/timing.ts';
+import type { Clock, Timer } from '../../timing/clock.ts';
+import { DeadlineError } from '../../timing/waiting.ts';
 import { runUnattributed } from '../core/attribution.ts';
 import type { ActorsByKey } from '../core/keyedActors.ts';
 import type { MailboxOptions } from '../core/mailbox.ts';
@@ -14,7 +15,7 @@ import { markedBuffersOf, transfer } from '../isolation/transfer.ts';
 import { type Backoff, backoffDelayMs, describeExit, type ExitReason } from '../supervisor/model.ts';
 import { type ProgramContext, startProgram, type Unit, type UnitHooks, type UnitView } from '../supervisor/tree.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
-import type { Clock, Counter, Histogram, Timer } from '../world/world.ts';
+import type { Counter, Histogram } from '../world/world.ts';
 import { RunningJobs } from './attempts.ts';
 import { deserializeFailure, type JobReport } from './defineJob.ts';
 import { defineDurableJobs } from './durableJobs.ts';

@@ -1,6 +1,6 @@
 /** One worker slot of a pool. It runs one job at a time, and outlives the threads or processes that run those jobs. */
 import type { AnyEventObject } from 'xstate';
-import { deferred } from '../clock/timing.ts';
+import { deferred } from '../../timing/promises.ts';
 import { runUnattributed } from '../core/attribution.ts';
 import { toExitReason } from '../core/errors.ts';
 import type { ActorRouter } from '../core/recipient.ts';

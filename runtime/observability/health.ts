@@ -7,10 +7,11 @@ import type { Registry } from 'prom-client';
 import type { Bus } from '../../bus/bus.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { type LoopLagMeter, measureLoopLag } from '../clock/clockLag.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
-import type { Clock, Labels, MetricFamily, Metrics } from '../world/world.ts';
+import type { Labels, MetricFamily, Metrics } from '../world/world.ts';
 import {
   addressText,
   Connections,

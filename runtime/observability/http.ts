@@ -1,7 +1,7 @@
 /** Shared parts of the HTTP servers: JSON responses, connection limits and timeouts, and shutdown. */
 import type { Server as HttpServer, IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo, Server, Socket } from 'node:net';
-import type { Clock, Timer } from '../world/world.ts';
+import type { Clock, Timer } from '../../timing/clock.ts';
 
 /** The default limit on open connections per server. */
 const connectionsMax = 64;

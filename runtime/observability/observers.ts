@@ -6,6 +6,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
+import type { Timer } from '../../timing/clock.ts';
 import { eventSourceOf } from '../core/recipient.ts';
 import type { MachineView } from '../core/view.ts';
 import type { TakenTransition } from '../core/xstatePrivate.ts';
@@ -15,7 +16,7 @@ import type { Directory } from '../supervisor/directory.ts';
 import { describeExit, type ExitReason } from '../supervisor/model.ts';
 import type { Unit } from '../supervisor/tree.ts';
 import type { Observer } from '../world/runtimeWorld.ts';
-import type { Timer, World } from '../world/world.ts';
+import type { World } from '../world/world.ts';
 import { toBoundedPlainData } from './plain.ts';
 
 interface WatchLease {

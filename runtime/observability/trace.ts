@@ -5,10 +5,11 @@
 
 import type { Context, Span, SpanOptions, Tracer } from '@opentelemetry/api';
 import type { TracedMessage } from '../../bus/traced.ts';
-import { atEndOfTurn } from '../../bus/waiting.ts';
 import { errorText } from '../../protocol/errors.ts';
-import { isPromiseLike } from '../clock/timing.ts';
-import type { Clock, TraceContext, Tracing } from '../world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { isPromiseLike } from '../../timing/promises.ts';
+import { atEndOfTurn } from '../../timing/waiting.ts';
+import type { TraceContext, Tracing } from '../world/world.ts';
 import { formatBaggage, formatCarrier, parseBaggage, parseCarrier } from './traceCarrier.ts';
 
 type OpenTelemetryApi = typeof import('@opentelemetry/api');

@@ -7,6 +7,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
+import type { Clock, Timer } from '../../timing/clock.ts';
 import { type AttributionTarget, runAttributedTo } from '../core/attribution.ts';
 import { StartDeclinedError, toExitReason } from '../core/errors.ts';
 import { Instance } from '../core/instance.ts';
@@ -22,7 +23,7 @@ import {
 } from '../observability/inspect/flightRecorder.ts';
 import { type ActorMeters, actorMeters } from '../observability/metrics/metricsActor.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
-import type { Clock, Timer, Tracing } from '../world/world.ts';
+import type { Tracing } from '../world/world.ts';
 import { ChildDestination, type Destination } from './destination.ts';
 import type { Directory, DirectoryEntry } from './directory.ts';
 import type { ExitPrediction } from './explain.ts';

@@ -4,8 +4,9 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { DeadLetter } from '../../protocol/supervisor/verbs.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { toBoundedPlainData } from '../observability/plain.ts';
-import type { Clock, Metrics } from '../world/world.ts';
+import type { Metrics } from '../world/world.ts';
 
 /**
  * Why a message became a dead letter.

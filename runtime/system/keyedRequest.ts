@@ -1,7 +1,7 @@
 /** Sends a request to a keyed actor, and applies its `until` and `withinMs` options. */
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
-import { DeadlineError } from '../clock/timing.ts';
+import { DeadlineError } from '../../timing/waiting.ts';
 import type { KeyedActorTarget } from '../core/keyedActors.ts';
 import { stateNodesOf } from '../core/machineNames.ts';
 import type { RequestOptions, RequestOutcome } from '../core/replies.ts';

@@ -2,8 +2,9 @@
  * Controls when and how the process of a system exits. By default, Node would exit when all actors are idle, even while
  * the application awaits `system.exited`, and the exit code would be 0 even if the tree had failed.
  */
+
+import type { Timer } from '../../timing/clock.ts';
 import { createClock } from '../clock/clock.ts';
-import type { Timer } from '../world/world.ts';
 
 /** Systems that have failed and whose `exited` was never read. */
 const unobservedFailures = new Set<ProcessLifetime>();

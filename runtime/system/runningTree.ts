@@ -2,6 +2,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { SlowDispatchMonitor } from '../clock/clockLag.ts';
 import type { DeadLetterSource } from '../core/deadLetterQueue.ts';
 import { UnitNotFoundError, UnitStateError, WrongNodeError } from '../core/errors.ts';
@@ -22,7 +23,7 @@ import type { SupervisorDefinition, UnitHooks } from '../supervisor/tree.ts';
 import { type BlastRadius, blastRadius } from '../supervisor/views.ts';
 import { MemoStore } from '../world/memory.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
-import type { Clock, World } from '../world/world.ts';
+import type { World } from '../world/world.ts';
 import type { DeadLetterQuery, LettersFound } from './deadLetters.ts';
 import type { Notices } from './notices.ts';
 

@@ -1,6 +1,6 @@
 /** A supervision tree that can be started and stopped, together with its job pools, RPC methods and metrics. */
 
-import { deferred } from '../clock/timing.ts';
+import { deferred } from '../../timing/promises.ts';
 import { runUnattributed } from '../core/attribution.ts';
 import { StartFailedError } from '../core/errors.ts';
 import { idPartOf } from '../durable/record.ts';

@@ -5,7 +5,7 @@
 import type { AnyStateMachine, EventFromLogic, SnapshotFrom } from 'xstate';
 import type { AskOptions, Bus, BusMessage, BusRequest, CustomSubject, SendOptions } from '../../bus/bus.ts';
 import { BadRequestError, BusOptionError, ReplyInvalidError } from '../../bus/errors.ts';
-import { isPromiseLike } from '../clock/timing.ts';
+import { isPromiseLike } from '../../timing/promises.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 

@@ -2,13 +2,13 @@
 import type { AnyEventObject } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
-import { DeadlineError, rejectOnAbort } from '../clock/timing.ts';
+import type { Clock, Timer } from '../../timing/clock.ts';
+import { DeadlineError, rejectOnAbort } from '../../timing/waiting.ts';
 import { whenStalled } from '../clock/virtualClock.ts';
 import { ActorEndedError, MachineStartError, UnitStateError } from '../core/errors.ts';
 import { checkEvent } from '../core/mailbox.ts';
 import type { MachineView } from '../core/view.ts';
 import type { ExitReason } from '../supervisor/model.ts';
-import type { Clock, Timer } from '../world/world.ts';
 import type { Notice } from './notices.ts';
 import type { RunningTree } from './runningTree.ts';
 

@@ -4,8 +4,8 @@
  * hang reports through a pipe. For a server, each reply counts as a heartbeat.
  */
 import type { Readable } from 'node:stream';
-import { every } from '../clock/timing.ts';
-import type { Clock } from '../world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { every } from '../../timing/waiting.ts';
 import { type Activity, HangDetector, hungAfterMsDefault, processHeartbeatMsOf } from './activityBoard.ts';
 
 export interface LivenessOptions {

@@ -1,6 +1,7 @@
-import { every } from '../clock/timing.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { every } from '../../timing/waiting.ts';
 import { createBurstLog } from '../observability/log/logBurst.ts';
-import type { Clock, Log } from '../world/world.ts';
+import type { Log } from '../world/world.ts';
 import { type Activity, board, busyAfterMs, heartbeatMs, hungAfterMsDefault } from './activityBoard.ts';
 import { isInspectorOpen } from './inspector.ts';
 import { startWatch, type Watch } from './watches.ts';

@@ -4,7 +4,7 @@
  */
 import { Worker } from 'node:worker_threads';
 import { errorText } from '../../protocol/errors.ts';
-import { type Deferred, deferred } from '../clock/timing.ts';
+import { type Deferred, deferred } from '../../timing/promises.ts';
 import type { Log } from '../world/world.ts';
 import type { DispatchWatch, FromWatchdog, LoopWatch, ToWatchdog } from './messages.ts';
 import { source } from './thread/main.embedded.ts';

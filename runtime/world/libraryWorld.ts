@@ -9,6 +9,7 @@ import { generateKexKey, generateNkey } from '../../protocol/identity/identity.t
 import type { JetStreamAccess, JetStreamOptions, StreamOptions } from '../../storage/jetstream/connection.ts';
 import { createMemoryStore, type MemoryStore } from '../../storage/memory/store.ts';
 import type { Store } from '../../storage/store.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { createClock } from '../clock/clock.ts';
 import { createVirtualClock, type NodeClock, type VirtualClock } from '../clock/virtualClock.ts';
 import { logBusStatus } from '../observability/log/busStatus.ts';
@@ -23,7 +24,7 @@ import { withLegacyFields } from './legacyFields.ts';
 import { toNodeName } from './nodeName.ts';
 import type { ProgramWorld } from './programWorld.ts';
 import { createRandom, createSeededRandom } from './random.ts';
-import type { Clock, Identity, Log, Metrics, Random, Tracing } from './world.ts';
+import type { Identity, Log, Metrics, Random, Tracing } from './world.ts';
 
 /** The parts of a World that the caller supplies. */
 interface WorldParts {

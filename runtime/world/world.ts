@@ -8,31 +8,7 @@ import type { BusTracing } from '../../bus/traced.ts';
 import type { Broker } from '../../storage/broker.ts';
 import type { JetStreamAccess } from '../../storage/jetstream/connection.ts';
 import type { Store } from '../../storage/store.ts';
-
-/** A handle for a pending timer. Only the `Clock` that created it can cancel it. */
-export type Timer = object;
-
-/**
- * The source of time and timers. Use it instead of `Date` and `setTimeout`, so that your code also runs in virtual
- * time.
- */
-export interface Clock {
-  /** Returns the wall-clock time in Unix milliseconds, possibly with a fraction. It jumps when the clock is set. */
-  now(): number;
-  /** Returns monotonic milliseconds since an arbitrary origin. */
-  elapsed(): number;
-  /**
-   * Calls `run` once after `delayMs`.
-   * @throws RangeError if `delayMs` is not a finite number ≥ 0, because a NaN delay would fire immediately and cause a
-   * busy loop
-   */
-  after(delayMs: number, run: () => void): Timer;
-  cancel(timer: Timer): void;
-  /** Calls `run` after the current synchronous code and before any later timer. */
-  soon(run: () => void): void;
-  /** @internal Use `atEndOfTurn` (bus/waiting.ts). */
-  immediate?(run: () => void): void;
-}
+import type { Clock } from '../../timing/clock.ts';
 
 /** The source of randomness. It is seeded in simulations. */
 export interface Random {

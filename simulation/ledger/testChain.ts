@@ -35,10 +35,10 @@ import {
 } from '../../protocol/ledger/certificate.ts';
 import { encodeDelta } from '../../protocol/ledger/state.ts';
 import { type Question, type Reply, replyBytesMax } from '../../protocol/ledger/verbs.ts';
-import { delay } from '../../runtime/clock/timing.ts';
-import type { Clock } from '../../runtime/world/world.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';
 import type { Store } from '../../storage/store.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 
 export interface TestChainOptions {
   readonly chain?: string;

@@ -1,5 +1,5 @@
 /** Assembles the commit-log layout, in which all definitions of a namespace share a few streams. */
-import { coalesced } from '../../bus/waiting.ts';
+import { coalesced } from '../../timing/promises.ts';
 import type { RecordChange } from '../actorStorage.ts';
 import { CommitHold } from '../distributed/commitHold.ts';
 import { dueHeader, shardNumbersOf, shardOf } from '../distributed/layout.ts';

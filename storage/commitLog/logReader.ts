@@ -2,7 +2,7 @@
  * Reads committed records directly from the broker, so it also works while no process owns them. It reads a shard's log
  * first and its records second: a change that has left the log by then has reached the record stream.
  */
-import { coalesced } from '../../bus/waiting.ts';
+import { coalesced } from '../../timing/promises.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
 import { BrokerError, type Stream, type Subscription, undefinedIfMissing } from '../broker.ts';
 import { dueMsOf, shardNumbersOf, shardOf } from '../distributed/layout.ts';

@@ -2,8 +2,9 @@
  * One shard in the commit-log layout. A commit is durable once it is in the shard's log. In the background, checkpoints
  * copy the logged records to the record stream and trim the log, so a new owner replays only a short tail.
  */
-import { coalesced } from '../../bus/waiting.ts';
+
 import { utf8 } from '../../protocol/bytes.ts';
+import { coalesced } from '../../timing/promises.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import { BrokerError, isBrokerFailure, type Stream, type Subscription } from '../broker.ts';
 import { ballastOf } from '../distributed/ballast.ts';

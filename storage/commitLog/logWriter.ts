@@ -2,8 +2,8 @@
  * Group commit: all changes that reach a shard while its previous write is in flight are appended to its log as one
  * entry, with a compare-and-set on the log's subject.
  */
-import type { BusClock } from '../../bus/bus.ts';
-import { atEndOfTurn } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { atEndOfTurn } from '../../timing/waiting.ts';
 import type { RecordChange } from '../actorStorage.ts';
 import { BrokerError, type StreamState } from '../broker.ts';
 import type { RecordTime } from '../distributed/recordTime.ts';
@@ -15,7 +15,7 @@ import type { LogTail } from './logTail.ts';
 export interface LogWriterOptions {
   readonly writer: FencedWriter;
   readonly subject: string;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly time: RecordTime;
   readonly maxPayload: number;
   readonly lastCheckpoint: () => Watermark;

@@ -7,9 +7,10 @@
  * 3. Every message is copied, and then compared with its copy.
  * 4. The registry says `ready`, and the old streams are deleted.
  */
-import type { BusClock } from '../../bus/bus.ts';
+
 import { compareBytes } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { deadLetterLimits } from '../actorStorage.ts';
 import { type Broker, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
 import { createLetterStream } from '../distributed/deadLetterLog.ts';
@@ -32,7 +33,7 @@ import { createStreams } from './streams.ts';
 export interface MigrationOptions {
   readonly broker: Broker;
   readonly address: ActorAddress;
-  readonly clock: BusClock;
+  readonly clock: Clock;
 }
 
 /** The numbers of records, history segments and dead letters that were copied and verified. */

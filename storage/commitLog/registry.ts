@@ -6,9 +6,9 @@
  * refuses those streams once the guard exists. No definition can therefore be written in both layouts.
  */
 import { z } from 'zod';
-import type { BusClock } from '../../bus/bus.ts';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { Bucket } from '../distributed/bucket.ts';
 import { type ActorAddress, actorsBucket, parseStreamName } from '../distributed/layout.ts';
@@ -45,11 +45,11 @@ export const laterVersionText = 'it was written by a later version of Isochron';
 export class LayoutRegistry {
   readonly #broker: Broker;
   readonly #address: ActorAddress;
-  readonly #clock: BusClock;
+  readonly #clock: Clock;
   readonly #bucket: Bucket;
   readonly #key: string;
 
-  constructor(broker: Broker, address: ActorAddress, clock: BusClock) {
+  constructor(broker: Broker, address: ActorAddress, clock: Clock) {
     this.#broker = broker;
     this.#address = address;
     this.#clock = clock;
@@ -156,7 +156,7 @@ export const registeredStates = async (broker: Broker, cluster: string): Promise
 export const commitLogDefinitions = async (
   broker: Broker,
   cluster: string,
-  clock: BusClock,
+  clock: Clock,
 ): Promise<ReadonlySet<string>> => {
   const names = new Set<string>();
   for (const [name, state] of await registeredStates(broker, cluster)) {

@@ -3,7 +3,7 @@
  * event. The owner can therefore send its reply while the write is in flight, and the sender accepts the reply once the
  * server has acknowledged the write. This saves a network hop.
  */
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { type Broker, BrokerError, type IncomingMessage, type Subscription } from '../broker.ts';
 
 /** The number of acknowledgements that are kept if they arrive before anything waits for them. */
@@ -12,12 +12,12 @@ const earlyAcksMax = 256;
 export class AckReceiver {
   readonly #broker: Broker;
   readonly #prefix: string;
-  readonly #clock: Pick<BusClock, 'after' | 'cancel'>;
+  readonly #clock: Clock;
   readonly #subscriptions: readonly Subscription[];
   readonly #waiting = new Map<string, (ack: Uint8Array) => void>();
   readonly #earlyAcks = new Map<string, Uint8Array>();
 
-  constructor(broker: Broker, baseSubject: string, processId: string, clock: Pick<BusClock, 'after' | 'cancel'>) {
+  constructor(broker: Broker, baseSubject: string, processId: string, clock: Clock) {
     this.#broker = broker;
     this.#prefix = `${baseSubject}.stored.`;
     this.#clock = clock;

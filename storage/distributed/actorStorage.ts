@@ -1,5 +1,7 @@
 /** Assembles the storage ports of one definition on a broker, in the layout that its namespace uses. */
-import type { BusClock, BusRandom } from '../../bus/bus.ts';
+
+import type { BusRandom } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { ActorStorage, DeadLetterLog, StorageObserver } from '../actorStorage.ts';
 import type { Broker } from '../broker.ts';
 import { commitLog } from '../commitLog/commitLog.ts';
@@ -16,7 +18,7 @@ import { Shards } from './shards.ts';
 export interface SharedStorageOptions {
   readonly broker: Broker;
   readonly address: ActorAddress;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly observer: StorageObserver;
   readonly history?: Retention | undefined;
@@ -55,7 +57,7 @@ export const createSharedActorStorage = async ({ history, ...given }: SharedStor
 export const singletonDeadLetters = async (
   broker: Broker,
   address: ActorAddress,
-  clock: BusClock,
+  clock: Clock,
 ): Promise<DeadLetterLog> => {
   const registry = new LayoutRegistry(broker, address, clock);
   const isMoved = (await retry(() => registry.state(), { clock, withinMs: openMs })) === 'ready';

@@ -5,8 +5,9 @@
  *
  * Measuring would not be enough, because a client cannot see the server's limit, and other applications share the account.
  */
-import type { BusClock } from '../../bus/bus.ts';
-import { coalesced, settlesWithin } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { coalesced } from '../../timing/promises.ts';
+import { settlesWithin } from '../../timing/waiting.ts';
 import { type Broker, type BrokerError, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { Bucket } from './bucket.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
@@ -15,7 +16,7 @@ import { inParallel } from './readAll.ts';
 export interface BallastContext {
   readonly broker: Broker;
   readonly address: ActorAddress;
-  readonly clock: BusClock;
+  readonly clock: Clock;
 }
 
 /** The ballast is this share of the account's limit, or else of its usage, within the bounds of `pieceCount`. */

@@ -1,6 +1,6 @@
 /** A NATS key-value bucket on the broker port. A bucket is a stream that keeps one message for each key (ADR-8). */
 
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { Broker, StoredMessage, Stream } from '../broker.ts';
 import { currentLast } from './provenRead.ts';
 
@@ -39,7 +39,7 @@ export class Bucket {
   }
 
   /** Unlike `get`, this never returns a deposed leader's value, so it suits a read that no compare-and-set follows. */
-  async getCurrent(key: string, clock: Pick<BusClock, 'after'>): Promise<BucketEntry | undefined> {
+  async getCurrent(key: string, clock: Clock): Promise<BucketEntry | undefined> {
     const message = await currentLast(this.stream, clock, this.subjectOf(key));
     return message && entryOf(message);
   }

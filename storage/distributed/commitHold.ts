@@ -2,7 +2,7 @@
  * Lets a backup pause the commits of a definition for a moment. The backup verifies its own cut, so a lost request or an
  * expired hold only makes it try again.
  */
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { Broker, Subscription } from '../broker.ts';
 import { type ActorAddress, baseSubject } from './layout.ts';
 
@@ -15,7 +15,7 @@ export const requestHold = (broker: Broker, address: ActorAddress, isHeld: boole
   broker.publish(holdSubject(address), Uint8Array.of(Number(isHeld)));
 
 export class CommitHold {
-  readonly #clock: BusClock;
+  readonly #clock: Clock;
   readonly #requests: Subscription;
   readonly #waiting: (() => void)[] = [];
   #timer: object | undefined;
@@ -24,7 +24,7 @@ export class CommitHold {
     broker,
     address,
     clock,
-  }: { readonly broker: Broker; readonly address: ActorAddress; readonly clock: BusClock }) {
+  }: { readonly broker: Broker; readonly address: ActorAddress; readonly clock: Clock }) {
     this.#clock = clock;
     this.#requests = broker.subscribe(holdSubject(address), ({ data }) => {
       if (data[0] === 1) this.#timer ??= clock.after(holdMaxMs, () => this.#release());

@@ -1,6 +1,6 @@
 /** The dead letters of one definition, in a stream that all of its processes read and write. */
 
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { type DeadLetterLog, deadLetterLimits, type NewDeadLetter } from '../actorStorage.ts';
 import {
   type Broker,
@@ -36,7 +36,7 @@ export const createLetterStream = async (
 
 export class SharedDeadLetterLog implements DeadLetterLog {
   readonly #broker: Broker;
-  readonly #clock: BusClock;
+  readonly #clock: Clock;
   readonly #config: StreamConfig;
   /** Whether the stream also holds the dead letters of other definitions. */
   readonly #isShared: boolean;
@@ -45,7 +45,7 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   /** The stream is created with the first dead letter, because most definitions never have one. */
   #created: Promise<void> | undefined;
 
-  constructor(broker: Broker, { config, prefix }: MessageLocation, clock: BusClock) {
+  constructor(broker: Broker, { config, prefix }: MessageLocation, clock: Clock) {
     this.#clock = clock;
     this.#broker = broker;
     this.#config = config;

@@ -3,8 +3,8 @@
  * first heartbeat. The client takes whichever reply arrives first, so a read may return outdated data during that time.
  * This file is the fallback for servers that cannot give the proofs of `provenRead.ts`, and it depends on timing.
  */
-import type { BusClock } from '../../bus/bus.ts';
-import { sleep } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import type { Broker, StoredMessage, Stream } from '../broker.ts';
 import { dueHeader } from './layout.ts';
 import { outdatedError } from './provenRead.ts';
@@ -21,12 +21,12 @@ const recentMax = 256;
 
 interface ReadContext {
   readonly broker: Pick<Broker, 'provesReads'>;
-  readonly clock: Pick<BusClock, 'after' | 'elapsed'>;
+  readonly clock: Clock;
 }
 
 /** Call it before repeating a read that looks outdated. */
 export const outwaitDeposedLeader = async ({ broker, clock }: ReadContext): Promise<void> => {
-  if (!broker.provesReads) await sleep(clock, stepDownMs);
+  if (!broker.provesReads) await delay(clock, stepDownMs);
 };
 
 /** Accepts a result that is older than what the caller has already seen only after a deposed leader has stepped down. */
@@ -88,7 +88,7 @@ export class UnprovenRecords {
       }
       this.#absentSinceMs ??= clock.elapsed();
       if (clock.elapsed() >= this.#absentSinceMs + deposedMaxMs) return;
-      await sleep(clock, stepDownMs / 2);
+      await delay(clock, stepDownMs / 2);
     }
   }
 }

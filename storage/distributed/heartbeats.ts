@@ -13,9 +13,10 @@
  * A heartbeat is the text
  * `<joins|lives|retires|leaves|dies> <process id> <monotonic ms> <version> <shard>:<version>,… <held shard>,…`.
  */
-import type { BusClock } from '../../bus/bus.ts';
+
 import { toHex, utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { Broker, IncomingMessage, Subscription } from '../broker.ts';
 import { shardCount, shardNumbersOf } from './layout.ts';
 
@@ -63,7 +64,7 @@ interface HeartbeatOptions {
   /** The version of the definition in this process. */
   readonly version: number;
   readonly shardCount?: number | undefined;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   /** Called with every heartbeat, and whenever the assignment of shards may have changed. */
   readonly onChange: () => void;
 }

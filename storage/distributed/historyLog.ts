@@ -1,5 +1,5 @@
 /** The history segments of one definition, with one subject for each actor. */
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { HistoryLog } from '../actorStorage.ts';
 import { type Broker, type StoredMessage, type Stream, type StreamConfig, undefinedIfMissing } from '../broker.ts';
 import type { MessageLocation } from './layout.ts';
@@ -13,7 +13,7 @@ export interface Retention {
 
 export class SharedHistoryLog implements HistoryLog {
   readonly #broker: Broker;
-  readonly #clock: BusClock;
+  readonly #clock: Clock;
   readonly #retention: Retention | undefined;
   readonly #config: StreamConfig;
   readonly #prefix: string;
@@ -21,7 +21,7 @@ export class SharedHistoryLog implements HistoryLog {
   #created: Promise<void> | undefined;
 
   /** @param retention undefined for a process that only reads */
-  constructor(broker: Broker, { config, prefix }: MessageLocation, clock: BusClock, retention: Retention | undefined) {
+  constructor(broker: Broker, { config, prefix }: MessageLocation, clock: Clock, retention: Retention | undefined) {
     this.#broker = broker;
     this.#clock = clock;
     this.#retention = retention;

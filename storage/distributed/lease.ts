@@ -17,8 +17,9 @@
  * milliseconds. The bucket `<bucket>-followers` keeps the succeeding claim under `<key>.<fence>` for a day.
  */
 import { z } from 'zod';
-import type { BusClock, BusRandom } from '../../bus/bus.ts';
+import type { BusRandom } from '../../bus/bus.ts';
 import { randomId, utf8 } from '../../protocol/bytes.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { type Broker, type BucketOptions, isBrokerFailure } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
 import type { Ballast } from './ballast.ts';
@@ -31,7 +32,7 @@ export interface LeaseOptions {
   readonly key: string;
   /** The name of this process, for display. */
   readonly holder: string;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   /** The interval between renewals, 500 ms by default. The other periods are multiples of it. */
   readonly renewalMs?: number;

@@ -9,8 +9,8 @@
  * heuristic remains only for registry entries that 0.4 or an earlier version left behind, so their data is still found.
  */
 import { z } from 'zod';
-import type { BusClock } from '../../bus/bus.ts';
 import { utf8 } from '../../protocol/bytes.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { type Broker, isBrokerFailure } from '../broker.ts';
 import { retry } from '../retry.ts';
 import { Bucket, escapeKeyPart } from './bucket.ts';
@@ -18,7 +18,7 @@ import { actorsBucket, qualifiedName } from './layout.ts';
 
 export interface DefinitionIdentity {
   readonly broker: Broker;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly cluster: string;
   /** The name of the definition. */
   readonly name: string;

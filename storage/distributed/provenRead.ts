@@ -2,8 +2,8 @@
  * A read that proves that it is current. A lagging follower and a deposed leader both answer reads, so a reply counts only
  * if the same replica shows that it has applied a write that the reader knows to be recent enough.
  */
-import type { BusClock } from '../../bus/bus.ts';
-import { sleep } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import { BrokerError, type ReplicaView, type StoredMessage, type Stream, type StreamState } from '../broker.ts';
 
 /** A follower is usually behind by less than a round trip. */
@@ -17,7 +17,7 @@ export interface Proof {
   readonly onOutdated?: () => Promise<unknown>;
 }
 
-type Timers = Pick<BusClock, 'after'>;
+type Timers = Clock;
 
 /** Repeats a read until its result is current. @throws BrokerError */
 export const readUntilCurrent = async <T>(
@@ -31,7 +31,7 @@ export const readUntilCurrent = async <T>(
     if (await isCurrent(result)) return result;
     const delayMs = retryDelaysMs[attempt];
     if (delayMs === undefined) break;
-    await sleep(clock, delayMs);
+    await delay(clock, delayMs);
   }
   await onOutdated?.();
   throw outdatedError();

@@ -1,5 +1,5 @@
 /** Reads a stream completely, even if the replica that serves the scan lags behind the leader. */
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { BrokerError, type ScanOptions, type StoredMessage, type Stream } from '../broker.ts';
 import { retry } from '../retry.ts';
 import { currentState, currentView, readUntilCurrent } from './provenRead.ts';
@@ -12,7 +12,7 @@ const passesMax = 32;
 const concurrentReads = 16;
 
 export interface ReadAllOptions extends ScanOptions {
-  readonly clock: Pick<BusClock, 'after' | 'elapsed'>;
+  readonly clock: Clock;
   /** The leader's last sequence number, if the caller has just read it. */
   readonly lastSeq?: number;
 }

@@ -2,7 +2,7 @@
  * Timers in a record are wall-clock times, and the writer's clock may have been hours off. Each write therefore carries
  * the writer's time, the server stores its own time beside it, and the next reader corrects the timers by the difference.
  */
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { MessageHeaders, StoredMessage } from '../broker.ts';
 import { dueHeader } from './layout.ts';
 import { originalStoredMs } from './secureErasure.ts';
@@ -27,10 +27,10 @@ export const timestampOf = (message: StoredMessage): Timestamp => {
 };
 
 export class RecordTime {
-  readonly #clock: BusClock;
+  readonly #clock: Clock;
   readonly #claimId: string;
 
-  constructor(clock: BusClock, claimId: string) {
+  constructor(clock: Clock, claimId: string) {
     this.#clock = clock;
     this.#claimId = claimId;
   }

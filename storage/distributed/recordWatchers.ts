@@ -3,9 +3,10 @@
  * server has accepted it, so the write only triggers a read. Triggers are coalesced: a busy record has at most one read
  * in flight, and only the newest write is remembered.
  */
-import type { BusClock } from '../../bus/bus.ts';
-import { sleep } from '../../bus/waiting.ts';
+
 import { compareBytes } from '../../protocol/bytes.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import type { Broker } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import { outwaitDeposedLeader } from './deposedLeader.ts';
@@ -34,7 +35,7 @@ export interface RecordVersion {
 
 interface WatchOptions {
   readonly broker: Pick<Broker, 'onReconnect' | 'provesReads'>;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly reporter: FailureReporter;
   /** Reads a record, given the last version that was reported. */
   readonly read: (token: string, seenVersion: number, needsProof: boolean) => Promise<RecordVersion | undefined>;
@@ -104,13 +105,13 @@ export class RecordWatchers {
       while (watcher.pollsLeft > 0 && isWanted()) {
         const { expected } = watcher;
         watcher.pollsLeft--;
-        const stored = await retry(() => this.#read(watcher), { clock, isWanted, report: [reporter, 'watch'] });
+        const stored = await retry(() => this.#read(watcher), { clock, isWanted, reporter, operation: 'watch' });
         if (stored !== undefined && stored.version !== watcher.reportedVersion && isWanted()) {
           watcher.reportedVersion = stored.version;
           watcher.onChange(stored.data);
         }
         if (stored && watcher.expected && compareBytes(stored.data, watcher.expected) === 0) watcher.pollsLeft = 0;
-        else if (watcher.expected === expected && watcher.pollsLeft > 0) await sleep(clock, pollMs);
+        else if (watcher.expected === expected && watcher.pollsLeft > 0) await delay(clock, pollMs);
       }
     } catch (error) {
       // A later version may have written a record that this one cannot decode. The next write is tried again.

@@ -6,8 +6,8 @@
  *
  * Trade-off: each run writes 9 MB. It therefore runs only after `system.forget` or many deletions, with a pause between runs.
  */
-import type { BusClock } from '../../bus/bus.ts';
-import { settlesWithin } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { settlesWithin } from '../../timing/waiting.ts';
 import { type Broker, isBrokerFailure, type NewMessage, type StoredMessage, type Stream } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
 import { type BallastContext, ballastOf } from './ballast.ts';
@@ -18,7 +18,7 @@ export interface EraserOptions {
   readonly erase: () => Promise<void>;
   /** Returns the minimum time from the start of one run to the start of the next. */
   readonly intervalMs: (durationMs: number) => number;
-  readonly clock: Pick<BusClock, 'after' | 'cancel' | 'elapsed'>;
+  readonly clock: Clock;
   readonly reporter: FailureReporter;
 }
 

@@ -3,15 +3,15 @@
  * the clock of one machine may be hours off. The server stamps each message with its time, so a process that writes a
  * message and reads it back knows that time to within one round trip.
  */
-import type { BusClock } from '../../bus/bus.ts';
-import { atEndOfTurn } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { atEndOfTurn } from '../../timing/waiting.ts';
 
-export class ServerClock implements BusClock {
-  readonly #clock: BusClock;
+export class ServerClock implements Clock {
+  readonly #clock: Clock;
   /** The server's time minus this process's monotonic time. */
   #offsetMs: number | undefined;
 
-  constructor(clock: BusClock) {
+  constructor(clock: Clock) {
     this.#clock = clock;
   }
 

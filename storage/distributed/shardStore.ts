@@ -2,7 +2,9 @@
  * What a stored layout provides to `Shards`, which decides the ownership of shards in the same way for all layouts.
  * `storage/streamPerShard/streamPerShard.ts` is the layout of versions 0.3 and 0.4, and `../commitLog/` is the current one.
  */
-import type { BusClock, BusRandom } from '../../bus/bus.ts';
+
+import type { BusRandom } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { RecordChange, RecordSource, StoredRecord } from '../actorStorage.ts';
 import type { Broker, Stream } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
@@ -16,7 +18,7 @@ export interface LayoutContext {
   readonly broker: Broker;
   readonly address: ActorAddress;
   /** It follows the server's time once a shard has been claimed. */
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly reporter: FailureReporter;
   readonly watermarks: Watermarks;

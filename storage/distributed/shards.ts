@@ -9,10 +9,12 @@
  *
  * A shard whose stream has lost data stays unclaimed, and the process that should own it refuses its requests.
  */
-import type { BusClock, BusRandom } from '../../bus/bus.ts';
+
+import type { BusRandom } from '../../bus/bus.ts';
 import { AskTimeoutError, LeaseLostError, PayloadTooLargeError } from '../../bus/errors.ts';
-import { settlesWithin } from '../../bus/waiting.ts';
 import { randomId } from '../../protocol/bytes.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { settlesWithin } from '../../timing/waiting.ts';
 import type {
   JoinOptions,
   PartitionOwner,
@@ -33,7 +35,7 @@ import { StorageLostError, Watermarks } from './watermarks.ts';
 export interface ShardsOptions extends JoinOptions {
   readonly broker: Broker;
   readonly address: ActorAddress;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly observer: StorageObserver;
   readonly layout: (context: LayoutContext) => Layout;

@@ -1,7 +1,8 @@
-import type { BusClock, BusRandom } from '../../bus/bus.ts';
+import type { BusRandom } from '../../bus/bus.ts';
 import { encodeCbor } from '../../bus/codec.ts';
 import { LeaseLostError } from '../../bus/errors.ts';
 import { randomId } from '../../protocol/bytes.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { crashWindowMs, type Ownership, type StorageObserver } from '../actorStorage.ts';
 import {
   type Broker,
@@ -41,7 +42,7 @@ export interface SingletonStoreOptions {
   readonly processName: string;
   /** How many events may be queued. */
   readonly capacity: number;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly observer: StorageObserver;
   readonly onAcquired: () => void;
@@ -137,7 +138,12 @@ export class SingletonStore {
       onHeld: options.onAcquired,
       onLost: options.onLost,
     });
-    this.#trimmer = new InboxTrimmer(this.#inbox, { clock, isWanted: () => this.isHeld, report: [observer, 'delete'] });
+    this.#trimmer = new InboxTrimmer(this.#inbox, {
+      clock,
+      isWanted: () => this.isHeld,
+      reporter: observer,
+      operation: 'delete',
+    });
     this.#hold = new CommitHold(options);
     this.standIn = new SingletonStandIn(broker, address, this.#lease);
     this.#watcher = new SingletonWatcher(this.#bucket, options);
@@ -222,7 +228,7 @@ export class SingletonStore {
       }
     };
     // The retry loop has reported the error.
-    return retry(append, { clock, withinMs, report: [observer, 'enqueue'] }).catch(() => 'unknown');
+    return retry(append, { clock, withinMs, reporter: observer, operation: 'enqueue' }).catch(() => 'unknown');
   }
 
   #scheduleVerify(): void {
@@ -302,7 +308,12 @@ export class SingletonStore {
    */
   claim(purpose: 'resume' | 'replace' = 'resume'): Promise<SingletonClaim> {
     const { clock, observer } = this.#options;
-    return retry(() => this.#claim(purpose), { clock, isWanted: () => this.isHeld, report: [observer, 'claim'] });
+    return retry(() => this.#claim(purpose), {
+      clock,
+      isWanted: () => this.isHeld,
+      reporter: observer,
+      operation: 'claim',
+    });
   }
 
   async #claim(purpose: 'resume' | 'replace'): Promise<SingletonClaim> {
@@ -388,7 +399,7 @@ export class SingletonStore {
   async consume(handled: number, signal: AbortSignal, handle: (event: InboxEvent) => Promise<void>): Promise<void> {
     let from = handled + 1;
     const { clock, observer } = this.#options;
-    await consumeUntilAborted(signal, { clock, report: [observer, 'receive'] }, async () => {
+    await consumeUntilAborted(signal, { clock, reporter: observer, operation: 'receive' }, async () => {
       for await (const message of this.#inbox.follow({ from }, signal)) {
         if (signal.aborted) return;
         this.#trimmer.noteDelivered(message.data.length);

@@ -1,5 +1,5 @@
 /** Reports each committed record of a singleton, whichever process wrote it. */
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { consumeUntilAborted, type FailureReporter } from '../retry.ts';
 import { type Bucket, type BucketEntry, entryOf } from './bucket.ts';
 import type { ActorAddress } from './layout.ts';
@@ -7,7 +7,7 @@ import { decodeSingleton, type SingletonRecord, stateKey } from './singletonReco
 
 interface WatcherOptions {
   readonly address: ActorAddress;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly observer: FailureReporter;
   readonly onCommitted: (record: SingletonRecord) => void;
 }
@@ -31,7 +31,7 @@ export class SingletonWatcher {
     this.#reportedRevision = 0;
     const { signal } = this.#watching;
     const filter = this.#bucket.subjectOf(stateKey(address));
-    void consumeUntilAborted(signal, { clock, report: [observer, 'watch'] }, async () => {
+    void consumeUntilAborted(signal, { clock, reporter: observer, operation: 'watch' }, async () => {
       for await (const message of this.#bucket.stream.follow({ from: 1, filter }, signal)) {
         try {
           this.report(entryOf(message));

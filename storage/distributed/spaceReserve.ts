@@ -2,7 +2,8 @@
  * Admission control for the stream that a shard commits to, if it has a size limit. Deletions and claims append before
  * they free anything, so other writes are refused while there is still room for those. `ballast.ts` covers other limits.
  */
-import { coalesced, sleep } from '../../bus/waiting.ts';
+import { coalesced } from '../../timing/promises.ts';
+import { delay } from '../../timing/waiting.ts';
 import { BrokerError } from '../broker.ts';
 import { ballastOf } from './ballast.ts';
 import type { LayoutContext } from './shardStore.ts';
@@ -44,7 +45,7 @@ export class SpaceReserve {
     while (!this.#fits(bytes)) {
       await this.#measure();
       if (bytes > (this.#freeBytes ?? 0)) throw streamFullError(this.#stream);
-      if (!this.#fits(bytes)) await sleep(clock, busyMs);
+      if (!this.#fits(bytes)) await delay(clock, busyMs);
     }
     this.#admittedBytes += bytes;
     this.#inFlightBytes += bytes;

@@ -1,7 +1,8 @@
 /** Copies of the stored states of one definition, which a backup updates until all of them are from the same moment. */
-import type { BusClock } from '../../bus/bus.ts';
+
 import { encodeCbor } from '../../bus/codec.ts';
 import { compareBytes } from '../../protocol/bytes.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { SingletonItem, StoredItem } from '../actorStorage.ts';
 import { type Broker, messageIdHeader } from '../broker.ts';
 import { LogReader } from '../commitLog/logReader.ts';
@@ -20,7 +21,7 @@ export type Spool = (data: Uint8Array) => () => Uint8Array;
 interface CopyContext {
   readonly broker: Broker;
   readonly address: ActorAddress;
-  readonly clock: BusClock;
+  readonly clock: Clock;
 }
 
 export interface StateCopy {

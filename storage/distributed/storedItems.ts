@@ -5,8 +5,8 @@
  * they all existed together between the two. Outboxes and deduplication tables are part of the states. The bulk is copied
  * while the application runs, and commits are held only for the last, short passes.
  */
-import type { BusClock } from '../../bus/bus.ts';
-import { sleep } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import type { StoredItem } from '../actorStorage.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import * as commitLogNames from '../commitLog/names.ts';
@@ -43,7 +43,7 @@ const concurrentCopies = 8;
 const copyStates = async (
   broker: Broker,
   cluster: string,
-  clock: BusClock,
+  clock: Clock,
   { cut, spool = (data) => () => data }: ReadItemsOptions,
 ): Promise<readonly StateCopy[]> => {
   const copies = new Map<string, StateCopy>();
@@ -94,7 +94,7 @@ const copyStates = async (
 export async function* readSharedStates(
   broker: Broker,
   cluster: string,
-  clock: BusClock,
+  clock: Clock,
   options: ReadItemsOptions = {},
 ): AsyncGenerator<StoredItem> {
   const [loss] = await findDataLosses({ broker, cluster, clock });
@@ -106,7 +106,7 @@ export async function* readSharedStates(
 export async function* readSharedItems(
   broker: Broker,
   cluster: string,
-  clock: BusClock,
+  clock: Clock,
   options: ReadItemsOptions = {},
 ): AsyncGenerator<StoredItem> {
   yield* readSharedStates(broker, cluster, clock, options);
@@ -136,7 +136,7 @@ const listenMs = 1_300;
 export const findRunningActors = async (
   broker: Broker,
   addresses: readonly ActorAddress[],
-  clock: Pick<BusClock, 'after'>,
+  clock: Clock,
 ): Promise<readonly string[]> => {
   const running = new Set<string>();
   const subscriptions = addresses.flatMap((address) => {
@@ -147,7 +147,7 @@ export const findRunningActors = async (
       broker.subscribe(subject, () => running.add(address.name)),
     );
   });
-  await sleep(clock, listenMs);
+  await delay(clock, listenMs);
   for (const subscription of subscriptions) subscription.unsubscribe();
   return [...running];
 };

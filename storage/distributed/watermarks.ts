@@ -10,10 +10,10 @@
  * it covers less than that time or the bucket was rolled back with the stream.
  */
 import { z } from 'zod';
-import type { BusClock } from '../../bus/bus.ts';
-import { settlesWithin, sleep } from '../../bus/waiting.ts';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay, settlesWithin } from '../../timing/waiting.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import { Bucket, escapeKeyPart } from './bucket.ts';
@@ -43,7 +43,7 @@ export class StorageLostError extends IsochronError {
 export interface WatermarksOptions {
   readonly broker: Broker;
   readonly address: ActorAddress;
-  readonly clock: Pick<BusClock, 'now' | 'elapsed' | 'after' | 'cancel'>;
+  readonly clock: Clock;
   readonly reporter?: FailureReporter;
 }
 
@@ -212,7 +212,7 @@ export class Watermarks {
     for (let changes = 1; ; changes++) {
       // If the account may not do this, the same leader answers again and the loss is reported.
       await stream.stepDown?.().catch(() => undefined);
-      await sleep(clock, stepDownMs);
+      await delay(clock, stepDownMs);
       const found = await this.#fetchLastSeq(source);
       if ((found ?? 0) >= expected || changes === leaderChangesMax || this.#isStopped) return found;
     }

@@ -8,8 +8,9 @@
  *
  * Trade-off: each stream has only one write in flight.
  */
-import type { BusClock } from '../../bus/bus.ts';
+
 import { LeaseLostError } from '../../bus/errors.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { CommitWaiter } from '../actorStorage.ts';
 import { isBrokerFailure, type NewMessage, type StoredMessage, type Stream } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
@@ -24,7 +25,7 @@ export interface FencedWriterOptions {
   readonly id: string;
   /** The name of the data, for error messages. */
   readonly name: string;
-  readonly clock: Pick<BusClock, 'after' | 'elapsed'>;
+  readonly clock: Clock;
   readonly reporter: FailureReporter;
   /** It is needed for writes that have a `CommitWaiter`. */
   readonly sharedAcks?: { readonly acks: AckReceiver; readonly processId: string };

@@ -1,6 +1,8 @@
 /** Assembles the storage ports of one definition on a local store. */
-import type { BusClock, BusRandom } from '../../bus/bus.ts';
+
+import type { BusRandom } from '../../bus/bus.ts';
 import { randomId } from '../../protocol/bytes.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { ActorStorage } from '../actorStorage.ts';
 import type { FailureReporter } from '../retry.ts';
 import type { Store } from '../store.ts';
@@ -11,7 +13,7 @@ import { LocalPartition } from './partition.ts';
 export interface LocalStorageOptions {
   readonly store: Store;
   readonly name: string;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly reporter: FailureReporter;
   readonly historyMs?: number | undefined;

@@ -1,5 +1,5 @@
 /** The history segments of one definition in a local store. Each key ends with the time at which it was written. */
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { HistoryLog } from '../actorStorage.ts';
 import type { Store } from '../store.ts';
 
@@ -12,13 +12,13 @@ const sweepIntervalMs = 3_600_000;
 
 export class LocalHistoryLog implements HistoryLog {
   readonly #store: Store;
-  readonly #clock: BusClock;
+  readonly #clock: Clock;
   readonly #prefix: string;
   readonly #maxAgeMs: number;
   #count = 0;
   #sweptMs = Number.NEGATIVE_INFINITY;
 
-  constructor(store: Store, clock: BusClock, name: string, maxAgeMs = Number.POSITIVE_INFINITY) {
+  constructor(store: Store, clock: Clock, name: string, maxAgeMs = Number.POSITIVE_INFINITY) {
     this.#store = store;
     this.#clock = clock;
     this.#prefix = `${historyPrefix}${name}.`;

@@ -4,9 +4,9 @@
  * commit).
  */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
-import type { BusClock } from '../../bus/bus.ts';
 import { LeaseLostError } from '../../bus/errors.ts';
-import { atEndOfTurn } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { atEndOfTurn } from '../../timing/waiting.ts';
 import {
   crashWindowMs,
   type HungDispatch,
@@ -29,7 +29,7 @@ const pageSize = 1_000;
 
 export interface LocalPartitionOptions {
   readonly store: Store;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   /** The name of the definition. */
   readonly name: string;
   readonly processId: string;
@@ -47,7 +47,7 @@ export class LocalPartition implements Partition, Placement {
   readonly isShared = false;
   readonly mayRunElsewhere = false;
   readonly processId: string;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly records: LocalRecordReader;
   readonly standIn: StandIn | undefined;
   hungDispatch: HungDispatch | undefined;

@@ -1,6 +1,6 @@
 /** Reads and watches the records of one definition in a local store. */
-import type { BusClock } from '../../bus/bus.ts';
-import { sleep } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
 import type { Store, StoreValue } from '../store.ts';
 
@@ -11,7 +11,7 @@ const pageSize = 200;
 
 export class LocalRecordReader implements RecordSource {
   readonly #store: Store;
-  readonly #clock: BusClock;
+  readonly #clock: Clock;
   readonly #prefix: string;
   readonly #watchers = new Map<string, Set<(data: Uint8Array) => void>>();
   /** The last key that the first scan has read. It is undefined once that scan is complete. */
@@ -20,7 +20,7 @@ export class LocalRecordReader implements RecordSource {
   readonly #changedTokens = new Set<string>();
   #sliceEndMs = 0;
 
-  constructor(store: Store, clock: BusClock, prefix: string) {
+  constructor(store: Store, clock: Clock, prefix: string) {
     this.#store = store;
     this.#clock = clock;
     this.#prefix = prefix;
@@ -73,7 +73,7 @@ export class LocalRecordReader implements RecordSource {
 
   async #yield(): Promise<void> {
     if (this.#clock.elapsed() < this.#sliceEndMs) return;
-    await sleep(this.#clock, 0);
+    await delay(this.#clock, 0);
     this.#sliceEndMs = this.#clock.elapsed() + timeSliceMs;
   }
 }

@@ -7,8 +7,8 @@
  */
 import type { JetStreamManager } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
-import type { BusClock } from '../../bus/bus.ts';
 import { isAtLeast, limitsVersionMin } from '../../bus/nats/versions.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { BrokerError, type StorageUsage } from '../broker.ts';
 
 const reserveFraction = 0.1;
@@ -22,7 +22,7 @@ const usageCacheMs = 1_000;
 export class AccountSpace {
   readonly #connection: NatsConnection;
   readonly #manager: Promise<JetStreamManager>;
-  readonly #clock: Pick<BusClock, 'elapsed'>;
+  readonly #clock: Pick<Clock, 'elapsed'>;
   readonly #replicas: number;
   #version = '';
   #isServerAffected = false;
@@ -34,7 +34,7 @@ export class AccountSpace {
   constructor(
     connection: NatsConnection,
     manager: Promise<JetStreamManager>,
-    clock: Pick<BusClock, 'elapsed'>,
+    clock: Pick<Clock, 'elapsed'>,
     replicas: number,
   ) {
     this.#connection = connection;

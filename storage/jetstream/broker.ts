@@ -2,7 +2,8 @@
 import { DiscardPolicy, JetStreamApiError, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import type { NatsConnection, ServerInfo } from 'nats';
 import { isAtLeast, provenReadsVersionMin } from '../../bus/nats/versions.ts';
-import { coalesced, sleep } from '../../bus/waiting.ts';
+import { coalesced } from '../../timing/promises.ts';
+import { delay } from '../../timing/waiting.ts';
 import {
   type Broker,
   BrokerError,
@@ -160,7 +161,7 @@ export class JetStreamBroker implements Broker, StreamHost {
   async #ensureStream(plan: StreamPlan): Promise<void> {
     if (this.#settings.replicas > 1) this.quorum.add(plan.config.name);
     const endMs = this.clock.elapsed() + (plan.timeoutMs ?? openTimeoutMs);
-    for (; this.clock.elapsed() + electionPollMs < endMs; await sleep(this.clock, electionPollMs)) {
+    for (; this.clock.elapsed() + electionPollMs < endMs; await delay(this.clock, electionPollMs)) {
       let stopListening = (): void => {};
       const reconnected = new Promise<false>((resolve) => {
         stopListening = this.onReconnect(() => resolve(false));

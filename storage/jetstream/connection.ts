@@ -11,12 +11,12 @@
  * matters must be signed.
  */
 import type { NatsConnection } from 'nats';
-import type { BusClock } from '../../bus/bus.ts';
 import { BusDeniedError, BusOptionError, BusUnavailableError } from '../../bus/errors.ts';
 import { createConnector, type ServerLogin } from '../../bus/nats/credentials.ts';
 import { installReader } from '../../bus/nats/natsPrivate.ts';
 import { retryAcrossReloads } from '../../bus/nats/reloads.ts';
-import { sleep } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import type { ServerRisk } from './accountLimits.ts';
 
 /** How streams are created and reached. */
@@ -40,7 +40,7 @@ export interface JetStreamAccess extends JetStreamSettings {
   /** The server's size limit for one message, in bytes. It is known only after `open` has resolved. */
   readonly maxPayload?: number | undefined;
   /** With a clock, folder sync keeps trying to add missing replicas, and leaves a server that has no quorum. */
-  readonly clock?: BusClock | undefined;
+  readonly clock?: Clock | undefined;
   /** Waits until a server is reachable. It always resolves with the same connection. */
   readonly open: () => Promise<NatsConnection>;
 }
@@ -147,12 +147,12 @@ export class SharedJetStream implements JetStreamAccess {
   readonly onServerRisk: WarningHandlers['onServerRisk'];
   readonly onQuorumChange: WarningHandlers['onQuorumChange'];
   readonly #options: JetStreamOptions & WaitForServerOption;
-  readonly #clock: BusClock;
+  readonly #clock: Clock;
   #connecting: Promise<NatsConnection> | undefined;
   #connection: NatsConnection | undefined;
   #isClosed = false;
 
-  constructor(options: JetStreamOptions & StreamOptions & WarningHandlers & WaitForServerOption, clock: BusClock) {
+  constructor(options: JetStreamOptions & StreamOptions & WarningHandlers & WaitForServerOption, clock: Clock) {
     checkStreamOptions(options);
     this.#options = options;
     this.#clock = clock;
@@ -200,7 +200,7 @@ export class SharedJetStream implements JetStreamAccess {
         return connection;
       } catch (error) {
         if (!isTransient(error) || this.#options.waitsForServer === false) throw error;
-        await sleep(this.#clock, reconnectMs);
+        await delay(this.#clock, reconnectMs);
       }
     }
     throw new BusUnavailableError('cannot connect to JetStream: the node has stopped');

@@ -2,12 +2,12 @@
  * Hedged requests (Dean and Barroso, "The Tail at Scale"). A request to a server that has just failed gets no reply, and
  * a scan's requests have long timeouts, so waiting for those would prolong every failover.
  */
-import type { BusClock } from '../../bus/bus.ts';
-import { settlesWithin } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { settlesWithin } from '../../timing/waiting.ts';
 import { isBrokerFailure, type StoredMessage } from '../broker.ts';
 import { requestTimeoutMs } from './jetStream.ts';
 
-type Timers = Pick<BusClock, 'after' | 'cancel'>;
+type Timers = Clock;
 
 /** The interval between the attempts of a read while its stream is electing a leader. */
 const electionHedgeMs = 400;

@@ -10,7 +10,7 @@ import {
   type StreamInfo,
 } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 
 /** The timeout of each read or write, in milliseconds. */
 export const requestTimeoutMs = 2_000;
@@ -54,11 +54,11 @@ export const leaderlessTimeoutFor = ({ cluster }: Pick<StreamInfo, 'cluster'>): 
  */
 export class LeaderlessStreamReaper {
   readonly #names: readonly string[];
-  readonly #clock: Pick<BusClock, 'elapsed'>;
+  readonly #clock: Pick<Clock, 'elapsed'>;
   /** When each stream was first seen without a leader, keyed by its name and creation time. */
   readonly #leaderlessSince = new Map<string, number>();
 
-  constructor(names: readonly string[], clock: Pick<BusClock, 'elapsed'>) {
+  constructor(names: readonly string[], clock: Pick<Clock, 'elapsed'>) {
     this.#names = names;
     this.#clock = clock;
   }

@@ -3,8 +3,8 @@
  * "stream not found" until it has recreated its replicas. Callers take a missing stream for empty or lost, so only the
  * metadata leader's list of streams counts as proof.
  */
-import type { BusClock } from '../../bus/bus.ts';
-import { sleep } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import { BrokerError, isBrokerFailure } from '../broker.ts';
 
 /** A stream that another process has just created is also listed, so the read is repeated before it fails. */
@@ -13,7 +13,7 @@ const retryMs = 100;
 
 /** @throws BrokerError `missing` only if `isListed` confirms it, and otherwise `unavailable` */
 export const confirmingMissing = async <T>(
-  clock: Pick<BusClock, 'after'>,
+  clock: Clock,
   read: () => Promise<T>,
   isListed: () => Promise<boolean>,
 ): Promise<T> => {
@@ -24,6 +24,6 @@ export const confirmingMissing = async <T>(
       if (!isBrokerFailure(error, 'missing') || !(await isListed())) throw error;
     }
     if (attempt === attemptsMax) throw new BrokerError('unavailable', 'a server has not restored its replica yet');
-    await sleep(clock, retryMs);
+    await delay(clock, retryMs);
   }
 };

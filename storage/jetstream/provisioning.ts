@@ -12,7 +12,7 @@ import {
   type StreamUpdateConfig,
 } from '@nats-io/jetstream';
 import { type NatsConnection, TimeoutError } from 'nats';
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import {
   type AccountLimits,
   defaultMaxBytes,
@@ -62,7 +62,7 @@ const replicaRaiseIntervalMs = 15_000;
 export class Provisioner {
   readonly #connection: NatsConnection;
   readonly #settings: JetStreamSettings;
-  readonly #clock: Pick<BusClock, 'after' | 'cancel'> | undefined;
+  readonly #clock: Clock | undefined;
   readonly #lookupTimeoutMs: number;
   /** The streams of this process that may have too few replicas. */
   readonly #maybeUnderReplicated = new Set<string>();
@@ -75,7 +75,7 @@ export class Provisioner {
   constructor(
     connection: NatsConnection,
     settings: JetStreamSettings,
-    clock: Pick<BusClock, 'after' | 'cancel'> | undefined,
+    clock: Clock | undefined,
     lookupMs = requestTimeoutMs,
   ) {
     this.#connection = connection;

@@ -10,15 +10,15 @@
  */
 import type { JetStreamManager } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
-import type { BusClock } from '../../bus/bus.ts';
 import { addServers, switchServer } from '../../bus/nats/natsPrivate.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { isStreamMissing } from './jetStream.ts';
 import { fetchLeaderInfo, quorumAgeMs } from './leaderInfo.ts';
 
 export interface QuorumWatchOptions {
   readonly connection: NatsConnection;
   readonly manager: Promise<JetStreamManager>;
-  readonly clock: Pick<BusClock, 'after' | 'cancel'>;
+  readonly clock: Clock;
   /** The unit of all periods, 500 ms by default. A longer one suits a connection whose replies queue behind bulk data. */
   readonly tickMs?: number;
   /** Called once when the quorum is lost, and once when it is reachable again. */

@@ -9,8 +9,8 @@
  * has held back therefore counts until the deposed leader reads the vote request behind it. Owners do not rely on this.
  */
 import type { StreamInfo } from '@nats-io/jetstream';
-import type { BusClock } from '../../bus/bus.ts';
-import { sleep } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import { BrokerError } from '../broker.ts';
 import { quorumAgeMs } from './leaderInfo.ts';
 
@@ -25,7 +25,7 @@ export interface LeaderAccess {
 
 /** @throws BrokerError `unavailable` if no leader is confirmed */
 export const fetchConfirmedInfo = async (
-  clock: Pick<BusClock, 'after' | 'elapsed'>,
+  clock: Clock,
   { startRound, fetchInfo }: LeaderAccess,
 ): Promise<StreamInfo> => {
   const beganMs = clock.elapsed();
@@ -37,6 +37,6 @@ export const fetchConfirmedInfo = async (
     const delayMs = retryDelaysMs[attempt];
     if (delayMs === undefined)
       throw new BrokerError('unavailable', `the leader of the stream ${info.config.name} has no quorum`);
-    if (delayMs > 0) await sleep(clock, delayMs);
+    if (delayMs > 0) await delay(clock, delayMs);
   }
 };

@@ -8,8 +8,8 @@ import {
   type StreamInfo,
 } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
-import type { BusClock } from '../../bus/bus.ts';
-import { sleep } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import {
   type AppendCondition,
   type Broker,
@@ -51,7 +51,7 @@ export interface Clients {
   readonly manager: Promise<JetStreamManager>;
 }
 
-export type Timers = Pick<BusClock, 'after' | 'cancel' | 'elapsed'>;
+export type Timers = Clock;
 
 /** What a stream needs from its broker. */
 export interface StreamHost extends Pick<Broker, 'publish' | 'request' | 'streamNames' | 'onReconnect'> {
@@ -239,7 +239,7 @@ export class JetStreamStream implements Stream {
   }
 
   async *#poll({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
-    for (let next = from; !signal.aborted; await sleep(this.#broker.clock, pollMs))
+    for (let next = from; !signal.aborted; await delay(this.#broker.clock, pollMs))
       for await (const message of this.#fetchEach({ from: next, filter }, Number.POSITIVE_INFINITY)) {
         if (signal.aborted) return;
         yield message;

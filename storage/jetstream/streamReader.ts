@@ -4,15 +4,15 @@
  */
 import { AckPolicy, DeliverPolicy, type JetStreamManager } from '@nats-io/jetstream';
 import { createInbox, type Msg, type NatsConnection, TimeoutError } from 'nats';
-import type { BusClock } from '../../bus/bus.ts';
-import { settlesWithin } from '../../bus/waiting.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { settlesWithin } from '../../timing/waiting.ts';
 import { inboxPrefixOf } from './connection.ts';
 
 export interface ReadStreamOptions {
   readonly connection: NatsConnection;
   /** It needs a long timeout, because its replies may be queued behind many messages. */
   readonly manager: JetStreamManager;
-  readonly clock: Pick<BusClock, 'after' | 'cancel'>;
+  readonly clock: Clock;
   readonly stream: string;
   /** The sequence number of the first message. */
   readonly from: number;

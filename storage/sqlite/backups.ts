@@ -2,7 +2,7 @@
 import { createReadStream, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { Tables } from '../store.ts';
 import { syncFolder } from './bulkFile.ts';
 import { removeTempCopy, tempCopyPath } from './database.ts';
@@ -25,7 +25,7 @@ export interface Backups {
   remove(name: string): void;
 }
 
-export const openBackups = (folder: string, clock: Pick<BusClock, 'after'>): Backups => ({
+export const openBackups = (folder: string, clock: Clock): Backups => ({
   names: () =>
     existsSync(folder)
       ? readdirSync(folder)

@@ -1,7 +1,7 @@
 /**
  * SQL tables in a SQLite file, with group commit, asynchronous syncs, online snapshots and recovery from a failed sync.
  */
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { StoreError } from '../errors.ts';
 import type { OpenTables, Row, SqlValue, StorageLog, Tables } from '../store.ts';
 import { checkpointPages } from './checkpointPause.ts';
@@ -10,7 +10,7 @@ import { checkFileClaim, findFileLoss } from './fileClaim.ts';
 import { cachedQuery, cachedStatement, type OpenedTables, openTablesFile, TempCopies } from './tablesFile.ts';
 
 export interface TablesOptions {
-  readonly clock: Pick<BusClock, 'after'>;
+  readonly clock: Clock;
   /** Receives write failures and recoveries. */
   readonly log?: StorageLog;
   /** The migrations, one SQL script per version. An older file is migrated, and a newer one is rejected. */
@@ -302,7 +302,7 @@ export class NodeTables {
   readonly #options: Omit<TablesOptions, 'schema'>;
   readonly #openTables = new Map<string, Tables>();
 
-  constructor(fileOf: (name: string) => string, clock: Pick<BusClock, 'after'>, log?: TablesOptions['log']) {
+  constructor(fileOf: (name: string) => string, clock: Clock, log?: TablesOptions['log']) {
     this.#fileOf = fileOf;
     this.#options = log === undefined ? { clock } : { clock, log };
   }

@@ -5,7 +5,7 @@
  * A compaction removes the tombstones. The reader notices that the stream has fewer subjects than it knows, and
  * then lists the subjects to find out which ones are gone.
  */
-import type { BusClock } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
 import { type Broker, BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
 import {
@@ -40,19 +40,13 @@ interface ScannedShard {
 export class RecordReader implements RecordSource {
   readonly #broker: Broker;
   readonly #address: ActorAddress;
-  readonly #clock: BusClock;
+  readonly #clock: Clock;
   readonly #createReader: () => RecordReader;
   readonly #watchers: RecordWatchers;
   readonly #watermarks: Watermarks;
   #shards: readonly ScannedShard[] | undefined;
 
-  constructor(
-    broker: Broker,
-    address: ActorAddress,
-    clock: BusClock,
-    reporter: FailureReporter,
-    watermarks: Watermarks,
-  ) {
+  constructor(broker: Broker, address: ActorAddress, clock: Clock, reporter: FailureReporter, watermarks: Watermarks) {
     this.#watermarks = watermarks;
     this.#broker = broker;
     this.#createReader = () => new RecordReader(broker, address, clock, reporter, watermarks);

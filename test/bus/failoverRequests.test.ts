@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import type { BusRequest } from '../../bus/bus.ts';
 import { MemoryHub } from '../../bus/memory.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
+import { delay } from '../../timing/waiting.ts';
 
 const claim = { devicePseudonym: '00'.repeat(12), epoch: 1, proof: '00'.repeat(32) };
 

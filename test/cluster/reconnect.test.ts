@@ -6,8 +6,8 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { Verb } from '../../protocol/verbs.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { silentLog } from '../../runtime/observability/log/log.ts';
-import type { Clock } from '../../runtime/world/world.ts';
 import type { SimulatedCluster } from '../../simulation/cluster.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { running } from '../support/cluster/tokens.ts';
 
 const device = 'device-1';

@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
+import { delay } from '../../timing/waiting.ts';
 import { snapshotFolder } from '../support/faults/disks.ts';
 import { forMs } from '../support/faults/lift.ts';
 import { openOffices } from '../support/faults/offices.ts';

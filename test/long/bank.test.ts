@@ -11,7 +11,7 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 import { BankBackups } from '../support/durable/bankBackups.ts';
 import { BankApp, BankLoad, print, trace } from '../support/durable/bankLoad.ts';
 import { type ClusterServer, partitionedCluster } from '../support/servers/partitionedCluster.ts';

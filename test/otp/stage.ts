@@ -7,12 +7,12 @@ import assert from 'node:assert/strict';
 import type { Bus } from '../../bus/bus.ts';
 import { MemoryHub } from '../../bus/memory.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { delay } from '../../runtime/clock/timing.ts';
 import { createVirtualWorld, createWorld } from '../../runtime/world/libraryWorld.ts';
 import type { ProgramWorld } from '../../runtime/world/programWorld.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import type { Log, LogFields } from '../../runtime/world/world.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';
+import { delay } from '../../timing/waiting.ts';
 
 /** One log line of a case. */
 export interface Line {

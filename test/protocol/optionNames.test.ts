@@ -1,8 +1,8 @@
 /** The functions outside the runtime warn about unknown options too. */
 import { expect, test } from 'vitest';
 import { overRest } from '../../client/delivery/ports.ts';
-import { deadline } from '../../runtime/clock/timing.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
+import { deadline } from '../../timing/waiting.ts';
 import { captureWarnings } from '../support/runtime/warnings.ts';
 
 const clock = createVirtualClock({ startMs: 0 }).clockOf();

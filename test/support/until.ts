@@ -1,6 +1,6 @@
 /** Polls for a condition that has no event to wait on. */
 import { createClock } from '../../runtime/clock/clock.ts';
-import { delay } from '../../runtime/clock/timing.ts';
+import { delay } from '../../timing/waiting.ts';
 
 const clock = createClock();
 /** The interval doubles, because most conditions hold within a few milliseconds. */

@@ -7,7 +7,6 @@
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import { createBurstLog } from '../../../runtime/observability/log/logBurst.ts';
 import { Lease, type LeaseOptions } from '../../../storage/distributed/lease.ts';
 import { openBroker } from '../../../storage/jetstream/broker.ts';
@@ -17,6 +16,7 @@ import { LeaderlessStreamReaper } from '../../../storage/jetstream/jetStream.ts'
 import { formatPosition, parsePosition } from '../../../storage/replicatedTables/logPosition.ts';
 import { type ChangeLog, ReplicatedTables } from '../../../storage/replicatedTables/tables.ts';
 import type { Tables } from '../../../storage/store.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { membersFact } from '../../facts.ts';
 import type { NodeActorWorld } from '../../world.ts';
 import { openServerContext, type ServerContext } from '../serverContext.ts';

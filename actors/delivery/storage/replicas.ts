@@ -8,7 +8,6 @@
 import { askVerb } from '../../../bus/requester.ts';
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import { type BurstLog, createBurstLog } from '../../../runtime/observability/log/logBurst.ts';
 import {
   findReplicaAhead,
@@ -17,6 +16,7 @@ import {
   type LogPosition,
   parsePosition,
 } from '../../../storage/replicatedTables/logPosition.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { membersFact } from '../../facts.ts';
 import type { NodeActorWorld } from '../../world.ts';
 

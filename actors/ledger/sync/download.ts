@@ -13,7 +13,7 @@ import {
 } from '../../../protocol/ledger/block.ts';
 import type { SyncConfig } from '../../../protocol/ledger/config.ts';
 import { headersMax, replyBytesMax } from '../../../protocol/ledger/verbs.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
+import { delay } from '../../../timing/waiting.ts';
 import type { BlockRange, ChainTip, PeerId } from '../chain.ts';
 import { NoPeerError, PeerFaultError, UselessReplyError } from '../errors.ts';
 import { applySegments } from './apply.ts';

@@ -4,8 +4,8 @@
  */
 import { type Question, replyBytesMax } from '../../../protocol/ledger/verbs.ts';
 import { WireError } from '../../../protocol/tlv.ts';
-import { deadline, delay } from '../../../runtime/clock/timing.ts';
 import { StoreError } from '../../../storage/errors.ts';
+import { deadline, delay } from '../../../timing/waiting.ts';
 import type { BlockRange, PeerId } from '../chain.ts';
 import {
   ConflictError,

@@ -2,8 +2,8 @@
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { type BlockHeader, noStateRoot } from '../../../protocol/ledger/block.ts';
 import { replyBytesMax } from '../../../protocol/ledger/verbs.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { readConsecutive } from '../blockFormat.ts';
 import { blockNotFinalError, type CustomFormatSync } from '../customFormat.ts';
 import { blockBytesOf, PeerFaultError, SyncArgumentError } from '../errors.ts';

@@ -5,8 +5,9 @@
  */
 import { errorText, ignoreIsochronError } from '../../../protocol/errors.ts';
 import type { SyncConfig } from '../../../protocol/ledger/config.ts';
-import type { Clock, Random } from '../../../runtime/world/world.ts';
+import type { Random } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import type { BlockRange, PeerId, PeerLink } from '../chain.ts';
 import { type BlacklistReason, LocalFaultError } from '../errors.ts';
 

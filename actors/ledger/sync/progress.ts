@@ -2,7 +2,8 @@
 import type { StrategyName, SyncConfig } from '../../../protocol/ledger/config.ts';
 import { replyBytesMax } from '../../../protocol/ledger/verbs.ts';
 import type { MetricTable } from '../../../runtime/observability/metrics/metricsTable.ts';
-import type { Clock, Metrics } from '../../../runtime/world/world.ts';
+import type { Metrics } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import type { PeerId } from '../chain.ts';
 import type { BlacklistReason } from '../errors.ts';
 

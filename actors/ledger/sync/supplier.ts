@@ -7,7 +7,7 @@ import { encodeProven, type ProvenHeader } from '../../../protocol/ledger/certif
 import { snapshotIntervalDefault } from '../../../protocol/ledger/config.ts';
 import { chunkBytesMax, encodeChunk, encodePart } from '../../../protocol/ledger/state.ts';
 import { headersMax, type Question, type Reply, replyBytesMax } from '../../../protocol/ledger/verbs.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import type { BlockStore } from '../blockStore.ts';
 import type { FrozenState, PeerId, StateMachine } from '../chain.ts';
 import { MissingBlockError } from '../errors.ts';

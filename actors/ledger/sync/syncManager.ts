@@ -9,7 +9,6 @@ import { type StrategyName, strategies } from '../../../protocol/ledger/config.t
 import { type Question, questionSchema, type Reply } from '../../../protocol/ledger/verbs.ts';
 import { syncManagerOptions } from '../../../protocol/libraryOptions.ts';
 import { warnAboutUnknownOptions } from '../../../protocol/optionNames.ts';
-import { DeadlineError } from '../../../runtime/clock/timing.ts';
 import type { View } from '../../../runtime/core/view.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';
@@ -18,6 +17,7 @@ import { type LibraryWorldOptions, openWorld } from '../../../runtime/world/libr
 import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import type { World } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';
+import { DeadlineError } from '../../../timing/waiting.ts';
 import type { Announced, PeerId, StateMachine } from '../chain.ts';
 import { blockBytesOf, LocalFaultError, MissingBlockError, SyncArgumentError } from '../errors.ts';
 import { DownloadCoordinator, SyncBlockValidator } from '../library.ts';

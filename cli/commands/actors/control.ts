@@ -20,7 +20,7 @@ import { commandFor } from '../../../cluster/findCluster.ts';
 import { isNatsServer } from '../../../cluster/status/view.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
-import { delay, sleepUnlessAborted } from '../../../runtime/clock/timing.ts';
+import { delay, sleepUnlessAborted } from '../../../timing/waiting.ts';
 import type { Arguments, Context } from '../../command.ts';
 import { type ExitCode, exitCodeOf, exitCodes, reportError, WaitTimeoutError } from '../../exitCodes.ts';
 import { confirm } from '../../terminal.ts';

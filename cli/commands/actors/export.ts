@@ -9,7 +9,7 @@ import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { checkModule, explainImportError, selectMachine } from '../../../cluster/machineFile.ts';
 import { resolveCompiledModule } from '../../../runtime/isolation/builtModule.ts';
 import { toPlainDefinition } from '../../../runtime/observability/plain.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { activePaths } from '../../../visualizer/chart/activity.ts';
 import { chartSvg } from '../../../visualizer/chart/chartSvg.ts';
 import type { Elk, ElkGraph } from '../../../visualizer/chart/elk.ts';

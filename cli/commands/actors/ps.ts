@@ -8,8 +8,8 @@ import {
 } from '../../../cluster/connect.ts';
 import { messageOf, UnknownIdError, UsageError } from '../../../cluster/errors.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
-import { every, sleepUnlessAborted } from '../../../runtime/clock/timing.ts';
 import type { KeyStatus } from '../../../runtime/core/keyedActors.ts';
+import { every, sleepUnlessAborted } from '../../../timing/waiting.ts';
 import { type Arguments, type Context, parseJsonOption } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';

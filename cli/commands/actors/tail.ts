@@ -8,7 +8,7 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import { isName } from '../../../protocol/roles.ts';
 import { topics } from '../../../protocol/topics.ts';
 import { decodeMessage } from '../../../protocol/wire.ts';
-import { deferred } from '../../../runtime/clock/timing.ts';
+import { deferred } from '../../../timing/promises.ts';
 import type { Arguments, Context } from '../../command.ts';
 import { clip, plain } from '../../render/text.ts';
 import { waitForAbort } from '../../terminal.ts';

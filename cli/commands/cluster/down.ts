@@ -8,8 +8,8 @@ import {
   isRecordedProcessAlive,
   locateCluster,
 } from '../../../cluster/findCluster.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { delay } from '../../../timing/waiting.ts';
 import type { Arguments, Context } from '../../command.ts';
 import { type ExitCode, WaitTimeoutError } from '../../exitCodes.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';

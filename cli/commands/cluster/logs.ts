@@ -9,8 +9,8 @@ import { type LogLevelName, LogReader, listNodesWithLogs } from '../../../cluste
 import { RemoteLogs } from '../../../cluster/logs/remoteLogs.ts';
 import type { LogLine } from '../../../cluster/status/view.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { sleepUnlessAborted } from '../../../runtime/clock/timing.ts';
 import { withoutSecrets } from '../../../runtime/observability/log/redact.ts';
+import { sleepUnlessAborted } from '../../../timing/waiting.ts';
 import type { Arguments, Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import type { Colour, Paint } from '../../output.ts';

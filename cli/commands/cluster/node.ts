@@ -41,7 +41,6 @@ import { followCertificates, followTokenKey, openNodeWorld } from '../../../clus
 import type { HealthCheck } from '../../../protocol/health.ts';
 import { openNodeFolder } from '../../../replication/index.ts';
 import { measureLagOnDemand } from '../../../runtime/clock/clockLag.ts';
-import { deadline, deferred, delay } from '../../../runtime/clock/timing.ts';
 import { anyDefinition } from '../../../runtime/core/define.ts';
 import { serveHealth } from '../../../runtime/observability/health.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
@@ -50,6 +49,8 @@ import type { System } from '../../../runtime/system/system.ts';
 import { version } from '../../../runtime/version.ts';
 import { startWatchdog } from '../../../runtime/watchdog/watchdog.ts';
 import type { World } from '../../../runtime/world/world.ts';
+import { deferred } from '../../../timing/promises.ts';
+import { deadline, delay } from '../../../timing/waiting.ts';
 import type { Arguments, Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 

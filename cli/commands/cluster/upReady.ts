@@ -6,7 +6,7 @@ import type { TemporaryCluster } from '../../../cluster/files/makeCluster.ts';
 import type { LoadedCluster } from '../../../cluster/files/readCluster.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import type { Agreement, RunningCluster } from '../../../cluster/host/runningCluster.ts';
-import { deferred } from '../../../runtime/clock/timing.ts';
+import { deferred } from '../../../timing/promises.ts';
 import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes, WaitTimeoutError } from '../../exitCodes.ts';
 import type { Output } from '../../output.ts';

@@ -1,7 +1,7 @@
 /** The version history of each path. Most old versions have a file in `.isochron/versions/`. */
 import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
 import type { Row, SqlValue, Tables } from '../../../storage/store.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import type { ChangeEvent, ChangeType, FileMetadata } from '../../messages/change.ts';
 import { repositoryOf } from '../../messages/paths.ts';
 import { isDiskFull } from '../disk.ts';

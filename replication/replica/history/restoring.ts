@@ -1,7 +1,7 @@
 /** Restores old versions into the folder. A restore is replicated like any other local edit. */
 
 import { errorText } from '../../../protocol/errors.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { type FileMetadata, hashOf, inlineBytesMax, takeBatch } from '../../messages/change.ts';
 import { ReplicationError, simplifyErrorText } from '../../messages/errors.ts';
 import { pathProblem } from '../../messages/paths.ts';

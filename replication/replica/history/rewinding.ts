@@ -4,7 +4,7 @@
  * A git repository that still exists is left untouched, because it has its own history and rewinding it would lose
  * commits. A deleted repository is restored in full.
  */
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { detectedAtMs, type FileMetadata } from '../../messages/change.ts';
 import { isWithin, joinPath, repositoryOf } from '../../messages/paths.ts';
 import { type Disk, type DiskEntry, type ReadPart, readAndHash, Yielder } from '../disk.ts';

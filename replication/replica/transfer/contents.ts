@@ -1,5 +1,5 @@
 /** Downloads file content to the staging area. The source is the change itself, a local copy, a peer or the server. */
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { decodePieceList, type FileMetadata, hashOf, pieceBytes, releasePiece } from '../../messages/change.ts';
 import { ReplicationError } from '../../messages/errors.ts';
 import { isOnline } from '../../messages/regionState.ts';

@@ -4,8 +4,8 @@
  * (uploading.ts). If a replica is offline or cannot accept the file, it goes through the server like any other.
  */
 import { encodeCbor } from '../../../bus/codec.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import type { ActorWorld } from '../../../runtime/core/define.ts';
+import { delay } from '../../../timing/waiting.ts';
 import {
   contentHash,
   encodePieceList,

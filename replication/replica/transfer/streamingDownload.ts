@@ -4,8 +4,8 @@
 import { z } from 'zod';
 import { encodeCbor } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import type { ActorWorld } from '../../../runtime/core/define.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { decodePieceList, hashOf, pieceBytes, signBody } from '../../messages/change.ts';
 import { pathProblem } from '../../messages/paths.ts';
 import type { Announcement } from '../../server/coordinator.ts';

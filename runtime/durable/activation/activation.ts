@@ -9,7 +9,7 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Ownership } from '../../../storage/actorStorage.ts';
-import { type Deferred, deferred } from '../../clock/timing.ts';
+import { type Deferred, deferred } from '../../../timing/promises.ts';
 import type { EventOutcome, FailedEvent } from '../../core/deadLetterQueue.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';

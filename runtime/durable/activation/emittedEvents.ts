@@ -5,7 +5,7 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { StoreValue } from '../../../storage/store.ts';
-import type { Clock } from '../../world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
 
 export const emittedSuffix = '.emitted';

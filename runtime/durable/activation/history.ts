@@ -19,12 +19,13 @@ import { aesGcmOpen, aesGcmSeal } from '../../../protocol/crypto.ts';
 import type { PastStep } from '../../../protocol/supervisor/verbs.ts';
 import type { HistoryLog } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { MachineView } from '../../core/view.ts';
 import type { TakenTransition } from '../../core/xstatePrivate.ts';
 import { redactedErrorText, withoutSecrets } from '../../observability/log/redact.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
-import type { Clock, Random } from '../../world/world.ts';
+import type { Random } from '../../world/world.ts';
 import { valueFromBytes } from '../state/valueBytes.ts';
 import { encodeValue, isStorable } from '../state/values.ts';
 

@@ -12,10 +12,10 @@
  */
 
 import type { AnyEventObject } from 'xstate';
-import { sleep } from '../../../bus/waiting.ts';
 import { randomId } from '../../../protocol/bytes.ts';
 import type { FencingToken } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { errorCode } from '../../core/errors.ts';
 import {
   type ActorRouter,
@@ -208,7 +208,7 @@ export class Outbox {
         if (answer !== undefined) entry.settle(answer);
       }
       if (entries.some(({ phase }) => phase === 'arrived')) this.#markChanged();
-      if (entries.some(({ phase }) => phase === 'stored')) await sleep(clock, retryMs);
+      if (entries.some(({ phase }) => phase === 'stored')) await delay(clock, retryMs);
     }
     this.#delivering.delete(to);
   }

@@ -6,13 +6,13 @@
  */
 import type { AnyEventObject } from 'xstate';
 import { encodeCbor } from '../../../bus/codec.ts';
-import { sleep } from '../../../bus/waiting.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import type { Store } from '../../../storage/store.ts';
-import { deferred } from '../../clock/timing.ts';
-import type { Clock } from '../../world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { deferred } from '../../../timing/promises.ts';
+import { delay } from '../../../timing/waiting.ts';
 
 /** The number of processes that a poison message may kill. */
 export const crashesMax = 3;
@@ -126,7 +126,7 @@ export class Probation {
 
   async #runWaves(): Promise<void> {
     this.#isRunning = true;
-    await sleep(this.#clock, suspectCollectionMs);
+    await delay(this.#clock, suspectCollectionMs);
     for (let admitted = 0; this.#waiting.length > 0; ) {
       const wave = this.#waiting.splice(0, Math.ceil((admitted + this.#waiting.length) / waveCount));
       admitted += wave.length;

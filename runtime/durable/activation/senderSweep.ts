@@ -3,8 +3,9 @@
  * an entry behind. Neither the age nor the number of entries shows which of them are still needed, so a large table is
  * compared with all stored outboxes: an event that has left its outbox is never sent again.
  */
-import { coalesced } from '../../../bus/waiting.ts';
+
 import { errorText } from '../../../protocol/errors.ts';
+import { coalesced } from '../../../timing/promises.ts';
 import type { EventOrigin } from '../../core/recipient.ts';
 import type { World } from '../../world/world.ts';
 import type { DeduplicationTable } from './deduplication.ts';

@@ -2,8 +2,9 @@
  * Cooperative scheduling for the activations of one definition. One commit can release the next batches of thousands of
  * actors, and running them all in the same event-loop turn would block timers, heartbeats and health checks for seconds.
  */
+
+import type { Clock } from '../../../timing/clock.ts';
 import { Fifo } from '../../core/fifo.ts';
-import type { Clock } from '../../world/world.ts';
 
 /** No activation begins another batch once they have used this much of a turn. */
 const sliceMs = 50;

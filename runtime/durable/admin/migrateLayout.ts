@@ -3,7 +3,7 @@ import { standaloneClusterName } from '../../../bus/findProcesses.ts';
 import { findUnmigrated, type MigratedCounts, migrate } from '../../../storage/commitLog/migration.ts';
 import { namespaceOf } from '../../../storage/commitLog/names.ts';
 import { findRunningActors } from '../../../storage/distributed/storedItems.ts';
-import type { Clock } from '../../world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { ActorsRunningError } from './restoreRecords.ts';
 import { openServer, type ServerOptions } from './stores.ts';
 

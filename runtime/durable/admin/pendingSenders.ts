@@ -1,11 +1,11 @@
 /** Finds the senders whose events may still be delivered, because they are in a stored outbox or in a singleton's inbox. */
 import { decodeCbor } from '../../../bus/codec.ts';
-import { sleep } from '../../../bus/waiting.ts';
 import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
 import type { Spool } from '../../../storage/distributed/stateCopies.ts';
 import { readSharedStates } from '../../../storage/distributed/storedItems.ts';
 import { readLocalStates } from '../../../storage/embedded/storedItems.ts';
 import { decodeEntry } from '../../../storage/entries.ts';
+import { delay } from '../../../timing/waiting.ts';
 import type { World } from '../../world/world.ts';
 import { outboxSuffix } from '../activation/actorRecord.ts';
 import { hasBroker, withBroker } from '../openStorage.ts';
@@ -52,7 +52,7 @@ export const findPendingSenders = async (world: World): Promise<ReadonlySet<stri
   let count = 0;
   for await (const item of items) {
     for (const sender of sendersIn(item)) senders.add(sender);
-    if (++count % recordsPerTurn === 0) await sleep(clock, 0);
+    if (++count % recordsPerTurn === 0) await delay(clock, 0);
   }
   return senders;
 };

@@ -1,5 +1,4 @@
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
-import { sleep } from '../../../bus/waiting.ts';
 import { randomId } from '../../../protocol/bytes.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type {
@@ -20,7 +19,9 @@ import { findRunningActors } from '../../../storage/distributed/storedItems.ts';
 import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
 import { LocalSingletonStore } from '../../../storage/embedded/singletonStore.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
-import type { Clock, Random } from '../../world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { delay } from '../../../timing/waiting.ts';
+import type { Random } from '../../world/world.ts';
 import { keyOf } from '../record.ts';
 import { toSingletonRecord } from '../singleton/sharedSingleton.ts';
 import { isActor } from './backup.ts';
@@ -186,7 +187,7 @@ class Restore {
 }
 
 const waitFor = async <T>({ clock, place }: RestoreSettings, actor: string, find: () => T | undefined): Promise<T> => {
-  for (const endMs = clock.elapsed() + claimTimeoutMs; clock.elapsed() < endMs; await sleep(clock, pollMs)) {
+  for (const endMs = clock.elapsed() + claimTimeoutMs; clock.elapsed() < endMs; await delay(clock, pollMs)) {
     const found = find();
     if (found !== undefined) return found;
   }

@@ -16,8 +16,8 @@ import {
   type StreamOptions,
 } from '../../../storage/jetstream/connection.ts';
 import { openStoreCopy } from '../../../storage/sqlite/copyStore.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { createClock } from '../../clock/clock.ts';
-import type { Clock } from '../../world/world.ts';
 import { isBackup, readBackup } from './backup.ts';
 import { openFileSpool } from './fileSpool.ts';
 

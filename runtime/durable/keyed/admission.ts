@@ -5,7 +5,7 @@
  * The default limits are high and fixed. A limit that adapted to the throughput would refuse events of applications that
  * send a large batch and then await all of it.
  */
-import type { Clock } from '../../world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 
 const pendingMax = 100_000;
 const pendingBytesMax = 64_000_000;

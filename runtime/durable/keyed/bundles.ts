@@ -5,7 +5,7 @@
  */
 import { decodeCbor } from '../../../bus/codec.ts';
 import { encodePlain } from '../../../storage/cborWriter.ts';
-import type { Clock } from '../../world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 
 /**
  * The reply to one request of a bundle. An empty reply asks for a retry. `unfinished` means that the request is still

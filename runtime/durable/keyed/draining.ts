@@ -8,10 +8,10 @@
  * tasks delays new ones by about the duration of one task.
  */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
-import { sleep } from '../../../bus/waiting.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { hasEventlessTransitions, stateNodesOf } from '../../core/machineNames.ts';
 import type { Shutdown } from '../../supervisor/model.ts';
-import type { Clock } from '../../world/world.ts';
 
 export interface DrainableActor {
   readonly isRunningTask: boolean;
@@ -65,7 +65,7 @@ export class TaskDrainer {
 
   /** Resolves when each of these actors has been seen without a task, or the time is up. */
   async finished(actors: readonly DrainableActor[], untilMs = this.#endMs): Promise<void> {
-    for (let left = actors; this.#isBefore(untilMs); await sleep(this.#clock, pollMs)) {
+    for (let left = actors; this.#isBefore(untilMs); await delay(this.#clock, pollMs)) {
       left = left.filter(({ isRunningTask }) => isRunningTask);
       if (left.length === 0) return;
     }

@@ -2,7 +2,7 @@
  * Calls back when each passivated actor is due. There may be 100,000 due times, so only those in the next minute have
  * timers.
  */
-import type { Clock, Timer } from '../../world/world.ts';
+import type { Clock, Timer } from '../../../timing/clock.ts';
 
 /**
  * An actor is activated this long before its timer is due. Loading costs several times as much as handling the timer,

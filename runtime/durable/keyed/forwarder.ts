@@ -9,11 +9,11 @@
  * partition leaves it when a request fails, so that a partition that has moved or cannot commit does not hold up the others.
  */
 import { AskTimeoutError, LeaseLostError, PayloadTooLargeError } from '../../../bus/errors.ts';
-import { atEndOfTurn } from '../../../bus/waiting.ts';
 import type { Placement } from '../../../storage/actorStorage.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { atEndOfTurn } from '../../../timing/waiting.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { Fifo } from '../../core/fifo.ts';
-import type { Clock } from '../../world/world.ts';
 import { type BundledReply, bundleWaitMs, decodeBundleReply, encodeBundle } from './bundles.ts';
 
 /** With smaller bundles, the sender prepares one while the owner serves another. */

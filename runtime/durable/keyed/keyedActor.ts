@@ -1,9 +1,9 @@
 import type { CommitWaiter, Partition } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import type { Timer } from '../../../timing/clock.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type { EventResult } from '../../core/keyedActors.ts';
-import type { Timer } from '../../world/world.ts';
 import { Activation, type CommitDetails, effectiveDueMs } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord } from '../activation/actorRecord.ts';
 import { andThen } from '../activation/awaitable.ts';

@@ -1,10 +1,10 @@
 /** The supervised child behind `keyed`. It opens the storage, and routes each request to the process that owns its key. */
 import type { AnyEventObject } from 'xstate';
-import { settlesWithin } from '../../../bus/waiting.ts';
 import { randomId } from '../../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import type { ActorStorage, Placement } from '../../../storage/actorStorage.ts';
-import { deferred } from '../../clock/timing.ts';
+import { deferred } from '../../../timing/promises.ts';
+import { settlesWithin } from '../../../timing/waiting.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import type { AnyDefinition } from '../../core/define.ts';

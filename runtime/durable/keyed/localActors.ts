@@ -120,7 +120,8 @@ export class LocalActors implements PlacementListener {
       clock: partition.clock,
       isWanted,
       isTransient: isWanted,
-      report: [this.#reporter, 'scan'] as const,
+      reporter: this.#reporter,
+      operation: 'scan',
     };
     retry(() => partition.dueTimes(), options).then(
       (times) => {

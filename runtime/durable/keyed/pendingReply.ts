@@ -4,7 +4,7 @@
  */
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
-import { isPromiseLike } from '../../clock/timing.ts';
+import { isPromiseLike } from '../../../timing/promises.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { DeliveryListener } from '../../core/instance.ts';
 import type { Replying, RequestError } from '../../core/replies.ts';

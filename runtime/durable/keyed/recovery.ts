@@ -3,9 +3,9 @@
  * what crashed the process, so they are marked and quarantined like events (activation/quarantine.ts).
  */
 import type { AnyEventObject } from 'xstate';
-import { sleep } from '../../../bus/waiting.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
-import { deferred } from '../../clock/timing.ts';
+import { deferred } from '../../../timing/promises.ts';
+import { delay } from '../../../timing/waiting.ts';
 import type { Activation, Runner } from '../activation/activation.ts';
 import { markedCrashesMax, type Probation } from '../activation/quarantine.ts';
 import { taskEventPrefix } from '../state/storedTree.ts';
@@ -91,7 +91,7 @@ export class Recovery<R extends Runner> {
     try {
       await activation.commitMarks(runner.record, checkpoint);
       startMachine();
-      await sleep(ownership.clock, settleMs);
+      await delay(ownership.clock, settleMs);
     } finally {
       void this.#awaitProbation();
     }
@@ -102,7 +102,7 @@ export class Recovery<R extends Runner> {
     const { marks } = runner.record;
     const endMs = ownership.clock.elapsed() + probationMs;
     while (!activation.hasEnded && stored.taskEvent?.type === this.#event.type && ownership.clock.elapsed() < endMs)
-      await sleep(ownership.clock, pollMs);
+      await delay(ownership.clock, pollMs);
     marks.remove(this.#event);
     // If the activation has ended instead, its wave must still continue.
     await activation.execute(() => undefined).catch(() => undefined);

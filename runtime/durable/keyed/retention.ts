@@ -5,7 +5,7 @@
 import type { RecordSource } from '../../../storage/actorStorage.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
-import type { Clock, Timer } from '../../world/world.ts';
+import type { Clock, Timer } from '../../../timing/clock.ts';
 
 export interface Retention {
   /** When the actor finished. Releases up to 0.5 did not store it. */

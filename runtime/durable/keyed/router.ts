@@ -7,14 +7,14 @@
 import type { AnyEventObject } from 'xstate';
 import { AskTimeoutError, PayloadTooLargeError } from '../../../bus/errors.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
-import { backoffMs, retry } from '../../../storage/retry.ts';
-import { type Deferred, deferred } from '../../clock/timing.ts';
+import { retry, retryDelayMs } from '../../../storage/retry.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { type Deferred, deferred } from '../../../timing/promises.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import { MachineStartError } from '../../core/errors.ts';
 import { Fifo } from '../../core/fifo.ts';
 import type { EventOrigin, StoredEvent } from '../../core/recipient.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
-import type { Clock } from '../../world/world.ts';
 import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
 import { RecordTooLargeError, UnreadableRecordError } from '../record.ts';
@@ -327,17 +327,17 @@ export class KeyedRouter {
         if (error instanceof AskTimeoutError) request = { ...batch, isRepeated: true };
         // A delivery may fail synchronously, and the next start would then recurse through the whole line.
         this.#clock.soon(() => this.#endTurn(batch.token));
-        await this.#backOff(isWithinBudget ? this.#backoffMs(error, attempt) : slowRetryMs);
+        await this.#backOff(isWithinBudget ? this.#retryDelayMs(error, attempt) : slowRetryMs);
       }
     }
     return 'away';
   }
 
   /** A restarted owner is back within a second, so a few waiting actors poll quickly. Together they send little. */
-  #backoffMs(error: unknown, attempt: number): number {
+  #retryDelayMs(error: unknown, attempt: number): number {
     const isQuick =
       isBrokerFailure(error, 'unavailable') && attempt < quickAttempts && this.#queues.size <= quickActorsMax;
-    return backoffMs(isQuick ? 0 : attempt);
+    return retryDelayMs(isQuick ? 0 : attempt);
   }
 
   #backOff(ms: number): Promise<void> {

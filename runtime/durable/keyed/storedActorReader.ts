@@ -1,8 +1,8 @@
 /** Reads the stored states and histories of keyed actors, without activating them or contacting their owners. */
 
-import { coalesced } from '../../../bus/waiting.ts';
 import type { PastStep } from '../../../protocol/supervisor/verbs.ts';
 import type { HistoryLog, RecordSource } from '../../../storage/actorStorage.ts';
+import { coalesced } from '../../../timing/promises.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { HistoryWanted, InspectedActor, KeysFound, KeysWanted, StoredActors } from '../../core/keyedActors.ts';
 import type { MachineView } from '../../core/view.ts';

@@ -5,9 +5,9 @@
 import type { AnyEventObject } from 'xstate';
 import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
-import type { Clock } from '../../world/world.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import { blockerOf } from '../evolution/findings.ts';
 import { matchStoredState, type StateEntry } from '../evolution/matchStored.ts';

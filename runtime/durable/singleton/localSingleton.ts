@@ -195,7 +195,12 @@ export class LocalSingleton implements Unit {
     } catch (error) {
       this.#monitor.failed('write', error);
       const { clock } = this.#settings.site.world;
-      return retry(async () => write(), { clock, isWanted: () => !this.#isKilled, report: [this.#monitor, 'write'] });
+      return retry(async () => write(), {
+        clock,
+        isWanted: () => !this.#isKilled,
+        reporter: this.#monitor,
+        operation: 'write',
+      });
     }
   }
 

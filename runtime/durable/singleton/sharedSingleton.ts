@@ -10,7 +10,8 @@ import type { InboxEvent, SingletonClaim, SingletonStore } from '../../../storag
 import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import { checksumBytes, decodeEntry, encodeEntry, entryFromCbor } from '../../../storage/entries.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
-import { deadline, deferred } from '../../clock/timing.ts';
+import { deferred } from '../../../timing/promises.ts';
+import { deadline } from '../../../timing/waiting.ts';
 import type { DeadLetterSource, EventOutcome } from '../../core/deadLetterQueue.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/persistedState.ts';

@@ -4,12 +4,12 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { Bus } from '../../../bus/bus.ts';
-import { sleep } from '../../../bus/waiting.ts';
 import { randomId } from '../../../protocol/bytes.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import type { Store } from '../../../storage/store.ts';
-import { type Deferred, deferred } from '../../clock/timing.ts';
+import { type Deferred, deferred } from '../../../timing/promises.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import type { AnyDefinition } from '../../core/define.ts';
@@ -359,7 +359,7 @@ export class SingletonActor implements Runner, UnitHooks {
     // Nothing restarts a workflow that stays finished, so the events that it sent last must leave now.
     const staysFinished = reason.type === 'normal' && this.#options.site.completion !== 'repeat';
     while (staysFinished && !this.record.outbox.isEmpty && !this.#isStopping && !activation.hasEnded)
-      await sleep(clock, outboxPollMs);
+      await delay(clock, outboxPollMs);
     const wasLost = activation.hasEnded;
     await activation.drain();
     if (!wasLost) this.#ended.resolve(reason);

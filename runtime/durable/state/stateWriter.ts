@@ -1,4 +1,5 @@
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import type { Clock } from '../../../timing/clock.ts';
 import { hasEventlessTransitions, isMachine } from '../../core/machineNames.ts';
 import type { DelayedEvent, InvokedWork, PersistedState, RetryState, TaskFailure } from '../../core/persistedState.ts';
 import {
@@ -9,7 +10,6 @@ import {
   parentActorOf,
   syncsSnapshots,
 } from '../../core/xstatePrivate.ts';
-import type { Clock } from '../../world/world.ts';
 import { childFieldsSignatureOf, fieldsSignatureOf, type StoredContext } from '../evolution/contextFields.ts';
 import { childOriginIn, spentIn, timerOriginIn } from '../evolution/origins.ts';
 import { type ActorPath, type StoredRef, serializeRefs, toStoredRef } from './actorRefs.ts';

@@ -10,9 +10,9 @@ import {
   createActor,
   type InspectionEvent,
 } from 'xstate';
+import type { Clock, Timer } from '../../../timing/clock.ts';
 import { isMachine } from '../../core/machineNames.ts';
 import { inertLogic, replaceLogic } from '../../core/xstatePrivate.ts';
-import type { Clock, Timer } from '../../world/world.ts';
 
 /** The duration of a named delay that has no implementation. */
 const delayDefaultMs = 1_000;

@@ -8,9 +8,10 @@ import { closeSync, existsSync, mkdirSync, openSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import pino from 'pino';
 import { plain, toSingleLine } from '../../../protocol/text.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { checkOptions } from '../../options/check.ts';
 import { optionTable } from '../../options/table.ts';
-import type { Clock, Log, LogFields } from '../../world/world.ts';
+import type { Log, LogFields } from '../../world/world.ts';
 import { toLogField, withoutSecrets } from './redact.ts';
 
 export const logThresholds = ['debug', 'info', 'warn', 'error', 'silent'] as const;

@@ -2,7 +2,8 @@
  * Log deduplication. Logs the first event of a burst and, when the burst ends, the number of repeats, so that a flood
  * of forged or replayed frames cannot fill the log.
  */
-import type { Clock, Log, LogFields, Timer } from '../../world/world.ts';
+import type { Clock, Timer } from '../../../timing/clock.ts';
+import type { Log, LogFields } from '../../world/world.ts';
 
 /**
  * Maximum number of concurrent bursts. Any further reasons share one burst, because an attacker may be able to choose

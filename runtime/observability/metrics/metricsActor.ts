@@ -2,7 +2,8 @@
  * Actor metrics. Per-definition metrics are updated on every event, and per-child metrics whenever the metrics are
  * read.
  */
-import type { Clock, Counter, Histogram, Metrics, Sample } from '../../world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import type { Counter, Histogram, Metrics, Sample } from '../../world/world.ts';
 import { labelValuesMax, otherLabel } from './metrics.ts';
 
 /**

@@ -5,8 +5,8 @@
 import { writeFileSync } from 'node:fs';
 import { errorText } from '../../../protocol/errors.ts';
 import type { HungDispatch, SharedStandIn } from '../../../storage/actorStorage.ts';
-import { deadline, every } from '../../clock/timing.ts';
-import type { Clock } from '../../world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { deadline, every } from '../../../timing/waiting.ts';
 import { HangDetector } from '../activityBoard.ts';
 import { DispatchBoard } from '../dispatchBoard.ts';
 import type { DispatchWatch, FromWatchdog } from '../messages.ts';

@@ -2,8 +2,9 @@
  * Checks the main thread's heartbeat, and kills the process if that thread hangs or the parent is gone. The watchdog
  * thread's own heartbeats show the parent that the process is not frozen.
  */
-import { every } from '../../clock/timing.ts';
-import type { Clock } from '../../world/world.ts';
+
+import type { Clock } from '../../../timing/clock.ts';
+import { every } from '../../../timing/waiting.ts';
 import { ActivityBoard, checkIntervalMsOf, HangDetector, processHeartbeatMsOf } from '../activityBoard.ts';
 import type { LoopWatch } from '../messages.ts';
 import { killProcess, stderr, write } from './process.ts';

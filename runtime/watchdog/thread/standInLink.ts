@@ -6,8 +6,8 @@ import { createRequire } from 'node:module';
 import { compileFunction } from 'node:vm';
 import { errorText } from '../../../protocol/errors.ts';
 import type { connectStandIn, StandInConnection } from '../../../storage/jetstream/standIn.ts';
-import { every } from '../../clock/timing.ts';
-import type { Clock } from '../../world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { every } from '../../../timing/waiting.ts';
 
 const reconnectMs = 2_000;
 

@@ -22,11 +22,11 @@ import { cliMainFile } from '../../../cluster/commandText.ts';
 import { clusterPaths, readClusterFiles, readMembership, readNkey } from '../../../cluster/files/clusterFiles.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Parameters } from '../../../protocol/parameters.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import { sendSignal } from '../../../runtime/isolation/childProcess.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
 import { nodesOf } from '../../../simulation/scenario.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { type Relay, relayTo } from '../../support/faults/relay.ts';
 import type { ChaosPlan } from './plan.ts';
 

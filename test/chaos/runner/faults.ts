@@ -1,9 +1,9 @@
 /** Injects and ends the faults of a plan at their scheduled times. */
 import { askVerb } from '../../../bus/requester.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import { sendSignal } from '../../../runtime/isolation/childProcess.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { delay } from '../../../timing/waiting.ts';
 import type { Lift } from '../../support/faults/lift.ts';
 import { freeze } from '../../support/faults/processes.ts';
 import { type ChaosCluster, findNodeProcess, findServerProcess, type Process } from './cluster.ts';

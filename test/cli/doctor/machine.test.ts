@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { PortInUseError } from '../../../bus/errors.ts';
 import { machineChecks, nodeVersionCheck, serverVersionCheck } from '../../../cli/doctor/machine.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 
 /** A clock that advances only during waits, and by the given pauses between readings. */
 const steppedClock = (pausesMs: readonly number[], setMs: number): Clock => {

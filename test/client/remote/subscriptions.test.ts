@@ -1,8 +1,8 @@
 /** The client's subscriptions against a real handler, through a proxy that can answer in its place. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../client/remote/index.ts';
-import { deferred } from '../../../runtime/clock/timing.ts';
 import type { Access, AccessGrant } from '../../../runtime/gateway/access.ts';
+import { deferred } from '../../../timing/promises.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { startGateway } from '../../support/web/gateway.ts';
 

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { openServiceProxy } from '../../../cluster/host/serviceProxy.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { deferred } from '../../../runtime/clock/timing.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
+import { deferred } from '../../../timing/promises.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 

@@ -1,11 +1,10 @@
 /** Tests the real clock, and the timing helpers that work with any clock. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
-import { atEndOfTurn } from '../../../bus/waiting.ts';
 import { createClock, createSuspendMeter } from '../../../runtime/clock/clock.ts';
-import { DeadlineError, deadline, delay, every } from '../../../runtime/clock/timing.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { atEndOfTurn, DeadlineError, deadline, delay, every } from '../../../timing/waiting.ts';
 
 const never = new AbortController().signal;
 

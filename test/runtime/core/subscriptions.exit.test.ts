@@ -3,10 +3,10 @@
 import { expect, test } from 'vitest';
 import { createMachine } from 'xstate';
 import { requestsInFlightMax } from '../../../bus/responder.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import { defineActor } from '../../../runtime/core/define.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';
 import { ask, defineVerb } from '../../../runtime/system/userVerbs.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';
 

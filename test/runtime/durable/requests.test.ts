@@ -3,11 +3,11 @@ import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { z } from 'zod';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import { defineActor } from '../../../runtime/core/define.ts';
 import { task } from '../../../runtime/core/placeholder.ts';
 import { expiredReply, RequestTable, syntheticSenderId } from '../../../runtime/durable/activation/outcomes.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { createDeployment, type StorageKind, storageKinds, takeoverMs } from '../../support/durable/deployment.ts';
 
 type StockEvent = { type: 'reserve'; count: number; note?: string } | { type: 'recall' | 'describe' | 'close' };

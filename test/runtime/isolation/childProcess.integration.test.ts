@@ -5,7 +5,7 @@ import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { onProcessExit, processExitReason, sendSignal } from '../../../runtime/isolation/childProcess.ts';
 import type { ExitReason } from '../../../runtime/supervisor/model.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 
 const run = (program: string, ...args: readonly string[]): ChildProcess => {
   const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'pipe'], detached: true });

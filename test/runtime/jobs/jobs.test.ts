@@ -3,7 +3,6 @@ import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import type { NodeClock } from '../../../runtime/clock/virtualClock.ts';
 import { defineActor } from '../../../runtime/core/define.ts';
 import type { Overflow } from '../../../runtime/core/mailbox.ts';
@@ -15,6 +14,7 @@ import { actor } from '../../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { createVirtualWorld, type VirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { createMemoryStore, type StoreImage } from '../../../storage/memory/store.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { failDisk } from '../../support/faults/disks.ts';
 import { killedAtEachWrite } from '../../support/faults/writes.ts';
 

@@ -3,7 +3,6 @@
 import { queryObjects } from 'node:v8';
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { every } from '../../../runtime/clock/timing.ts';
 import type { AnyDefinition } from '../../../runtime/core/define.ts';
 import { anyDefinition, defineActor } from '../../../runtime/core/define.ts';
 import { Instance } from '../../../runtime/core/instance.ts';
@@ -19,6 +18,7 @@ import { actor } from '../../../runtime/supervisor/tree.ts';
 import { countChildren } from '../../../runtime/supervisor/views.ts';
 import { ActivityBoard, board, stringsMax } from '../../../runtime/watchdog/activityBoard.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
+import { every } from '../../../timing/waiting.ts';
 import { testWorld } from '../../support/runtime/runtime.ts';
 
 const machine = setup({

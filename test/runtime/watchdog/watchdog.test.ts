@@ -5,7 +5,8 @@ import { SlowDispatchMonitor } from '../../../runtime/clock/clockLag.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { ActivityBoard, HangDetector } from '../../../runtime/watchdog/activityBoard.ts';
 import { type Hang, LivenessMonitor, monitorWatchdogPipe } from '../../../runtime/watchdog/liveness.ts';
-import type { Clock, Log } from '../../../runtime/world/world.ts';
+import type { Log } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 
 describe('an event loop', () => {
   /** Runs a check every 200 ms. `beats` gives the heartbeat counter at each check. */

@@ -1,12 +1,12 @@
 /** What the commit-log layout guarantees beyond the contract of the storage port. */
 import { expect, test, vi } from 'vitest';
-import { sleep } from '../../../bus/waiting.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { decodeEntry } from '../../../storage/commitLog/logEntry.ts';
 import { tailLimits } from '../../../storage/commitLog/logWriter.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
 import { shardConfig, shardOf } from '../../../storage/distributed/layout.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { noFaults } from '../../support/broker/brokerServer.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 import { joinStorage, textOf } from '../../support/durable/storageOwner.ts';
@@ -85,9 +85,9 @@ it('commits wait while checkpoints fail, so the log stays bounded', async (netwo
   expect(results.at(-1)?.status).toBe('rejected');
   expect(logBytes()).toBeLessThan(1.3 * tailLimits.bytes);
   server.leaderless.clear();
-  await sleep(clock, checkpointMs);
+  await delay(clock, checkpointMs);
   await Promise.all(neighbours.slice(0, 100).map((token) => commit(token, text)));
-  await sleep(clock, checkpointMs);
+  await delay(clock, checkpointMs);
   expect(logBytes()).toBeLessThan(10_000);
   expect(await read(neighbours[99] ?? '')).toBe(text);
 });
@@ -96,7 +96,7 @@ it('shards that change together do not all start their checkpoints at once', asy
   const { commit, partitionOf } = await joinStorage(network);
   const tokens = [...new Map(Array.from({ length: 1_000 }, (_, i) => [shardOf(`k${i}`), `k${i}`])).values()];
   await Promise.all(tokens.map(partitionOf));
-  await sleep(network.clock, 2 * checkpointMs);
+  await delay(network.clock, 2 * checkpointMs);
   const streams = new Set(tokens.map((token) => shardNames(address, shardOf(token)).records.name));
   const stored = () => [...streams].reduce((sum, name) => sum + network.server.log(name).state().messages, 0);
   const before = stored();
@@ -104,7 +104,7 @@ it('shards that change together do not all start their checkpoints at once', asy
   const perSecond: number[] = [];
   for (let second = 0; second < 11; second++) {
     const previous = stored();
-    await sleep(network.clock, 1_000);
+    await delay(network.clock, 1_000);
     perSecond.push(stored() - previous);
   }
   expect(stored() - before).toBeGreaterThanOrEqual(tokens.length);
@@ -132,7 +132,7 @@ it("a former owner's late checkpoint neither replaces nor revives a record", asy
   const [updated = '', deleted = '', created = '', shortLived = ''] = tokens;
   const first = await joinStorage(network);
   for (const token of [updated, deleted]) await first.commit(token, 'saved');
-  await sleep(clock, checkpointMs);
+  await delay(clock, checkpointMs);
   for (const token of tokens) await first.commit(token, 'stale');
   // The writes of the next checkpoint are lost in transit, and arrive after the next owner has trimmed the log.
   const submit = first.broker.submit.bind(first.broker);
@@ -141,12 +141,12 @@ it("a former owner's late checkpoint neither replaces nor revives a record", asy
     if (Buffer.from(published?.data ?? []).toString() === 'stale') held.push(() => operation(() => {}));
     else submit(operation, settle, published);
   });
-  while (held.length < tokens.length) await sleep(clock, 100);
+  while (held.length < tokens.length) await delay(clock, 100);
   first.kill();
   const next = await joinStorage(network);
   for (const token of [updated, created]) await next.commit(token, 'current');
   for (const token of [deleted, shortLived]) await next.commit(token, undefined);
-  await sleep(clock, checkpointMs);
+  await delay(clock, checkpointMs);
   for (const deliver of held) deliver();
   expect(await Promise.all(tokens.map(next.read))).toEqual(['current', undefined, 'current', undefined]);
   const stored = server.log(names.records.name).replicated(0, 1, `${names.recordPrefix}>`);
@@ -166,7 +166,7 @@ it('due times survive a checkpoint and a takeover', async (network) => {
   const dueMs = (await first.partitionOf('a')).clock.now() + 3_600_000;
   const [cleared = '', logged = ''] = neighbours;
   for (const token of ['a', cleared]) await first.commit(token, '1', { dueMs });
-  await sleep(network.clock, checkpointMs);
+  await delay(network.clock, checkpointMs);
   await first.commit(cleared, '2');
   await first.commit(logged, '1', { dueMs });
   first.kill();
@@ -178,10 +178,10 @@ it('an owner refuses a record stream that was rolled back while its log was not'
   const { server, clock } = network;
   const { commit, partitionOf } = await joinStorage(network);
   await commit('a', 'old');
-  await sleep(clock, checkpointMs);
+  await delay(clock, checkpointMs);
   const copy = server.log(names.records.name).copyUpTo(server.log(names.records.name).state().lastSeq);
   await commit('a', 'new');
-  await sleep(clock, checkpointMs);
+  await delay(clock, checkpointMs);
   // Other shards have moved the stream past its watermark again.
   for (let count = 0; count < 10; count++) copy.append({ subject: names.hung, data: new Uint8Array() });
   server.streams.set(names.records.name, copy);
@@ -195,12 +195,12 @@ it('an erasure moves every older message, also those of definitions that are not
   stopped.kill();
   const [running, own] = await Promise.all([joinStorage(network, { name: 'running' }), joinStorage(network)]);
   for (const process of [running, own]) await process.commit('a', 'live');
-  await sleep(clock, checkpointMs);
+  await delay(clock, checkpointMs);
   const logs = [names.logs, names.records].map(({ name }) => server.log(name));
   const ends = logs.map((log) => log.state().lastSeq);
   const held = await running.partitionOf('a');
   await own.commit('a', undefined, { erases: true });
-  while (server.log(names.records.name).last(names.erasure) !== undefined) await sleep(clock, 100);
+  while (server.log(names.records.name).last(names.erasure) !== undefined) await delay(clock, 100);
   for (const [index, log] of logs.entries()) expect(log.state().firstSeq).toBeGreaterThan((ends[index] ?? 0) + 9);
   const restarted = await joinStorage(network, { name: 'stopped' });
   expect(await Promise.all([own, running, restarted].map(({ read }) => read('a')))).toEqual([
@@ -216,7 +216,7 @@ it("history segments expire after their own definition's retention", async (netw
   const long = (await joinStorage(network, { name: 'long' })).storage.history;
   for (const text of ['1', '2', '3']) {
     for (const history of [short, long]) await history.add('a', utf8(text));
-    await sleep(network.clock, 6_000);
+    await delay(network.clock, 6_000);
   }
   expect([(await short.read('a')).map(textOf), (await long.read('a')).length]).toEqual([['3'], 3]);
 });
@@ -246,7 +246,7 @@ test.each(seeds)('all readers see every acknowledged change, despite faults and 
       Object.assign(server.faults, { lostAckRate: rate, lostRequestRate: rate, lateRate: rate, lateMs: 20_000 });
       for (let step = 0; step < 4; step++)
         await Promise.all(tokens.filter(() => random.fraction() < 0.3).map((token) => change(token, step)));
-      await sleep(clock, pick([0, 20, checkpointMs]));
+      await delay(clock, pick([0, 20, checkpointMs]));
       Object.assign(server.faults, noFaults, { followerLagMs: pick([0, 50]) });
       if (random.fraction() < 0.5) {
         owner.kill();
@@ -285,7 +285,7 @@ it('a log that is rolled back in the middle of a takeover is not claimed', async
     return last(subject);
   });
   const second = await joinStorage(network);
-  await sleep(clock, 10_000);
+  await delay(clock, 10_000);
   expect([server.log(names.logs.name) === rolledBack, second.placement.owned('a')]).toEqual([true, undefined]);
 });
 

@@ -1,8 +1,8 @@
 /** Reads of checkpointed records. */
 import { expect, test } from 'vitest';
-import { sleep } from '../../../bus/waiting.ts';
 import { BrokerError } from '../../../storage/broker.ts';
 import { UnprovenRecords } from '../../../storage/distributed/deposedLeader.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 
 test('a read fails if the stream was found to be outdated while the read waited for its own check', async () => {
@@ -13,7 +13,7 @@ test('a read fails if the stream was found to be outdated while the read waited 
   // The stream is restored between the first check and the second.
   const check = async (): Promise<void> => {
     const number = ++checks;
-    await sleep(clock, 1_000 * number);
+    await delay(clock, 1_000 * number);
     if (number === 1) throw new BrokerError('unavailable', 'outdated');
   };
   const records = new UnprovenRecords(broker.stream('records'), { broker, clock }, check);

@@ -1,12 +1,12 @@
 /** Reads that a deposed stream leader answers with outdated data. */
 import { expect, test, vi } from 'vitest';
-import { sleep } from '../../../bus/waiting.ts';
 import { readHead } from '../../../storage/commitLog/logTail.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
 import { deposedMaxMs } from '../../../storage/distributed/deposedLeader.ts';
 import { shardOf } from '../../../storage/distributed/layout.ts';
 import { inboxStream } from '../../../storage/distributed/singletonRecord.ts';
 import { SingletonStore } from '../../../storage/distributed/singletonStore.ts';
+import { delay } from '../../../timing/waiting.ts';
 import type { MemoryBrokerServer } from '../../support/broker/brokerServer.ts';
 import { memoryNetwork, unobserved } from '../../support/durable/memoryBroker.ts';
 import { joinStorage, textOf } from '../../support/durable/storageOwner.ts';
@@ -38,10 +38,10 @@ const replaceRecord = async (network: ReturnType<typeof memoryNetwork>) => {
   const seen: (string | undefined)[] = [];
   owner.placement.records.watch('a', (data) => seen.push(textOf(data)));
   await owner.commit('a', 'old');
-  await sleep(network.clock, checkpointMs);
+  await delay(network.clock, checkpointMs);
   const answerOnce = depose(network.server, records);
   await owner.commit('a', 'new');
-  await sleep(network.clock, checkpointMs);
+  await delay(network.clock, checkpointMs);
   answerOnce();
   return { owner, seen };
 };
@@ -55,15 +55,15 @@ it('a new owner does not load a record that its predecessor has replaced', async
   const { clock, server } = network;
   const first = await joinStorage(network);
   await first.commit('a', 'old');
-  await sleep(clock, checkpointMs);
+  await delay(clock, checkpointMs);
   const answerOnce = depose(server, records);
   server.cutOffLeaders.set(records, server.log(records).snapshot());
   await first.commit('a', 'new');
-  await sleep(clock, checkpointMs);
+  await delay(clock, checkpointMs);
   await first.placement.close();
   const second = await joinStorage(network);
   // The claims of all shards read from the same stream.
-  await sleep(clock, 2_000);
+  await delay(clock, 2_000);
   answerOnce();
   expect(await second.read('a')).toBe('new');
 });
@@ -75,7 +75,7 @@ it('the log is trimmed even if a replica never returns', async (network) => {
   server.cutOffLeaders.set(records, server.log(records).snapshot());
   await owner.commit('a', 'new');
   const isLogged = async (afterMs: number) => {
-    await sleep(clock, afterMs);
+    await delay(clock, afterMs);
     const { savedIndex, changedIndex } = await readHead(network.connect().stream(logs.name), log);
     return savedIndex < changedIndex;
   };
@@ -84,7 +84,7 @@ it('the log is trimmed even if a replica never returns', async (network) => {
 
 it('a subscription does not go back to an earlier state', async (network) => {
   const { seen } = await replaceRecord(network);
-  await sleep(network.clock, 20_000);
+  await delay(network.clock, 20_000);
   expect(seen).toEqual(['old', 'new']);
 });
 
@@ -93,7 +93,7 @@ it("a singleton's next claim does not repeat the events that it has handled", as
   const listeners = { onAcquired: () => {}, onLost: () => {}, onCommitted: () => {}, observer: unobserved };
   const options = { ...listeners, broker: connect(), address, processName: 'a', capacity: 100, clock, random };
   const store = await SingletonStore.open(options);
-  await sleep(clock, 1_000);
+  await delay(clock, 1_000);
   const claim = await store.claim();
   const answerOnce = depose(server, inboxStream(address));
   await store.enqueue(Uint8Array.of(1));

@@ -1,8 +1,8 @@
 /** However long a deposed leader keeps answering, none of its outdated replies is used. */
 import { expect, test, vi } from 'vitest';
-import { sleep } from '../../../bus/waiting.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { Bucket } from '../../../storage/distributed/bucket.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 import { joinStorage, textOf } from '../../support/durable/storageOwner.ts';
@@ -24,10 +24,10 @@ test.each(layouts)('a read in the %s layout is current, or it fails', (layout) =
       await bucket.stream.append({ subject: bucket.subjectOf('a.state'), data });
     };
     await write('old');
-    await sleep(clock, 6_000);
+    await delay(clock, 6_000);
     const outdated = new Map(Array.from(server.streams, ([name, log]) => [name, log.snapshot()]));
     await write('new');
-    await sleep(clock, 6_000);
+    await delay(clock, 6_000);
     first.kill();
     const second = await joinStorage(network);
     const partition = await second.partitionOf('a');

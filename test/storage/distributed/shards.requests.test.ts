@@ -2,7 +2,6 @@
 import { expect, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import { type AnyDefinition, defineActor } from '../../../runtime/core/define.ts';
 import { action, task } from '../../../runtime/core/placeholder.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
@@ -13,6 +12,7 @@ import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import type { Partition, RecordChange } from '../../../storage/actorStorage.ts';
 import { LayoutRegistry } from '../../../storage/commitLog/registry.ts';
 import { Shards, type ShardsOptions } from '../../../storage/distributed/shards.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { MemoryBroker } from '../../support/broker/broker.ts';
 import { MemoryBrokerServer } from '../../support/broker/brokerServer.ts';
 

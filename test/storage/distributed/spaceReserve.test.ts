@@ -1,7 +1,7 @@
 /** A store at its size limit can be taken over and emptied, and then accepts writes again. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { sleep } from '../../../bus/waiting.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 import { joinStorage } from '../../support/durable/storageOwner.ts';
@@ -26,12 +26,12 @@ test.each(layouts.flatMap((layout) => limits.map((limit) => [layout, limit] as c
     };
     for (const bytes of [10_000, 10_000, 10_000, 10_000, 1_000, 100, 1]) {
       await expect(fill(bytes)).rejects.toMatchObject({ kind: 'full' });
-      await sleep(clock, 6_000);
+      await delay(clock, 6_000);
     }
     first.kill();
     const second = await joinStorage(network);
     await Promise.all(tokens.map((token) => second.commit(token, undefined)));
-    await sleep(clock, 6_000);
+    await delay(clock, 6_000);
     await second.commit('new', 'x'.repeat(10_000));
     expect(Object.keys(await second.scan())).toEqual(['new']);
   };

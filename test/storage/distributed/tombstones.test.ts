@@ -1,6 +1,6 @@
 /** Deleted records stay deleted when the server crashes, and their tombstones do not accumulate. */
 import { describe, expect, test } from 'vitest';
-import { sleep } from '../../../bus/waiting.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 import { joinStorage } from '../../support/durable/storageOwner.ts';
@@ -20,7 +20,7 @@ describe.each(layouts)('%s', (layout) => {
       await commit('live', 'kept');
       for (const text of ['old', undefined]) {
         await Promise.all(Array.from({ length: deletions }, (_, index) => commit(`k${index}`, text)));
-        await sleep(clock, 15_000);
+        await delay(clock, 15_000);
       }
       server.crash();
       expect(await scan()).toEqual({ live: 'kept' });
@@ -38,7 +38,7 @@ describe.each(layouts)('%s', (layout) => {
       const { commit } = await joinStorage(network);
       await commit('a', 'secret');
       await commit('a', undefined, { erases: true });
-      await sleep(network.clock, 15_000);
+      await delay(network.clock, 15_000);
       for (const log of network.server.streams.values()) {
         expect(log.history().reduce((sum, { data }) => sum + data.length, 0)).toBeLessThan(10_000_000);
         expect(Object.keys(log.state('>').subjects).join()).not.toMatch(/of\.a|forgotten/);

@@ -1,9 +1,9 @@
 /** Reads do not wait for a server that has stopped replying. */
 import { expect, test } from 'vitest';
-import { sleep } from '../../../bus/waiting.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { BrokerError, type StoredMessage } from '../../../storage/broker.ts';
 import { HedgedReads, hedgedScan } from '../../../storage/jetstream/hedging.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 
 /** When a source starts to deliver, and how many messages it delivers. Without a count, it fails. */
@@ -12,7 +12,7 @@ type Source = readonly [afterMs: number, count?: number];
 const scan = async (consumer: Source, leader: Source) => {
   const clock = createVirtualClock();
   async function* messagesOf(subject: string, [afterMs, count]: Source) {
-    await sleep(clock, afterMs);
+    await delay(clock, afterMs);
     if (count === undefined) throw new Error(`the ${subject} failed`);
     for (let seq = 1; seq <= count; seq++) yield { seq, subject, data: new Uint8Array() } as StoredMessage;
   }
@@ -55,7 +55,7 @@ test('reads are hedged sooner after a failure, until one succeeds', async () => 
     let attempts = 0;
     const reply = reads.run('log', 2_000, () => {
       attempts++;
-      return sleep(clock, 1_000);
+      return delay(clock, 1_000);
     });
     await clock.advance(2_000);
     await reply;

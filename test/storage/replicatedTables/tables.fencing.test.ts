@@ -1,6 +1,5 @@
 /** Who may append to the change log, when a write is acknowledged, and which entries a follower applies. */
 import { expect, test, vi } from 'vitest';
-import { deferred } from '../../../runtime/clock/timing.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import {
   type ChangeLog,
@@ -9,6 +8,7 @@ import {
   type ReplicatedTablesOptions,
 } from '../../../storage/replicatedTables/tables.ts';
 import type { Tables } from '../../../storage/store.ts';
+import { deferred } from '../../../timing/promises.ts';
 import { memoryTables } from '../../support/memoryTables.ts';
 
 const schema = ['CREATE TABLE meta (name TEXT PRIMARY KEY, value BLOB NOT NULL); CREATE TABLE item (name TEXT);'];

@@ -3,7 +3,7 @@
  * to a shared `MemoryBrokerServer`, whose faults are those of a JetStream cluster. One contract suite runs on this
  * implementation and on a real server.
  */
-import type { BusClock } from '../../../bus/bus.ts';
+
 import { fromUtf8 } from '../../../protocol/bytes.ts';
 import {
   type Broker,
@@ -17,11 +17,12 @@ import {
   type StreamConfig,
   type Subscription,
 } from '../../../storage/broker.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import type { LinkState, MemoryBrokerServer, Reply } from './brokerServer.ts';
 import { captureVerdict, MemoryStream, maxPayload, noData, type Operation, type Verdict } from './stream.ts';
 
 /** The clock of the connection's process. Input waits for `whenAwake` while the process is paused. */
-type ProcessClock = Pick<BusClock, 'after' | 'cancel'> & { whenAwake(run: () => void): void };
+type ProcessClock = Clock & { whenAwake(run: () => void): void };
 
 interface Packet {
   readonly arrivalMs: number;

@@ -1,6 +1,8 @@
 /** The server side of the in-memory broker: the streams, the subscriptions and the faults that all connections share. */
-import type { BusClock, BusRandom } from '../../../bus/bus.ts';
+
+import type { BusRandom } from '../../../bus/bus.ts';
 import { BrokerError, type IncomingMessage, type StreamConfig } from '../../../storage/broker.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { matchesFilter, overlaps, type StreamHost, StreamLog } from './streamLog.ts';
 
 /** Each field may be changed at any time. Rates are probabilities from 0 to 1 for each stream operation. */
@@ -66,7 +68,7 @@ const deposedReplyRate = 0.5;
 
 export class MemoryBrokerServer implements StreamHost {
   readonly faults: BrokerFaults = { ...noFaults };
-  readonly clock: Pick<BusClock, 'now' | 'elapsed' | 'after'>;
+  readonly clock: Clock;
   readonly random: Pick<BusRandom, 'fraction'>;
   readonly streams = new Map<string, StreamLog>();
   /** The streams that are electing a leader. Their operations time out. */

@@ -1,6 +1,5 @@
 /** The stream port of the in-memory broker. */
-import type { BusClock } from '../../../bus/bus.ts';
-import { sleep } from '../../../bus/waiting.ts';
+
 import { utf8 } from '../../../protocol/bytes.ts';
 import {
   type AppendCondition,
@@ -13,6 +12,8 @@ import {
   type Stream,
   type StreamState,
 } from '../../../storage/broker.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { delay } from '../../../timing/waiting.ts';
 import type { MemoryBrokerServer } from './brokerServer.ts';
 import { LoggedMessage, matchesFilter, type StreamLog } from './streamLog.ts';
 
@@ -22,7 +23,7 @@ export type Operation<T> = (settle: (verdict: Verdict<T>) => void) => void;
 /** What a stream needs from its connection. */
 interface Connection extends Pick<Broker, 'provesReads'> {
   readonly server: MemoryBrokerServer;
-  readonly clock: Pick<BusClock, 'after'>;
+  readonly clock: Clock;
   readonly reachesStreams: boolean;
   submit<T>(operation: Operation<T>, settle: (verdict: Verdict<T>) => void, published?: NewMessage): void;
   call<T>(timeoutMs: number, operation: Operation<T>, published?: NewMessage): Promise<T>;
@@ -160,7 +161,7 @@ export class MemoryStream implements Stream {
       }
       const lagMs = message.appendedMs + server.faults.followerLagMs - server.elapsed();
       const delayMs = server.faults.latencyMs * server.random.fraction() + Math.min(Math.max(0, lagMs), reconnectMs);
-      await sleep(clock, broker.reachesStreams ? delayMs : reconnectMs);
+      await delay(clock, broker.reachesStreams ? delayMs : reconnectMs);
       if (signal.aborted || !broker.reachesStreams || lagMs > reconnectMs) continue;
       after = message.seq;
       yield message;

@@ -4,7 +4,7 @@ import { beforeAll } from 'vitest';
 import { type CreatedCluster, makeCluster, type NewCluster } from '../../../cluster/files/makeCluster.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { lastingDirectory } from '../temporary.ts';
 
 type Plan = Partial<NewCluster> & { readonly clock?: Clock; readonly seed?: number };

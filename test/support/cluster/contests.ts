@@ -1,14 +1,13 @@
 /** Sets up races on three clustered servers: for the next entry of a stream, and for leases whose holder has gone. */
 import { type JetStreamClient, jetstream } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
-import type { BusClock } from '../../../bus/bus.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import type { Timer } from '../../../runtime/world/world.ts';
 import { Lease } from '../../../storage/distributed/lease.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import { isWriteConflict } from '../../../storage/jetstream/jetStream.ts';
+import type { Clock, Timer } from '../../../timing/clock.ts';
 import { type PlainServer, startRouted } from '../servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../temporary.ts';
 import { until } from '../until.ts';
@@ -17,7 +16,7 @@ const replicas = 3;
 
 /** Timers are aligned to this tick, so that competitors act at the same moment. */
 const tickMs = 100;
-const tickingClock = (): BusClock => {
+const tickingClock = (): Clock => {
   const clock = createClock();
   return {
     now: () => clock.now(),

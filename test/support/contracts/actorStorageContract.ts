@@ -1,8 +1,8 @@
 /** The contract of the storage ports of durable actors. It runs on SQLite, on the in-memory broker and on JetStream. */
 import { describe, expect, test } from 'vitest';
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
-import { deferred } from '../../../runtime/clock/timing.ts';
 import type { ActorStorage, Partition, RecordChange } from '../../../storage/actorStorage.ts';
+import { deferred } from '../../../timing/promises.ts';
 
 export interface StorageSetting {
   /** Opens the storage of a definition as a new process would. Every call sees the same data. */

@@ -16,10 +16,10 @@ import { verifyAdminProof, verifySnapshot } from '../../../protocol/membership/v
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import type { Verb, VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
 import { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { NodeTables } from '../../../storage/sqlite/tables.ts';
 import type { OpenTables, Tables } from '../../../storage/store.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { settled } from '../cluster/tokens.ts';
 
 const random = createRandom();

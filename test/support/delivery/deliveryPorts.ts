@@ -4,7 +4,7 @@ import { deliveringFact } from '../../../actors/facts.ts';
 import { type DeliveryPortOptions, serveDelivery } from '../../../cluster/delivery/serve.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 
 type Ask = (verb: string, message: object) => Promise<object>;
 

@@ -8,9 +8,9 @@ import type { Share } from '../../../protocol/delivery/limits.ts';
 import { combineShares } from '../../../protocol/delivery/share.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { StoreError } from '../../../storage/errors.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { DeliveryCluster } from './deliveries.ts';
 
 /**

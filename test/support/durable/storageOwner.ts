@@ -1,8 +1,9 @@
 /** Runs the shared storage of a definition on the in-memory broker, without any actors. */
-import { sleep } from '../../../bus/waiting.ts';
+
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import type { Partition, RecordChange } from '../../../storage/actorStorage.ts';
 import { createSharedActorStorage } from '../../../storage/distributed/actorStorage.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { type memoryNetwork, unobserved } from './memoryBroker.ts';
 
 export const textOf = (data: Uint8Array | undefined): string | undefined => data && fromUtf8(data);
@@ -20,7 +21,7 @@ export const joinStorage = async (
   const listener = { acquired: ignore, releasing: async () => {}, lost: ignore, paused: ignore, resumed: ignore };
   const placement = await storage.join({ ownsPartitions, version: 1, listener: { ...listener, requested: ignore } });
   const partitionOf = async (token: string): Promise<Partition> => {
-    while (placement.owned(token) === undefined) await sleep(time, 20);
+    while (placement.owned(token) === undefined) await delay(time, 20);
     return placement.owned(token) as Partition;
   };
   const index = new Map<string, string | undefined>();

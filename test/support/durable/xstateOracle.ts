@@ -15,8 +15,8 @@ import { actor } from '../../../runtime/supervisor/tree.ts';
 import { type ActorSystem, createSystem } from '../../../runtime/system/createSystem.ts';
 import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import type { Timer } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';
+import type { Timer } from '../../../timing/clock.ts';
 import { eventTypes, type Revise, randomMachine, type Surroundings, tickMs } from './randomMachines.ts';
 
 const kinds = ['durable', 'keyed', 'singleton'] as const;

@@ -1,5 +1,5 @@
 /** Clock faults. In a simulated cluster, use `setClock` and `stepClock` instead. */
-import type { Clock } from '../../../runtime/world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 
 /** Wraps a clock with a wall clock offset. Tests can change `aheadMs` at any time to step the clock. */
 export const wrongClock = (clock: Clock, aheadMs: number): Clock & { aheadMs: number } => {

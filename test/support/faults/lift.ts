@@ -9,8 +9,8 @@
  * test/docs/faultCoverage.test.ts checks.
  */
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import type { Lift } from '../../../simulation/network.ts';
+import { delay } from '../../../timing/waiting.ts';
 
 export type { Lift };
 

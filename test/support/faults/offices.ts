@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
 import { createSystem, defineSupervisor, keyed } from '../../../dist/index.js';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { page } from '../durable/officeActors.mjs';
 import { startJetStream } from '../servers/jetStreamServer.ts';
 import { type CleanupHook, temporaryDirectory } from '../temporary.ts';

@@ -5,7 +5,7 @@
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import type { Timer } from '../../../runtime/world/world.ts';
+import type { Timer } from '../../../timing/clock.ts';
 import type { Lift } from './lift.ts';
 
 /**

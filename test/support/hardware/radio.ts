@@ -2,8 +2,8 @@
 
 import { createChannel } from '../../../hardware/channel.ts';
 import { type CaptureCounts, type CsiFrame, type CsiSource, SourceError } from '../../../hardware/ports.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import type { NodeClock } from '../../../runtime/clock/virtualClock.ts';
+import { delay } from '../../../timing/waiting.ts';
 
 export type Fault =
   | 'none'

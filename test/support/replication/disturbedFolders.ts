@@ -13,9 +13,9 @@ import {
 import { join } from 'node:path';
 import { RegionRecords, regionDatabaseName, regionSchema } from '../../../replication/replica/records.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { delay } from '../../../runtime/clock/timing.ts';
 import { createSeededRandom, integerBelow, type SeededRandom } from '../../../runtime/world/random.ts';
 import { NodeTables } from '../../../storage/sqlite/tables.ts';
+import { delay } from '../../../timing/waiting.ts';
 import type { Running } from '../cli.ts';
 import { treeOf } from '../trees.ts';
 import { until } from '../until.ts';

@@ -25,10 +25,10 @@ import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import type { ActorWorld } from '../../../runtime/core/define.ts';
 import { createWorld } from '../../../runtime/world/libraryWorld.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import type { Clock } from '../../../runtime/world/world.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { openTables } from '../../../storage/sqlite/tables.ts';
 import type { Tables } from '../../../storage/store.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { temporaryDirectory } from '../temporary.ts';
 import { MemoryServer } from './memoryServer.ts';
 

@@ -9,7 +9,6 @@ import { connect, createServer } from 'node:net';
 import { emit, fromCallback, fromObservable, fromPromise, setup } from 'xstate';
 import { MemoryHub } from '../../../dist/bus/memory.js';
 import { createClock } from '../../../dist/runtime/clock/clock.js';
-import { every } from '../../../dist/runtime/clock/timing.js';
 import { defineActor } from '../../../dist/runtime/core/define.js';
 import { action, activity, task } from '../../../dist/runtime/core/placeholder.js';
 import { silentLog } from '../../../dist/runtime/observability/log/log.js';
@@ -20,6 +19,7 @@ import { installCrashHandlers } from '../../../dist/runtime/system/strayErrors.j
 import { System } from '../../../dist/runtime/system/system.js';
 import { createRandom } from '../../../dist/runtime/world/random.js';
 import { createMemoryStore } from '../../../dist/storage/memory/store.js';
+import { every } from '../../../dist/timing/waiting.js';
 
 const failing = (boom) => ({
   subscribe: ({ error }) => {

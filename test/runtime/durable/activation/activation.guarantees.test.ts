@@ -1,7 +1,6 @@
 /** The guarantees of the activation loop, with a handler and commits that the test controls. */
 import { describe, expect, test } from 'vitest';
 import type { AnyEventObject } from 'xstate';
-import { deferred } from '../../../../runtime/clock/timing.ts';
 import { anyDefinition } from '../../../../runtime/core/define.ts';
 import { type ActorRouter, nullRouter } from '../../../../runtime/core/recipient.ts';
 import { Activation, type Runner } from '../../../../runtime/durable/activation/activation.ts';
@@ -13,6 +12,7 @@ import { Probation } from '../../../../runtime/durable/activation/quarantine.ts'
 import { SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
 import type { KeyedRecord } from '../../../../runtime/durable/record.ts';
 import type { Ownership } from '../../../../storage/actorStorage.ts';
+import { deferred } from '../../../../timing/promises.ts';
 import { counter } from '../../../support/durable/counter.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 

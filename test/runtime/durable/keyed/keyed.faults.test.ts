@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { delay } from '../../../../runtime/clock/timing.ts';
 import type { NodeClock } from '../../../../runtime/clock/virtualClock.ts';
 import { type AnyDefinition, defineActor } from '../../../../runtime/core/define.ts';
 import { action, task } from '../../../../runtime/core/placeholder.ts';
@@ -12,6 +11,7 @@ import { defineSupervisor } from '../../../../runtime/supervisor/defineSuperviso
 import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import { createVirtualWorld, type VirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import { createMemoryStore, type StoreImage } from '../../../../storage/memory/store.ts';
+import { delay } from '../../../../timing/waiting.ts';
 import { failDisk } from '../../../support/faults/disks.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 

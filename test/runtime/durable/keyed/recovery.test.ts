@@ -1,10 +1,10 @@
 /** Interrupted tasks of keyed actors after crashes that they did not cause, in virtual time. */
 import { describe, expect, test } from 'vitest';
 import { createMachine, setup } from 'xstate';
-import { delay } from '../../../../runtime/clock/timing.ts';
 import { defineActor } from '../../../../runtime/core/define.ts';
 import { task } from '../../../../runtime/core/placeholder.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
+import { delay } from '../../../../timing/waiting.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../support/durable/deployment.ts';
 
 const keys = Array.from({ length: 40 }, (_, index) => `key-${index}`);

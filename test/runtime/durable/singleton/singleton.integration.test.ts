@@ -2,7 +2,6 @@
 // @module-tag slow
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../../../runtime/clock/clock.ts';
-import { delay } from '../../../../runtime/clock/timing.ts';
 import type { AnyDefinition } from '../../../../runtime/core/define.ts';
 import { nullRouter } from '../../../../runtime/core/recipient.ts';
 import { DeadLetterStore } from '../../../../runtime/durable/activation/deadLetters.ts';
@@ -14,6 +13,7 @@ import { SingletonStore } from '../../../../storage/distributed/singletonStore.t
 import { LocalDeadLetterLog } from '../../../../storage/embedded/deadLetterLog.ts';
 import { JetStreamBroker } from '../../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
+import { delay } from '../../../../timing/waiting.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 import { startJetStream } from '../../../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';

@@ -1,6 +1,5 @@
 /** The simulated application: keyed accounts, a singleton auditor and durable jobs. Each actor journals what it applies. */
 import { assign, setup } from 'xstate';
-import { sleep } from '../../../../bus/waiting.ts';
 import { type AnyDefinition, defineActor } from '../../../../runtime/core/define.ts';
 import { action } from '../../../../runtime/core/placeholder.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
@@ -8,7 +7,8 @@ import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
 import { defineJob } from '../../../../runtime/jobs/defineJob.ts';
 import { jobs } from '../../../../runtime/jobs/jobs.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
-import type { Clock } from '../../../../runtime/world/world.ts';
+import type { Clock } from '../../../../timing/clock.ts';
+import { delay } from '../../../../timing/waiting.ts';
 
 /** Every process subscribes to this account. */
 export const watchedKey = 'ada';
@@ -128,7 +128,7 @@ export const account = defineActor({
 
 /** @param onRun called when a job's code has run to its end. It returns the job's result. */
 export const bankTree = (clock: Clock, idleMs: number, onRun: (id: string) => string) => {
-  const run = (id: string): Promise<string> => sleep(clock, statementMs).then(() => onRun(id));
+  const run = (id: string): Promise<string> => delay(clock, statementMs).then(() => onRun(id));
   return defineSupervisor({
     name: 'bank',
     strategy: 'one_for_one',

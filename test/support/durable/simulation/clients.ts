@@ -1,6 +1,7 @@
 /** The bank's clients. They record what was sent and acknowledged, and check each read against that record. */
-import { sleep } from '../../../../bus/waiting.ts';
+
 import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
+import { delay } from '../../../../timing/waiting.ts';
 import { type AccountEvent, account, accountKeys, auditor, statement } from './bank.ts';
 import { deletions } from './deletions.ts';
 import type { BankProcess, Environment, Incarnation } from './process.ts';
@@ -94,8 +95,8 @@ export class Clients {
   async #untilDone(attempt: (system: ActorSystem) => Promise<boolean>): Promise<void> {
     const { clock } = this.#environment;
     this.pending++;
-    while (!(await Promise.race([this.#inProcess(attempt), sleep(clock, requestTimeoutMs)])))
-      await sleep(clock, retryMs);
+    while (!(await Promise.race([this.#inProcess(attempt), delay(clock, requestTimeoutMs)])))
+      await delay(clock, retryMs);
     this.pending--;
   }
 

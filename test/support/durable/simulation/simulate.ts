@@ -8,12 +8,12 @@
  *   outbox has drained, and every read in every process is current.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { sleep } from '../../../../bus/waiting.ts';
 import type { PersistedState } from '../../../../runtime/core/persistedState.ts';
 import { decodeState } from '../../../../runtime/durable/state/values.ts';
 import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
 import { shardConfig } from '../../../../storage/distributed/layout.ts';
 import { decodeEntry } from '../../../../storage/entries.ts';
+import { delay } from '../../../../timing/waiting.ts';
 import { memoryNetwork } from '../memoryBroker.ts';
 import { type Backup, checkRestore, takeBackup } from './backups.ts';
 import { account, auditor, statement, watchedKey } from './bank.ts';
@@ -175,7 +175,7 @@ class Simulation {
     for (;;) {
       const obstacle = this.#unfinishedWork() ?? (await this.#staleRead().catch(String)) ?? this.#unfinishedWork();
       if (obstacle === undefined || clock.elapsed() >= deadlineMs) return obstacle;
-      await sleep(clock, pollMs);
+      await delay(clock, pollMs);
     }
   }
 

@@ -2,10 +2,10 @@
  * Drift-free intervals, promise-based delays and timeouts. Each function takes a clock, so it also works in virtual
  * time.
  */
-import { IsochronError } from '../../protocol/errors.ts';
-import { deadlineOptions } from '../../protocol/libraryOptions.ts';
-import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
-import type { Clock, Timer } from '../world/world.ts';
+import { IsochronError } from '../protocol/errors.ts';
+import { deadlineOptions } from '../protocol/libraryOptions.ts';
+import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
+import type { Clock, Timer } from './clock.ts';
 
 /** An operation timed out. `details.limitMs` holds the timeout. */
 export class DeadlineError extends IsochronError {
@@ -14,10 +14,6 @@ export class DeadlineError extends IsochronError {
     super('DEADLINE_EXCEEDED', 504, `${what} did not finish within ${limitMs} ms${note}`, { details: { limitMs } });
   }
 }
-
-/** Returns whether a value is a thenable, such as a promise from any library. */
-export const isPromiseLike = (value: unknown): value is PromiseLike<unknown> =>
-  typeof (value as { then?: unknown } | null | undefined)?.then === 'function';
 
 /** @throws RangeError unless `intervalMs` is finite and above 0 (0 would spin) */
 const checkInterval = (intervalMs: number): void => {
@@ -56,7 +52,11 @@ export const every = (clock: Clock, intervalMs: number, run: (tick: number) => v
  * Resolves after `delayMs`, or rejects with the signal's reason if the signal aborts first.
  * @throws RangeError (as a rejection) for an invalid delay
  */
-export const delay = async (clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> =>
+export const delay = async (
+  clock: Pick<Clock, 'after' | 'cancel'>,
+  delayMs: number,
+  signal?: AbortSignal,
+): Promise<void> =>
   await new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason);
     const abort = (): void => {
@@ -116,16 +116,51 @@ export const deadline = async <T>(
 export const rejectOnAbort = (signal: AbortSignal): Promise<never> =>
   new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason), { once: true }));
 
-/** A promise and its resolver, like `Promise.withResolvers`, which Node 20 lacks. */
-export interface Deferred<T> {
-  readonly promise: Promise<T>;
-  resolve(value: T): void;
+/**
+ * Calls `run` once the event loop has handled its pending input, which is the moment to flush a batch. A real timer
+ * would wait for at least a millisecond, and `soon` would run before the rest of the batch has arrived.
+ */
+export const atEndOfTurn = (clock: Pick<Clock, 'after' | 'immediate'>, run: () => void): void => {
+  if (clock.immediate === undefined) clock.after(0, run);
+  else clock.immediate(run);
+};
+
+/** Returns whether `work` settles within `limitMs`. The work is not cancelled on timeout. */
+export const settlesWithin = (
+  clock: Pick<Clock, 'after' | 'cancel'>,
+  limitMs: number,
+  work: Promise<unknown>,
+): Promise<boolean> =>
+  new Promise((resolve) => {
+    const timer = clock.after(limitMs, () => resolve(false));
+    const end = (): void => {
+      clock.cancel(timer);
+      resolve(true);
+    };
+    work.then(end, end);
+  });
+
+interface PollOptions {
+  readonly intervalMs: number;
+  readonly timeoutMs: number;
+  /** Cancels the polling. The promise then rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
 }
 
-export const deferred = <T>(): Deferred<T> => {
-  let resolve: (value: T) => void = () => undefined;
-  const promise = new Promise<T>((settle) => {
-    resolve = settle;
-  });
-  return { promise, resolve: (value) => resolve(value) };
+/**
+ * Calls `check` until it returns anything but `undefined` or `false`, and resolves with that value. Resolves with
+ * `undefined` if a check fails after the timeout has passed.
+ */
+export const pollUntil = async <T>(
+  clock: Pick<Clock, 'after' | 'cancel' | 'elapsed'>,
+  check: () => T | false | undefined | Promise<T | false | undefined>,
+  { intervalMs, timeoutMs, signal }: PollOptions,
+): Promise<T | undefined> => {
+  const deadlineMs = clock.elapsed() + timeoutMs;
+  for (;;) {
+    const result = await check();
+    if (result !== undefined && result !== false) return result;
+    if (clock.elapsed() >= deadlineMs) return undefined;
+    await delay(clock, intervalMs, signal);
+  }
 };

@@ -1,0 +1,16 @@
+/** Exponential backoff. Callers add their own jitter, because they draw it from different sources. */
+
+interface BackoffPolicy {
+  /** The first delay. */
+  readonly minMs: number;
+  readonly maxMs: number;
+  /** The growth per retry. The default is 2. */
+  readonly factor?: number;
+}
+
+/** Keeps the power finite, because an infinite power times a `minMs` of zero is NaN. */
+const exponentMax = 64;
+
+/** Returns the delay before the next retry, given the number of earlier retries. */
+export const backoffMs = (retries: number, { minMs, maxMs, factor = 2 }: BackoffPolicy): number =>
+  Math.min(maxMs, minMs * factor ** Math.min(retries, exponentMax));
