@@ -10,6 +10,7 @@
 import { assign, setup } from 'xstate';
 import { equalBytes } from '../protocol/crypto.ts';
 import type { Beacon, FeatureConfig } from '../protocol/messages.ts';
+import { epochStart, epochsAround } from '../protocol/time/epochs.ts';
 import { action, activity } from '../runtime/core/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
@@ -147,22 +148,6 @@ const initialContext = ({ timing, record, baseMs, before }: EpochInput): EpochCo
   };
   const { head = null, aloneSince = null, config = null } = before ?? {};
   return { timing, record, baseMs, head, aloneSince, config, everSynchronized: before !== null, ...emptyContext };
-};
-
-/** The two values that determine when every epoch starts. */
-type EpochSchedule = Pick<EpochTiming, 'genesisMs' | 'epochDurationMs'>;
-
-/** Returns the epoch that contains a cluster time, or 0 for a time before genesis. */
-export const epochAt = (clusterMs: number, { genesisMs, epochDurationMs }: EpochSchedule): number =>
-  Math.max(0, Math.floor((clusterMs - genesisMs) / epochDurationMs));
-
-export const epochStart = (epoch: number, { genesisMs, epochDurationMs }: EpochSchedule): number =>
-  genesisMs + epoch * epochDurationMs;
-
-/** Returns the epochs that are accepted during `epoch`: the epoch itself and its non-negative neighbours. */
-export const epochsAround = (epoch: number, tolerance: number): number[] => {
-  const first = Math.max(0, epoch - tolerance);
-  return Array.from({ length: epoch + tolerance - first + 1 }, (_, i) => first + i);
 };
 
 /** Maximum drift of a crystal oscillator (100 ppm). The error of a measurement grows with its age at this rate. */

@@ -7,6 +7,7 @@ export const deadlineOptions = { what: {}, signal: {} };
 
 export const clientOptions = { login: {}, nats: { synonyms: ['servers', 'url'] }, node: {} };
 export const clientCallOptions = { node: {}, timeoutMs: { synonyms: ['withinMs'] }, signal: {} };
+export const tokenVerifierOptions = { maxAgeMs: {} };
 export const serviceOptions = { timeoutMs: { synonyms: ['withinMs'] }, signal: {} };
 export const connectOptions = { fetch: {} };
 export const remoteRequestOptions = { id: { synonyms: ['idempotencyKey'] }, withinMs: { synonyms: ['timeoutMs'] } };

@@ -19,6 +19,7 @@ export const entryPoints = {
   'isochron/actor': 'runtime/actor.ts',
   'isochron/remote': 'client/remote/index.ts',
   'isochron/inspect': 'client/inspect.ts',
+  'isochron/node': 'actors/application/index.ts',
   'isochron/client': 'client/index.ts',
   'isochron/wire': 'client/wire.ts',
   'isochron/delivery': 'client/delivery/index.ts',

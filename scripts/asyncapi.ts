@@ -272,6 +272,7 @@ variable-size ones are base64. CBOR must use text map keys, definite-length stri
 ±(2^53 - 1), and replies encode integers beyond 32 bits as floats.
 
 Clients authenticate with nkeys. \`x-asked-by\` and \`x-answered-by\` list the roles that may call and serve each method.
+Validators and devices may also call the methods \`app.<method>\` of an application's own actors.
 `;
 
 export const asyncApiDocument = (): JsonObject => ({

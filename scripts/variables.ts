@@ -21,6 +21,8 @@ export const variables: Readonly<Record<string, string>> = {
     'The log level of nodes and `isochron up`: `trace`, `debug`, `info` (default), `warn`, `error` or `fatal`.',
   ISOCHRON_HARDWARE: 'The [radio source](hardware.md) for every node. It overrides `hardware.source`.',
   ISOCHRON_PASSPHRASE: 'The passphrase for backups, custodian files and holder keys, for use in scripts.',
+  ISOCHRON_INSPECT:
+    'Set it to `1` to make an application without NATS reachable by the CLI and the web UI, or to make a command prefer such applications to a cluster. An absolute path does the same, and also selects the directory of their sockets.',
   ISOCHRON_VIZ: 'The address of the web UI to which `isochron/inspect` reports. `off` disables the inspector.',
   ISOCHRON_NO_INSTALL:
     'Set it to `1` to stop `isochron up`, `isochron tour` and the npm scripts from downloading `nats-server` or Chromium.',

@@ -2,6 +2,8 @@
  * Deterministic simulation of a whole cluster in virtual time. Each node runs the production actors on a virtual World.
  * All randomness comes from one seed, so the same seed reproduces a failure.
  */
+
+import type { NodeChildren } from '../actors/application/api.ts';
 import { clockFact } from '../actors/facts.ts';
 import { ledgerChildren } from '../actors/ledger/ledger.ts';
 import { createNode, type NodeOptions } from '../actors/node.ts';
@@ -32,6 +34,7 @@ import type { Log, Metrics, Sample } from '../runtime/world/world.ts';
 import { type CrashEffect, createMemoryStore, type MemoryStore, type StoreImage } from '../storage/memory/store.ts';
 import type { OpenTables } from '../storage/store.ts';
 import type { Clock } from '../timing/clock.ts';
+import { defineSimulatedApplication, watchApplicationCrashes } from './application.ts';
 import { type Lift, type NetworkConditions, operatorName, perfectNetwork, VirtualNetwork } from './network.ts';
 import type { Deed } from './scenario.ts';
 import { MessageSteps, type ProtocolStep, stepOfWrite } from './steps.ts';
@@ -69,6 +72,8 @@ export interface SimulationOptions {
   readonly openTables?: (node: string) => OpenTables;
   /** The key derivation function that every node uses. Default: none. */
   readonly deriveKeys?: NodeWorld['deriveKeys'];
+  /** The `children` function of an `actors` module, whose actors then run on the nodes. Default: none. */
+  readonly actors?: NodeChildren | undefined;
   /** Replaces actor definitions, to test that the invariants detect injected bugs. */
   readonly replace?: NodeOptions['replace'];
   /** Creates the logger of a node. Default: nothing is logged. */
@@ -125,6 +130,8 @@ export class SimulatedCluster {
   readonly #crashOnWrite = new Map<string, CrashEffect>();
   /** Nodes that exited although no fault killed them, which indicates a bug. */
   readonly failures: string[] = [];
+  /** @internal The distinct errors that the actors from the `actors` option have thrown. */
+  readonly applicationCrashes = new Set<string>();
 
   private constructor(
     options: SimulationOptions,
@@ -256,7 +263,9 @@ export class SimulatedCluster {
         start: { number: String(++this.#startCount).padStart(16, '0'), place: name },
       },
     };
+    const application = defineSimulatedApplication(this.#options.actors, node);
     const system = createNode({
+      application: application && { supervisor: application, askOwn: bus.askOwn.bind(bus) },
       sampler: anyDefinition(sampler),
       world,
       role: node.role,
@@ -268,6 +277,8 @@ export class SimulatedCluster {
     });
     this.#running.set(name, { system, store, clock, metrics, world, bus });
     share.follow(system);
+    if (application !== undefined)
+      watchApplicationCrashes(system, application, (crash) => this.applicationCrashes.add(crash));
     void system.start();
   }
 

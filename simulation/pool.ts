@@ -42,13 +42,18 @@ interface PendingRun {
 
 export class SimulationPool {
   readonly #threads: number;
+  readonly #actorsUrl: string | undefined;
   readonly #workers = new Set<Worker>();
   readonly #idle: Worker[] = [];
   readonly #queue: PendingRun[] = [];
   readonly #busy = new Map<Worker, PendingRun>();
 
-  /** @param threads maximum number of threads, which are started on demand */
-  constructor(threads: number) {
+  /**
+   * @param threads maximum number of threads, which are started on demand
+   * @param actorsUrl the URL of an `actors` module to run on the nodes
+   */
+  constructor(threads: number, actorsUrl?: string) {
+    this.#actorsUrl = actorsUrl;
     this.#threads = Math.max(1, threads);
   }
 
@@ -80,7 +85,9 @@ export class SimulationPool {
   }
 
   #startThread(): Worker {
-    const worker = new Worker(resolveCompiledModule(new URL('./poolThread.ts', import.meta.url)));
+    const worker = new Worker(resolveCompiledModule(new URL('./poolThread.ts', import.meta.url)), {
+      workerData: { actorsUrl: this.#actorsUrl },
+    });
     this.#workers.add(worker);
     worker.on('message', (message: ThreadMessage) => this.#onMessage(worker, message));
     worker.on('error', (error) => {

@@ -1,5 +1,5 @@
 /** Entry point of a pool worker thread. It runs tasks one at a time and reports its progress. */
-import { parentPort } from 'node:worker_threads';
+import { parentPort, workerData } from 'node:worker_threads';
 import { errorText } from '../protocol/errors.ts';
 import { shrink } from './fuzz.ts';
 import type { News, Order, Outcome, ThreadMessage } from './pool.ts';
@@ -21,6 +21,7 @@ const run = async (scenario: Scenario, onEntry: (entry: TraceEntry) => void): Pr
   let atMs = 0;
   try {
     return await runScenario(scenario, {
+      actors: workerData.actorsUrl && (await import(workerData.actorsUrl)).children,
       onEntry: (entry) => {
         entries += 1;
         atMs = entry.atMs;

@@ -2,6 +2,7 @@
 import { SimulatedCluster, type SimulationOptions } from './cluster.ts';
 import { Interrupt } from './interrupt.ts';
 import { invariants, livenessInvariants } from './invariants/all.ts';
+import { noApplicationCrash } from './invariants/application.ts';
 import type { Lift } from './network.ts';
 import { endOf, type Fault, parseScenario, type Scenario } from './scenario.ts';
 import { settleMs, type Violation, Watch, type WatchOptions } from './watch.ts';
@@ -18,7 +19,7 @@ export interface RunResult {
   readonly virtualMs: number;
 }
 
-export interface RunOptions extends WatchOptions, Pick<SimulationOptions, 'replace' | 'log'> {}
+export interface RunOptions extends WatchOptions, Pick<SimulationOptions, 'actors' | 'replace' | 'log'> {}
 
 /**
  * Runs a scenario for its duration, or longer if the cluster needs more time to recover from the last fault.
@@ -32,12 +33,16 @@ export const runScenario = async (input: Scenario, options: RunOptions = {}): Pr
     clockSkewMs: scenario.clocks.skewMs,
     driftPpm: scenario.clocks.driftPpm,
     threshold: scenario.threshold ?? 1,
+    actors: options.actors,
     ledger: scenario.liveness === true,
     ...(options.replace === undefined ? {} : { replace: options.replace }),
     ...(options.log === undefined ? {} : { log: options.log }),
   });
   const { watched = scenario.liveness ? [...invariants, ...livenessInvariants] : invariants } = options;
-  const watch = new Watch(cluster, { ...options, watched });
+  const watch = new Watch(cluster, {
+    ...options,
+    watched: options.actors ? [...watched, noApplicationCrash] : watched,
+  });
   watch.startAll();
   const lastEndMs = scenario.faults.reduce((last, fault) => Math.max(last, endOf(fault)), 0);
   const faults = new Faults(cluster, watch, scenario);

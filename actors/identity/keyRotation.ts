@@ -7,7 +7,7 @@ import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { hears } from '../../runtime/core/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
-import { agreementFact, type ClockFact, clockFact, featuresFact, resyncFact } from '../facts.ts';
+import { agreementFact, type ClockFact, clockFact, currentKeysFact, featuresFact, resyncFact } from '../facts.ts';
 import { recordWindows } from '../radio/links.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { agreeDeviceKeys, deriveDeviceKeys } from './deviceKeys.ts';
@@ -94,7 +94,14 @@ export const keyRotation = defineNodeActor({
     ];
   },
 
-  states: (state) => [state(agreementFact, ({ context: { channel, reason, worth } }) => ({ channel, reason, worth }))],
+  states: (state) => [
+    state(agreementFact, ({ context: { channel, reason, worth } }) => ({ channel, reason, worth })),
+    state(currentKeysFact, (snapshot) => {
+      const { epoch, home, channel } = snapshot.context;
+      if (epoch === null) return null;
+      return snapshot.hasTag('current') ? { epoch, home, channel } : undefined;
+    }),
+  ],
 
   answers: (world) => (world.identity.role === 'validator' ? keyHandlers(world) : {}),
 });

@@ -201,4 +201,6 @@ export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMa
   });
 
 // The capture parsers are loaded on demand, because a simulated radio does not need them.
-export const sampler = defineSampler(async (...args) => (await import('../../hardware/open.ts')).openCsi(...args));
+export const sampler = defineSampler(async (...args) =>
+  (await import('../../hardware/nodeSource.ts')).openNodeSource(...args),
+);

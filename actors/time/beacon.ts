@@ -3,10 +3,10 @@
  * the feature configuration that they carry.
  */
 import { beaconMachine } from '../../machines/beacon.ts';
-import { epochAt, epochStart } from '../../machines/epoch.ts';
 import { compareBytes } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { type Beacon, type FeatureConfig, signatureBytes } from '../../protocol/messages.ts';
+import { epochAt, epochStart } from '../../protocol/time/epochs.ts';
 import { configVersionAt, isFeatureConfigIntact, makeFeatureConfig } from '../../protocol/time/featureConfig.ts';
 import { decodeFeatureConfig, encodeFeatureConfig, signMessage } from '../../protocol/wire.ts';
 import { hears } from '../../runtime/core/define.ts';

@@ -26,9 +26,7 @@ import {
   type EpochContext,
   type EpochInput,
   type EpochRecord,
-  epochAt,
   epochMachine,
-  epochStart,
   type FetchInput,
   holdoverEpochs,
   isNewer,
@@ -38,6 +36,7 @@ import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import type { Beacon, FeatureConfig } from '../../protocol/messages.ts';
+import { epochAt, epochStart } from '../../protocol/time/epochs.ts';
 import { featureConfigFromJson, featureConfigToJson } from '../../protocol/time/featureConfig.ts';
 import type { EpochReply } from '../../protocol/time/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';

@@ -10,8 +10,8 @@
  * and to half of the remaining lifetime of the membership and of its administrator's authorisation. Trade-off: a
  * validator that is further ahead stays without keys.
  */
-import { epochAt, epochStart } from '../../machines/epoch.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
+import { epochAt, epochStart } from '../../protocol/time/epochs.ts';
 import { clockFact, clusterNow, epochAnchorOf } from '../facts.ts';
 import { currentSnapshot } from '../membership/currentSnapshot.ts';
 import type { NodeActorWorld } from '../world.ts';

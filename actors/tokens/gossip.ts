@@ -20,6 +20,7 @@ import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { fetchTokens, listTokens, takeHasNewTokens } from './issuedTokens.ts';
 import { revocations } from './revocations.ts';
 import { encodeRevocationMessages, gossipHeader, revokeTokens } from './revoke.ts';
+import { readVerifierState } from './verifierState.ts';
 
 /** With this many validators or more, one partner per round spreads updates too slowly on a lossy network. */
 const largeClusterValidatorsMin = 4;
@@ -249,6 +250,7 @@ export const gossip = defineNodeActor({
     state(revocationsStaleFact, (snapshot) => snapshot.hasTag('heard') && !snapshot.hasTag('confirmed')),
   ],
   answers: (world): AnswersOf<typeof gossipMachine> => ({
+    'mat.state': (_snapshot, { payload }) => readVerifierState(world, payload),
     'mat.list': (_snapshot, { payload }) => listTokens(world, payload),
     'mat.revoke': (_snapshot, request) => revokeTokens(world, request),
   }),

@@ -7,7 +7,7 @@
 import type { BusRequest } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
 import { matMachine } from '../../machines/mat.ts';
-import { fromBase64, toHex } from '../../protocol/bytes.ts';
+import { toHex } from '../../protocol/bytes.ts';
 import { createSigner, equalBytes } from '../../protocol/crypto.ts';
 import {
   type Commitment,
@@ -16,7 +16,7 @@ import {
   readShareHeader,
   type SignatureShare,
 } from '../../protocol/tokens/groupKey.ts';
-import { decodeMat, type MatReason, validateMat } from '../../protocol/tokens/mats.ts';
+import { decodeMat, decodeTokenBase64, type MatReason, validateMat } from '../../protocol/tokens/mats.ts';
 import type { MatReply, SignRequest } from '../../protocol/tokens/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
@@ -145,17 +145,6 @@ export const verifyToken = (world: VerifyWorld, token: Uint8Array): MatReason =>
     isRevoked: (mat) => revocations.of(world).known.covers(mat),
     isStale: world.facts.get(revocationsStaleFact) ?? true,
   });
-};
-
-/** Maximum length of a token in base64. Longer input is not decoded. */
-const tokenCharsMax = 4_096;
-
-const decodeTokenBase64 = (base64: string): Uint8Array => {
-  try {
-    return fromBase64(base64.length > tokenCharsMax ? '' : base64);
-  } catch {
-    return new Uint8Array();
-  }
 };
 
 // ── Accepted group keys: the current one and, for a few epochs after a redeal, the previous one ──

@@ -9,6 +9,7 @@ import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import type { Arguments, Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { plain } from '../render/text.ts';
+import { resolveActorsModule } from '../sim/actorsModule.ts';
 import { findRecord, type LoadedTrace, openTrace, type SearchableRecordKind, statesAt } from '../sim/loadedTrace.ts';
 import { entriesThatFit, recordColour, recordLine, replayLines } from '../sim/replayView.ts';
 import { type FullScreen, runFullScreen, type Screen } from '../terminal.ts';
@@ -18,7 +19,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
   const path = args.required('file');
   const file = resolve(context.cwd, path);
   try {
-    if (args.flag('verify')) return await verify(context, file);
+    if (args.flag('verify')) return await verify(context, file, args.text('actors'));
     if (context.output.interactive && context.stdin.isTTY === true) return await browse(context, file);
     return await print(context, file);
   } catch (error) {
@@ -43,12 +44,12 @@ const print = async ({ output, signal }: Context, file: string): Promise<undefin
   }
 };
 
-const verify = async ({ output, onExit }: Context, file: string): Promise<ExitCode> => {
+const verify = async ({ cwd, output, onExit }: Context, file: string, actors?: string): Promise<ExitCode> => {
   const reader = await TraceReader.open(file);
   // The whole file is read first, because a damaged or truncated trace proves nothing.
   for await (const _ of reader.records());
   const { scenario, traceHash: expected, isochron } = reader.header;
-  const pool = new SimulationPool(1);
+  const pool = new SimulationPool(1, await resolveActorsModule(cwd, actors));
   onExit(() => pool.close());
   const { result } = await pool.run({ type: 'run', scenario, shrink: false });
   const { traceHash } = result;

@@ -16,6 +16,7 @@ import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import type { Paint } from '../output.ts';
 import { wrappedTableLines } from '../render/table.ts';
 import { count, progressBar } from '../render/text.ts';
+import { resolveActorsModule } from '../sim/actorsModule.ts';
 import {
   type CompletedRun,
   failureLines,
@@ -36,10 +37,11 @@ export type ScenarioRunner = Pick<SimulationPool, 'run' | 'close'>;
 export const run = async (
   context: Context,
   args: Arguments,
-  createPool: (threads: number) => ScenarioRunner = (threads) => new SimulationPool(threads),
+  createPool: (threads: number, actorsUrl?: string) => ScenarioRunner = (...options) => new SimulationPool(...options),
 ): Promise<ExitCode | undefined> => {
   if (args.flag('list')) return list(context);
-  return new Simulations(context, args, createPool).run();
+  const actorsUrl = await resolveActorsModule(context.cwd, args.text('actors'));
+  return new Simulations(context, args, (threads) => createPool(threads, actorsUrl)).run();
 };
 
 const list = ({ output }: Context): undefined => {
@@ -151,7 +153,8 @@ class Simulations {
     const scenario = failed?.shortest ?? failed?.result.scenario;
     if (out !== undefined && scenario !== undefined) {
       writeFileSync(resolve(cwd, out), `${scenarioJson(scenario)}\n`);
-      this.#printNote(`${out}: ${commandText(['sim', '--scenario', out])}`);
+      const actors = this.#args.text('actors');
+      this.#printNote(`${out}: ${commandText(['sim', '--scenario', out, ...(actors ? ['--actors', actors] : [])])}`);
     }
     if (out !== undefined && scenario === undefined) this.#printNote(`all invariants held, so ${out} was not written`);
     if (file === undefined) return;
@@ -254,7 +257,7 @@ const withOverrides = (json: unknown, overrides: Overrides): unknown =>
   typeof json === 'object' && json !== null && !Array.isArray(json) ? { ...json, ...overrides } : json;
 
 /** The options that affect a run's result. Others, such as `--jobs`, are left out of the reproduction command. */
-const reproducedOptions = ['scenario', 'hours', 'minutes', 'validators', 'devices', 'preset'] as const;
+const reproducedOptions = ['scenario', 'hours', 'minutes', 'validators', 'devices', 'preset', 'actors'] as const;
 
 const reproductionArgs = (args: Arguments, seed: number): readonly string[] => {
   const options = reproducedOptions.flatMap((name) => {

@@ -16,7 +16,8 @@ import {
 } from '../../cluster/files/clusterFiles.ts';
 import { readDiskSpace } from '../../cluster/files/diskSpace.ts';
 import { listKeyFiles } from '../../cluster/files/keyFiles.ts';
-import { loadKeyEngine, nodePaths, readNodeFiles } from '../../cluster/files/nodeFiles.ts';
+import { checkClusterModules } from '../../cluster/files/modules.ts';
+import { nodePaths, readNodeFiles } from '../../cluster/files/nodeFiles.ts';
 import { readBytes } from '../../cluster/files/read.ts';
 import { mergeClusterConfig } from '../../cluster/files/readCluster.ts';
 import { certificatesNeedRenewal } from '../../cluster/files/servers/certificateFiles.ts';
@@ -53,7 +54,7 @@ export const directoryChecks = async (
   let files: ClusterFiles;
   try {
     files = readClusterFiles(dir);
-    await loadKeyEngine(clusterPaths(files.dir).config, files.config.keyEngine);
+    await checkClusterModules(files);
   } catch (error) {
     return [fail('isochron.json', messageOf(error))];
   }

@@ -206,6 +206,7 @@ export const toolCommands: readonly UngroupedSpec[] = [
         value: text('name|file.json', 'file'),
       },
       { name: 'list', summary: 'list the built-in scenarios' },
+      { name: 'actors', summary: 'a module with your own actors for the nodes', value: text('file', 'file') },
       {
         name: 'seed',
         summary: 'the first seed (default: from the scenario file, otherwise random)',
@@ -259,7 +260,10 @@ export const toolCommands: readonly UngroupedSpec[] = [
       'On a terminal, it shows the state of the nodes at one moment and the surrounding trace entries. Press n or → to step forward, p or ← to step back, f or v for the next fault or violation, F or V for the previous one, g or / to go to a time (2m30s, 1:02:30), space to play, and q to quit. Without a terminal, it prints one line per entry. For a damaged or truncated file, it reports the line and exits 2.',
     json: 'the entries as they appear in the file',
     args: [{ name: 'file', summary: 'a trace written by sim --trace', required: true, value: fileValue }],
-    options: [{ name: 'verify', summary: 'run the scenario again, and exit 1 unless the trace is identical' }],
+    options: [
+      { name: 'verify', summary: 'run the scenario again, and exit 1 unless the trace is identical' },
+      { name: 'actors', summary: 'with --verify, the module that sim --actors ran', value: text('file', 'file') },
+    ],
     examples: {
       'isochron replay 7.trace': 'step through a run',
       'isochron replay 7.trace --verify': 'check that this version behaves identically',

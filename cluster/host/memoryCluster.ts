@@ -124,9 +124,11 @@ class InlineNode implements Unit {
     const config = nodeConfigOf(files, clock, env);
     const { deriveKeys } = files;
     const world = { clock, random, bus, log, metrics, store, openTables: tables.open, identity, config, deriveKeys };
+    const askOwn = bus.askOwn.bind(bus);
     this.#system = createNode({
       world,
       role: files.config.role,
+      application: files.application && { supervisor: files.application, askOwn },
       sampler: anyDefinition(sampler),
       ledger: files.config.role === 'validator' ? ledgerChildren(world) : undefined,
       onExit: (reason) => {
@@ -135,7 +137,6 @@ class InlineNode implements Unit {
       },
     });
     serveCounters(world);
-    const askOwn = bus.askOwn.bind(bus);
     this.#service = isServed ? serveNode({ files, world, system: this.#system, askOwn }) : undefined;
     // `onExit` reports a failed start.
     this.#system.start().then(

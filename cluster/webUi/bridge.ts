@@ -5,6 +5,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { pipeline, Transform } from 'node:stream';
+import type { MemoryHub } from '../../bus/memory.ts';
 import type { ServerLogin } from '../../bus/nats/credentials.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { openUpstream } from './upstream.ts';
@@ -54,4 +55,15 @@ const createCredentialInjector = (fieldsOf: () => object): Transform => {
       }
     },
   });
+};
+
+/** Bridges the browser's WebSocket to an in-memory hub, which takes the place of the nats-server. */
+export const bridgeToHub = async (request: IncomingMessage, client: Socket, hub: MemoryHub): Promise<void> => {
+  client.on('error', () => client.destroy());
+  const { createWebSocketStream, WebSocketServer } = await import('ws');
+  const { serveNatsClient } = await import('../../bus/local/links.ts');
+  const handshakes = new WebSocketServer({ noServer: true, clientTracking: false });
+  handshakes.handleUpgrade(request, client, Buffer.alloc(0), (websocket) =>
+    serveNatsClient(hub, createWebSocketStream(websocket)),
+  );
 };

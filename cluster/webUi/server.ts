@@ -7,6 +7,7 @@ import { connect, type Socket } from 'node:net';
 import { extname, join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { fileURLToPath } from 'node:url';
+import type { MemoryHub } from '../../bus/memory.ts';
 import type { ServerLogin } from '../../bus/nats/credentials.ts';
 import { checkServers, isIpAddress } from '../../bus/nats/servers.ts';
 import {
@@ -36,7 +37,7 @@ import { hasLoopbackHost, isOwnUser, isSameOrigin, toHttpErrorResponse } from '.
 import type { Gatherer } from '../status/gather.ts';
 import { keyProof, Timeline } from '../status/timeline.ts';
 import type { LogLine } from '../status/view.ts';
-import { bridgeWebSocket } from './bridge.ts';
+import { bridgeToHub, bridgeWebSocket } from './bridge.ts';
 import { createProgramHub, type ProgramHub } from './programs.ts';
 import { RunStore } from './runStore.ts';
 
@@ -150,6 +151,8 @@ interface ConsoleOptions {
     | undefined;
   /** A plain NATS server whose applications are shown instead of a cluster. */
   readonly server?: ServerLogin;
+  /** The in-memory bus of the applications without NATS, which are shown instead of a cluster. */
+  readonly localHub?: MemoryHub;
   /** The hub for inspected applications. */
   readonly programs: ProgramHub;
   /** The request handler for synced folders, if any are shown. */
@@ -230,7 +233,7 @@ const handleRequest = async (
 };
 
 const apiResponse = (
-  { cluster, folders, server }: ConsoleOptions,
+  { cluster, folders, localHub, server }: ConsoleOptions,
   path: string,
   { headers: { authorization = '' }, url = '' }: IncomingMessage,
 ): HttpResponse => {
@@ -243,7 +246,7 @@ const apiResponse = (
   }
   const about = { version, cluster: cluster?.name ?? null, systemKey: cluster?.systemKey ?? null };
   const dataSources = {
-    server: server && checkServers(server).servers.join(', '),
+    server: localHub ? 'this machine' : server && checkServers(server).servers.join(', '),
     inboxPrefix: server?.inboxPrefix,
     hasFolders: folders !== undefined,
   };
@@ -288,7 +291,7 @@ const readStaticFile = async (path: string): Promise<StaticFile | undefined> => 
 // ── WebSocket proxy ─────────────────────────────────────────────────────────
 
 const handleUpgrade = async (
-  { cluster, clock, server }: ConsoleOptions,
+  { cluster, clock, localHub, server }: ConsoleOptions,
   request: IncomingMessage,
   socket: Socket,
 ): Promise<void> => {
@@ -298,6 +301,7 @@ const handleUpgrade = async (
   // The bridge requires no key, so it is restricted to the user who runs this server.
   if (isAllowed && server !== undefined && (await isOwnUser(socket)))
     return bridgeWebSocket(request, socket, server, clock);
+  if (isAllowed && localHub !== undefined && (await isOwnUser(socket))) return bridgeToHub(request, socket, localHub);
   socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
 };
 

@@ -6,10 +6,10 @@
  * lives for two epochs. Trade-off: a forger can choose between the results `wrong_cluster` and `bad_signature`. Both
  * reject the token, and a valid token is never rejected because of its prefix.
  */
-import { concatBytes, fromHex, toHex, u32Bytes, utf8 } from '../bytes.ts';
+import { concatBytes, fromBase64, fromHex, toHex, u32Bytes, utf8 } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
 import type { RandomBytes } from '../identity/identity.ts';
-import type { Members } from '../membership/types.ts';
+import type { Member } from '../membership/types.ts';
 import type { Mat, Revocation } from '../messages.ts';
 import { decodeMessage, verifyMessage } from '../wire.ts';
 
@@ -34,7 +34,7 @@ export interface MatVerifierState {
   readonly clusterId: string;
   /** When epoch 0 started, in Unix milliseconds. */
   readonly genesisMs: number;
-  readonly members: Pick<Members, 'byMac'>;
+  readonly members: { byMac(mac: string): Pick<Member, 'role'> | undefined };
   /** The accepted group keys: the current key, followed by a recently replaced one. */
   readonly groupKeys: readonly Uint8Array[];
   /** Number of validators that must have signed together. */
@@ -51,6 +51,18 @@ export interface MatVerifierState {
 
 /** How far in the future a token's issue time may be. */
 const issueTimeSkewMs = 5_000;
+
+/** Maximum length of a token in base64. Longer input is not decoded. */
+const tokenCharsMax = 4_096;
+
+/** Invalid text yields no bytes, which validation reports as `malformed`. */
+export const decodeTokenBase64 = (base64: string): Uint8Array => {
+  try {
+    return fromBase64(base64.length > tokenCharsMax ? '' : base64);
+  } catch {
+    return new Uint8Array();
+  }
+};
 
 export const decodeMat = (token: Uint8Array): Mat | undefined => {
   try {

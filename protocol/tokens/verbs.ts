@@ -11,6 +11,7 @@ import {
   type Verbs,
 } from '../declaration.ts';
 import { matReasons } from './mats.ts';
+import { verifierStateVerb } from './verifierState.ts';
 
 const matSchema = z.object({
   matId: hex(16),
@@ -112,6 +113,7 @@ export const tokenVerbs = {
     ...publicQuery,
     answeredBy: ['validator'],
   },
+  'mat.state': verifierStateVerb,
   'mat.list': {
     summary: 'Lists the valid tokens known to this validator, including tokens issued by other validators.',
     request: z.object({

@@ -222,6 +222,8 @@ export const optionTable = {
   // ── Systems ──
   createSystem: {
     tree: anything,
+    children: alsoCalled(anything, 'actors'),
+    inspect: lenient(flag),
     world: object,
     name: anything,
     store: alsoCalled(anything, 'storage', 'database', 'db'),

@@ -6,6 +6,7 @@ import { isModuleLoading } from '../isolation/builtModule.ts';
 type WarningCode =
   | 'ISOCHRON_INVALID_OPTION'
   | 'ISOCHRON_NO_STORE'
+  | 'ISOCHRON_NOT_INSPECTABLE'
   | 'ISOCHRON_MISSING_KEY'
   | 'ISOCHRON_MISSING_MODULE'
   | 'ISOCHRON_INVALID_DELAY'

@@ -125,6 +125,8 @@ export interface SupervisorRules {
   readonly autoShutdown: AutoShutdown;
   /** Whether a group restart skips stopped children, which OTP would start again. */
   readonly keepsStopped?: boolean;
+  /** Whether a failed first start is retried like any other failure. The supervisor then does not wait for its children. */
+  readonly retriesFirstStart?: boolean;
   readonly children: readonly ChildRules[];
 }
 

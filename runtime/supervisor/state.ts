@@ -19,10 +19,10 @@ export interface SupervisorState {
   exit: ExitReason | undefined;
 }
 
-/** Returns the state before `start`: every child should start, and the first failure terminates the supervisor. */
+/** Returns the state before `start`: every child should start. By default, a failed start terminates the supervisor. */
 export const initialState = (rules: SupervisorRules): SupervisorState => {
   const children = new ChildStates();
-  for (const child of rules.children) children.add(newChild(child, 'give up'));
+  for (const child of rules.children) children.add(newChild(child, rules.retriesFirstStart ? 'restart' : 'give up'));
   return { rules, phase: 'starting', children, restartTimes: [], exit: undefined };
 };
 

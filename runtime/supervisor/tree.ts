@@ -154,6 +154,8 @@ export const supervisor = (definition: SupervisorDefinition, options: ChildOptio
 
 /** Sets `SupervisorRules.keepsStopped`. It is a symbol because it is not a public option. */
 export const keepsStoppedKey = Symbol('keepsStopped');
+/** Sets `SupervisorRules.retriesFirstStart`, which is not a public option either. */
+export const retriesFirstStartKey = Symbol('retriesFirstStart');
 
 /** A validated supervisor with all defaults applied, as returned by `defineSupervisor`. */
 export interface SupervisorDefinition {
@@ -163,6 +165,7 @@ export interface SupervisorDefinition {
   readonly periodMs: number;
   readonly autoShutdown: AutoShutdown;
   readonly [keepsStoppedKey]?: true;
+  readonly [retriesFirstStartKey]?: true;
   /** The children, in start order. */
   readonly children: readonly ChildDefinition[];
   /**
@@ -225,6 +228,7 @@ export const supervisorRulesOf = (definition: SupervisorDefinition): SupervisorR
     autoShutdown,
     children: children.map(rulesOf),
     ...(definition[keepsStoppedKey] && { keepsStopped: true }),
+    ...(definition[retriesFirstStartKey] && { retriesFirstStart: true }),
   };
 };
 

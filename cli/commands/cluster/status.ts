@@ -99,7 +99,9 @@ const showProcesses = async (
   const programs = connection.nodes.map(({ name }) => name);
   const [view, storage] = await Promise.all([
     gatherer.gather({ trees: true }),
-    inspectServerStorage(resolveServerLogin(context, connection.login.server), args.list('monitor'), context.clock),
+    connection.login.server === ''
+      ? undefined
+      : inspectServerStorage(resolveServerLogin(context, connection.login.server), args.list('monitor'), context.clock),
   ]);
   const waiting = allRows(view).flatMap(({ id, state }) =>
     unreadableStatusPattern.test(state) ? `${id}: ${state}` : [],
@@ -109,7 +111,7 @@ const showProcesses = async (
     view.nodes.flatMap(({ tree }) => tree ?? []),
   );
   waiting.push(...actors.flatMap(unreadableText));
-  const problems = [...waiting, ...confirmedStorageProblems(storage)];
+  const problems = [...waiting, ...(storage ? confirmedStorageProblems(storage) : [])];
   context.output.result({ programs, problems, actors, storage }, (paint) => {
     const found = `no cluster, but these processes are running actors: ${programs.map(plain).join(', ')}; list them with: ${commandText(['ps', '--all'])}`;
     const lines = waiting.map((problem) => labelledLine('problem', paint('yellow', plain(problem))));

@@ -1,14 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import {
-  type EpochContext,
-  epochAt,
-  epochMachine,
-  epochStart,
-  isNewer,
-  toleratedEpochs,
-} from '../../../machines/epoch.ts';
+import { type EpochContext, epochMachine, isNewer, toleratedEpochs } from '../../../machines/epoch.ts';
 import type { Beacon } from '../../../protocol/messages.ts';
+import { epochAt, epochStart } from '../../../protocol/time/epochs.ts';
 import { drive } from '../../support/runtime/machine.ts';
 
 const timing = {

@@ -7,11 +7,11 @@ import {
   type EpochContext,
   type EpochEvent,
   epochMachine,
-  epochStart,
   holdoverEpochs,
   isNewer,
 } from '../../../machines/epoch.ts';
 import { type Beacon, type FeatureConfig, termOf } from '../../../protocol/messages.ts';
+import { epochStart } from '../../../protocol/time/epochs.ts';
 import { isIn, model, type Step } from './model.ts';
 
 const self = 'validator-1';

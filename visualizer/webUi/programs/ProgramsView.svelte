@@ -33,6 +33,10 @@ createActor(machine, {'{'} inspect {'}'}).start();</pre>
           The web UI is not on its default port. Start the application with <code>ISOCHRON_VIZ={location.origin}</code>.
         </p>
       {/if}
+      <p>
+        If your application uses <code>createSystem</code>, start it with <code>ISOCHRON_INSPECT=1</code>, and then run
+        <code>isochron viz</code> again.
+      </p>
     </section>
   {:else}
     <WarningList {address} view="programs" warnings={actorWarnings(programs.rows)} />

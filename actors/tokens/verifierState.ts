@@ -1,0 +1,40 @@
+/** Serves the state that offline token verifiers copy (protocol/tokens/verifierState.ts). */
+import { toHex } from '../../protocol/bytes.ts';
+import {
+  revocationsPerReplyMax,
+  type VerifierStateReply,
+  type VerifierStateRequest,
+} from '../../protocol/tokens/verifierState.ts';
+import { clusterNow, currentEpoch, membersFact, NotSynchronizedError, revocationsStaleFact } from '../facts.ts';
+import type { NodeActorWorld } from '../world.ts';
+import { acceptedGroupKeys } from './mat.ts';
+import { revocations } from './revocations.ts';
+
+/** @throws NotSynchronizedError */
+export const readVerifierState = (world: NodeActorWorld, request: VerifierStateRequest): VerifierStateReply => {
+  const { config, facts, identity } = world;
+  const epoch = currentEpoch(world);
+  const members = facts.get(membersFact);
+  if (epoch === undefined || !members) throw new NotSynchronizedError();
+  const { keys, threshold } = acceptedGroupKeys(world);
+  const revocationSet = revocations.of(world).known;
+  const revocationsHash = toHex(revocationSet.hash(epoch));
+  const entries = revocationsHash === request.revocationsHash ? [] : revocationSet.entries(epoch);
+  const remainingEntries = entries.filter(([matId]) => matId > (request.after ?? ''));
+  return {
+    validator: identity.name,
+    nowMs: clusterNow(world),
+    genesisMs: config.genesisMs,
+    epochDurationMs: config.parameters.epochDurationMs,
+    epochTolerance: config.parameters.epochTolerance,
+    ttlMs: config.parameters.matTtlMs,
+    region: config.parameters.matRegion,
+    groupKeys: keys.map((key) => toHex(key)),
+    threshold,
+    validatorMacs: members.validators.map(({ mac }) => toHex(mac)),
+    stale: facts.get(revocationsStaleFact) ?? true,
+    revocationsHash,
+    revocations: remainingEntries.slice(0, revocationsPerReplyMax).map(([matId, epoch]) => ({ matId, epoch })),
+    more: remainingEntries.length > revocationsPerReplyMax,
+  };
+};

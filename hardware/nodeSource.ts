@@ -1,0 +1,25 @@
+/** Opens a node's radio. Unlike the input of `isochron capture`, it may be a module with the user's own `CsiSource`. */
+import { pathToFileURL } from 'node:url';
+import { errorText } from '../protocol/errors.ts';
+import { isSourceModule } from '../protocol/radio/sourceModule.ts';
+import type { SourceWorld } from './iq/open.ts';
+import { openCsi } from './open.ts';
+import { type CsiSource, SourceError } from './ports.ts';
+
+interface SourceModule {
+  openSource(world: SourceWorld, signal: AbortSignal): CsiSource | Promise<CsiSource>;
+}
+
+/** @throws SourceError, which the sampler reports as a lost radio before it retries */
+export const openNodeSource = async (path: string, world: SourceWorld, signal: AbortSignal): Promise<CsiSource> => {
+  if (!isSourceModule(path)) return openCsi(path, world, signal);
+  try {
+    const { openSource }: SourceModule = await import(pathToFileURL(path).href);
+    const source = await openSource(world, signal);
+    if (typeof source?.frames !== 'function' || typeof source.close !== 'function' || !source.counts?.damaged)
+      throw new TypeError('openSource must return a CsiSource, with format, counts, frames and close');
+    return source;
+  } catch (error) {
+    throw new SourceError('SOURCE_MISSING', `${path}: ${errorText(error)}`);
+  }
+};
