@@ -4,8 +4,7 @@
  * the tree.
  *
  * ```js
- * const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [actor(counter)] });
- * const system = await createSystem({ tree });
+ * const system = await createSystem({ children: [actor(counter)] });
  * system.actor(counter).send({ type: 'count' });
  * await system.stop();
  * ```

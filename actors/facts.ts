@@ -6,13 +6,13 @@
  * leader, and without `epoch` the node is not synchronised.
  */
 
-import { epochStart, epochsAround } from '../machines/epoch.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import type { Members } from '../protocol/membership/types.ts';
 import type { Beacon, FeatureConfig } from '../protocol/messages.ts';
 import { keyRetentionEpochs } from '../protocol/parameters.ts';
 import type { AgreementEntropy } from '../protocol/radio/entropy.ts';
 import type { MeasuredWindow } from '../protocol/radio/history.ts';
+import { epochStart, epochsAround } from '../protocol/time/epochs.ts';
 import { fact } from '../runtime/core/facts.ts';
 import type { NodeActorWorld } from './world.ts';
 
@@ -104,6 +104,16 @@ interface AgreementFact {
   readonly worth: AgreementEntropy | null;
 }
 export const agreementFact = fact<AgreementFact>('keyRotation.agreement');
+
+/** Identifies the newest keys that this node has derived. The fact is null while it has none. */
+interface CurrentKeysFact {
+  readonly epoch: number;
+  /** The validator with which a device shares the keys, or null on a validator. */
+  readonly home: string | null;
+  /** Changes when a key agreement replaces the keys within an epoch. */
+  readonly channel: AgreementFact['channel'];
+}
+export const currentKeysFact = fact<CurrentKeysFact | null>('keyRotation.current');
 
 /**
  * Whether this validator may have missed a revocation and must reject all tokens. It is true while `gossip` is down.

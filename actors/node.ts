@@ -1,11 +1,14 @@
 /** The supervision tree of a node: which actors run on a validator and on a device, and which restart together. */
 
+import type { BusCore } from '../bus/core.ts';
 import type { MemberRole } from '../protocol/roles.ts';
 import { readShareHeader } from '../protocol/tokens/groupKey.ts';
 import { type AnyDefinition, anyDefinition } from '../runtime/core/define.ts';
 import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
 import { actor, type ChildDefinition, type SupervisorDefinition, supervisor } from '../runtime/supervisor/tree.ts';
 import { System, type SystemOptions } from '../runtime/system/system.ts';
+import { createApplicationBus } from './application/bus.ts';
+import { publishNodeFacts } from './application/publishFacts.ts';
 import { deliveries } from './delivery/deliveries.ts';
 import { LiveDeliveries, liveDeliveries } from './delivery/liveDeliveries.ts';
 import { clockFact, replacedFact } from './facts.ts';
@@ -42,6 +45,8 @@ export interface NodeOptions extends Omit<SystemOptions, 'tree' | 'world'> {
   readonly ledger?: readonly ChildDefinition[] | undefined;
   /** Local dependencies of the actors, such as a nats-server. They start before the actors and stop after them. */
   readonly beneath?: readonly ChildDefinition[] | undefined;
+  /** The supervisor of the user's actors (`defineApplication`), and the function with which they call this node. */
+  readonly application?: { readonly supervisor: ChildDefinition; readonly askOwn: BusCore['askOwn'] } | undefined;
 }
 
 /**
@@ -78,7 +83,7 @@ const identitySupervisor = (
 };
 
 type TreeOptions = Required<Pick<NodeOptions, 'world' | 'role' | 'signerIn' | 'samplerIn'>> &
-  Pick<NodeOptions, 'sampler' | 'ledger' | 'beneath'>;
+  Pick<NodeOptions, 'sampler' | 'ledger' | 'beneath' | 'application'>;
 
 const nodeTree = (options: TreeOptions, replace: DefinitionOverride): SupervisorDefinition => {
   const { role, world } = options;
@@ -91,6 +96,7 @@ const nodeTree = (options: TreeOptions, replace: DefinitionOverride): Supervisor
     ...(role === 'validator' ? [actor(replace(anyDefinition(gossip))), actor(replace(anyDefinition(deliveries)))] : []),
     ...(options.ledger ?? []),
     ...(world.air === undefined ? [] : [actor(replace(anyDefinition(air)))]),
+    ...(options.application === undefined ? [] : [options.application.supervisor]),
   ];
   return defineSupervisor({ name: 'node', strategy: 'one_for_one', children });
 };
@@ -106,12 +112,24 @@ export const createNode = ({
   samplerIn = 'inline',
   ledger,
   beneath,
+  application,
   replace = (definition) => definition,
   ...options
 }: NodeOptions): System => {
   const { world } = options;
-  const treeOptions = { role, world, signerIn, sampler: world.config.hardware && sampler, samplerIn, ledger, beneath };
-  const system = new System({ ...options, tree: nodeTree(treeOptions, replace) });
+  const treeOptions = {
+    role,
+    world,
+    signerIn,
+    sampler: world.config.hardware && sampler,
+    samplerIn,
+    ledger,
+    beneath,
+    application,
+  };
+  const systemOptions = { ...options, tree: nodeTree(treeOptions, replace) };
+  const system =
+    application === undefined ? new System(systemOptions) : createApplicationSystem(systemOptions, application.askOwn);
   system.facts.hear(clockFact, ({ synchronized }) => world.bus.setReady(synchronized));
   registerTimeMetrics(world, system.facts);
   if (role === 'validator') liveDeliveries.set(system, new LiveDeliveries(system, world.identity.name));
@@ -119,6 +137,19 @@ export const createNode = ({
   world.bus.onStatus(({ type }) => {
     if (type === 'connected') recordConnection({ clock: world.clock, memory: system.memory });
   });
+  return system;
+};
+
+/** Creates the system of a node that also provides `askNode` and `nodeFacts` to the user's actors. */
+const createApplicationSystem = (
+  options: SystemOptions & Pick<NodeOptions, 'world'>,
+  askOwn: BusCore['askOwn'],
+): System => {
+  const { world } = options;
+  const system: System = new System({ ...options, world: { ...world, bus: createApplicationBus(world, () => node) } });
+  const node = { ...world, askOwn, facts: system.facts, memory: system.memory };
+  const stopPublishing = publishNodeFacts(node);
+  void system.exited.then(stopPublishing);
   return system;
 };
 

@@ -39,7 +39,7 @@ export const createNodeIdentity = ({ role, mac, rank, groupShare, ...keys }: Nod
 
 /** The radio configuration of a node (docs/hardware.md). */
 export interface HardwareConfig {
-  /** A file, a device, `rtl_tcp://host:port` or `sim:`. */
+  /** A file, a device, an ES module, `rtl_tcp://host:port` or `sim:`. */
   readonly source: string;
   /** Name of the node that sent the frames, for sources that do not report it. */
   readonly peer?: string | undefined;

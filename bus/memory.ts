@@ -204,25 +204,25 @@ export class MemoryHub {
 
 const noDelay: readonly number[] = [0];
 
-class MemoryHeaders implements FrameHeaders {
+export class MemoryHeaders implements FrameHeaders {
   readonly code: number;
-  readonly #list: HeaderList;
+  readonly list: HeaderList;
 
   constructor(list: HeaderList, code = 0) {
-    this.#list = list;
+    this.list = list;
     this.code = code;
   }
 
   get(name: string): string {
     const wanted = name.toLowerCase();
-    return this.#list.find(([known]) => known.toLowerCase() === wanted)?.[1] ?? '';
+    return this.list.find(([known]) => known.toLowerCase() === wanted)?.[1] ?? '';
   }
 }
 
 class MemoryTransport implements Transport {
   readonly node: string;
   readonly #hub: MemoryHub;
-  readonly #listeners = new Set<(status: BusStatus) => void>();
+  readonly listeners = new Set<(status: BusStatus) => void>();
   readonly #receiving = new Set<Unsubscribe>();
   #state: 'connected' | 'reconnecting' | 'closed' = 'connected';
 
@@ -244,8 +244,8 @@ class MemoryTransport implements Transport {
   }
 
   onStatus(listener: (status: BusStatus) => void): Unsubscribe {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    this.listeners.add(listener);
+    return () => void this.listeners.delete(listener);
   }
 
   setConnected(connected: boolean): void {
@@ -311,7 +311,7 @@ class MemoryTransport implements Transport {
 
   #setState(state: 'connected' | 'reconnecting' | 'closed'): void {
     this.#state = state;
-    for (const listener of [...this.#listeners]) listener(this.status());
+    for (const listener of [...this.listeners]) listener(this.status());
   }
 }
 

@@ -17,7 +17,7 @@ import type { Verbs } from '../protocol/declaration.ts';
 import type { Role } from '../protocol/roles.ts';
 import { verbs as verbTable } from '../protocol/verbs.ts';
 import { anyQueueGroup, discoveryKinds, discoveryRoot } from './discovery.ts';
-import { subjectsOf } from './subjects.ts';
+import { applicationVerbPrefix, subjectsOf } from './subjects.ts';
 
 export interface Permissions {
   readonly publish: readonly string[];
@@ -33,6 +33,8 @@ export interface Permissions {
 const nodeRoles: ReadonlySet<Role> = new Set(['validator', 'device', 'client', 'host']);
 /** Roles that may watch the whole cluster. */
 const watcherRoles: ReadonlySet<Role> = new Set(['host', 'operator', 'viewer']);
+/** The roles of the nodes that run an application's actors, and may call their RPC methods. */
+const applicationRoles: ReadonlySet<Role> = new Set(['validator', 'device']);
 const discoverySubjects = discoveryKinds.flatMap((kind) => [`${discoveryRoot}${kind}`, `${discoveryRoot}${kind}.>`]);
 
 /**
@@ -48,6 +50,7 @@ export const permissionsFor = (cluster: string, node: string, role: Role, verbs:
     publish: [
       ...(isNode ? [`${prefix}say.${node}.>`, `${prefix}tell.*.${node}.>`, `${live}>`] : []),
       ...asks.map((verb) => `${prefix}ask.*.${node}.${verb}`),
+      ...(applicationRoles.has(role) ? [`${prefix}ask.*.${node}.${applicationVerbPrefix}*`] : []),
       ...(watches ? discoverySubjects : []),
     ],
     subscribe: [

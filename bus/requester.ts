@@ -22,7 +22,7 @@ import { FailoverRequests, timeoutHeader } from './failoverRequests.ts';
 import { HedgedRequest, hedgeHeader } from './hedgedRequests.ts';
 import { checkCustomSubject, type Subjects } from './subjects.ts';
 
-const askTimeoutDefaultMs = 5_000;
+export const askTimeoutDefaultMs = 5_000;
 /** The maximum timeout stays below one minute, after which the permission to reply expires (`allow_responses`). */
 export const askTimeoutMaxMs = 55_000;
 /** The length of the random inbox token, which distinguishes two connections with the same node name. */

@@ -41,7 +41,14 @@ import {
 import { BadRequestError, errorReply, UnknownVerbError } from './errors.ts';
 import { timeoutOf } from './failoverRequests.ts';
 import { isHedge } from './hedgedRequests.ts';
-import { anonymousSender, checkDottedName, type SenderReader, type Subjects, senderReader } from './subjects.ts';
+import {
+  anonymousSender,
+  applicationVerbPrefix,
+  checkDottedName,
+  type SenderReader,
+  type Subjects,
+  senderReader,
+} from './subjects.ts';
 
 /**
  * Maximum number of requests in progress. A higher limit would only waste memory, because callers time out within
@@ -112,7 +119,8 @@ export class Responder {
     checkDottedName('verb', verb);
     const at = (route: VerbRoute): Endpoint => createEndpoint(route, subjects, verb, own);
     const onOwn = own?.subject === undefined ? undefined : at('own');
-    const any = spec?.any && sharesAny ? at('any') : undefined;
+    const allowsAny = spec?.any ?? verb.startsWith(applicationVerbPrefix);
+    const any = allowsAny && sharesAny ? at('any') : undefined;
     this.#served.set(verb, { verb, spec, handler, direct: at('direct'), any, own: onOwn });
     this.#startService();
     const release =

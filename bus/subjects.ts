@@ -9,6 +9,8 @@ import { BusNameError } from './errors.ts';
 export const senderTokenPosition = 6;
 /** The required prefix of reply subjects. Any other subject could make the responder publish under its own name. */
 export const inboxRoot = '_INBOX.';
+/** The prefix of the RPC methods that an application's actors may serve and call on the nodes of a cluster. */
+export const applicationVerbPrefix = 'app.';
 
 const dottedNamePattern = /^[\w:-]{1,128}\.[\w:-]{1,128}$/;
 const actorPattern = /^[\w:-]{1,128}(\/[\w:-]{1,128}){0,7}$/;

@@ -3,6 +3,7 @@
  * different nodes. Without tracing, the decorator is not installed and costs nothing.
  */
 import type { Bus, MessageHandler } from './bus.ts';
+import { decorateBus } from './decorate.ts';
 
 /** Describes a message for its span. */
 export interface TracedMessage {
@@ -33,9 +34,8 @@ export const tracedBus = (bus: Bus, tracing: BusTracing | undefined): Bus => {
       const { from, topic, traceparent } = message;
       tracing.message({ kind, name: topic, peer: from, traceparent }, () => handler(message));
     };
-  return {
-    node: bus.node,
-    cluster: bus.cluster,
+  // Inspection messages get no spans, so that inspecting does not show up in the traces.
+  return decorateBus(bus, {
     say: (topic, payload, options) =>
       tracing.message({ kind: 'say', name: topic, traceparent: options?.traceparent }, (traceparent) =>
         bus.say(topic, payload, { ...options, traceparent }),
@@ -57,14 +57,5 @@ export const tracedBus = (bus: Bus, tracing: BusTracing | undefined): Bus => {
       };
       return bus.answer(verb, answer, own);
     },
-    status: () => bus.status(),
-    onStatus: (listener) => bus.onStatus(listener),
-    setReady: (ready) => bus.setReady(ready),
-    answerOnly: (verbs) => bus.answerOnly(verbs),
-    // Inspection messages get no spans, so that inspecting does not show up in the traces.
-    live: (actor, envelope) => bus.live(actor, envelope),
-    watch: (node, actor, handler) => bus.watch(node, actor, handler),
-    flush: () => bus.flush(),
-    drain: () => bus.drain(),
-  };
+  });
 };

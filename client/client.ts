@@ -11,7 +11,7 @@ import { type FeatureBits, matProof, pseudonymOf } from '../protocol/identity/fe
 import { MacError, parseMac } from '../protocol/identity/identity.ts';
 import { openKeys, type SealRecipient } from '../protocol/identity/seal.ts';
 import { type KeyRequest, measurementField } from '../protocol/identity/verbs.ts';
-import { clientCallOptions, clientOptions } from '../protocol/libraryOptions.ts';
+import { clientCallOptions, clientOptions, tokenVerifierOptions } from '../protocol/libraryOptions.ts';
 import type { FeatureConfig } from '../protocol/messages.ts';
 import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
 import { featureConfigFromJson } from '../protocol/time/featureConfig.ts';
@@ -19,9 +19,11 @@ import type { EpochReply } from '../protocol/time/verbs.ts';
 import { type Verb, type VerbReply, type VerbRequest, verbs } from '../protocol/verbs.ts';
 import { createClock } from '../runtime/clock/clock.ts';
 import { createRandom } from '../runtime/world/random.ts';
+import { watchEpoch } from './epochWatch.ts';
 import { LoginError, NoSealKeyError, ReplyError } from './errors.ts';
 import { type ClientLogin, readLogin } from './login.ts';
 import { askService } from './service.ts';
+import { openTokenVerifier, type TokenVerifier } from './tokenVerifier.ts';
 
 export { type ClientLogin, readLogin };
 
@@ -98,6 +100,14 @@ export class Client {
   /** Returns the current epoch, its start time, the tolerated epochs and the leader (`get_current_epoch`). */
   epoch(options?: CallOptions): Promise<EpochReply> {
     return this.#ask('epoch.get', {}, options);
+  }
+
+  /**
+   * Calls `listener` with the current epoch, and again whenever the epoch, the leader or `synchronized` changes.
+   * `synchronized` is also false while the cluster is unreachable. Resolves with a function that unsubscribes.
+   */
+  watchEpoch(listener: (epoch: EpochReply) => void): Promise<() => void> {
+    return watchEpoch({ bus: this.#bus, clock: createClock(), fetchEpoch: () => this.epoch() }, listener);
   }
 
   /** Checks whether an epoch is within tolerance (`is_epoch_valid`). */
@@ -178,6 +188,15 @@ export class Client {
       { token: 'bytes' in tokenObject ? toBase64(tokenObject.bytes) : tokenObject.token },
       options,
     );
+  }
+
+  /**
+   * Creates an offline token verifier, which follows key changes and revocations in the background. It rejects all
+   * tokens once it has been out of contact for `maxAgeMs`, which defaults to half of the token lifetime.
+   */
+  tokenVerifier(options: { readonly maxAgeMs?: number } = {}): Promise<TokenVerifier> {
+    warnAboutUnknownOptions('tokenVerifier', options, tokenVerifierOptions);
+    return openTokenVerifier(this.#bus, createClock(), options.maxAgeMs);
   }
 
   /**

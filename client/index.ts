@@ -11,3 +11,4 @@ export type { MatReason } from '../protocol/tokens/mats.ts';
 export * from './client.ts';
 export * from './errors.ts';
 export * from './service.ts';
+export type { TokenVerifier } from './tokenVerifier.ts';

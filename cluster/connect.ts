@@ -32,6 +32,7 @@ import {
   tlsOption,
   withOwnServerFirst,
 } from './files/clusterFiles.ts';
+import { withServerOrApplications } from './findApplications.ts';
 import {
   type Caller,
   type ClusterRecord,
@@ -57,18 +58,29 @@ export interface OperatorConnection {
   readonly record: ClusterRecord | undefined;
   /** Members in the membership file, validators first. */
   readonly nodes: readonly { readonly name: string; readonly role: MemberRole }[];
-  /** For commands that open their own NATS connection, such as `tail`; inboxes are below `_INBOX.operator`. */
+  /** For commands that open their own NATS connection. `server` is empty for applications without NATS. */
   readonly login: { readonly server: string; readonly seed: string };
   /** Closes the connection. `main` calls it when the command finishes, but it may be called earlier. */
   close(): Promise<void>;
 }
 
 /**
- * Finds the cluster and connects as its operator. The connection is closed when the command finishes.
+ * Connects as the operator to a cluster, or to applications that run without one.
+ * The connection is closed when the command finishes.
  * @throws what `findCluster` throws; ClusterUnavailableError if a local cluster is not running; BusUnavailableError,
  * BusDeniedError
  */
-export const connectOperator = async (caller: Caller): Promise<OperatorConnection> => {
+export const connectOperator = (caller: Caller): Promise<OperatorConnection> =>
+  withServerOrApplications(
+    caller,
+    () => connectOverNats(caller),
+    ({ hub, names }) => {
+      const bus = hub.connect({ ...standaloneOperator, clock: caller.clock, random: caller.random });
+      return standaloneConnection(caller, bus, names, '');
+    },
+  );
+
+const connectOverNats = async (caller: Caller): Promise<OperatorConnection> => {
   const found = tryFindCluster(caller);
   if (found instanceof NoClusterError) return connectToApplications(caller, found);
   const { config } = readClusterFiles(found.dir);
@@ -114,8 +126,18 @@ const connectToApplications = async (caller: Caller, none: NoClusterError): Prom
   const { clock, random } = caller;
   const { connectNats } = await import('../bus/nats/transport.ts');
   const names = await listApplications(caller, none);
-  const identity = { cluster: standaloneClusterName, node: 'operator', role: 'operator' } as const;
-  const bus = await connectNats({ ...resolveServerLogin(caller, none.url), ...identity, clock, random });
+  const bus = await connectNats({ ...resolveServerLogin(caller, none.url), ...standaloneOperator, clock, random });
+  return standaloneConnection(caller, bus, names, none.url);
+};
+
+const standaloneOperator = { cluster: standaloneClusterName, node: 'operator', role: 'operator' } as const;
+
+const standaloneConnection = (
+  caller: Caller,
+  bus: Bus,
+  names: readonly string[],
+  server: string,
+): OperatorConnection => {
   const close = (): Promise<void> => bus.drain();
   caller.onExit(close);
   const nodes = names.map((name) => ({ name, role: 'validator' }) as const);
@@ -125,7 +147,7 @@ const connectToApplications = async (caller: Caller, none: NoClusterError): Prom
     dir: '',
     record: undefined,
     nodes,
-    login: { server: none.url, seed: '' },
+    login: { server, seed: '' },
     close,
   };
 };

@@ -24,6 +24,8 @@ info:
 
     Clients authenticate with nkeys. `x-asked-by` and `x-answered-by` list the roles that may call and serve each
     method.
+
+    Validators and devices may also call the methods `app.<method>` of an application's own actors.
   license:
     name: Apache-2.0
 defaultContentType: application/json
@@ -1293,6 +1295,32 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/MatVerifyReply"
+      error:
+        $ref: "#/components/messages/error"
+  ask.mat.state:
+    address: iso.v1.{cluster}.ask.{to}.{from}.mat.state
+    summary: Returns the keys, time and revocations that are needed to verify tokens offline.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      to:
+        $ref: "#/components/parameters/toOrAny"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      request:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/MatStateRequest"
+  reply.mat.state:
+    address: null
+    messages:
+      reply:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/MatStateReply"
       error:
         $ref: "#/components/messages/error"
   ask.mat.list:
@@ -3560,6 +3588,36 @@ operations:
       messages:
         - $ref: "#/channels/reply.mat.verify/messages/reply"
         - $ref: "#/channels/reply.mat.verify/messages/error"
+    bindings:
+      nats:
+        queue: q
+    x-asked-by:
+      - validator
+      - device
+      - client
+      - host
+      - operator
+      - viewer
+    x-answered-by:
+      - validator
+    x-any: true
+    x-audited: false
+  mat.state:
+    action: receive
+    summary: Returns the keys, time and revocations that are needed to verify tokens offline.
+    channel:
+      $ref: "#/channels/ask.mat.state"
+    messages:
+      - $ref: "#/channels/ask.mat.state/messages/request"
+    reply:
+      address:
+        description: The reply subject of the request, which must start with `_INBOX.`.
+        location: $message.header#/reply-to
+      channel:
+        $ref: "#/channels/reply.mat.state"
+      messages:
+        - $ref: "#/channels/reply.mat.state/messages/reply"
+        - $ref: "#/channels/reply.mat.state/messages/error"
     bindings:
       nats:
         queue: q
@@ -7139,6 +7197,101 @@ components:
       required:
         - valid
         - reason
+    MatStateRequest:
+      type: object
+      properties:
+        revocationsHash:
+          description: The hash from an earlier reply. If it is unchanged, no revocations are listed.
+          type: string
+          pattern: ^[0-9a-f]{64}$
+        after:
+          description: Lists only the revocations whose ID sorts after this one.
+          type: string
+          pattern: ^[0-9a-f]{32}$
+    MatStateReply:
+      type: object
+      properties:
+        validator:
+          type: string
+          pattern: ^[a-z0-9-]{1,32}$
+          description: The validator that replied, from which any further pages must be requested.
+        nowMs:
+          type: number
+          description: Cluster time, Unix ms.
+        genesisMs:
+          type: number
+          description: The start of epoch 0, Unix ms.
+        epochDurationMs:
+          type: integer
+          exclusiveMinimum: 0
+        epochTolerance:
+          type: integer
+          minimum: 0
+          maximum: 255
+        ttlMs:
+          type: integer
+          exclusiveMinimum: 0
+          description: The lifetime of new tokens.
+        region:
+          type: string
+        groupKeys:
+          type: array
+          items:
+            type: string
+            pattern: ^[0-9a-f]{64}$
+            description: 32 bytes, lower-case hex
+          description: The current group key, followed by a recently replaced one.
+        threshold:
+          type: integer
+          description: The number of validators that must have signed a token.
+        validatorMacs:
+          type: array
+          items:
+            type: string
+            pattern: ^[0-9a-f]{12}$
+            description: 6 bytes, lower-case hex
+        stale:
+          type: boolean
+          description: Whether this validator may have missed a revocation.
+        revocationsHash:
+          type: string
+          pattern: ^[0-9a-f]{64}$
+          description: 32 bytes, lower-case hex
+        revocations:
+          maxItems: 5000
+          type: array
+          items:
+            type: object
+            properties:
+              matId:
+                type: string
+                pattern: ^[0-9a-f]{32}$
+                description: 16 bytes, lower-case hex
+              epoch:
+                type: integer
+                minimum: 0
+                maximum: 4294967295
+            required:
+              - matId
+              - epoch
+        more:
+          type: boolean
+          description: Whether more revocations follow.
+      required:
+        - validator
+        - nowMs
+        - genesisMs
+        - epochDurationMs
+        - epochTolerance
+        - ttlMs
+        - region
+        - groupKeys
+        - threshold
+        - validatorMacs
+        - stale
+        - revocationsHash
+        - revocations
+        - more
     MatListRequest:
       type: object
       properties:

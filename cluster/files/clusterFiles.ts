@@ -4,7 +4,8 @@
  *
  * `isochron init` writes `isochron.json`, `keys/`, `membership.json` and `nodes/<name>/`. The formats of the keys,
  * membership and group key shares are in docs/wire.md. `parameters` may contain `presenceIntervalMs` and
- * `presenceWindowMs`, which are ignored. `keyEngine`, `storeMemoryMb` and `storeFileMb` were added after 0.1.
+ * `presenceWindowMs`, which are ignored. `keyEngine`, `storeMemoryMb` and `storeFileMb` were added after 0.1,
+ * and `actors` after 0.5.
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -101,6 +102,9 @@ const commonFields = {
   keyEngine: nonEmptyString('expected the path of a module')
     .optional()
     .describe('Path of an ES module that derives device keys (docs/identity.md), relative to this file.'),
+  actors: nonEmptyString('expected the path of a module')
+    .optional()
+    .describe('Path of an ES module with your own actors for the nodes (docs/node-actors.md), relative to this file.'),
   bootstrap: z
     .array(stringMatching(bootstrapExpected, isBootstrapAddress), 'expected an array of domains and multiaddrs')
     .max(bootstrapMax, `expected at most ${bootstrapMax}`)
@@ -167,7 +171,7 @@ const udpAddressSchema = stringMatching(udpAddressExpected, (text) => parseUdpAd
 const hardwareSchema = z
   .strictObject({
     source: nonEmptyString('expected a file, rtl_tcp://host:port or sim:').describe(
-      'A device, a pipe, `rtl_tcp://host:port` or `sim:`. Paths are relative to this file.',
+      'A device, a pipe, an ES module, `rtl_tcp://host:port` or `sim:`. Paths are relative to this file.',
     ),
     peer: name.optional().describe('The node that sends the frames, if the source does not identify the sender.'),
   })

@@ -3,21 +3,15 @@
  * because all other nodes would reject a node with the wrong key.
  */
 import { existsSync } from 'node:fs';
-import { basename, dirname, join, resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { basename, dirname, join } from 'node:path';
 import type { NodeWorld } from '../../actors/world.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { createAgreer } from '../../protocol/crypto.ts';
-import {
-  type KeyEngine,
-  KeyEngineError,
-  selfTestDerivation,
-  wrapKeyEngine,
-} from '../../protocol/identity/keyEngine.ts';
 import type { Member, Snapshot } from '../../protocol/membership/types.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { openTokenShare, parseGroupShare, readShareHeader } from '../../protocol/tokens/groupKey.ts';
-import { FileError, messageOf } from '../errors.ts';
+import type { ChildDefinition } from '../../runtime/supervisor/tree.ts';
+import { FileError } from '../errors.ts';
 import {
   checkEpochDuration,
   type NodeConfigJson,
@@ -30,6 +24,7 @@ import {
   withOwnServerFirst,
 } from './clusterFiles.ts';
 import { isBrokenJson } from './emptiedFiles.ts';
+import { checkSourceModule, loadApplication, loadKeyEngine } from './modules.ts';
 import { readBytes, readText, readValidatedJson, withFileErrors } from './read.ts';
 import { readServerFile } from './servers/serverFile.ts';
 import { applyPendingChange, secretFile, writeFileAtomic } from './write.ts';
@@ -75,6 +70,8 @@ export interface NodeFiles {
   readonly groupShare: Uint8Array | undefined;
   /** The key engine's derivation, if one is configured. */
   readonly deriveKeys: NodeWorld['deriveKeys'];
+  /** The supervisor of the user's actors, if this node runs any. */
+  readonly application: ChildDefinition | undefined;
 }
 
 /** These keys can administer the cluster, so nodes in the field must not carry them. */
@@ -96,6 +93,7 @@ export const readNodeFiles = async (dir: string, given?: NodeConfigJson): Promis
   const { envelope, snapshot } = readOwnMembership(paths.membership, config);
   const member = requireMember(paths.membership, snapshot, config);
   checkEpochDuration(paths.config, snapshot, parameters);
+  await checkSourceModule(paths.config, config.hardware?.source);
   return {
     dir: resolvedDir,
     config,
@@ -107,6 +105,7 @@ export const readNodeFiles = async (dir: string, given?: NodeConfigJson): Promis
     memberSeed: readOwnKey(paths.memberKey, readNkey, member.peerId, 'peer_id').seed,
     kexSecret: readOwnKey(paths.kexKey, readKexKey, toHex(member.kexKey), 'kex_key').secret,
     deriveKeys: await loadKeyEngine(paths.config, config.keyEngine),
+    application: await loadApplication(paths.config, config.actors, member),
     groupShare: config.role === 'validator' ? await readGroupShare(paths, snapshot, config.name) : undefined,
   };
 };
@@ -198,36 +197,4 @@ const readGroupShare = async (
     throw new FileError(file, 'group key', `expected the key in the membership (${toHex(snapshot.groupKey)})`);
   writeFileAtomic(secretFile(file, next));
   return next;
-};
-
-/**
- * Loads a key engine module and returns its derivation after a trial run.
- * @param config the configuration file, relative to which the module is resolved
- * @throws FileError if the module is missing, fails or returns invalid keys
- */
-export const loadKeyEngine = async (config: string, module: string | undefined): Promise<NodeWorld['deriveKeys']> => {
-  if (module === undefined) return undefined;
-  const file = resolve(dirname(config), module);
-  const engine = await importEngine(config, file);
-  const derive = wrapKeyEngine(engine);
-  try {
-    selfTestDerivation(derive);
-  } catch (error) {
-    if (!(error instanceof KeyEngineError)) throw error;
-    throw new FileError(config, 'keyEngine', `${file}: ${error.message}`, error);
-  }
-  return derive;
-};
-
-const importEngine = async (config: string, file: string): Promise<KeyEngine> => {
-  if (!existsSync(file)) throw new FileError(config, 'keyEngine', `expected an ES module at ${file}, found none`);
-  let found: Partial<KeyEngine>;
-  try {
-    found = await import(pathToFileURL(file).href);
-  } catch (cause) {
-    const reason = messageOf(cause).split('\n')[0];
-    throw new FileError(config, 'keyEngine', `expected an ES module, but ${file} cannot be loaded: ${reason}`, cause);
-  }
-  if (typeof found.deriveKeys === 'function') return found as KeyEngine;
-  throw new FileError(config, 'keyEngine', `expected a module that exports the function deriveKeys, got ${file}`);
 };

@@ -4,6 +4,7 @@ import { isAbsolute, relative, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { ServerUser } from '../../bus/nats/serverConfig.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
+import { isSourceModule } from '../../protocol/radio/sourceModule.ts';
 import { FileError } from '../errors.ts';
 import {
   type ClusterFiles,
@@ -16,7 +17,8 @@ import {
   withOwnServerFirst,
 } from './clusterFiles.ts';
 import { isBrokenJson, restoreMembership } from './emptiedFiles.ts';
-import { loadKeyEngine, type NodeFiles, nodePaths, readNodeFiles } from './nodeFiles.ts';
+import { checkClusterModules } from './modules.ts';
+import { type NodeFiles, nodePaths, readNodeFiles } from './nodeFiles.ts';
 import { readValidatedJson } from './read.ts';
 import { hostStoreKey, readServerFile, serverUsers } from './servers/serverFile.ts';
 import { jsonText, readableFile, writeFileAtomic } from './write.ts';
@@ -37,7 +39,7 @@ export interface LoadedCluster extends ClusterFiles {
 
 /** @throws FileError */
 export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
-  const files = readClusterFiles(dir);
+  const files = withAbsoluteSourceModule(readClusterFiles(dir));
   const paths = clusterPaths(files.dir);
   const { envelope, snapshot } = readClusterMembership(files);
   const host = readNkey(paths.key('host'));
@@ -47,7 +49,7 @@ export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
     viewer: readNkey(paths.key('viewer')).publicKey,
     store: hostStoreKey(host.seed).publicKey,
   };
-  await loadKeyEngine(paths.config, files.config.keyEngine);
+  await checkClusterModules(files);
   const members = snapshot.members.filter(({ role }) => role !== 'client');
   if (members.length === 0) throw new FileError(paths.membership, 'members', 'expected at least one validator');
   rejectUnknownNodes(files, members);
@@ -72,6 +74,14 @@ export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
     nodes,
     updated: changedConfigs.map(({ file }) => file),
   };
+};
+
+/** The nodes inherit the cluster's radio, but would resolve a relative module path against another directory. */
+const withAbsoluteSourceModule = (files: ClusterFiles): ClusterFiles => {
+  const { config, dir } = files;
+  if (config.hardware === undefined || !isSourceModule(config.hardware.source)) return files;
+  const hardware = { ...config.hardware, source: resolve(dir, config.hardware.source) };
+  return { ...files, config: { ...config, hardware } };
 };
 
 /**
@@ -105,21 +115,23 @@ interface NodeConfigFile {
 }
 
 /**
- * Applies the cluster's preset, parameters, key engine and server URLs to a node's configuration, because all members
+ * Applies the cluster's preset, parameters, modules and server URLs to a node's configuration, because all members
  * must use the same values.
  */
 export const mergeClusterConfig = (nodeDir: string, name: string, { dir, config }: ClusterFiles): NodeConfigFile => {
   const { config: file } = nodePaths(nodeDir);
   const before = readValidatedJson(file, nodeConfigSchema);
-  const { keyEngine: _, ...node } = before;
+  const { keyEngine: _keyEngine, actors: _actors, ...node } = before;
   const { preset, parameters } = config;
   const { url: _url, servers: _servers, ...others } = node.nats;
   const keyEngine = config.keyEngine && rebaseModulePath(nodeDir, dir, config.keyEngine);
+  const actors = config.actors && rebaseModulePath(nodeDir, dir, config.actors);
   const aligned = {
     ...node,
     preset,
     parameters,
     ...(keyEngine === undefined ? {} : { keyEngine }),
+    ...(actors === undefined ? {} : { actors }),
     nats: { ...others, ...resolveNodeServers(nodeDir, name, config.nats) },
   };
   return { file, config: aligned, isChanged: !isDeepStrictEqual(aligned, before) };

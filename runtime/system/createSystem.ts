@@ -19,8 +19,9 @@ import { isModuleLoading } from '../isolation/builtModule.ts';
 import type { JobDefinition, Pool } from '../jobs/job.ts';
 import { checkOptions } from '../options/check.ts';
 import { nameLengthMax, optionTable } from '../options/table.ts';
+import { warnOnce } from '../options/warnings.ts';
 import type { ChildOutcome } from '../supervisor/child.ts';
-import { checkNesting, checkSupervisor } from '../supervisor/defineSupervisor.ts';
+import { checkNesting, checkSupervisor, defineSupervisor } from '../supervisor/defineSupervisor.ts';
 import { type ExitReason, isAbnormal } from '../supervisor/model.ts';
 import type { SupervisorUnit } from '../supervisor/supervisor.ts';
 import {
@@ -38,6 +39,7 @@ import {
   countChildren,
   whichChildren,
 } from '../supervisor/views.ts';
+import { warnNotInspectable } from '../world/inspection.ts';
 import { type LibraryWorldOptions, type OpenWorld, openWorld } from '../world/libraryWorld.ts';
 import type { ProgramWorld } from '../world/programWorld.ts';
 import type { DeadLetterQuery, LettersFound } from './deadLetters.ts';
@@ -56,7 +58,7 @@ import { type ActorRef, createActorRef } from './ref.ts';
 import { attributeStrayErrors } from './strayErrors.ts';
 import { System } from './system.ts';
 
-/** Options of `createSystem`. Only `tree` is required. */
+/** Options of `createSystem`. Only `tree` is required, or `children` in its place. */
 export interface CreateSystemOptions extends LibraryWorldOptions {
   readonly tree: SupervisorDefinition;
   /**
@@ -83,6 +85,13 @@ export interface CreateSystemOptions extends LibraryWorldOptions {
   readonly staysUp?: boolean;
 }
 
+/** The short form of the options, with `children` instead of `tree`. */
+interface OptionsWithChildren extends Omit<CreateSystemOptions, 'tree'> {
+  /** The children of a default root supervisor, which is named `root` and has the strategy `one_for_one`. */
+  readonly children: readonly ChildDefinition[];
+  readonly tree?: undefined;
+}
+
 /** Options for starting a child from a dynamic supervisor's template. */
 export interface PoolChild<M extends AnyStateMachine> {
   /** The child's name. Default: the template's name followed by a number. */
@@ -100,11 +109,30 @@ export interface StopOptions {
 type SupervisorSelector = string | SupervisorDefinition;
 
 /**
- * Starts a supervision tree and resolves when every child is up.
+ * Starts a supervision tree and resolves when every child is up. Pass either `tree`, or `children` for a default
+ * supervisor that restarts each child independently.
  * @throws DefinitionError listing every problem in the tree; StartFailedError if a child fails to start; the store's or
  * the bus's error if either cannot be opened
  */
-export const createSystem = async (options: CreateSystemOptions): Promise<ActorSystem> => {
+export const createSystem = async (options: CreateSystemOptions | OptionsWithChildren): Promise<ActorSystem> =>
+  startSystem({ ...options, tree: resolveTree(options) });
+
+const resolveTree = (options: CreateSystemOptions | OptionsWithChildren): SupervisorDefinition => {
+  if (options.tree !== undefined) {
+    if ('children' in options && options.children !== undefined)
+      warnOnce('ISOCHRON_INVALID_OPTION', 'createSystem', 'ignores `children`, because it also has a `tree`');
+    return options.tree;
+  }
+  if (!Array.isArray(options.children))
+    throw new DefinitionError(
+      'createSystem',
+      'children',
+      'must be a list, unless you pass a `tree` from defineSupervisor()',
+    );
+  return defineSupervisor({ name: 'root', strategy: 'one_for_one', children: options.children });
+};
+
+const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> => {
   if (isModuleLoading()) throw new DefinitionError(options.tree.name, 'module', startedOnImportMessage);
   checkOptions(options.tree?.name ?? 'createSystem', options, optionTable.createSystem);
   requireXStateParts(missingInternalsOf(createActor(createMachine({}))));
@@ -141,6 +169,7 @@ const isFailure = (reason: ExitReason): boolean =>
 /** Opens a World, unless the caller supplied one. A supplied World is closed by the caller. */
 const resolveWorld = async (options: CreateSystemOptions): Promise<OpenWorld> => {
   const { tree, namespace, world: own } = options;
+  if (own !== undefined && options.inspect) warnNotInspectable('it has a custom World');
   // A supplied World keeps its own service identity, unless a namespace is given.
   if (own !== undefined && namespace === undefined) return { world: own, close: doNothing };
   const { world, close } = own === undefined ? await openWorld(options) : { world: own, close: doNothing };

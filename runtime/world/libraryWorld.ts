@@ -20,6 +20,7 @@ import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import { version } from '../version.ts';
 import { createIdentity } from './identity.ts';
+import { acceptInspectors, isInspectionRequested, warnNotInspectable } from './inspection.ts';
 import { withLegacyFields } from './legacyFields.ts';
 import { toNodeName } from './nodeName.ts';
 import type { ProgramWorld } from './programWorld.ts';
@@ -66,6 +67,11 @@ export interface LibraryWorldOptions {
   readonly store?: string;
   /** Connects the bus to a NATS server. Default: an in-memory bus with only this node. */
   readonly nats?: Omit<ServerLogin, 'onClockBehind'> & Pick<NatsOptions, 'whenAway'> & StreamOptions;
+  /**
+   * Lets the CLI and the web UI reach an application without `nats`, through a Unix socket that only your own user can
+   * open. Default: whether `ISOCHRON_INSPECT` is set.
+   */
+  readonly inspect?: boolean;
   /** The logger. Default: a logger that writes one line to standard error when an actor fails. */
   readonly log?: Log;
   /** The metrics registry, for example one that `serveHealth` exposes. Default: a new registry. */
@@ -97,17 +103,22 @@ export const openWorld = async (options: LibraryWorldOptions): Promise<OpenWorld
     store === undefined || store === ':memory:'
       ? createMemoryStore()
       : (await import('../../storage/sqlite/store.ts')).openStore(store);
+  const hub = new MemoryHub({ clock });
   const connect = async (): Promise<Bus> =>
     nats === undefined
-      ? new MemoryHub({ clock }).connect(busOptions)
+      ? hub.connect(busOptions)
       : (await import('../../bus/nats/transport.ts')).connectNats({ ...busOptions, ...nats });
   const bus = tracedBus(await closeOnFailure(openedStore, connect), tracing);
   if (nats !== undefined) logBusStatus(bus, ownLog);
+  const { inspect = isInspectionRequested(process.env) } = options;
+  if (inspect === true && nats !== undefined) warnNotInspectable('it uses NATS, so pass --nats to the command instead');
+  const stopInspection = inspect === true && nats === undefined ? await acceptInspectors(hub, name, random) : undefined;
   const parts = { name, clock, random, bus, store: openedStore, metrics, tracing, ...(jetStream && { jetStream }) };
   const close = async (): Promise<void> => {
     try {
       await bus.drain();
     } finally {
+      stopInspection?.();
       jetStream?.close();
       openedStore.close();
     }

@@ -16,7 +16,6 @@ import { temporaryDirectory } from './temporary.ts';
 const links = {
   ...Object.fromEntries(['hono', '@hono', 'react', 'react-dom', '@xstate'].map((name) => [name, name])),
   '.bin/esbuild': 'esbuild/bin/esbuild',
-  '.bin/tsc': 'typescript-7/bin/tsc',
 };
 
 /** Starts three processes, which are killed when the test has finished. */

@@ -88,6 +88,7 @@ export const folderOf = (listings: readonly Listing[], folder = temporaryDirecto
   mkdirSync(join(folder, 'node_modules', '.bin'), { recursive: true });
   symlinkSync(root, join(folder, 'node_modules', 'isochron'));
   symlinkSync(join(root, 'dist/cli/main.js'), join(folder, 'node_modules', '.bin', 'isochron'));
+  symlinkSync(tsc, join(folder, 'node_modules', '.bin', 'tsc'));
   for (const name of ['xstate', '@types', 'nats', 'zod'])
     symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name));
   for (const { name, code } of listings) if (name !== 'sh') writeFileSync(join(folder, name), code);

@@ -147,6 +147,7 @@ const createActors = async (
     signerIn: 'thread',
     samplerIn: world.config.hardware?.isolation ?? 'thread',
     ledger: ledger || undefined,
+    application: files.application && { supervisor: files.application, askOwn },
     beneath: server && [await server.child(world)],
     onExit: (reason) => {
       if (!signal.aborted) world.log.error('gave_up', { reason: reason.type });

@@ -2,12 +2,17 @@
  * `isochron viz` serves the web UI for a cluster, for applications that report to it, for a machine file or for synced
  * folders.
  */
-import { statSync } from 'node:fs';
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import type { MemoryHub } from '../../../bus/memory.ts';
+import type { ServerLogin } from '../../../bus/nats/credentials.ts';
+import { commandText } from '../../../cluster/commandText.ts';
 import { listApplications, tryFindCluster } from '../../../cluster/connect.ts';
 import { ClusterUnavailableError, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles, readNkey } from '../../../cluster/files/clusterFiles.ts';
-import { type FoundCluster, InMemoryClusterError, NoClusterError } from '../../../cluster/findCluster.ts';
+import { withFileErrors } from '../../../cluster/files/read.ts';
+import { withServerOrApplications } from '../../../cluster/findApplications.ts';
+import { type FoundCluster, NoClusterError } from '../../../cluster/findCluster.ts';
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
 import { simulateMachine } from '../../../cluster/webUi/play.ts';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
@@ -27,31 +32,64 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
   for (const option of ['name', 'input'])
     if (file === undefined && args.text(option) !== undefined)
       throw new UsageError(`--${option} requires a file that exports a machine`);
-  const found = file === undefined ? findClusterIfAny(context, args.flag('operator')) : undefined;
-  if (found instanceof NoClusterError) {
-    const page = await serveWithoutCluster(context, { none: found, as, port }).catch((error: unknown) => {
-      // NATS_URL may be set for other tools. The web UI then still shows the applications that report to it.
-      if (as === 'operator' || !(error instanceof ClusterUnavailableError)) throw error;
-      context.output.message(error.message);
-      return serveApplications(context, { file, name: undefined, input: undefined, port });
-    });
-    return printAndWait(context, page);
+  if (file === undefined) return showRunningActors(context, { as, port });
+  rejectDatabase(resolve(context.cwd, file));
+  const machine = { file, name: args.text('name'), input: input && parseJsonOption('--input', input) };
+  return printAndWait(context, await serveApplications(context, { ...machine, port }));
+};
+
+/** Every SQLite file starts with these bytes. */
+const sqliteMagic = 'SQLite format 3';
+
+/** @throws UsageError if the file is an application's store, which contains no statecharts */
+const rejectDatabase = (file: string): void => {
+  if (!statSync(file, { throwIfNoEntry: false })?.isFile()) return;
+  const header = Buffer.alloc(sqliteMagic.length);
+  const descriptor = withFileErrors(file, () => openSync(file, 'r'));
+  try {
+    readSync(descriptor, header);
+  } finally {
+    closeSync(descriptor);
   }
-  const existingUrl = found !== undefined && port === undefined ? findWebUiUrl(found, as) : undefined;
-  if (existingUrl !== undefined) {
-    context.output.result({ console: existingUrl }, () => existingUrl);
-    return exitCodes.ok;
+  if (header.toString() === sqliteMagic)
+    throw new UsageError(
+      `${file} is a database; start its application with ISOCHRON_INSPECT=1, and then run: ${commandText(['viz'])}`,
+    );
+};
+
+interface AccessOptions {
+  readonly as: 'operator' | 'viewer';
+  readonly port: number | undefined;
+}
+
+/** Shows a cluster or supervised applications. If there are none, it shows the applications that report to the web UI. */
+const showRunningActors = async (context: Context, access: AccessOptions): Promise<ExitCode | undefined> => {
+  const { as, port } = access;
+  try {
+    return await withServerOrApplications(
+      context,
+      () => showOverNats(context, access),
+      async ({ hub }) => printAndWait(context, await serveStandalone(context, { localHub: hub }, access)),
+    );
+  } catch (error) {
+    if (as === 'operator' || !(error instanceof ClusterUnavailableError)) throw error;
+    context.output.message(error.message);
+    return printAndWait(context, await serveApplications(context, { port }));
   }
-  const page =
-    found === undefined
-      ? await serveApplications(context, {
-          file,
-          name: args.text('name'),
-          input: input && parseJsonOption('--input', input),
-          port,
-        })
-      : await serveClusterWebUi(context, { files: readClusterFiles(found.dir), as, port });
-  return printAndWait(context, page);
+};
+
+const showOverNats = async (context: Context, { as, port }: AccessOptions): Promise<ExitCode | undefined> => {
+  const cluster = tryFindCluster(context);
+  if (cluster instanceof NoClusterError) {
+    await listApplications(context, cluster);
+    const server = resolveServerLogin(context, cluster.url);
+    return printAndWait(context, await serveStandalone(context, { server }, { as, port }));
+  }
+  const existingUrl = port === undefined ? findWebUiUrl(cluster, as) : undefined;
+  if (existingUrl === undefined)
+    return printAndWait(context, await serveClusterWebUi(context, { files: readClusterFiles(cluster.dir), as, port }));
+  context.output.result({ console: existingUrl }, () => existingUrl);
+  return exitCodes.ok;
 };
 
 /** Prints the URL of a web UI that this process serves, and waits until it is interrupted. */
@@ -59,20 +97,6 @@ const printAndWait = async ({ output, signal }: Context, page: string): Promise<
   output.result({ console: page }, () => page);
   output.message('Press Ctrl-C to stop the web UI.');
   await waitForAbort(signal);
-};
-
-/**
- * Finds the cluster, if there is one. Without a cluster, the web UI shows only applications.
- * @throws the errors of `findCluster` if operator rights were requested
- */
-const findClusterIfAny = (context: Context, isRequired: boolean): FoundCluster | NoClusterError | undefined => {
-  try {
-    return tryFindCluster(context);
-  } catch (error) {
-    if (isRequired || !(error instanceof ClusterUnavailableError)) throw error;
-    if (error instanceof InMemoryClusterError) context.output.message(error.message);
-    return undefined;
-  }
 };
 
 /**
@@ -85,9 +109,9 @@ const findWebUiUrl = ({ dir, record }: FoundCluster, as: 'operator' | 'viewer'):
 };
 
 interface MachineOptions {
-  readonly file: string | undefined;
-  readonly name: string | undefined;
-  readonly input: unknown;
+  readonly file?: string;
+  readonly name?: string | undefined;
+  readonly input?: unknown;
   readonly port: number | undefined;
 }
 
@@ -102,26 +126,14 @@ const serveApplications = async (context: Context, { file, name, input, port }: 
   return play === undefined ? `${url}/` : `${url}/#view=programs&actor=${play.actor}`;
 };
 
-interface ServerOptions {
-  /** The error from looking for a cluster, which contains the server URL. */
-  readonly none: NoClusterError;
-  readonly as: 'operator' | 'viewer';
-  readonly port: number | undefined;
-}
-
-/**
- * Serves the web UI for applications on a server that has no cluster.
- * @throws what `listApplications` throws
- */
-const serveWithoutCluster = async (
-  context: Context,
-  { none: noClusterError, as, port }: ServerOptions,
+/** Serves the web UI for applications without a cluster, which are on a NATS server or behind local sockets. */
+const serveStandalone = async (
+  { clock, env, onExit }: Context,
+  source: { readonly server: ServerLogin } | { readonly localHub: MemoryHub },
+  { as, port }: AccessOptions,
 ): Promise<string> => {
-  const { clock, env, onExit } = context;
-  await listApplications(context, noClusterError);
-  const server = resolveServerLogin(context, noClusterError.url);
   const programs = createProgramHub({ clock, runs: createRunStore(env) });
-  const { url, close } = await serveConsole({ clock, cluster: undefined, server, programs, port });
+  const { url, close } = await serveConsole({ clock, cluster: undefined, ...source, programs, port });
   onExit(close);
   return `${url}/#${as}=`;
 };

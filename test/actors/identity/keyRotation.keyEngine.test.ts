@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, it, test } from 'vitest';
 import { keyring } from '../../../actors/identity/keyring.ts';
 import { testChannel } from '../../../actors/radio/links.ts';
-import { loadKeyEngine } from '../../../cluster/files/nodeFiles.ts';
+import { loadKeyEngine } from '../../../cluster/files/modules.ts';
 import { fromHex, toHex } from '../../../protocol/bytes.ts';
 import { x25519Agree } from '../../../protocol/crypto.ts';
 import { deriveFeatureKeys } from '../../../protocol/identity/featureKeys.ts';

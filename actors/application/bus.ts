@@ -1,0 +1,68 @@
+/**
+ * The bus of a node that runs an application. It handles `askNode` and the application's requests to its own node,
+ * which NATS would not deliver. Isolated actors reach the same bus through their proxy.
+ */
+import type { AskOptions, Bus } from '../../bus/bus.ts';
+import { decodeFrame, encodePayload } from '../../bus/codec.ts';
+import { decorateBus } from '../../bus/decorate.ts';
+import { BusNameError, UnknownVerbError } from '../../bus/errors.ts';
+import { askTimeoutDefaultMs } from '../../bus/requester.ts';
+import { applicationVerbPrefix } from '../../bus/subjects.ts';
+import { utf8 } from '../../protocol/bytes.ts';
+import { serviceMethods, serviceTimeoutMs } from '../../protocol/service/methods.ts';
+import { verbs } from '../../protocol/verbs.ts';
+import { runUnattributed } from '../../runtime/core/attribution.ts';
+import { validateBySchema } from '../../runtime/system/userVerbs.ts';
+import { deadline } from '../../timing/waiting.ts';
+import { createServiceMethods, type ServedNode } from '../service/methods.ts';
+import type { NodeWorld } from '../world.ts';
+import { serviceVerbPrefix } from './api.ts';
+
+/** @param getNode returns the node, which is created after its bus */
+export const createApplicationBus = ({ bus, clock }: NodeWorld, getNode: () => ServedNode): Bus => {
+  const askOwnActor = async (verb: string, request: unknown, options: AskOptions = {}): Promise<unknown> => {
+    const { format = 'json', signal, timeoutMs = askTimeoutDefaultMs } = options;
+    const call = () => getNode().askOwn(verb, copyAsIfSent(request, format), timeoutMs);
+    const reply = await deadline(clock, timeoutMs, call, { what: verb, ...(signal && { signal }) });
+    return copyAsIfSent(reply ?? {}, format);
+  };
+  return decorateBus(bus, {
+    ask: async (to, verb, request, options) => {
+      if (to === bus.node && verb.startsWith(serviceVerbPrefix)) {
+        const method = verb.slice(serviceVerbPrefix.length);
+        const call = () => runUnattributed(() => callService(getNode(), method, request));
+        return deadline(clock, serviceTimeoutMs, call, { what: method });
+      }
+      checkVerbName(verb);
+      const isLocal = to === bus.node && verb.startsWith(applicationVerbPrefix);
+      return isLocal ? askOwnActor(verb, request, options) : bus.ask(to, verb, request, options);
+    },
+    answer: (verb, handler, customSubject) => {
+      checkVerbName(verb);
+      if (customSubject?.subject !== undefined)
+        throw new BusNameError('subject', customSubject.subject, 'no custom subject on a cluster node');
+      return bus.answer(verb, handler, customSubject);
+    },
+  });
+};
+
+/** The NATS permissions deny other names. This check explains why, and also applies in a simulation. */
+const checkVerbName = (verb: string): void => {
+  if (!Object.hasOwn(verbs, verb) && !verb.startsWith(applicationVerbPrefix))
+    throw new BusNameError('verb', verb, `a name that starts with '${applicationVerbPrefix}' on a cluster node`);
+};
+
+/** Encodes and decodes a payload, so that local and remote receivers get the same value. */
+const copyAsIfSent = (payload: unknown, format: 'json' | 'cbor'): unknown => {
+  if (payload instanceof Uint8Array) return new Uint8Array(payload);
+  const { data } = encodePayload(payload, format);
+  return decodeFrame({ data: typeof data === 'string' ? utf8(data) : data }, format);
+};
+
+const callService = async (node: ServedNode, method: string, request: unknown): Promise<unknown> => {
+  const handlers = createServiceMethods(node);
+  if (!Object.hasOwn(handlers, method)) throw new UnknownVerbError(method);
+  const name = method as keyof typeof handlers;
+  const handle = handlers[name] as (request: unknown) => Promise<unknown>;
+  return handle(await validateBySchema<unknown>(serviceMethods[name].request, request));
+};

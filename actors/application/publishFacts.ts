@@ -1,0 +1,64 @@
+/** Derives the public `nodeFacts` from a node's internal facts, which can then change without breaking applications. */
+import { startPolling } from '../../bus/polling.ts';
+import { type Asker, askVerb } from '../../bus/requester.ts';
+import { toHex } from '../../protocol/bytes.ts';
+import { errorText } from '../../protocol/errors.ts';
+import { VerifierStateReplica } from '../../protocol/tokens/verifierState.ts';
+import type { FactBoard } from '../../runtime/core/facts.ts';
+import { clockFact, currentKeysFact, leaderFact, membersFact } from '../facts.ts';
+import { keyring } from '../identity/keyring.ts';
+import type { ServedNode } from '../service/methods.ts';
+import type { NodeWorld } from '../world.ts';
+import { nodeFacts } from './api.ts';
+
+type PublishingNode = NodeWorld & ServedNode & { readonly facts: FactBoard };
+
+/** Publishes the facts, and returns a function that stops the polling for revocations. */
+export const publishNodeFacts = (node: PublishingNode): (() => void) => {
+  const { facts, identity } = node;
+  const isDevice = identity.role === 'device';
+  facts.hear(clockFact, ({ epoch, synchronized, head, term }) => {
+    if (head !== null) facts.state(nodeFacts.epoch, { epoch, synchronized });
+    // A device takes no part in elections, so it knows the leader only from the beacons.
+    if (isDevice)
+      facts.state(nodeFacts.leader, synchronized && head !== null ? { name: head, term, self: false } : null);
+  });
+  facts.hear(leaderFact, (leader) => facts.state(nodeFacts.leader, leader));
+  facts.hear(currentKeysFact, (keys) => {
+    const pseudonym = keys !== null && isDevice ? findOwnPseudonym(node, keys.epoch, keys.home) : undefined;
+    facts.state(nodeFacts.keys, keys && { epoch: keys.epoch, pseudonym });
+  });
+  return publishRevocations(node);
+};
+
+const findOwnPseudonym = (node: PublishingNode, epoch: number, home: string | null): string | undefined => {
+  const validator = node.facts.get(membersFact)?.byName(home ?? '');
+  const keys = keyring.of(node).receivedFor(epoch, toHex(node.identity.mac), validator?.mac);
+  return keys && toHex(keys.pseudonym);
+};
+
+/** A device does not gossip, so it copies the revocations as an offline verifier does. A validator copies its own. */
+const publishRevocations = ({ askOwn, bus, clock, config, facts, identity, log }: PublishingNode): (() => void) => {
+  const source: Asker = identity.role === 'validator' ? { ask: (_to, verb, request) => askOwn(verb, request) } : bus;
+  const replica = new VerifierStateReplica({
+    cluster: identity.cluster,
+    clock,
+    fetchPage: (to, request) => askVerb(source, to, 'mat.state', request),
+  });
+  const poll = async (): Promise<void> => {
+    try {
+      const hasChanged = await replica.refresh();
+      if (hasChanged || facts.get(nodeFacts.revocations) === undefined)
+        facts.state(nodeFacts.revocations, { matIds: replica.revokedTokenIds() });
+    } catch (error) {
+      log.debug('revocations_not_fetched', { error: errorText(error) });
+    }
+  };
+  return startPolling({
+    bus,
+    clock,
+    hintTopic: 'gossip.revoked',
+    intervalMs: config.parameters.beaconIntervalMs,
+    poll,
+  });
+};

@@ -1,0 +1,58 @@
+/**
+ * The supervisor of an application's actors on a node. It is a bulkhead: it restarts its children with backoff for as
+ * long as they fail, so that they never use up the restart budget of the node's root supervisor.
+ */
+import { toHex } from '../../protocol/bytes.ts';
+import type { Member } from '../../protocol/membership/types.ts';
+import { DefinitionError } from '../../runtime/core/errors.ts';
+import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
+import {
+  type ChildDefinition,
+  retriesFirstStartKey,
+  subtreeNamesOf,
+  supervisor,
+} from '../../runtime/supervisor/tree.ts';
+import type { NodeChildren } from './api.ts';
+
+const applicationSupervisorName = 'app';
+
+/** The names of the built-in children. All are reserved on every node, because some are added while it is running. */
+export const builtInNames: ReadonlySet<string> = new Set([
+  applicationSupervisorName,
+  ...['membership', 'presence', 'server', 'nats-server'],
+  ...['time', 'epoch', 'resync', 'election', 'beacon', 'air'],
+  ...['identity', 'sampler', 'keyRotation', 'mat', 'signer', 'gossip'],
+  ...['deliveries', 'recentDeliveries'],
+  ...['chain', 'ledger', 'sync', 'incrementalSync', 'parallelSync', 'fastSync'],
+  ...['region', 'conflictResolver', 'folder', 'replication'],
+]);
+
+/**
+ * Returns the supervisor of the application's children for one node, or undefined if it has none.
+ * @throws DefinitionError, or any error of `listChildren`
+ */
+export const defineApplication = (
+  listChildren: NodeChildren,
+  { name, role, mac }: Pick<Member, 'name' | 'role' | 'mac'>,
+): ChildDefinition | undefined => {
+  if (role === 'client') return undefined;
+  const children = listChildren({ name, role, mac: toHex(mac) });
+  if (!Array.isArray(children))
+    throw new DefinitionError(applicationSupervisorName, 'children', 'must return a list, such as [actor(door)]');
+  if (children.length === 0) return undefined;
+  const definition = defineSupervisor({
+    name: applicationSupervisorName,
+    strategy: 'one_for_one',
+    intensity: Number.MAX_SAFE_INTEGER,
+    children,
+  });
+  const reservedName = children.flatMap(subtreeNamesOf).find((childName) => builtInNames.has(childName));
+  if (reservedName !== undefined)
+    throw new DefinitionError(
+      applicationSupervisorName,
+      'children',
+      `must not use the built-in name '${reservedName}'`,
+    );
+  // A child can still end this supervisor with the remedy `escalate`. It then stays down until an operator starts it.
+  return supervisor({ ...definition, [retriesFirstStartKey]: true }, { failures: [{ remedy: 'stop' }] });
+};

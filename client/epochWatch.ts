@@ -1,0 +1,38 @@
+/** The epoch subscription of the client library. */
+import type { Bus, BusClock, Unsubscribe } from '../bus/bus.ts';
+import { startPolling } from '../bus/polling.ts';
+import type { EpochReply } from '../protocol/time/verbs.ts';
+
+const pollIntervalMs = 1_000;
+const watchedFields = ['epoch', 'clusterHead', 'synchronized'] as const;
+
+interface EpochSource {
+  readonly bus: Bus;
+  readonly clock: BusClock;
+  readonly fetchEpoch: () => Promise<EpochReply>;
+}
+
+/** @throws the error of the first request */
+export const watchEpoch = async (
+  { bus, clock, fetchEpoch }: EpochSource,
+  listener: (epoch: EpochReply) => void,
+): Promise<Unsubscribe> => {
+  let current = await fetchEpoch();
+  let isSubscribed = true;
+  listener(current);
+
+  const poll = async (): Promise<void> => {
+    const next = await fetchEpoch().catch(() => ({ ...current, synchronized: false }));
+    // Near an epoch boundary, the validator that replies can be slightly behind the previous one.
+    const isOutdated = next.epoch < current.epoch;
+    const isUnchanged = watchedFields.every((field) => next[field] === current[field]);
+    if (!isSubscribed || bus.status().type === 'closed' || isOutdated || isUnchanged) return;
+    current = next;
+    listener(current);
+  };
+  const stopPolling = startPolling({ bus, clock, hintTopic: 'beacon.beacon', intervalMs: pollIntervalMs, poll });
+  return () => {
+    isSubscribed = false;
+    stopPolling();
+  };
+};

@@ -1,0 +1,75 @@
+/**
+ * Connects a command to the user's inspectable applications. An in-memory hub takes the place of the NATS server, so the
+ * command uses the same subjects and RPC methods as it does over NATS.
+ */
+import type { Socket } from 'node:net';
+import { discoveryRoot } from '../bus/discovery.ts';
+import { standaloneClusterName } from '../bus/findProcesses.ts';
+import { linkHub } from '../bus/local/links.ts';
+import { type ApplicationSocket, connectSocket, listSockets, socketDirectory } from '../bus/local/sockets.ts';
+import { MemoryHub } from '../bus/memory.ts';
+import { subjectsOf } from '../bus/subjects.ts';
+import { sleepUnlessAborted } from '../timing/waiting.ts';
+import { messageOf, UsageError } from './errors.ts';
+import type { Caller } from './findCluster.ts';
+
+/** How often a long-running command looks for applications that have started or restarted. */
+const rescanIntervalMs = 500;
+
+export interface LocalApplications {
+  readonly hub: MemoryHub;
+  /** The node names of the applications that were running when the command connected. */
+  readonly names: readonly string[];
+}
+
+/**
+ * Connects to all inspectable applications until the command exits. Returns undefined if there are none.
+ * @throws UsageError if two applications have the same name; BusDeniedError if the socket directory is not private
+ */
+export const connectLocalApplications = async (
+  caller: Pick<Caller, 'clock' | 'env' | 'onExit'>,
+): Promise<LocalApplications | undefined> => {
+  const { clock, env } = caller;
+  const hub = new MemoryHub({ clock });
+  const links = new Map<string, ApplicationSocket & { readonly socket: Socket }>();
+  const exit = new AbortController();
+  caller.onExit(() => {
+    exit.abort();
+    for (const { socket } of links.values()) socket.destroy();
+  });
+
+  /** Links the new applications, and returns those whose name is already taken. */
+  const scan = async (): Promise<readonly ApplicationSocket[]> => {
+    const duplicates: ApplicationSocket[] = [];
+    for (const application of listSockets(socketDirectory(env))) {
+      const { name, path } = application;
+      const socket = links.get(name)?.path === path ? undefined : await connectSocket(application);
+      if (socket === undefined) continue;
+      if (links.has(name)) duplicates.push(application);
+      if (links.has(name) || exit.signal.aborted) {
+        socket.destroy();
+        continue;
+      }
+      links.set(name, { ...application, socket });
+      socket.on('close', () => links.delete(name));
+      linkHub(hub, socket, [`${subjectsOf(standaloneClusterName, name).askedOf}>`, `${discoveryRoot}>`]);
+    }
+    return duplicates;
+  };
+  const rescanUntilExit = async (): Promise<void> => {
+    for (;;) {
+      await sleepUnlessAborted(clock, rescanIntervalMs, exit.signal);
+      if (exit.signal.aborted) return;
+      await scan();
+    }
+  };
+
+  const [duplicate] = await scan();
+  if (duplicate !== undefined)
+    throw new UsageError(
+      `the processes ${links.get(duplicate.name)?.pid} and ${duplicate.pid} are both named '${duplicate.name}'; stop one, or set ISOCHRON_INSPECT to the absolute path of a separate directory for one of them and for this command`,
+    );
+  if (links.size === 0) return undefined;
+  rescanUntilExit().catch((error: unknown) => process.emitWarning(messageOf(error)));
+  return { hub, names: [...links.keys()].sort() };
+};
