@@ -25,7 +25,7 @@ export interface Backups {
   remove(name: string): void;
 }
 
-export const openBackups = (folder: string, clock: Clock): Backups => ({
+export const openBackups = (folder: string, clock: Pick<Clock, 'after'>): Backups => ({
   names: () =>
     existsSync(folder)
       ? readdirSync(folder)

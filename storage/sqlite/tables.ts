@@ -10,7 +10,7 @@ import { checkFileClaim, findFileLoss } from './fileClaim.ts';
 import { cachedQuery, cachedStatement, type OpenedTables, openTablesFile, TempCopies } from './tablesFile.ts';
 
 export interface TablesOptions {
-  readonly clock: Clock;
+  readonly clock: Pick<Clock, 'after'>;
   /** Receives write failures and recoveries. */
   readonly log?: StorageLog;
   /** The migrations, one SQL script per version. An older file is migrated, and a newer one is rejected. */
@@ -302,7 +302,7 @@ export class NodeTables {
   readonly #options: Omit<TablesOptions, 'schema'>;
   readonly #openTables = new Map<string, Tables>();
 
-  constructor(fileOf: (name: string) => string, clock: Clock, log?: TablesOptions['log']) {
+  constructor(fileOf: (name: string) => string, clock: Pick<Clock, 'after'>, log?: TablesOptions['log']) {
     this.#fileOf = fileOf;
     this.#options = log === undefined ? { clock } : { clock, log };
   }
