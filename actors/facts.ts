@@ -28,7 +28,7 @@ interface PresenceFact {
 }
 export const presenceFact = fact<PresenceFact>('presence.connected', {
   same: (a, b) =>
-    a.connected.length === b.connected.length && a.connected.every((name, at) => name === b.connected[at]),
+    a.connected.length === b.connected.length && a.connected.every((name, index) => name === b.connected[index]),
 });
 
 /** The cluster leader. `self` is true if it is this node. The fact is null while there is no leader. */
@@ -53,7 +53,7 @@ export interface ClockFact {
 }
 export const clockFact = fact<ClockFact>('epoch.clock', {
   // The clock keeps running, but nothing verifies it while the actor is down.
-  orphaned: (last) => ({ ...last, synchronized: false }),
+  orphaned: (lastClock) => ({ ...lastClock, synchronized: false }),
 });
 
 /** Number of epochs spent in holdover, or null if the node is not in holdover. */
@@ -76,6 +76,7 @@ export const ownBeaconFact = fact<Beacon>('beacon.own');
 
 /** The last beacon received over UDP, and the cluster time estimated from the last few. */
 export interface UdpBeaconFact {
+  /** The name of the leader that sent the beacon. */
   readonly head: string;
   readonly beacon: Beacon;
   /** Arrival time on the monotonic clock. */
@@ -101,6 +102,7 @@ export const featuresFact = fact<Readonly<Record<string, MeasuredWindow>>>('samp
 interface AgreementFact {
   readonly channel: 'test' | 'sampler';
   readonly reason: string | null;
+  /** The estimated entropy of the last key agreement. */
   readonly worth: AgreementEntropy | null;
 }
 export const agreementFact = fact<AgreementFact>('keyRotation.agreement');
@@ -127,8 +129,8 @@ export const deliveringFact = fact<boolean>('deliveries.giving', { orphaned: () 
 
 /** Returns the cluster time in Unix ms, falling back to the local wall clock until the clock fact is published. */
 export const clusterNow = ({ clock, facts }: Pick<NodeActorWorld, 'clock' | 'facts'>): number => {
-  const base = facts.get(clockFact)?.baseMs;
-  return base === undefined ? clock.now() : clock.elapsed() + base;
+  const baseMs = facts.get(clockFact)?.baseMs;
+  return baseMs === undefined ? clock.now() : clock.elapsed() + baseMs;
 };
 
 /** This validator does not know the epoch yet, so it cannot validate anything that is bound to an epoch. */
@@ -144,13 +146,13 @@ export class NotSynchronizedError extends IsochronError {
 
 /** A request refers to an epoch that is not currently accepted. */
 export class EpochNotToleratedError extends IsochronError {
-  constructor(epoch: number, tolerated: readonly number[]) {
+  constructor(epoch: number, toleratedEpochs: readonly number[]) {
     super(
       'EPOCH_NOT_TOLERATED',
       409,
-      `epoch ${epoch} is not currently accepted; accepted epochs: ${tolerated.join(', ')}`,
+      `epoch ${epoch} is not currently accepted; accepted epochs: ${toleratedEpochs.join(', ')}`,
       {
-        details: { epoch, tolerated: tolerated.map(String) },
+        details: { epoch, tolerated: toleratedEpochs.map(String) },
       },
     );
   }
@@ -185,7 +187,7 @@ export const acceptedEpochs = (world: Pick<NodeActorWorld, 'facts' | 'config'>):
 
 /** @throws NotSynchronizedError, EpochNotToleratedError */
 export const assertEpochTolerated = (world: Pick<NodeActorWorld, 'facts' | 'config'>, epoch: number): void => {
-  const tolerated = acceptedEpochs(world);
-  if (tolerated.length === 0) throw new NotSynchronizedError();
-  if (!tolerated.includes(epoch)) throw new EpochNotToleratedError(epoch, tolerated);
+  const toleratedEpochs = acceptedEpochs(world);
+  if (toleratedEpochs.length === 0) throw new NotSynchronizedError();
+  if (!toleratedEpochs.includes(epoch)) throw new EpochNotToleratedError(epoch, toleratedEpochs);
 };

@@ -86,20 +86,20 @@ const inSeconds = (ms: number | null | undefined): number | undefined =>
 /** Updates the epoch, term, leader and clock gauges from the node's facts whenever the metrics are read. */
 export const registerTimeMetrics = ({ clock, config, metrics }: NodeWorld, facts: FactReader): void => {
   metrics.beforeRead(() => {
-    const now = facts.get(clockFact);
+    const clusterClock = facts.get(clockFact);
     // Before the first beacon, the node's clock is only an estimate.
-    const known = now === undefined || now.head === null ? undefined : now;
-    const leads = facts.get(leaderFact)?.self === true;
-    metrics.gauges('epoch', singleSeries(known?.epoch));
-    metrics.gauges('term', singleSeries(known?.term));
-    metrics.gauge('leads', leads ? 1 : 0);
-    metrics.gauge('synchronized', now?.synchronized === true ? 1 : 0);
+    const verifiedClock = clusterClock === undefined || clusterClock.head === null ? undefined : clusterClock;
+    const isLeader = facts.get(leaderFact)?.self === true;
+    metrics.gauges('epoch', singleSeries(verifiedClock?.epoch));
+    metrics.gauges('term', singleSeries(verifiedClock?.term));
+    metrics.gauge('leads', isLeader ? 1 : 0);
+    metrics.gauge('synchronized', clusterClock?.synchronized === true ? 1 : 0);
     metrics.gauge('epochs_alone', facts.get(holdoverEpochsFact) ?? 0);
     metrics.gauge('epochs_alone_allowed', config.parameters.maxLocalEpochs);
     metrics.gauges(
       'clock_offset_seconds',
-      singleSeries(inSeconds(known && known.baseMs + clock.elapsed() - clock.now())),
+      singleSeries(inSeconds(verifiedClock && verifiedClock.baseMs + clock.elapsed() - clock.now())),
     );
-    metrics.gauges('clock_skew_seconds', singleSeries(leads ? 0 : inSeconds(facts.get(skewFact))));
+    metrics.gauges('clock_skew_seconds', singleSeries(isLeader ? 0 : inSeconds(facts.get(skewFact))));
   });
 };

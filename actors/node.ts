@@ -160,14 +160,14 @@ const lastPathSegment = (id: string): string => id.slice(id.lastIndexOf('/') + 1
 
 /** Stops the other actors and the nats-server while another machine has taken over this node's name. */
 const stopWhenReplaced = (system: System, name: string): void => {
-  let stopped: readonly string[] = [];
+  let stoppedChildren: readonly string[] = [];
   system.facts.hear(replacedFact, (isReplaced) => {
     const node = system.supervisor(name);
-    const running = system
+    const runningChildren = system
       .tree()
       .children.flatMap(({ id, status }) => (status === 'stopped' ? [] : [lastPathSegment(id)]));
-    for (const child of stopped) node.command('command.start', child);
-    stopped = isReplaced ? running.filter((child) => !alwaysRunning.has(child)) : [];
-    for (const child of stopped) node.command('command.stop', child);
+    for (const child of stoppedChildren) node.command('command.start', child);
+    stoppedChildren = isReplaced ? runningChildren.filter((child) => !alwaysRunning.has(child)) : [];
+    for (const child of stoppedChildren) node.command('command.stop', child);
   });
 };

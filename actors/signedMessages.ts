@@ -26,7 +26,7 @@ export interface VerifiedMessage<M extends MemberMessage> {
 
 type HasSender = { readonly from: Uint8Array } | { readonly clusterHead: Uint8Array };
 
-const macOf = (message: HasSender): Uint8Array => ('from' in message ? message.from : message.clusterHead);
+const senderMac = (message: HasSender): Uint8Array => ('from' in message ? message.from : message.clusterHead);
 
 const decodePayload = (payload: unknown): RadioMessage | Refusal => {
   if (!(payload instanceof Uint8Array)) return refuse('not_a_radio_message');
@@ -47,9 +47,9 @@ export const verifyBusMessage = <T extends Topic>(
   const message = decodePayload(payload);
   if ('refused' in message) return message;
   if (message.type !== topics[topic].radio) return refuse('wrong_type');
-  const opened = verifySigner(world, message as MessageOf<T>);
-  if ('refused' in opened) return opened;
-  return opened.member.name === from ? opened : refuse('wrong_sender');
+  const verification = verifySigner(world, message as MessageOf<T>);
+  if ('refused' in verification) return verification;
+  return verification.member.name === from ? verification : refuse('wrong_sender');
 };
 
 /**
@@ -69,7 +69,7 @@ export const verifySigner = <M extends MemberMessage>(
 ): VerifiedMessage<M> | Refusal => {
   const members = world.facts.get(membersFact);
   if (members === undefined || members === null) return refuse('no_membership');
-  const member = members.byMac(macOf(message));
+  const member = members.byMac(senderMac(message));
   if (member === undefined) return refuse('not_a_member');
   if (!verifyMessage(message, world.identity.cluster, member.peerKey)) return refuse('bad_signature');
   return { message, member };
@@ -114,23 +114,27 @@ export const checkNonceReplay = (
 ): Refusal | undefined => {
   const { clock, config, facts } = world;
   const epoch = facts.get(clockFact)?.epoch ?? 0;
-  const memory = nonces.of(world);
-  evictBefore(memory, epoch - 2 * keyRetentionEpochs(config.parameters) - 1);
+  const noncesByEpoch = nonces.of(world);
+  evictBefore(noncesByEpoch, epoch - 2 * keyRetentionEpochs(config.parameters) - 1);
   const key = `${topic} ${from}`;
-  const text = Buffer.from(nonce).toString('latin1');
-  for (const seen of memory.values()) if (seen.get(key)?.has(text)) return refuse('replayed_nonce');
-  const now = memory.get(epoch) ?? new Map<string, Map<string, number>>();
-  const senderNonces = now.get(key) ?? new Map<string, number>();
+  const nonceText = Buffer.from(nonce).toString('latin1');
+  for (const noncesBySender of noncesByEpoch.values())
+    if (noncesBySender.get(key)?.has(nonceText)) return refuse('replayed_nonce');
+  const epochNonces = noncesByEpoch.get(epoch) ?? new Map<string, Map<string, number>>();
+  const senderNonces = epochNonces.get(key) ?? new Map<string, number>();
   const atMs = clock.elapsed();
   const [oldest] = senderNonces;
   if (oldest !== undefined && senderNonces.size >= noncesMax) {
-    if (atMs - oldest[1] < rateWindowMs) return refuse('too_many_nonces');
-    senderNonces.delete(oldest[0]);
+    const [oldestNonce, oldestAtMs] = oldest;
+    if (atMs - oldestAtMs < rateWindowMs) return refuse('too_many_nonces');
+    senderNonces.delete(oldestNonce);
   }
-  memory.set(epoch, now.set(key, senderNonces.set(text, atMs)));
+  senderNonces.set(nonceText, atMs);
+  epochNonces.set(key, senderNonces);
+  noncesByEpoch.set(epoch, epochNonces);
   return undefined;
 };
 
-const evictBefore = (memory: SeenNonces, epoch: number): void => {
-  for (const known of memory.keys()) if (known < epoch) memory.delete(known);
+const evictBefore = (noncesByEpoch: SeenNonces, epoch: number): void => {
+  for (const seenEpoch of noncesByEpoch.keys()) if (seenEpoch < epoch) noncesByEpoch.delete(seenEpoch);
 };

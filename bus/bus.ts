@@ -109,14 +109,14 @@ export interface Bus {
   ask(to: string, verb: string, request?: unknown, options?: AskOptions): Promise<unknown>;
 
   /** Subscribes to broadcasts (`say`) on `topic`, or on a custom subject. */
-  hear(topic: string, handler: MessageHandler, own?: CustomSubject): Unsubscribe;
+  hear(topic: string, handler: MessageHandler, customSubject?: CustomSubject): Unsubscribe;
   /** Subscribes to the messages on `topic` that are sent to this node (`tell`). */
   receive(topic: string, handler: MessageHandler): Unsubscribe;
   /**
-   * Handles requests for `verb`. With `own`, the verb may be application-defined.
+   * Handles requests for `verb`. With `customSubject`, the verb may be application-defined.
    * @throws `VERB_TAKEN` if the verb already has a handler; UnknownVerbError
    */
-  answer(verb: string, handler: RequestHandler, own?: CustomSubject): Unsubscribe;
+  answer(verb: string, handler: RequestHandler, customSubject?: CustomSubject): Unsubscribe;
   /** Joins or leaves the queue group that serves requests to `any`. It has no effect on devices and clients. */
   setReady(ready: boolean): void;
   /**

@@ -108,15 +108,15 @@ const parseJson = (text: string): unknown => {
   }
 };
 
-/** Creates the error for a malformed payload. `at` is the offset of the first invalid byte, if known. */
+/** Creates the error for a malformed payload. `offset` is the position of the first invalid byte, if known. */
 const malformedError = (
   format: Format,
   message: string,
-  { cause, at }: { cause?: unknown; at?: number },
+  { cause, offset }: { cause?: unknown; offset?: number },
 ): IsochronError =>
   new IsochronError('PAYLOAD_MALFORMED', 400, `${format}: ${message}`, {
     cause,
-    details: at === undefined ? { format } : { format, offset: at },
+    details: offset === undefined ? { format } : { format, offset },
   });
 
 /**
@@ -212,10 +212,10 @@ const decoder = new Decoder(cborOptions);
 export const encodeCbor = (value: unknown): Uint8Array => new Uint8Array(encoder.encode(value));
 
 export const encodeCborArray = (values: readonly Uint8Array[]): Uint8Array => {
-  const head = encoder.encode(values.length);
+  const header = encoder.encode(values.length);
   // An array header is encoded like its length as an integer, but with major type 4.
-  head[0] = (head[0] ?? 0) | 0x80;
-  return concatBytes(head, ...values);
+  header[0] = (header[0] ?? 0) | 0x80;
+  return concatBytes(header, ...values);
 };
 
 /**
@@ -238,15 +238,15 @@ export const decodeCborExactly = (bytes: Uint8Array): unknown => decodeValidated
 const decodeValidated = (bytes: Uint8Array, allowsBignums: boolean): unknown => {
   // Use a plain view, because cbor-x returns byte strings in its input's class, and a Buffer does not equal a
   // Uint8Array.
-  const plain = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  const plainBytes = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   hasLongIntegers = false;
   firstBignumAt = undefined;
-  const end = skipItem(plain, 0, 0);
+  const end = skipItem(plainBytes, 0, 0);
   if (firstBignumAt !== undefined && !allowsBignums)
-    throw unsupportedTag((plain[firstBignumAt] ?? 0) & 0x1f, firstBignumAt);
-  if (end !== plain.length) throw invalidCbor('unexpected bytes after the value', end);
+    throw unsupportedTag((plainBytes[firstBignumAt] ?? 0) & 0x1f, firstBignumAt);
+  if (end !== plainBytes.length) throw invalidCbor('unexpected bytes after the value', end);
   try {
-    return decoder.decode(plain);
+    return decoder.decode(plainBytes);
   } catch (cause) {
     throw malformedError('cbor', errorText(cause), { cause });
   }
@@ -270,86 +270,90 @@ const bigintsToNumbers = (value: unknown): unknown => {
   return map;
 };
 
-const invalidCbor = (message: string, at: number): IsochronError => malformedError('cbor', message, { at });
+const invalidCbor = (message: string, offset: number): IsochronError => malformedError('cbor', message, { offset });
 
 const dateHint = ': send a date as Unix milliseconds';
 const integerHint = ': integers must fit in 64 bits';
 /** Hints for tags that encoders of other languages write by default. */
 const tagHints: Readonly<Record<number, string>> = { 0: dateHint, 1: dateHint, 2: integerHint, 3: integerHint };
 
-const unsupportedTag = (tag: number, at: number): IsochronError =>
-  invalidCbor(`tag ${tag} is not supported${tagHints[tag] ?? ''}`, at);
+const unsupportedTag = (tag: number, offset: number): IsochronError =>
+  invalidCbor(`tag ${tag} is not supported${tagHints[tag] ?? ''}`, offset);
 
+/** The major types of RFC 8949, section 3.1. */
+const majorTypes = { negativeInteger: 1, bytes: 2, text: 3, array: 4, map: 5, tag: 6, simple: 7 } as const;
 const breakByte = 0xff;
 const indefiniteLength = 31;
 
 /**
- * Validates the item at offset `at` and returns the offset after it.
+ * Validates the item at `offset` and returns the offset after it.
  * @throws `PAYLOAD_MALFORMED`
  */
-export const skipItem = (bytes: Uint8Array, at: number, depth = 0): number => {
-  if (depth > depthMax) throw invalidCbor(`nested deeper than ${depthMax}`, at);
-  const initial = bytes[at];
-  if (initial === undefined) throw invalidCbor('truncated', at);
+export const skipItem = (bytes: Uint8Array, offset: number, depth = 0): number => {
+  if (depth > depthMax) throw invalidCbor(`nested deeper than ${depthMax}`, offset);
+  const initial = bytes[offset];
+  if (initial === undefined) throw invalidCbor('truncated', offset);
   const major = initial >> 5;
   const info = initial & 0x1f;
-  if (info === indefiniteLength) return skipIndefinite(bytes, at, major, depth);
-  const width = argumentWidth(info, at);
-  const next = at + 1 + width;
-  if (next > bytes.length) throw invalidCbor('truncated', at);
-  if (major < 2) {
+  if (info === indefiniteLength) return skipIndefinite(bytes, offset, major, depth);
+  const width = argumentWidth(info, offset);
+  const next = offset + 1 + width;
+  if (next > bytes.length) throw invalidCbor('truncated', offset);
+  if (major <= majorTypes.negativeInteger) {
     if (width === 8) hasLongIntegers = true;
     return next;
   }
-  if (major === 7) return next;
-  const count = readArgument(bytes, at + 1, info, width);
-  if (major === 6) {
-    const isBignum = (info === 2 || info === 3) && (bytes[next] ?? 0) >> 5 === 2;
-    if (!isBignum) throw unsupportedTag(count, at);
-    firstBignumAt ??= at;
+  if (major === majorTypes.simple) return next;
+  const count = readArgument(bytes, offset + 1, info, width);
+  if (major === majorTypes.tag) {
+    const isBignum = (info === 2 || info === 3) && (bytes[next] ?? 0) >> 5 === majorTypes.bytes;
+    if (!isBignum) throw unsupportedTag(count, offset);
+    firstBignumAt ??= offset;
     return skipItem(bytes, next, depth);
   }
-  if (count > bytes.length - next) throw invalidCbor('declared length exceeds the remaining data', at);
-  if (major === 2 || major === 3) return next + count;
+  if (count > bytes.length - next) throw invalidCbor('declared length exceeds the remaining data', offset);
+  if (major === majorTypes.bytes || major === majorTypes.text) return next + count;
   return skipItems(bytes, next, major, count, depth);
 };
 
 /** Returns the size of the argument that follows an initial byte: 0, 1, 2, 4 or 8 bytes. */
-export const argumentWidth = (info: number, at: number): number => {
+export const argumentWidth = (info: number, offset: number): number => {
   if (info < 24) return 0;
-  if (info > 27) throw invalidCbor('reserved length encoding', at);
+  if (info > 27) throw invalidCbor('reserved length encoding', offset);
   return 1 << (info - 24);
 };
 
-export const readArgument = (bytes: Uint8Array, at: number, info: number, width: number): number => {
+export const readArgument = (bytes: Uint8Array, offset: number, info: number, width: number): number => {
   if (width === 0) return info;
   let value = 0;
-  for (let i = 0; i < width; i++) value = value * 256 + (bytes[at + i] ?? 0);
+  for (let i = 0; i < width; i++) value = value * 256 + (bytes[offset + i] ?? 0);
   return value;
 };
 
-/** Skips `count` elements of an array (major 4) or entries of a map (major 5). */
-const skipItems = (bytes: Uint8Array, at: number, major: number, count: number, depth: number): number => {
-  let next = at;
+/** Skips `count` elements of an array or entries of a map. */
+const skipItems = (bytes: Uint8Array, offset: number, major: number, count: number, depth: number): number => {
+  let next = offset;
   for (let i = 0; i < count; i++) {
-    if (major === 5) next = skipKey(bytes, next, depth);
+    if (major === majorTypes.map) next = skipKey(bytes, next, depth);
     next = skipItem(bytes, next, depth + 1);
   }
   return next;
 };
 
-const skipKey = (bytes: Uint8Array, at: number, depth: number): number => {
-  const major = (bytes[at] ?? 0) >> 5;
-  if (at < bytes.length && major !== 3) throw invalidCbor('map keys must be text', at);
-  return skipItem(bytes, at, depth + 1);
+const skipKey = (bytes: Uint8Array, offset: number, depth: number): number => {
+  const major = (bytes[offset] ?? 0) >> 5;
+  if (offset < bytes.length && major !== majorTypes.text) throw invalidCbor('map keys must be text', offset);
+  return skipItem(bytes, offset, depth + 1);
 };
 
-const skipIndefinite = (bytes: Uint8Array, at: number, major: number, depth: number): number => {
-  if (major === 2 || major === 3) throw invalidCbor('indefinite-length strings are not supported', at);
-  if (major !== 4 && major !== 5) throw invalidCbor('break code outside an indefinite-length item', at);
-  let next = at + 1;
+const skipIndefinite = (bytes: Uint8Array, offset: number, major: number, depth: number): number => {
+  if (major === majorTypes.bytes || major === majorTypes.text)
+    throw invalidCbor('indefinite-length strings are not supported', offset);
+  if (major !== majorTypes.array && major !== majorTypes.map)
+    throw invalidCbor('break code outside an indefinite-length item', offset);
+  let next = offset + 1;
   while (bytes[next] !== breakByte) {
-    if (major === 5) next = skipKey(bytes, next, depth);
+    if (major === majorTypes.map) next = skipKey(bytes, next, depth);
     next = skipItem(bytes, next, depth + 1);
   }
   return next + 1;

@@ -67,8 +67,8 @@ export interface BusOptions {
   /** The version (SemVer) and description for service discovery (NATS ADR-32). */
   readonly service?: { readonly version: string; readonly description?: string };
   /**
-   * Maximum number of received messages queued while the event loop is busy. Further messages are dropped. Default: 65
-   * 536.
+   * Maximum number of received messages queued while the event loop is busy. Further messages are dropped.
+   * Default: 65,536.
    */
   readonly pendingMax?: number;
   /** The prefix of reply subjects. Default: `_INBOX`. */
@@ -105,7 +105,7 @@ export class BusCore implements Bus {
     this.#transport = transport;
     this.#options = options;
     this.#subjects = subjectsOf(options.cluster, options.node, options.inboxPrefix);
-    const shared = { transport, subjects: this.#subjects, clock: options.clock };
+    const commonOptions = { transport, subjects: this.#subjects, clock: options.clock };
     this.#inbound = new InboundQueue({
       clock: options.clock,
       pendingMax: options.pendingMax ?? pendingMaxDefault,
@@ -113,9 +113,14 @@ export class BusCore implements Bus {
       onDropped: ({ subject }) => this.#reportFailure({ reason: 'slowConsumer', subject }),
     });
     const verbs = options.verbs ?? verbTable;
-    this.#requester = new Requester({ ...shared, random: options.random, verbs, validators: options.validators ?? [] });
+    this.#requester = new Requester({
+      ...commonOptions,
+      random: options.random,
+      verbs,
+      validators: options.validators ?? [],
+    });
     this.#responder = new Responder({
-      ...shared,
+      ...commonOptions,
       subscribe: (subject, queue, handler) => this.#subscribe(subject, queue, handler),
       verbs,
       sharesAny: options.role === undefined || options.role === 'validator',
@@ -153,15 +158,23 @@ export class BusCore implements Bus {
       return this.#listen(checkCustomSubject(subject), anonymousSender(''), (message) =>
         handler({ ...message, topic }),
       );
-    return this.#listen(this.#subjects.heard(topic), senderReader(`${this.#subjects.prefix}say.`.length), handler);
+    return this.#listen(
+      this.#subjects.broadcastPattern(topic),
+      senderReader(`${this.#subjects.prefix}say.`.length),
+      handler,
+    );
   }
 
   receive(topic: string, handler: MessageHandler): Unsubscribe {
-    return this.#listen(this.#subjects.received(topic), senderReader(this.#subjects.toldTo.length), handler);
+    return this.#listen(
+      this.#subjects.unicastPattern(topic),
+      senderReader(this.#subjects.unicastPrefix.length),
+      handler,
+    );
   }
 
-  answer(verb: string, handler: RequestHandler, own?: CustomSubject): Unsubscribe {
-    return this.#responder.answer(verb, handler, own);
+  answer(verb: string, handler: RequestHandler, customSubject?: CustomSubject): Unsubscribe {
+    return this.#responder.answer(verb, handler, customSubject);
   }
 
   /**
@@ -213,25 +226,25 @@ export class BusCore implements Bus {
     if (this.#transport.connected) this.#transport.publish(subject, data, headers, undefined);
     else if (this.#draining !== undefined) this.#reportFailure({ reason: 'closed', subject });
     else if (options?.offline !== 'keep') this.#reportFailure({ reason: 'offline', subject });
-    else if (!this.#outbox.keep(subject, data, headers)) this.#reportFailure({ reason: 'outboxFull', subject });
+    else if (!this.#outbox.add(subject, data, headers)) this.#reportFailure({ reason: 'outboxFull', subject });
   }
 
   /** Shares one subscription among all handlers of a subject, so that each message is decoded once. */
-  #listen(subject: string, read: SenderReader, handler: MessageHandler): Unsubscribe {
-    const subscription = this.#subscriptions.get(subject) ?? this.#openSubscription(subject, read);
+  #listen(subject: string, readSender: SenderReader, handler: MessageHandler): Unsubscribe {
+    const subscription = this.#subscriptions.get(subject) ?? this.#openSubscription(subject, readSender);
     // Wrap the handler, because the same function may be registered twice.
-    const registered: MessageHandler = (message) => handler(message);
-    subscription.handlers.add(registered);
+    const registration: MessageHandler = (message) => handler(message);
+    subscription.handlers.add(registration);
     return () => {
-      if (!subscription.handlers.delete(registered) || subscription.handlers.size > 0) return;
+      if (!subscription.handlers.delete(registration) || subscription.handlers.size > 0) return;
       this.#subscriptions.delete(subject);
       subscription.unsubscribe();
     };
   }
 
-  #openSubscription(subject: string, read: SenderReader): SharedSubscription {
+  #openSubscription(subject: string, readSender: SenderReader): SharedSubscription {
     const handlers = new Set<MessageHandler>();
-    const onFrame = (frame: Frame) => this.#onMessage(frame, read, handlers);
+    const onFrame = (frame: Frame) => this.#onMessage(frame, readSender, handlers);
     const subscription = { handlers, unsubscribe: this.#subscribe(subject, undefined, onFrame) };
     this.#subscriptions.set(subject, subscription);
     return subscription;
@@ -241,8 +254,8 @@ export class BusCore implements Bus {
     return this.#transport.subscribe(subject, queue, (frame) => this.#inbound.push(handler, frame));
   }
 
-  #onMessage(frame: Frame, read: SenderReader, handlers: ReadonlySet<MessageHandler>): void {
-    const sender = read(frame.subject);
+  #onMessage(frame: Frame, readSender: SenderReader, handlers: ReadonlySet<MessageHandler>): void {
+    const sender = readSender(frame.subject);
     if (sender === undefined) {
       this.#reportFailure({ reason: 'badName', subject: frame.subject });
       return;
@@ -295,8 +308,8 @@ export class BusCore implements Bus {
 
   async #drain(): Promise<void> {
     await this.#transport.stopReceiving();
-    const handled = this.#inbound.idle().then(() => this.#responder.idle());
-    await settlesWithin(this.#options.clock, drainTimeoutMs, handled);
+    const allHandled = this.#inbound.idle().then(() => this.#responder.idle());
+    await settlesWithin(this.#options.clock, drainTimeoutMs, allHandled);
     this.#inbound.close();
     this.#requester.close();
     await this.#transport.close();
@@ -331,7 +344,7 @@ class Outbox {
   #bytes = 0;
 
   /** Returns false if the buffer is full. Dropping the newest message keeps the others in order and without gaps. */
-  keep(subject: string, data: string | Uint8Array, headers: HeaderList | undefined): boolean {
+  add(subject: string, data: string | Uint8Array, headers: HeaderList | undefined): boolean {
     if (this.#messages.length >= outboxMessagesMax || this.#bytes + data.length > outboxBytesMax) return false;
     // Copy the data, because the caller may reuse its buffer before the connection is back.
     this.#messages.push({ subject, data: typeof data === 'string' ? data : new Uint8Array(data), headers });

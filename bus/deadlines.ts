@@ -3,6 +3,7 @@
  * timeout needs only one queue and one timer. Under load, a timer per request would cost more than the request itself.
  */
 import type { Clock } from '../timing/clock.ts';
+import { Timeout } from '../timing/timeout.ts';
 
 export interface Expirable {
   readonly timeoutMs: number;
@@ -13,8 +14,8 @@ export interface Expirable {
 
 interface Queue {
   /** The entries, oldest first. */
-  readonly waiting: Set<Expirable>;
-  timer: object | undefined;
+  readonly entries: Set<Expirable>;
+  readonly timer: Timeout;
 }
 
 export class Deadlines {
@@ -25,42 +26,39 @@ export class Deadlines {
     this.#clock = clock;
   }
 
-  add(waiting: Expirable): void {
-    const { timeoutMs } = waiting;
-    waiting.deadline = this.#clock.elapsed() + timeoutMs;
-    const queue = this.#queues.get(timeoutMs) ?? { waiting: new Set(), timer: undefined };
+  add(entry: Expirable): void {
+    const { timeoutMs } = entry;
+    entry.deadline = this.#clock.elapsed() + timeoutMs;
+    const queue = this.#queues.get(timeoutMs) ?? { entries: new Set(), timer: new Timeout(this.#clock) };
     this.#queues.set(timeoutMs, queue);
-    queue.waiting.add(waiting);
-    if (queue.timer === undefined) this.#arm(queue, timeoutMs, timeoutMs);
+    queue.entries.add(entry);
+    if (!queue.timer.isPending) this.#startTimer(queue, timeoutMs, timeoutMs);
   }
 
-  remove(waiting: Expirable): void {
-    this.#queues.get(waiting.timeoutMs)?.waiting.delete(waiting);
+  remove(entry: Expirable): void {
+    this.#queues.get(entry.timeoutMs)?.entries.delete(entry);
   }
 
   /** Cancels all timers, so that nothing expires. */
   clear(): void {
-    for (const { timer } of this.#queues.values()) if (timer !== undefined) this.#clock.cancel(timer);
+    for (const { timer } of this.#queues.values()) timer.cancel();
     this.#queues.clear();
   }
 
-  #arm(queue: Queue, timeoutMs: number, delayMs: number): void {
-    queue.timer = this.#clock.after(delayMs, () => {
-      queue.timer = undefined;
-      this.#expire(queue, timeoutMs);
-    });
+  #startTimer(queue: Queue, timeoutMs: number, delayMs: number): void {
+    queue.timer.start(delayMs, () => this.#expire(queue, timeoutMs));
   }
 
   #expire(queue: Queue, timeoutMs: number): void {
     const now = this.#clock.elapsed();
-    for (const first of queue.waiting) {
-      if (first.deadline > now) break;
-      queue.waiting.delete(first);
-      first.expire();
+    for (const entry of queue.entries) {
+      if (entry.deadline > now) break;
+      queue.entries.delete(entry);
+      entry.expire();
     }
-    const [next] = queue.waiting;
+    const [next] = queue.entries;
     // Remove empty queues, because callers can choose any number of distinct timeouts.
     if (next === undefined) this.#queues.delete(timeoutMs);
-    else if (queue.timer === undefined) this.#arm(queue, timeoutMs, Math.max(0, next.deadline - now));
+    else if (!queue.timer.isPending) this.#startTimer(queue, timeoutMs, Math.max(0, next.deadline - now));
   }
 }

@@ -49,27 +49,27 @@ export const createEndpoint = (
   route: VerbRoute,
   subjects: Subjects,
   verb: string,
-  own: CustomSubject = {},
+  customSubject: CustomSubject = {},
 ): Endpoint => {
   const name = verb.replace('.', '-');
-  const summary = own.summary === undefined ? {} : { summary: own.summary };
+  const summary = customSubject.summary === undefined ? {} : { summary: customSubject.summary };
   const stats = { requests: 0, errors: 0, lastError: '', processingNs: 0 };
   switch (route) {
     case 'direct':
       return {
         name,
-        subject: `${subjects.askedOf}*.${verb}`,
+        subject: `${subjects.requestPrefix}*.${verb}`,
         queue: '',
         metadata: { ...senderMetadata, ...summary },
         stats,
       };
     case 'any': {
-      const subject = `${subjects.askedOfAny}*.${verb}`;
+      const subject = `${subjects.anyRequestPrefix}*.${verb}`;
       return { name: `${name}-any`, subject, queue: anyQueueGroup, metadata: senderMetadata, stats };
     }
     case 'own': {
       // The queue group load-balances requests across all processes that serve this subject.
-      const subject = checkCustomSubject(own.subject ?? '');
+      const subject = checkCustomSubject(customSubject.subject ?? '');
       return { name: `${name}-own`, subject, queue: anyQueueGroup, metadata: summary, stats };
     }
   }
@@ -81,7 +81,7 @@ export const discoveryKind = (subject: string, id: string): DiscoveryKind | unde
   if (`${root}.` !== discoveryRoot || rest.length > 0) return undefined;
   if (name !== undefined && name !== serviceName) return undefined;
   if (instance !== undefined && instance !== id) return undefined;
-  return discoveryKinds.find((known) => known === kind);
+  return discoveryKinds.find((candidate) => candidate === kind);
 };
 
 /** Builds the reply in the format of ADR-32. */
@@ -99,13 +99,13 @@ export const discoveryReply = (
       return {
         ...reply,
         description,
-        endpoints: endpoints.map((one) => ({ ...endpointInfo(one), metadata: one.metadata })),
+        endpoints: endpoints.map((endpoint) => ({ ...endpointInfo(endpoint), metadata: endpoint.metadata })),
       };
     case 'STATS':
       return {
         ...reply,
         started,
-        endpoints: endpoints.map((one) => ({ ...endpointInfo(one), ...formatStats(one.stats) })),
+        endpoints: endpoints.map((endpoint) => ({ ...endpointInfo(endpoint), ...formatStats(endpoint.stats) })),
       };
   }
 };

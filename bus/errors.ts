@@ -8,8 +8,9 @@ import type { FrameHeaders } from './bus.ts';
 /** No reply arrived in time. The request may or may not have been handled. */
 export class AskTimeoutError extends IsochronError {
   constructor(to: string, verb: string, timeoutMs: number) {
-    const who = to === 'any' ? 'the selected validator' : to || 'nobody';
-    super('ASK_TIMEOUT', 504, `${who} ${to === '' ? 'answered' : 'did not answer'} ${verb} within ${timeoutMs} ms`, {
+    const responder = to === 'any' ? 'the selected validator' : to;
+    const problem = to === '' ? 'nobody answered' : `${responder} did not answer`;
+    super('ASK_TIMEOUT', 504, `${problem} ${verb} within ${timeoutMs} ms`, {
       details: { to, verb, timeoutMs },
     });
   }
@@ -19,8 +20,8 @@ export class AskTimeoutError extends IsochronError {
 export class NoRespondersError extends IsochronError {
   constructor(to: string, verb: string) {
     const noResponder = to === '' ? 'no process answers' : `${to} is unreachable, or does not answer`;
-    const who = to === 'any' ? 'no validator is ready to answer' : noResponder;
-    super('NO_RESPONDERS', 503, `${who} ${verb}`, { details: { to, verb } });
+    const responderText = to === 'any' ? 'no validator is ready to answer' : noResponder;
+    super('NO_RESPONDERS', 503, `${responderText} ${verb}`, { details: { to, verb } });
   }
 }
 
@@ -105,10 +106,10 @@ export class NatsServerMissingError extends IsochronError {
    * @param command installs the server on this platform
    * @param notes why it was not obtained automatically, or how it can be
    */
-  constructor(looked: readonly string[], command: string, notes: readonly string[]) {
+  constructor(searchedPaths: readonly string[], command: string, notes: readonly string[]) {
     const remedy = `to install it yourself, run \`${command}\`, or set NATS_SERVER_BIN`;
     super('NATS_SERVER_MISSING', 503, `nats-server not found: ${[...notes, remedy].join('; ')}`, {
-      details: { looked },
+      details: { looked: searchedPaths },
     });
   }
 }
@@ -174,28 +175,28 @@ interface ErrorReply {
  * sent.
  */
 export const errorReply = (error: unknown): ErrorReply => {
-  const known = error instanceof IsochronError;
-  const code = known ? error.code : 'INTERNAL';
-  const message = known ? error.message.slice(0, messageCharsMax) : 'internal error';
+  const isIsochronError = error instanceof IsochronError;
+  const code = isIsochronError ? error.code : 'INTERNAL';
+  const message = isIsochronError ? error.message.slice(0, messageCharsMax) : 'internal error';
   const headers = [
-    [errorCodeHeader, String(known ? error.status : internalErrorStatus)],
+    [errorCodeHeader, String(isIsochronError ? error.status : internalErrorStatus)],
     [errorHeader, headerText(message)],
   ] as const;
-  return { headers, body: { error: { code, message, details: known ? error.details : {} } } };
+  return { headers, body: { error: { code, message, details: isIsochronError ? error.details : {} } } };
 };
 
 /** Sanitises a header value, which must be one line of printable ASCII (NATS ADR-4). */
 const headerText = (text: string): string => text.replace(/[^\x20-\x7e]+/g, ' ').trim();
 
-type Fields = { readonly [field in 'code' | 'message' | 'details']?: unknown };
+type ErrorFields = { readonly [field in 'code' | 'message' | 'details']?: unknown };
 
 /** Parses an error reply. `payload` comes from another node and is not trusted. */
 export const readErrorReply = (status: string, headers: FrameHeaders, payload: unknown): RemoteError => {
-  const { code, message, details } = (payload as { readonly error?: Fields | null } | null)?.error ?? {};
-  const number = Number(status);
+  const { code, message, details } = (payload as { readonly error?: ErrorFields | null } | null)?.error ?? {};
+  const statusCode = Number(status);
   return new RemoteError(
     typeof code === 'string' ? code : 'REMOTE_ERROR',
-    Number.isInteger(number) ? number : internalErrorStatus,
+    Number.isInteger(statusCode) ? statusCode : internalErrorStatus,
     typeof message === 'string' ? message : headers.get(errorHeader, 'insensitive') || 'remote error',
     typeof details === 'object' && details !== null && !Array.isArray(details) ? (details as ErrorDetails) : {},
   );

@@ -58,7 +58,7 @@ export class FailoverRequests {
   /** Resolves with the first reply, which may still come from a validator that seemed hung. */
   ask(verb: string, timeoutMs: number, send: SendAttempt): Promise<unknown> {
     const { clock } = this.#options;
-    const endMs = clock.elapsed() + timeoutMs;
+    const deadlineMs = clock.elapsed() + timeoutMs;
     const targets = this.#nextTargets(verb);
     return new Promise((resolve, reject) => {
       const attempts: Promise<void>[] = [];
@@ -80,11 +80,11 @@ export class FailoverRequests {
       const tryAll = async (): Promise<void> => {
         let remainingMs = timeoutMs;
         for (const to of targets) {
-          const finished = attempt(to, remainingMs);
-          attempts.push(finished);
-          await (to === 'any' ? finished : this.#waitWhileAlive(to, finished, timeoutMs));
+          const attemptFinished = attempt(to, remainingMs);
+          attempts.push(attemptFinished);
+          await (to === 'any' ? attemptFinished : this.#waitWhileAlive(to, attemptFinished, timeoutMs));
           if (isSettled) return;
-          remainingMs = Math.floor(endMs - clock.elapsed());
+          remainingMs = Math.floor(deadlineMs - clock.elapsed());
           if (remainingMs <= 0) break;
         }
         await Promise.all(attempts);
@@ -102,13 +102,13 @@ export class FailoverRequests {
     const turn = this.#turns.get(verb) ?? offset;
     this.#turns.set(verb, turn + 1);
     const suspects = validators.filter((name) => clock.elapsed() < (this.#suspectUntilMs.get(name) ?? 0));
-    const others = validators.filter((name) => !suspects.includes(name));
-    const first = turn % Math.max(1, others.length);
-    return [...others.slice(first), ...others.slice(0, first), ...suspects, 'any'];
+    const healthyValidators = validators.filter((name) => !suspects.includes(name));
+    const startIndex = turn % Math.max(1, healthyValidators.length);
+    return [...healthyValidators.slice(startIndex), ...healthyValidators.slice(0, startIndex), ...suspects, 'any'];
   }
 
   /** Resolves when an attempt has finished, or when its validator has stopped responding. */
-  #waitWhileAlive(name: string, finished: Promise<void>, timeoutMs: number): Promise<void> {
+  #waitWhileAlive(name: string, attemptFinished: Promise<void>, timeoutMs: number): Promise<void> {
     const { deadlines } = this.#options;
     // A short timeout must leave time for another validator.
     const waitMsMax = Math.ceil(timeoutMs / 3);
@@ -126,7 +126,7 @@ export class FailoverRequests {
         expire: () => void check(),
       };
       deadlines.add(nextProbe);
-      void finished.then(() => {
+      void attemptFinished.then(() => {
         isFinished = true;
         deadlines.remove(nextProbe);
         resolve();

@@ -17,7 +17,11 @@ const options = { strategy: 'stall', stall: stallMs, maxWait: 2_000 } as const;
 
 /** The part of a NATS connection that is needed, in Node or in a browser. */
 interface RequestConnection {
-  requestMany(subject: string, data: string, how: typeof options): Promise<AsyncIterable<{ json(): unknown }>>;
+  requestMany(
+    subject: string,
+    data: string,
+    requestOptions: typeof options,
+  ): Promise<AsyncIterable<{ json(): unknown }>>;
 }
 
 /** Returns the node names of the applications, sorted. */

@@ -3,6 +3,7 @@
  * timers, so messages are queued while timers are overdue. If the queue is full, new messages are dropped and reported.
  */
 import type { Clock } from '../timing/clock.ts';
+import { Timeout } from '../timing/timeout.ts';
 import type { Frame, FrameHandler } from './bus.ts';
 
 /** How late timers may run before messages are queued. This is far below the shortest interval of any actor. */
@@ -35,12 +36,13 @@ export class InboundQueue {
   #head = 0;
   #handledCount = 0;
   /** A zero-delay timer that probes the event loop. While it is overdue, messages are queued. */
-  #probe: object | undefined;
+  readonly #probe: Timeout;
   #probeStartMs = 0;
   #onIdle: (() => void)[] = [];
 
   constructor(options: InboundQueueOptions) {
     this.#options = options;
+    this.#probe = new Timeout(options.clock);
   }
 
   push(handler: FrameHandler, frame: Frame): void {
@@ -59,8 +61,7 @@ export class InboundQueue {
 
   /** Drops all queued messages. */
   close(): void {
-    if (this.#probe !== undefined) this.#options.clock.cancel(this.#probe);
-    this.#probe = undefined;
+    this.#probe.cancel();
     this.#becomeIdle();
   }
 
@@ -76,7 +77,7 @@ export class InboundQueue {
   }
 
   #checkLag(): void {
-    if (this.#probe === undefined) this.#startProbe();
+    if (!this.#probe.isPending) this.#startProbe();
     else if (this.#isOverdue()) this.#state = 'queueing';
   }
 
@@ -87,8 +88,7 @@ export class InboundQueue {
   #startProbe(): void {
     const { clock } = this.#options;
     this.#probeStartMs = clock.elapsed();
-    this.#probe = clock.after(0, () => {
-      this.#probe = undefined;
+    this.#probe.start(0, () => {
       if (this.#pending === 0) this.#state = 'direct';
       else this.#processQueue();
     });

@@ -6,14 +6,13 @@ import type { Clock } from '../timing/clock.ts';
 import type { BusStatus, Frame, FrameHandler, FrameHeaders, HeaderList, Transport, Unsubscribe } from './bus.ts';
 import { BusCore, type BusOptions } from './core.ts';
 import { BusUnavailableError } from './errors.ts';
-import type { Air } from './udp.ts';
 
 /** The default `max_payload` of nats-server. */
 const maxPayloadDefault = 1_048_576;
 /** Maximum number of cached routes. There are normally few subjects, but a sender can create any number. */
 const routesMax = 4_096;
 const noRespondersStatus = 503;
-const inbox = '_INBOX';
+const inboxToken = '_INBOX';
 
 /**
  * Models the network between two nodes. For a message of `bytes` bytes, it returns the delay in milliseconds of each
@@ -52,7 +51,7 @@ interface Subscription {
   readonly tokens: readonly string[];
   readonly queue: string | undefined;
   readonly handler: FrameHandler;
-  open: boolean;
+  isOpen: boolean;
 }
 
 /** An in-memory NATS server. It calls `link` once for each message and receiver. */
@@ -63,7 +62,7 @@ export class MemoryHub {
   readonly #subscriptions = new Set<Subscription>();
   readonly #routes = new Map<string, readonly Subscription[]>();
   readonly #transports = new Set<MemoryTransport>();
-  readonly #transportOf = new WeakMap<MemoryBus, Transport>();
+  readonly #transportsByBus = new WeakMap<MemoryBus, Transport>();
   #roundRobinIndex = 0;
 
   constructor(options: MemoryHubOptions) {
@@ -76,7 +75,7 @@ export class MemoryHub {
   connect(options: BusOptions): MemoryBus {
     const transport = this.attach(options.node);
     const bus = new MemoryBus(transport, options);
-    this.#transportOf.set(bus, transport);
+    this.#transportsByBus.set(bus, transport);
     return bus;
   }
 
@@ -105,7 +104,7 @@ export class MemoryHub {
    */
   kill(node: string | MemoryBus): void {
     for (const transport of [...this.#transports]) {
-      if (transport.node === node || (typeof node !== 'string' && transport === this.#transportOf.get(node)))
+      if (transport.node === node || (typeof node !== 'string' && transport === this.#transportsByBus.get(node)))
         transport.vanish();
     }
   }
@@ -115,7 +114,7 @@ export class MemoryHub {
     this.#subscriptions.add(subscription);
     this.#routes.clear();
     return () => {
-      subscription.open = false;
+      subscription.isOpen = false;
       this.#subscriptions.delete(subscription);
       this.#routes.clear();
     };
@@ -139,44 +138,44 @@ export class MemoryHub {
 
   #send(from: string, receiver: Subscription, frame: Frame): void {
     const to = receiver.transport.node;
-    const { link = () => noDelay, alter, tap, door = (_node, deliver) => deliver() } = this.#options;
+    const { link = () => noDelay, alter, tap, door: admit = (_node, deliver) => deliver() } = this.#options;
     const { subject, reply } = frame;
     const original: InTransit = { from, to, subject, data: frame.data, asks: reply !== undefined, reply };
     const data = alter === undefined ? frame.data : alter(original);
     if (data === undefined) return;
     const delaysMs = link(from, to, data.length);
     tap?.({ ...original, data }, delaysMs);
-    const sent = data === frame.data ? frame : { ...frame, data };
-    const deliver = (): void => receiver.transport.deliver(receiver, sent);
-    for (const delayMs of delaysMs) this.#after(delayMs, () => door(to, deliver));
+    const sentFrame = data === frame.data ? frame : { ...frame, data };
+    const deliver = (): void => receiver.transport.deliver(receiver, sentFrame);
+    for (const delayMs of delaysMs) this.#after(delayMs, () => admit(to, deliver));
   }
 
   /** Returns all subscribers except the sender, choosing one member of each queue group round-robin. */
   #receivers(sender: MemoryTransport, subject: string): readonly Subscription[] {
-    const others = this.#route(subject).filter(({ transport }) => transport !== sender && transport.connected);
-    const plain = others.filter(({ queue }) => queue === undefined);
-    const queues = new Set(others.flatMap(({ queue }) => queue ?? []));
+    const candidates = this.#route(subject).filter(({ transport }) => transport !== sender && transport.connected);
+    const receivers = candidates.filter(({ queue }) => queue === undefined);
+    const queues = new Set(candidates.flatMap(({ queue }) => queue ?? []));
     for (const queue of queues) {
-      const members = others.filter((member) => member.queue === queue);
-      const chosen = members[this.#roundRobinIndex++ % members.length];
-      if (chosen !== undefined) plain.push(chosen);
+      const members = candidates.filter((member) => member.queue === queue);
+      const chosenMember = members[this.#roundRobinIndex++ % members.length];
+      if (chosenMember !== undefined) receivers.push(chosenMember);
     }
-    return plain;
+    return receivers;
   }
 
   #route(subject: string): readonly Subscription[] {
-    if (!subject.startsWith(`${inbox}.`))
+    if (!subject.startsWith(`${inboxToken}.`))
       return this.#cachedRoute(subject, () => matchingSubscriptions([...this.#subscriptions], subject));
     // Each inbox subject is used only once, so cache the inbox subscribers rather than the individual subjects.
-    const listeners = this.#cachedRoute(`${inbox}.>`, () =>
-      [...this.#subscriptions].filter(({ tokens: [first] }) => first === inbox || first === '*' || first === '>'),
+    const listeners = this.#cachedRoute(`${inboxToken}.>`, () =>
+      [...this.#subscriptions].filter(({ tokens: [first] }) => first === inboxToken || first === '*' || first === '>'),
     );
     return matchingSubscriptions(listeners, subject);
   }
 
   #cachedRoute(subject: string, find: () => readonly Subscription[]): readonly Subscription[] {
-    const known = this.#routes.get(subject);
-    if (known !== undefined) return known;
+    const cachedRoute = this.#routes.get(subject);
+    if (cachedRoute !== undefined) return cachedRoute;
     if (this.#routes.size >= routesMax) this.#routes.clear();
     const route = find();
     this.#routes.set(subject, route);
@@ -190,8 +189,8 @@ export class MemoryHub {
       headers: new MemoryHeaders([], noRespondersStatus),
     };
     this.clock.soon(() => {
-      for (const own of this.#route(reply)) {
-        if (own.transport === sender) own.transport.deliver(own, frame);
+      for (const subscription of this.#route(reply)) {
+        if (subscription.transport === sender) subscription.transport.deliver(subscription, frame);
       }
     });
   }
@@ -214,8 +213,8 @@ export class MemoryHeaders implements FrameHeaders {
   }
 
   get(name: string): string {
-    const wanted = name.toLowerCase();
-    return this.list.find(([known]) => known.toLowerCase() === wanted)?.[1] ?? '';
+    const lowerCaseName = name.toLowerCase();
+    return this.list.find(([headerName]) => headerName.toLowerCase() === lowerCaseName)?.[1] ?? '';
   }
 }
 
@@ -223,7 +222,7 @@ class MemoryTransport implements Transport {
   readonly node: string;
   readonly #hub: MemoryHub;
   readonly listeners = new Set<(status: BusStatus) => void>();
-  readonly #receiving = new Set<Unsubscribe>();
+  readonly #inboundSubscriptions = new Set<Unsubscribe>();
   #state: 'connected' | 'reconnecting' | 'closed' = 'connected';
 
   constructor(hub: MemoryHub, node: string) {
@@ -272,15 +271,15 @@ class MemoryTransport implements Transport {
   subscribe(pattern: string, queue: string | undefined, handler: FrameHandler, lasting = false): Unsubscribe {
     const subscription = { transport: this, tokens: pattern.split('.'), queue, handler, open: true };
     const unsubscribe = this.#hub.subscribe(subscription);
-    if (!lasting) this.#receiving.add(unsubscribe);
+    if (!lasting) this.#inboundSubscriptions.add(unsubscribe);
     return () => {
-      this.#receiving.delete(unsubscribe);
+      this.#inboundSubscriptions.delete(unsubscribe);
       unsubscribe();
     };
   }
 
   deliver(subscription: Subscription, frame: Frame): void {
-    if (this.connected && subscription.open) subscription.handler(frame);
+    if (this.connected && subscription.isOpen) subscription.handler(frame);
   }
 
   flush(): Promise<void> {
@@ -291,7 +290,7 @@ class MemoryTransport implements Transport {
   stopReceiving(): Promise<void> {
     return new Promise((resolve) => {
       this.#hub.clock.soon(() => {
-        for (const unsubscribe of this.#receiving) unsubscribe();
+        for (const unsubscribe of this.#inboundSubscriptions) unsubscribe();
         resolve();
       });
     });
@@ -328,78 +327,3 @@ const matches = (pattern: readonly string[], subject: readonly string[]): boolea
   }
   return pattern.length === subject.length;
 };
-
-// ── In-memory UDP ───────────────────────────────────────────────────────────
-
-/** The largest IPv4 datagram: 65 535 bytes minus the IP and UDP headers. */
-const datagramMax = 65_507;
-
-interface MemoryAirOptions {
-  readonly clock: Clock;
-  readonly link?: Link;
-}
-
-/** An in-memory UDP broadcast network. `link` decides which datagrams each node receives. */
-export class MemoryAir {
-  readonly #clock: Clock;
-  readonly #link: Link;
-  readonly #sockets = new Map<string, MemorySocket>();
-
-  constructor({ clock, link = () => [0] }: MemoryAirOptions) {
-    this.#clock = clock;
-    this.#link = link;
-  }
-
-  /** Connects a node, and closes its previous socket if it has one. */
-  connect(node: string): Air {
-    this.kill(node);
-    const socket = new MemorySocket((datagram) => this.#broadcast(node, datagram));
-    this.#sockets.set(node, socket);
-    return socket;
-  }
-
-  /** Closes a node's socket, as if its process had been killed. */
-  kill(node: string): void {
-    void this.#sockets.get(node)?.close();
-    this.#sockets.delete(node);
-  }
-
-  #broadcast(from: string, datagram: Uint8Array): void {
-    if (datagram.length > datagramMax) return;
-    // Copy the data, because the sender may reuse its buffer before the datagram arrives.
-    const bytes = new Uint8Array(datagram);
-    for (const [to, socket] of this.#sockets) {
-      const delaysMs = from === to ? [0] : this.#link(from, to, bytes.length);
-      for (const delayMs of delaysMs) this.#clock.after(delayMs, () => socket.catch(bytes));
-    }
-  }
-}
-
-class MemorySocket implements Air {
-  readonly #send: (datagram: Uint8Array) => void;
-  readonly #handlers = new Set<(datagram: Uint8Array) => void>();
-  #isClosed = false;
-
-  constructor(send: (datagram: Uint8Array) => void) {
-    this.#send = send;
-  }
-
-  broadcast(datagram: Uint8Array): void {
-    if (!this.#isClosed) this.#send(datagram);
-  }
-
-  catch(datagram: Uint8Array): void {
-    for (const handler of [...this.#handlers]) handler(new Uint8Array(datagram));
-  }
-
-  hear(handler: (datagram: Uint8Array) => void): Unsubscribe {
-    this.#handlers.add(handler);
-    return () => void this.#handlers.delete(handler);
-  }
-
-  close(): Promise<void> {
-    this.#isClosed = true;
-    this.#handlers.clear();
-    return Promise.resolve();
-  }
-}

@@ -42,28 +42,33 @@ const discoverySubjects = discoveryKinds.flatMap((kind) => [`${discoveryRoot}${k
  * @throws BusNameError if the cluster or node name cannot be used in a subject
  */
 export const permissionsFor = (cluster: string, node: string, role: Role, verbs: Verbs = verbTable): Permissions => {
-  const { prefix, live, toldTo, askedOf, askedOfAny, inbox } = subjectsOf(cluster, node);
+  const { prefix, live, unicastPrefix, requestPrefix, anyRequestPrefix, inbox } = subjectsOf(cluster, node);
   const isNode = nodeRoles.has(role);
-  const watches = watcherRoles.has(role);
-  const asks = Object.keys(verbs).filter((verb) => verbs[verb]?.askedBy.includes(role));
+  const isWatcher = watcherRoles.has(role);
+  const callableVerbs = Object.keys(verbs).filter((verb) => verbs[verb]?.askedBy.includes(role));
   return {
     publish: [
       ...(isNode ? [`${prefix}say.${node}.>`, `${prefix}tell.*.${node}.>`, `${live}>`] : []),
-      ...asks.map((verb) => `${prefix}ask.*.${node}.${verb}`),
+      ...callableVerbs.map((verb) => `${prefix}ask.*.${node}.${verb}`),
       ...(applicationRoles.has(role) ? [`${prefix}ask.*.${node}.${applicationVerbPrefix}*`] : []),
-      ...(watches ? discoverySubjects : []),
+      ...(isWatcher ? discoverySubjects : []),
     ],
     subscribe: [
       `${prefix}say.>`,
-      ...(isNode ? [`${toldTo}>`, `${askedOf}>`, `${discoveryRoot}>`] : []),
-      ...(role === 'validator' ? [`${askedOfAny}> ${anyQueueGroup}`] : []),
-      ...(watches ? [`${prefix}live.>`] : []),
+      ...(isNode ? [`${unicastPrefix}>`, `${requestPrefix}>`, `${discoveryRoot}>`] : []),
+      ...(role === 'validator' ? [`${anyRequestPrefix}> ${anyQueueGroup}`] : []),
+      ...(isWatcher ? [`${prefix}live.>`] : []),
       `${inbox}>`,
     ],
     // The host may publish everything anyway, and watches its own inspection streams.
     denied:
       isNode && role !== 'host'
-        ? [`${prefix}say.${node}.>`, `${toldTo}${node}.>`, `${askedOf}${node}.>`, `${askedOfAny}${node}.>`]
+        ? [
+            `${prefix}say.${node}.>`,
+            `${unicastPrefix}${node}.>`,
+            `${requestPrefix}${node}.>`,
+            `${anyRequestPrefix}${node}.>`,
+          ]
         : [],
     responds: isNode,
   };

@@ -3,6 +3,7 @@
  * it needs no verification, and losing it merely delays the update.
  */
 import type { Topic } from '../protocol/topics.ts';
+import { Timeout } from '../timing/timeout.ts';
 import type { Bus, BusClock, Unsubscribe } from './bus.ts';
 
 /** The delay between a hint and its poll. It limits the request rate during a burst of hints. */
@@ -19,34 +20,31 @@ interface PollingOptions {
 
 /** Polls until the returned function is called or the bus is closed. The first poll follows after one interval. */
 export const startPolling = ({ bus, clock, hintTopic, intervalMs, poll }: PollingOptions): Unsubscribe => {
-  let state: 'waiting' | 'polling' | 'stopped' = 'waiting';
+  const timer = new Timeout(clock);
+  let isStopped = false;
   let hasHint = false;
 
-  const schedule = (): object => clock.after(hasHint ? hintDelayMs : intervalMs, runPoll);
+  const schedule = (): void => timer.start(hasHint ? hintDelayMs : intervalMs, runPoll);
   const runPoll = (): void => {
-    state = 'polling';
     hasHint = false;
     void poll().finally(() => {
-      if (state === 'stopped') return;
-      state = 'waiting';
-      timer = schedule();
+      if (!isStopped) schedule();
     });
   };
-  let timer = schedule();
+  schedule();
 
   const unsubscribeHints = bus.hear(hintTopic, () => {
     if (hasHint) return;
     hasHint = true;
-    if (state !== 'waiting') return;
-    clock.cancel(timer);
-    timer = schedule();
+    // A poll that is in progress may have missed the change, and schedules the next one when it ends.
+    if (timer.isPending) schedule();
   });
   const unsubscribeStatus = bus.onStatus(({ type }) => {
     if (type === 'closed') stop();
   });
   const stop = (): void => {
-    state = 'stopped';
-    clock.cancel(timer);
+    isStopped = true;
+    timer.cancel();
     unsubscribeHints();
     unsubscribeStatus();
   };

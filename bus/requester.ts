@@ -34,22 +34,22 @@ class PendingRequest implements Expirable {
   /** Removes the listener from the caller's abort signal. */
   release: (() => void) | undefined;
   /** Undefined if the request is not hedged. */
-  repeats: HedgedRequest | undefined;
-  readonly n: number;
+  hedge: HedgedRequest | undefined;
+  readonly id: number;
   readonly ask: OutgoingRequest;
   readonly timeoutMs: number;
   readonly #remove: (pending: PendingRequest) => void;
 
-  constructor(n: number, ask: OutgoingRequest, timeoutMs: number, forget: (pending: PendingRequest) => void) {
-    this.n = n;
+  constructor(id: number, ask: OutgoingRequest, timeoutMs: number, remove: (pending: PendingRequest) => void) {
+    this.id = id;
     this.ask = ask;
     this.timeoutMs = timeoutMs;
-    this.#remove = forget;
+    this.#remove = remove;
   }
 
   expire(): void {
     this.#remove(this);
-    this.ask.reject(this.repeats?.failure ?? new AskTimeoutError(this.ask.to, this.ask.verb, this.timeoutMs));
+    this.ask.reject(this.hedge?.failure ?? new AskTimeoutError(this.ask.to, this.ask.verb, this.timeoutMs));
   }
 }
 
@@ -120,10 +120,10 @@ export class Requester {
   }
 
   #request(to: string, verb: string, request: unknown, options: AskOptions, headers?: HeaderList): Promise<unknown> {
-    const { also, subject: own } = options;
-    const subject = own === undefined ? this.#subjects.ask(to, verb) : checkCustomSubject(own);
+    const { also: onExtraReply, subject: customSubject } = options;
+    const subject = customSubject === undefined ? this.#subjects.ask(to, verb) : checkCustomSubject(customSubject);
     return new Promise((resolve, reject) => {
-      this.#send({ to, verb, subject, resolve, reject, also }, request, options, headers);
+      this.#send({ to, verb, subject, resolve, reject, also: onExtraReply }, request, options, headers);
     });
   }
 
@@ -160,17 +160,17 @@ export class Requester {
     if (this.#closed) throw new BusUnavailableError('the bus is closed');
     if (!this.#transport.connected) throw new BusUnavailableError('the NATS server is unreachable');
     options.signal?.throwIfAborted();
-    const pending = new PendingRequest(this.#nextRequestId++, ask, timeoutMs, (expired) =>
-      this.#removePending(expired),
+    const pending = new PendingRequest(this.#nextRequestId++, ask, timeoutMs, (expiredRequest) =>
+      this.#removePending(expiredRequest),
     );
-    this.#pending.set(pending.n, pending);
+    this.#pending.set(pending.id, pending);
     this.#deadlines.add(pending);
     if (options.signal !== undefined) this.#abortOn(pending, options.signal);
-    const reply = this.#inbox + pending.n;
+    const reply = this.#inbox + pending.id;
     // A hedge has an extra header and a longer subject, which could push a large request over the size limit.
     const isSmall = data.length < this.#transport.maxPayload / 4;
     if (ask.to === 'any' && isSmall && spec?.reads)
-      pending.repeats = new HedgedRequest({
+      pending.hedge = new HedgedRequest({
         names: this.#validators,
         timeoutMs,
         deadlines: this.#deadlines,
@@ -193,37 +193,37 @@ export class Requester {
   }
 
   #removePending(pending: PendingRequest): void {
-    this.#pending.delete(pending.n);
-    pending.repeats?.end();
+    this.#pending.delete(pending.id);
+    pending.hedge?.end();
     pending.release?.();
   }
 
   #onReply(frame: Frame): void {
-    const n = Number(frame.subject.slice(this.#inbox.length));
-    const pending = this.#pending.get(n);
+    const id = Number(frame.subject.slice(this.#inbox.length));
+    const pending = this.#pending.get(id);
     // This is a late or duplicate reply to a request that has already settled.
     if (pending === undefined) {
-      this.#extraReplyHandlers.get(n)?.(frame);
+      this.#extraReplyHandlers.get(id)?.(frame);
       return;
     }
-    const { ask, repeats } = pending;
+    const { ask, hedge } = pending;
     try {
       const reply = readReply(ask, frame);
       if (ask.also !== undefined) this.#collectExtraReplies(pending, ask.also);
-      if (repeats?.lastTarget !== undefined) this.#preferValidator(repeats.lastTarget);
+      if (hedge?.lastTarget !== undefined) this.#preferValidator(hedge.lastTarget);
       this.#settle(pending).resolve(reply);
     } catch (error) {
-      if (!repeats?.onFailure(error)) this.#settle(pending).reject(error);
+      if (!hedge?.onFailure(error)) this.#settle(pending).reject(error);
     }
   }
 
-  /** Passes additional replies to `also` until the request's timeout. */
-  #collectExtraReplies({ ask, n, timeoutMs }: PendingRequest, also: (reply: unknown) => void): void {
-    this.#extraReplyHandlers.set(n, (frame) => {
+  /** Passes additional replies to `onExtraReply` until the request's timeout. */
+  #collectExtraReplies({ ask, id, timeoutMs }: PendingRequest, onExtraReply: (reply: unknown) => void): void {
+    this.#extraReplyHandlers.set(id, (frame) => {
       const reply = orUndefined(() => readReply(ask, frame));
-      if (reply !== undefined) also(reply);
+      if (reply !== undefined) onExtraReply(reply);
     });
-    this.#deadlines.add({ timeoutMs, deadline: 0, expire: () => this.#extraReplyHandlers.delete(n) });
+    this.#deadlines.add({ timeoutMs, deadline: 0, expire: () => this.#extraReplyHandlers.delete(id) });
   }
 
   /** Makes later hedges start with the validator that was tried last, because the reply most likely came from it. */

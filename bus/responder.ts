@@ -7,6 +7,7 @@ import type { z } from 'zod';
 import type { VerbSpec, Verbs } from '../protocol/declaration.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import type { Clock } from '../timing/clock.ts';
+import { isPromiseLike } from '../timing/promises.ts';
 import type {
   BusRefusal,
   CustomSubject,
@@ -94,7 +95,7 @@ interface ResponderOptions {
 
 export class Responder {
   readonly #options: ResponderOptions;
-  readonly #served = new Map<string, ServedVerb>();
+  readonly #servedVerbs = new Map<string, ServedVerb>();
   /** Whether this node has registered as a service, which happens with its first verb. */
   #isService = false;
   /** Unsubscribes from `any`. It is set while this node serves those requests. */
@@ -114,20 +115,21 @@ export class Responder {
     const { verbs, subjects, sharesAny, subscribe } = this.#options;
     const spec = Object.hasOwn(verbs, verb) ? verbs[verb] : undefined;
     if (spec === undefined && (own === undefined || hasBuiltInPrefix(verbs, verb))) throw new UnknownVerbError(verb);
-    if (this.#served.has(verb))
+    if (this.#servedVerbs.has(verb))
       throw new IsochronError('VERB_TAKEN', 409, `${verb} already has a handler`, { details: { verb } });
     checkDottedName('verb', verb);
-    const at = (route: VerbRoute): Endpoint => createEndpoint(route, subjects, verb, own);
-    const onOwn = own?.subject === undefined ? undefined : at('own');
+    const endpointFor = (route: VerbRoute): Endpoint => createEndpoint(route, subjects, verb, own);
+    const customEndpoint = own?.subject === undefined ? undefined : endpointFor('own');
     const allowsAny = spec?.any ?? verb.startsWith(applicationVerbPrefix);
-    const any = allowsAny && sharesAny ? at('any') : undefined;
-    this.#served.set(verb, { verb, spec, handler, direct: at('direct'), any, own: onOwn });
+    const any = allowsAny && sharesAny ? endpointFor('any') : undefined;
+    this.#servedVerbs.set(verb, { verb, spec, handler, direct: endpointFor('direct'), any, own: customEndpoint });
     this.#startService();
-    const release =
-      onOwn && subscribe(onOwn.subject, anyQueueGroup, (frame) => this.#onRequest(frame, anonymousSender(verb), 'own'));
+    const unsubscribe =
+      customEndpoint &&
+      subscribe(customEndpoint.subject, anyQueueGroup, (frame) => this.#onRequest(frame, anonymousSender(verb), 'own'));
     return () => {
-      release?.();
-      this.#served.delete(verb);
+      unsubscribe?.();
+      this.#servedVerbs.delete(verb);
     };
   }
 
@@ -136,7 +138,7 @@ export class Responder {
    * @throws the errors of `BusCore.askOwn`
    */
   async askOwn(from: string, verb: string, request: unknown, timeoutMs?: number): Promise<unknown> {
-    const served = this.#served.get(verb);
+    const served = this.#servedVerbs.get(verb);
     if (served === undefined) throw new UnknownVerbError(verb);
     const payload = checkRequest(served.spec, request);
     const any = served.spec?.any ? { any: true as const } : undefined;
@@ -156,9 +158,9 @@ export class Responder {
       this.#unsubscribeAny?.();
       this.#unsubscribeAny = undefined;
     } else if (sharesAny && this.#unsubscribeAny === undefined) {
-      const read = senderReader(subjects.askedOfAny.length);
-      this.#unsubscribeAny = subscribe(`${subjects.askedOfAny}>`, anyQueueGroup, (frame) =>
-        this.#onRequest(frame, read, 'any'),
+      const readSender = senderReader(subjects.anyRequestPrefix.length);
+      this.#unsubscribeAny = subscribe(`${subjects.anyRequestPrefix}>`, anyQueueGroup, (frame) =>
+        this.#onRequest(frame, readSender, 'any'),
       );
     }
   }
@@ -178,16 +180,16 @@ export class Responder {
     if (this.#isService) return;
     this.#isService = true;
     const { subscribe, subjects } = this.#options;
-    const read = senderReader(subjects.askedOf.length);
-    subscribe(`${subjects.askedOf}>`, undefined, (frame) => this.#onRequest(frame, read, 'direct'));
+    const readSender = senderReader(subjects.requestPrefix.length);
+    subscribe(`${subjects.requestPrefix}>`, undefined, (frame) => this.#onRequest(frame, readSender, 'direct'));
     subscribe(`${discoveryRoot}>`, undefined, (frame) => this.#onDiscovery(frame));
   }
 
-  #onRequest(frame: Frame, read: SenderReader, route: VerbRoute): void {
+  #onRequest(frame: Frame, readSender: SenderReader, route: VerbRoute): void {
     const { headers, subject } = frame;
     const reply = this.#replySubjectOf(frame);
     if (reply === undefined) return;
-    const sender = read(subject);
+    const sender = readSender(subject);
     if (sender === undefined) {
       this.#options.refuse({ reason: 'badName', subject });
       return;
@@ -197,7 +199,7 @@ export class Responder {
     // A hedge shares its reply subject with the original, and the server permits only one reply on that subject.
     if (isHedge(headers) && this.#hedgeableReplies.has(reply)) return;
     const contentType = contentTypeOf(headers);
-    const served = this.#served.get(verb);
+    const served = this.#servedVerbs.get(verb);
     const context: ReplyContext = {
       subject,
       reply,
@@ -232,7 +234,7 @@ export class Responder {
       ...(endpoint === served.any || isHedge(frame.headers) ? { any: true } : undefined),
       ...(timeoutMs === undefined ? undefined : { timeoutMs }),
     });
-    if (!isThenable(result)) {
+    if (!isPromiseLike(result)) {
       this.#succeed(context, result);
       return;
     }
@@ -314,9 +316,11 @@ export class Responder {
   }
 
   #endpoints(): readonly Endpoint[] {
-    const served = [...this.#served.values()];
-    const shared = this.#unsubscribeAny === undefined ? [] : served.map(({ any }) => any);
-    return [...served.flatMap(({ direct, own }) => [direct, own]), ...shared].filter((one) => one !== undefined);
+    const served = [...this.#servedVerbs.values()];
+    const anyEndpoints = this.#unsubscribeAny === undefined ? [] : served.map(({ any }) => any);
+    return [...served.flatMap(({ direct, own }) => [direct, own]), ...anyEndpoints].filter(
+      (endpoint) => endpoint !== undefined,
+    );
   }
 }
 
@@ -342,7 +346,7 @@ const requestFormat = (frame: Frame, contentType: string | undefined): Format =>
  */
 const hasBuiltInPrefix = (verbs: Verbs, verb: string): boolean => {
   const concern = verb.slice(0, verb.indexOf('.') + 1);
-  return Object.keys(verbs).some((known) => known.startsWith(concern));
+  return Object.keys(verbs).some((builtInVerb) => builtInVerb.startsWith(concern));
 };
 
 const checkRequest = (spec: VerbSpec | undefined, payload: unknown): unknown => {
@@ -361,9 +365,7 @@ const checkRequest = (spec: VerbSpec | undefined, payload: unknown): unknown => 
  */
 const isUnsafeInteger = (issue: z.core.$ZodIssue | undefined, payload: unknown): boolean => {
   if (issue?.code !== 'invalid_type' || issue.expected !== 'number') return false;
-  const at = (holder: unknown, key: PropertyKey): unknown => (holder as Readonly<Record<PropertyKey, unknown>>)[key];
-  return typeof issue.path.reduce(at, payload) === 'bigint';
+  const readField = (parent: unknown, key: PropertyKey): unknown =>
+    (parent as Readonly<Record<PropertyKey, unknown>>)[key];
+  return typeof issue.path.reduce(readField, payload) === 'bigint';
 };
-
-const isThenable = (value: unknown): value is PromiseLike<unknown> =>
-  typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function';

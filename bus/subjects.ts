@@ -68,7 +68,7 @@ export const actorTokens = (actor: string): string => {
  * @throws BusNameError if the cluster or node name cannot be used in a subject
  */
 export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) => {
-  const ownRoot = inboxPrefix === undefined ? inboxRoot : `${checkInboxPrefix(inboxPrefix)}.`;
+  const ownInboxRoot = inboxPrefix === undefined ? inboxRoot : `${checkInboxPrefix(inboxPrefix)}.`;
   checkName('cluster', cluster);
   checkNode('node', node);
   const prefix = `iso.v1.${cluster}.`;
@@ -76,21 +76,21 @@ export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) 
   return {
     prefix,
     live: `${prefix}live.${node}.`,
-    toldTo: `${prefix}tell.${node}.`,
-    askedOf: `${prefix}ask.${node}.`,
-    askedOfAny: `${prefix}ask.any.`,
-    inbox: `${ownRoot}${node}.`,
+    unicastPrefix: `${prefix}tell.${node}.`,
+    requestPrefix: `${prefix}ask.${node}.`,
+    anyRequestPrefix: `${prefix}ask.any.`,
+    inbox: `${ownInboxRoot}${node}.`,
     /** By convention, users with private inboxes have prefixes such as `_INBOX_shop`. */
     isInbox: (subject: string) =>
-      subject.startsWith(inboxRoot) || subject.startsWith(ownRoot) || subject.startsWith('_INBOX_'),
+      subject.startsWith(inboxRoot) || subject.startsWith(ownInboxRoot) || subject.startsWith('_INBOX_'),
     say: (topic: string) => broadcasts('', topic),
     tell: memoizeSubjects(
       (to, topic) => `${prefix}tell.${checkNode('to', to)}.${node}.${checkDottedName('topic', topic)}`,
     ),
     ask: memoizeSubjects((to, verb) => `${prefix}ask.${checkName('to', to)}.${node}.${checkDottedName('verb', verb)}`),
-    liveOf: (of: string) => `${prefix}live.${checkNode('node', of)}.`,
-    heard: (topic: string) => `${prefix}say.*.${checkDottedName('topic', topic)}`,
-    received: (topic: string) => `${prefix}tell.${node}.*.${checkDottedName('topic', topic)}`,
+    liveOf: (watchedNode: string) => `${prefix}live.${checkNode('node', watchedNode)}.`,
+    broadcastPattern: (topic: string) => `${prefix}say.*.${checkDottedName('topic', topic)}`,
+    unicastPattern: (topic: string) => `${prefix}tell.${node}.*.${checkDottedName('topic', topic)}`,
   };
 };
 export type Subjects = ReturnType<typeof subjectsOf>;
@@ -100,18 +100,18 @@ const cacheSizeMax = 1_024;
 
 /** Caches built subjects. A node uses only a few, and a lookup is ten times faster than building one. */
 const memoizeSubjects = (build: (to: string, topic: string) => string): ((to: string, topic: string) => string) => {
-  const known = new Map<string, Map<string, string>>();
+  const cache = new Map<string, Map<string, string>>();
   let count = 0;
   return (to, topic) => {
-    const found = known.get(to)?.get(topic);
-    if (found !== undefined) return found;
+    const cachedSubject = cache.get(to)?.get(topic);
+    if (cachedSubject !== undefined) return cachedSubject;
     const subject = build(to, topic);
     if (++count > cacheSizeMax) {
-      known.clear();
+      cache.clear();
       count = 1;
     }
-    const topics = known.get(to) ?? new Map<string, string>();
-    known.set(to, topics.set(topic, subject));
+    const topics = cache.get(to) ?? new Map<string, string>();
+    cache.set(to, topics.set(topic, subject));
     return subject;
   };
 };
@@ -128,12 +128,12 @@ export type SenderReader = (subject: string) => Sender | undefined;
  * caches the last subject, because consecutive messages often share it.
  */
 export const senderReader = (start: number): SenderReader => {
-  let last = '';
+  let lastSubject = '';
   let sender: Sender | undefined;
   return (subject) => {
-    if (subject !== last) {
+    if (subject !== lastSubject) {
       sender = readSender(subject, start);
-      last = subject;
+      lastSubject = subject;
     }
     return sender;
   };

@@ -28,7 +28,7 @@ export interface BusTracing {
 /** Returns `bus` with tracing, or unchanged if `tracing` is undefined. */
 export const tracedBus = (bus: Bus, tracing: BusTracing | undefined): Bus => {
   if (tracing === undefined) return bus;
-  const handled =
+  const withSpan =
     (kind: 'hear' | 'receive', handler: MessageHandler): MessageHandler =>
     (message) => {
       const { from, topic, traceparent } = message;
@@ -48,14 +48,14 @@ export const tracedBus = (bus: Bus, tracing: BusTracing | undefined): Bus => {
       tracing.message({ kind: 'ask', name: verb, peer: to, traceparent: options?.traceparent }, (traceparent) =>
         bus.ask(to, verb, request, { ...options, traceparent }),
       ),
-    hear: (topic, handler, own) => bus.hear(topic, handled('hear', handler), own),
-    receive: (topic, handler) => bus.receive(topic, handled('receive', handler)),
-    answer: (verb, handler, own) => {
+    hear: (topic, handler, customSubject) => bus.hear(topic, withSpan('hear', handler), customSubject),
+    receive: (topic, handler) => bus.receive(topic, withSpan('receive', handler)),
+    answer: (verb, handler, customSubject) => {
       const answer: typeof handler = (request) => {
         const { from, traceparent } = request;
         return tracing.message({ kind: 'answer', name: verb, peer: from, traceparent }, () => handler(request));
       };
-      return bus.answer(verb, answer, own);
+      return bus.answer(verb, answer, customSubject);
     },
   });
 };

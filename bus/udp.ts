@@ -7,6 +7,7 @@ import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { IsochronError } from '../protocol/errors.ts';
 import type { Clock } from '../timing/clock.ts';
+import { Timeout } from '../timing/timeout.ts';
 import type { Unsubscribe } from './bus.ts';
 
 export interface Air {
@@ -72,16 +73,16 @@ const ipv4Interfaces = () =>
 
 /** Returns this machine's addresses. Loopback addresses are included only if there are no others. */
 const ownAddresses = (): readonly string[] => {
-  const all = ipv4Interfaces();
-  const others = all.filter(({ internal }) => !internal);
-  return (others.length === 0 ? all : others).map(({ address }) => address);
+  const interfaces = ipv4Interfaces();
+  const externalInterfaces = interfaces.filter(({ internal }) => !internal);
+  return (externalInterfaces.length === 0 ? interfaces : externalInterfaces).map(({ address }) => address);
 };
 
 /** Returns whether this is the broadcast address of one of this machine's networks. */
 const isBroadcast = (address: string): boolean =>
-  ipv4Interfaces().some(({ address: own, netmask }) => {
+  ipv4Interfaces().some(({ address: localAddress, netmask }) => {
     const bits = hostBits(netmask);
-    return bits > 1 && addressToNumber(address) === (addressToNumber(own) | bits) >>> 0;
+    return bits > 1 && addressToNumber(address) === (addressToNumber(localAddress) | bits) >>> 0;
   });
 
 /** The multicast TTL. With the system's default, datagrams do not cross any router. */
@@ -91,19 +92,19 @@ const interfacePollMs = 2_000;
 /** The number of recent datagrams retained for deduplication, because one may arrive on several interfaces. */
 const recentDatagramsMax = 16;
 
-const codeOf = (error: unknown): unknown => (error as { readonly code?: unknown }).code;
+const errorCodeOf = (error: unknown): unknown => (error as { readonly code?: unknown }).code;
 
 /**
  * Opens the UDP transport. Network interfaces may appear or change later.
  * @throws AirUnavailableError if another process is using the port
  */
 export const openUdp = async (options: UdpOptions): Promise<Air> => {
-  const air = new UdpAir(options);
+  const transport = new UdpAir(options);
   try {
-    await air.open();
-    return air;
+    await transport.open();
+    return transport;
   } catch (error) {
-    await air.close();
+    await transport.close();
     throw new AirUnavailableError(options, error as Error);
   }
 };
@@ -122,18 +123,19 @@ class UdpAir implements Air {
   readonly #handlers = new Set<(datagram: Uint8Array) => void>();
   /** The sending sockets by local address. The key '' lets the system choose the address. */
   readonly #senders = new Map<string, Socket>();
-  readonly #recent: string[] = [];
+  readonly #recentDatagrams: string[] = [];
   /**
    * Whether the address is multicast or broadcast. A broadcast address may only be recognised once its interface is up.
    */
   #isMulticastOrBroadcast: boolean;
   #listener: Socket | undefined;
   #reportedAddresses: string | undefined;
-  #timer: object | undefined;
+  readonly #pollTimer: Timeout;
   #closed: Promise<void> | undefined;
 
   constructor(options: UdpOptions) {
     this.#options = options;
+    this.#pollTimer = new Timeout(options.clock);
     this.#isMulticastOrBroadcast = options.address === limitedBroadcastAddress || isMulticast(options.address);
   }
 
@@ -142,7 +144,7 @@ class UdpAir implements Air {
     try {
       await this.#updateSockets();
     } catch (error) {
-      if (codeOf(error) === 'EADDRINUSE') throw error;
+      if (errorCodeOf(error) === 'EADDRINUSE') throw error;
       this.#reportAddresses([]);
     }
     this.#schedulePoll();
@@ -151,13 +153,13 @@ class UdpAir implements Air {
   broadcast(datagram: Uint8Array): void {
     if (this.#closed !== undefined) return;
     const { address, port, onLost } = this.#options;
-    for (const from of this.#sourceAddresses()) {
-      const socket = this.#getSendSocket(from);
+    for (const localAddress of this.#sourceAddresses()) {
+      const socket = this.#getSendSocket(localAddress);
       socket.send(datagram, port, address, (error) => {
         if (error === null) return;
         onLost?.(error);
         // The socket may belong to a network adapter that was unplugged.
-        this.#dropSocket(from, socket);
+        this.#dropSocket(localAddress, socket);
       });
     }
   }
@@ -169,7 +171,7 @@ class UdpAir implements Air {
 
   close(): Promise<void> {
     this.#handlers.clear();
-    if (this.#timer !== undefined) this.#options.clock.cancel(this.#timer);
+    this.#pollTimer.cancel();
     const sockets = [this.#listener, ...this.#senders.values()].filter((socket) => socket !== undefined);
     this.#closed ??= Promise.all(sockets.map((socket) => new Promise<void>((resolve) => socket.close(resolve)))).then(
       () => undefined,
@@ -178,7 +180,7 @@ class UdpAir implements Air {
   }
 
   #schedulePoll(): void {
-    this.#timer = this.#options.clock.after(interfacePollMs, () => {
+    this.#pollTimer.start(interfacePollMs, () => {
       void this.#updateSockets()
         .catch(() => this.#reportAddresses([]))
         .then(() => {
@@ -198,12 +200,14 @@ class UdpAir implements Air {
       this.#listener?.close();
       this.#listener = undefined;
     }
-    const own = ownAddresses();
-    for (const [from, socket] of this.#senders) if (from !== '' && !own.includes(from)) this.#dropSocket(from, socket);
+    const localAddresses = ownAddresses();
+    for (const [localAddress, socket] of this.#senders)
+      if (localAddress !== '' && !localAddresses.includes(localAddress)) this.#dropSocket(localAddress, socket);
     if (!this.#isMulticastOrBroadcast && leads) return;
     this.#listener ??= await this.#listen();
-    if (isMulticast(address)) for (const at of own) joinMulticastGroup(this.#listener, address, at);
-    this.#reportAddresses(this.#isMulticastOrBroadcast ? own : [address]);
+    if (isMulticast(address))
+      for (const localAddress of localAddresses) joinMulticastGroup(this.#listener, address, localAddress);
+    this.#reportAddresses(this.#isMulticastOrBroadcast ? localAddresses : [address]);
   }
 
   /**
@@ -226,9 +230,9 @@ class UdpAir implements Air {
 
   #receive(datagram: Buffer): void {
     const text = datagram.toString('latin1');
-    if (this.#recent.includes(text)) return;
-    this.#recent.push(text);
-    if (this.#recent.length > recentDatagramsMax) this.#recent.shift();
+    if (this.#recentDatagrams.includes(text)) return;
+    this.#recentDatagrams.push(text);
+    if (this.#recentDatagrams.length > recentDatagramsMax) this.#recentDatagrams.shift();
     for (const handler of [...this.#handlers]) handler(new Uint8Array(datagram));
   }
 
@@ -248,36 +252,36 @@ class UdpAir implements Air {
     return address === limitedBroadcastAddress || isMulticast(address) ? ownAddresses() : [''];
   }
 
-  #getSendSocket(from: string): Socket {
-    const known = this.#senders.get(from);
-    if (known !== undefined) return known;
+  #getSendSocket(localAddress: string): Socket {
+    const existingSocket = this.#senders.get(localAddress);
+    if (existingSocket !== undefined) return existingSocket;
     const socket = createSocket('udp4');
-    this.#senders.set(from, socket);
+    this.#senders.set(localAddress, socket);
     socket.on('error', (error) => {
       this.#options.onLost?.(error);
-      this.#dropSocket(from, socket);
+      this.#dropSocket(localAddress, socket);
     });
-    socket.bind(from === '' ? {} : { address: from }, () => {
+    socket.bind(localAddress === '' ? {} : { address: localAddress }, () => {
       socket.setBroadcast(true);
       socket.setMulticastTTL(hopsMax);
-      if (from !== '') socket.setMulticastInterface(from);
+      if (localAddress !== '') socket.setMulticastInterface(localAddress);
     });
     return socket;
   }
 
-  #dropSocket(from: string, socket: Socket): void {
-    if (this.#closed !== undefined || this.#senders.get(from) !== socket) return;
-    this.#senders.delete(from);
+  #dropSocket(localAddress: string, socket: Socket): void {
+    if (this.#closed !== undefined || this.#senders.get(localAddress) !== socket) return;
+    this.#senders.delete(localAddress);
     socket.close();
   }
 }
 
 /** Joins a multicast group. This is repeated, because an adapter loses its membership when it is unplugged. */
-const joinMulticastGroup = (socket: Socket, group: string, at: string): void => {
+const joinMulticastGroup = (socket: Socket, group: string, localAddress: string): void => {
   try {
-    socket.addMembership(group, at);
+    socket.addMembership(group, localAddress);
   } catch (error) {
     // EADDRINUSE means that the socket is already a member. The other codes mean that the address has just disappeared.
-    if (!['EADDRINUSE', 'ENODEV', 'EADDRNOTAVAIL'].includes(String(codeOf(error)))) throw error;
+    if (!['EADDRINUSE', 'ENODEV', 'EADDRNOTAVAIL'].includes(String(errorCodeOf(error)))) throw error;
   }
 };

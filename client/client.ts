@@ -137,7 +137,7 @@ export class Client {
    */
   async keysByPseudonym(pseudonym: Uint8Array | string, options?: CallOptions): Promise<ClientKeys | undefined> {
     this.#requireSealKey();
-    return this.#findKeys({ pseudonym: hexOf(pseudonym) }, options);
+    return this.#findKeys({ pseudonym: asHex(pseudonym) }, options);
   }
 
   async #findKeys(request: VerbRequest<'keys.get'>, options?: CallOptions): Promise<ClientKeys | undefined> {
@@ -169,15 +169,15 @@ export class Client {
 
   /** Issues a token to the owner of these keys (`issue_mat_token`). Only a proof is sent, never the keys. */
   async issueToken({ featureKey, pseudonym, epoch, deviceMac }: ProvableKeys, options?: CallOptions): Promise<Token> {
-    const proof = toHex(matProof(bytesOf(featureKey), epoch, bytesOf(pseudonym)));
+    const proof = toHex(matProof(asBytes(featureKey), epoch, asBytes(pseudonym)));
     const request = {
-      devicePseudonym: hexOf(pseudonym),
+      devicePseudonym: asHex(pseudonym),
       epoch,
       proof,
       // The MAC address lets a validator find keys that another validator derived.
-      ...(deviceMac === undefined ? {} : { deviceMac: hexOf(deviceMac) }),
+      ...(deviceMac === undefined ? {} : { deviceMac: asHex(deviceMac) }),
     };
-    return tokenOf(await this.#ask('mat.issue', request, options));
+    return toToken(await this.#ask('mat.issue', request, options));
   }
 
   /** Checks whether a token is currently valid, and returns the reason if it is not (`verify_mat_token`). */
@@ -208,9 +208,7 @@ export class Client {
     token: Uint8Array | string | Pick<Token, 'matId'> | ServiceToken,
     options?: CallOptions,
   ): Promise<boolean> {
-    const isId = typeof token === 'string' || ArrayBuffer.isView(token);
-    const matId = isId ? token : 'matId' in token ? token.matId : token.mat.matId;
-    return (await this.#ask('mat.revoke', { matId: hexOf(matId) }, options)).revoked;
+    return (await this.#ask('mat.revoke', { matId: asHex(toTokenId(token)) }, options)).revoked;
   }
 
   /** Waits for pending replies, then disconnects. */
@@ -324,8 +322,13 @@ export interface ProvableKeys {
 /** A token as returned by `askService`. */
 export type ServiceToken = VerbReply<'mat.issue'>;
 
-const bytesOf = (value: Uint8Array | string): Uint8Array => (typeof value === 'string' ? fromHex(value) : value);
-const hexOf = (value: Uint8Array | string): string => (typeof value === 'string' ? value : toHex(value));
+const asBytes = (value: Uint8Array | string): Uint8Array => (typeof value === 'string' ? fromHex(value) : value);
+const asHex = (value: Uint8Array | string): string => (typeof value === 'string' ? value : toHex(value));
+
+const toTokenId = (token: Parameters<Client['revokeToken']>[0]): Uint8Array | string => {
+  if (typeof token === 'string' || ArrayBuffer.isView(token)) return token;
+  return 'matId' in token ? token.matId : token.mat.matId;
+};
 
 /** An admission token (MAT). */
 export interface Token {
@@ -350,7 +353,7 @@ export type Verdict = VerbReply<'mat.verify'>;
 const isNotFound = (error: unknown): boolean =>
   error instanceof RemoteError && error.status === 404 && error.code !== 'UNKNOWN_VERB';
 
-const tokenOf = ({ mat, token }: VerbReply<'mat.issue'>): Token => ({
+const toToken = ({ mat, token }: VerbReply<'mat.issue'>): Token => ({
   bytes: fromBase64(token),
   matId: fromHex(mat.matId),
   epoch: mat.epoch,

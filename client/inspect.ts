@@ -33,10 +33,10 @@ export const createInspect = (options: InspectOptions = {}): Inspect => {
   const { url, name, sanitize } = options;
   const address = resolveWebUiUrl(url);
   if (address === undefined) return () => {};
-  let link: InspectorConnection | undefined;
+  let connection: InspectorConnection | undefined;
   return (event) => {
-    link ??= new InspectorConnection(address, describeProcess(name), sanitize);
-    link.observe(event as InspectionEvent);
+    connection ??= new InspectorConnection(address, describeProcess(name), sanitize);
+    connection.observe(event as InspectionEvent);
   };
 };
 
@@ -78,8 +78,13 @@ const parseHttpOrigin = (text: string): string | undefined =>
   /^http:\/\/[^/]/.test(text) && URL.canParse(text) ? new URL(text).origin : undefined;
 
 const describeProcess = (name: string | undefined): Program => {
-  const about = isNode ? { runtime: 'node', pid: process.pid, tellsEnd: true } : { runtime: 'browser' };
-  return { id: randomId(), name: (name ?? defaultName()).slice(0, nameLengthMax), ...about, startedAtMs: Date.now() };
+  const runtimeFields = isNode ? { runtime: 'node', pid: process.pid, tellsEnd: true } : { runtime: 'browser' };
+  return {
+    id: randomId(),
+    name: (name ?? defaultName()).slice(0, nameLengthMax),
+    ...runtimeFields,
+    startedAtMs: Date.now(),
+  };
 };
 
 const defaultName = (): string => {

@@ -48,15 +48,21 @@ export const readLogin = (directory: string): ClientLogin => {
 const readCredentials = (directory: string): ClientLogin => {
   const config = readValidatedJson(join(directory, 'isochron.json'), configSchema);
   const { cluster, name, role, nats } = config;
-  const common = { cluster, role, nats: nats.url, servers: nats.servers, tls: resolveTlsFiles(directory, nats.tls) };
+  const commonFields = {
+    cluster,
+    role,
+    nats: nats.url,
+    servers: nats.servers,
+    tls: resolveTlsFiles(directory, nats.tls),
+  };
   const membership = join(directory, 'membership.json');
   if (name === undefined) {
     const natsSeed = readKey(directory, 'keys', `${role}.nk`);
-    return { ...common, name: role, natsSeed, validators: readValidatorNames(membership, config) };
+    return { ...commonFields, name: role, natsSeed, validators: readValidatorNames(membership, config) };
   }
   const { snapshot } = readMembership(membership, config);
   return {
-    ...common,
+    ...commonFields,
     validators: validatorNamesOf(snapshot),
     name,
     natsSeed: readKey(directory, 'nats.nk'),

@@ -59,9 +59,9 @@ export const askService = async <M extends ServiceMethodName>(
   warnAboutUnknownOptions('askService', options, serviceOptions);
   const { timeoutMs = timeoutMsDefault, signal } = options;
   const body = httpMethodOf(serviceMethods[method]) === 'GET' ? undefined : encodeRequest(request);
-  const limits = { what: method, ...(signal === undefined ? {} : { signal }) };
-  const ask = (deadlineSignal: AbortSignal) => send(directory, servicePath(method), body, deadlineSignal);
-  const { status, text } = await deadline(createClock(), timeoutMs, ask, limits);
+  const deadlineOptions = { what: method, ...(signal === undefined ? {} : { signal }) };
+  const sendRequest = (deadlineSignal: AbortSignal) => send(directory, servicePath(method), body, deadlineSignal);
+  const { status, text } = await deadline(createClock(), timeoutMs, sendRequest, deadlineOptions);
   const reply: unknown = JSON.parse(text);
   if (status !== 200) throw remoteError(status, reply as ErrorBody);
   const parsed = serviceMethods[method].reply.safeParse(reply);

@@ -30,7 +30,7 @@ export {
 export { WireError } from '../protocol/tlv.ts';
 export { encodeMessage } from '../protocol/wire.ts';
 
-const bytesOf = (message: Uint8Array | string): Uint8Array =>
+const asBytes = (message: Uint8Array | string): Uint8Array =>
   typeof message === 'string' ? fromBase64(message, 'message') : message;
 
 /**
@@ -38,7 +38,7 @@ const bytesOf = (message: Uint8Array | string): Uint8Array =>
  * @param message raw bytes, or base64 as in replies that contain tokens
  * @throws WireError with the invalid field and its offset; BytesTextError
  */
-export const decodeMessage = (message: Uint8Array | string): RadioMessage => wire.decodeMessage(bytesOf(message));
+export const decodeMessage = (message: Uint8Array | string): RadioMessage => wire.decodeMessage(asBytes(message));
 
 /**
  * Encodes and signs a message.
@@ -60,7 +60,7 @@ export const verifyMessage = (
   cluster: string,
   publicKey: Uint8Array | string,
 ): boolean =>
-  wire.verifyMessage(typeof message === 'string' ? bytesOf(message) : message, cluster, verifyingKey(publicKey));
+  wire.verifyMessage(typeof message === 'string' ? asBytes(message) : message, cluster, verifyingKey(publicKey));
 
 const verifyingKey = (key: Uint8Array | string): Uint8Array => {
   if (typeof key !== 'string') return key;

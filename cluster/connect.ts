@@ -81,26 +81,26 @@ export const connectOperator = (caller: Caller): Promise<OperatorConnection> =>
   );
 
 const connectOverNats = async (caller: Caller): Promise<OperatorConnection> => {
-  const found = tryFindCluster(caller);
-  if (found instanceof NoClusterError) return connectToApplications(caller, found);
-  const { config } = readClusterFiles(found.dir);
-  const { members } = readMembership(clusterPaths(found.dir).membership, config).snapshot;
-  const { bus, seed } = await authenticate(caller, found, validatorNamesOf({ members })).catch((error: unknown) => {
-    const isLocalServer = found.nats === config.nats.url && isLoopback(new URL(found.nats).hostname);
-    if (found.record !== undefined || !isLocalServer || !(error instanceof BusUnavailableError)) throw error;
-    throw new ClusterStoppedError(error.message, { cluster: config.cluster, start: commandText(['up', found.dir]) });
+  const location = tryFindCluster(caller);
+  if (location instanceof NoClusterError) return connectToApplications(caller, location);
+  const { config } = readClusterFiles(location.dir);
+  const { members } = readMembership(clusterPaths(location.dir).membership, config).snapshot;
+  const { bus, seed } = await authenticate(caller, location, validatorNamesOf({ members })).catch((error: unknown) => {
+    const isLocalServer = location.nats === config.nats.url && isLoopback(new URL(location.nats).hostname);
+    if (location.record !== undefined || !isLocalServer || !(error instanceof BusUnavailableError)) throw error;
+    throw new ClusterStoppedError(error.message, { cluster: config.cluster, start: commandText(['up', location.dir]) });
   });
   const close = (): Promise<void> => bus.drain();
   caller.onExit(close);
   return {
     bus,
     cluster: config.cluster,
-    dir: found.dir,
-    record: found.record,
+    dir: location.dir,
+    record: location.record,
     nodes: members
       .map(({ name, role }) => ({ name, role }))
       .sort((a, b) => Number(b.role === 'validator') - Number(a.role === 'validator')),
-    login: { server: connectedServerUrl(bus, found.nats), seed },
+    login: { server: connectedServerUrl(bus, location.nats), seed },
     close,
   };
 };
@@ -122,12 +122,17 @@ export const tryFindCluster = (caller: Caller): FoundCluster | NoClusterError =>
 };
 
 /** Connects to applications that run actors on a NATS server without a cluster or its keys. */
-const connectToApplications = async (caller: Caller, none: NoClusterError): Promise<OperatorConnection> => {
+const connectToApplications = async (caller: Caller, noClusterError: NoClusterError): Promise<OperatorConnection> => {
   const { clock, random } = caller;
   const { connectNats } = await import('../bus/nats/transport.ts');
-  const names = await listApplications(caller, none);
-  const bus = await connectNats({ ...resolveServerLogin(caller, none.url), ...standaloneOperator, clock, random });
-  return standaloneConnection(caller, bus, names, none.url);
+  const names = await listApplications(caller, noClusterError);
+  const bus = await connectNats({
+    ...resolveServerLogin(caller, noClusterError.url),
+    ...standaloneOperator,
+    clock,
+    random,
+  });
+  return standaloneConnection(caller, bus, names, noClusterError.url);
 };
 
 const standaloneOperator = { cluster: standaloneClusterName, node: 'operator', role: 'operator' } as const;
@@ -171,11 +176,11 @@ export const listApplications = async (caller: Caller, { url }: NoClusterError):
   // NATS_URL may be set for other tools, so it does not turn a missing cluster into a usage error.
   if (caller.globals.nats !== undefined || caller.env.ISOCHRON_NATS) throw new NoClusterError(url, reason);
   const [inMemory] = new ClusterRecords(caller.env).inMemory();
-  const local =
+  const localProblem =
     inMemory === undefined
       ? `no cluster is running here; start one with: ${commandText(['up'])}`
       : new InMemoryClusterError(inMemory).message;
-  throw new ClusterUnavailableError(`${reason}. Also, ${local}`);
+  throw new ClusterUnavailableError(`${reason}. Also, ${localProblem}`);
 };
 
 const retryMs = 300;
@@ -190,7 +195,7 @@ const authenticate = async (
   const { config } = readClusterFiles(dir);
   const { servers = [], tls: tlsFiles } = config.nats;
   // The cluster record may still hold the address that `up` started with, even if the server has moved since.
-  const isKnown = servers.includes(nats) || (servers.length > 0 && nats === record?.nats);
+  const isClusterServer = servers.includes(nats) || (servers.length > 0 && nats === record?.nats);
   const { formerOperator, key, sealed } = clusterPaths(dir);
   if (existsSync(sealed) && !existsSync(key('operator')))
     throw new FileError(
@@ -201,7 +206,7 @@ const authenticate = async (
   const connectWith = async (file: string) => {
     const { seed } = readNkey(file);
     const bus = await connectNats({
-      servers: isKnown ? withOwnServerFirst(servers, nats) : nats,
+      servers: isClusterServer ? withOwnServerFirst(servers, nats) : nats,
       seed,
       ...tlsOption(dir, tlsFiles),
 
@@ -324,10 +329,10 @@ const serviceActions: { readonly [V in Verb]?: ServiceAction } = {
 export const hostRequiredError = (nodes: Connection['nodes'], ids: readonly string[], verb: Verb): IsochronError => {
   if (ids.includes('host')) return new ClusterUnavailableError("this cluster is not run by 'isochron up'");
   const names = nodes.map(({ name }) => name);
-  const unknown = ids.find((id) => !names.includes(id));
-  return unknown === undefined
+  const unknownId = ids.find((id) => !names.includes(id));
+  return unknownId === undefined
     ? new ElsewhereError(ids, serviceActions[verb] ?? 'status')
-    : new UnknownIdError(unknown, names);
+    : new UnknownIdError(unknownId, names);
 };
 
 const explainError = async (

@@ -95,8 +95,8 @@ export const locateCluster = (
   if (explicitDir !== undefined) return clusterAt(resolveDirOption(records, resolve(cwd, explicitDir), explicitDir));
   const running = findRunningByUrl(records, url || env.NATS_URL || '');
   if (running !== undefined) return running;
-  const enclosing = findEnclosingCluster(cwd);
-  if (enclosing !== undefined) return clusterAt(enclosing);
+  const enclosingDir = findEnclosingCluster(cwd);
+  if (enclosingDir !== undefined) return clusterAt(enclosingDir);
   if (url) throw new NoClusterError(url);
   return soleRunningCluster(records, cwd);
 };
@@ -106,9 +106,9 @@ export const locateCluster = (
  * @throws what `locateCluster` throws; InMemoryClusterError
  */
 export const findCluster: typeof locateCluster = (caller, records) => {
-  const found = locateCluster(caller, records);
-  if (found.record?.inMemory) throw new InMemoryClusterError(found.record);
-  return found;
+  const cluster = locateCluster(caller, records);
+  if (cluster.record?.inMemory) throw new InMemoryClusterError(cluster.record);
+  return cluster;
 };
 
 /** The cluster is running without a nats-server, so no other process can connect to it. */
@@ -166,8 +166,8 @@ const listClusterDirs = (cwd: string): readonly string[] => {
 
 const soleRunningCluster = (records: ClusterRecords, cwd: string): FoundCluster => {
   const running = records.running();
-  const [only] = running;
-  if (only?.nats == null) {
+  const [soleRecord] = running;
+  if (soleRecord?.nats == null) {
     const [inMemory] = records.inMemory();
     if (inMemory !== undefined) throw new InMemoryClusterError(inMemory);
     const [subdirectory] = listClusterDirs(cwd);
@@ -182,7 +182,7 @@ const soleRunningCluster = (records: ClusterRecords, cwd: string): FoundCluster 
     const message = `${clusters.length} clusters are running; choose with --dir: ${clusters.join(', ')}`;
     throw new IsochronError('CLUSTER_AMBIGUOUS', 400, message, { details: { clusters } });
   }
-  return { dir: only.dir, nats: only.nats, record: only };
+  return { dir: soleRecord.dir, nats: soleRecord.nats, record: soleRecord };
 };
 
 /** Checks whether a command without `--dir` would find this cluster from any folder. */
@@ -223,7 +223,7 @@ export interface ClusterRecord {
   readonly health: string | null;
   /** The process ID of the `up` that runs the cluster. */
   readonly pid: number;
-  /** `ProcessIdentity.start` of that process. Earlier releases did not record it. */
+  /** `ProcessIdentity.start` of that process. Versions before 0.5 did not record it. */
   readonly processStart?: string | undefined;
   /** Whether the directory was created for this run and is removed afterwards. */
   readonly temporary: boolean;
@@ -240,11 +240,11 @@ export const stateDirectory = (env: Env): string => join(userStateDirectory(env)
 /** The records of running clusters. Reading a record whose process has exited removes it. */
 export class ClusterRecords {
   readonly #directory: string;
-  readonly #isUp: (record: ClusterRecord) => boolean;
+  readonly #isRunning: (record: ClusterRecord) => boolean;
 
   constructor(env: Env, isRunning: (record: ClusterRecord) => boolean = isRecordedProcessAlive) {
     this.#directory = stateDirectory(env);
-    this.#isUp = isRunning;
+    this.#isRunning = isRunning;
   }
 
   /** Lists the clusters that have finished starting and have a server. */
@@ -278,8 +278,9 @@ export class ClusterRecords {
     try {
       makeDirectory(this.#directory, ownerOnlyDirMode);
       this.#withLock(file, () => {
-        const existing = readRecord(file);
-        if (existing !== undefined && this.#isUp(existing)) throw alreadyRunningError(record.dir, existing.pid);
+        const existingRecord = readRecord(file);
+        if (existingRecord !== undefined && this.#isRunning(existingRecord))
+          throw alreadyRunningError(record.dir, existingRecord.pid);
         this.update(record);
       });
     } catch (cause) {
@@ -293,9 +294,9 @@ export class ClusterRecords {
   /** Atomically replaces this process's record. */
   update(record: ClusterRecord): void {
     const file = this.#recordPath(record.dir);
-    const draft = `${file}.${record.pid}`;
-    writeFileSync(draft, `${JSON.stringify(record)}\n`, { mode: ownerOnlyFileMode });
-    renameSync(draft, file);
+    const temporaryFile = `${file}.${record.pid}`;
+    writeFileSync(temporaryFile, `${JSON.stringify(record)}\n`, { mode: ownerOnlyFileMode });
+    renameSync(temporaryFile, file);
   }
 
   /** Removes a directory's record if it belongs to this process. */
@@ -320,7 +321,7 @@ export class ClusterRecords {
   #read(file: string): ClusterRecord | undefined {
     const record = readRecord(file);
     if (record === undefined) return undefined;
-    if (this.#isUp(record)) return record;
+    if (this.#isRunning(record)) return record;
     this.#withLock(file, () => this.#removeStale(file));
     return undefined;
   }
@@ -331,7 +332,7 @@ export class ClusterRecords {
    */
   #removeStale(file: string): void {
     const record = readRecord(file);
-    if (record === undefined || this.#isUp(record)) return;
+    if (record === undefined || this.#isRunning(record)) return;
     rmSync(file, { force: true });
     if (record.temporary && isTemporaryDir(record.dir)) rmSync(record.dir, { recursive: true, force: true });
   }
@@ -339,9 +340,10 @@ export class ClusterRecords {
   /** Runs `change` under the record's lock. Each process holds the lock for less than a millisecond. */
   #withLock(file: string, change: () => void): void {
     const lock = `${file}.lock`;
-    for (let tries = 0; !tryLock(lock); tries++) {
-      const holder = readLockHolder(lock);
-      if (tries >= lockAttemptsMax || (holder !== undefined && !isAlive(holder))) rmSync(lock, { force: true });
+    for (let attempts = 0; !tryLock(lock); attempts++) {
+      const holderPid = readLockHolder(lock);
+      if (attempts >= lockAttemptsMax || (holderPid !== undefined && !isAlive(holderPid)))
+        rmSync(lock, { force: true });
       Atomics.wait(sleepBuffer, 0, 0, lockRetryMs);
     }
     try {
@@ -373,12 +375,12 @@ const cliScriptPattern = /(^|\/)(isochron|cli\/main\.js)$/;
 
 /** Checks whether the recorded process is still running. Its PID may have been reused since. */
 export const isRecordedProcessAlive = ({ pid, processStart }: Pick<ClusterRecord, 'pid' | 'processStart'>): boolean => {
-  const found = readProcessIdentity(pid);
-  if (found === undefined) return false;
-  if (processStart !== undefined) return found.start === processStart;
-  // A record without a start time was written by an earlier release, so it is not ours. Identify its process by the
+  const identity = readProcessIdentity(pid);
+  if (identity === undefined) return false;
+  if (processStart !== undefined) return identity.start === processStart;
+  // A record without a start time was written before version 0.5, so it is not ours. Identify its process by the
   // command line.
-  return pid !== process.pid && found.args.includes('up') && found.args.some((arg) => cliScriptPattern.test(arg));
+  return pid !== process.pid && identity.args.includes('up') && identity.args.some((arg) => cliScriptPattern.test(arg));
 };
 
 /** Temporary clusters live in `<tmp>/isochron-up-XXXXXX`. */

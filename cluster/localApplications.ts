@@ -52,7 +52,7 @@ export const connectLocalApplications = async (
       }
       links.set(name, { ...application, socket });
       socket.on('close', () => links.delete(name));
-      linkHub(hub, socket, [`${subjectsOf(standaloneClusterName, name).askedOf}>`, `${discoveryRoot}>`]);
+      linkHub(hub, socket, [`${subjectsOf(standaloneClusterName, name).requestPrefix}>`, `${discoveryRoot}>`]);
     }
     return duplicates;
   };

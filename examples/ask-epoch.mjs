@@ -18,17 +18,17 @@ if (dir === undefined) {
 const { cluster, nats } = JSON.parse(readFileSync(join(dir, 'isochron.json'), 'utf8'));
 const seed = new TextEncoder().encode(readFileSync(join(dir, 'keys', 'operator.nk'), 'utf8').trim());
 // The server allows a client to receive replies only under `_INBOX.<name>`.
-const nc = await connect({
+const connection = await connect({
   servers: nats.url,
   authenticator: nkeyAuthenticator(seed),
   inboxPrefix: '_INBOX.operator',
 });
 
-const reply = await nc.request(`iso.v1.${cluster}.ask.any.operator.epoch.get`, '{}');
+const reply = await connection.request(`iso.v1.${cluster}.ask.any.operator.epoch.get`, '{}');
 let { epoch, clusterHead, term } = reply.json();
 process.stdout.write(`epoch ${epoch}, led by ${clusterHead} in term ${term}\n`);
 
-for await (const { data } of nc.subscribe(`iso.v1.${cluster}.say.*.beacon.beacon`)) {
+for await (const { data } of connection.subscribe(`iso.v1.${cluster}.say.*.beacon.beacon`)) {
   const beacon = decodeMessage(data);
   if (beacon.epoch <= epoch) continue;
   epoch = beacon.epoch;

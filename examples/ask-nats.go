@@ -31,17 +31,17 @@ func main() {
 		panic(err)
 	}
 	defer connection.Close()
-	ask := func(verb, question string) (answer map[string]interface{}) {
+	ask := func(verb, body string) (result map[string]interface{}) {
 		subject := "iso.v1." + cluster + ".ask.any.viewer." + verb
-		reply, err := connection.Request(subject, []byte(question), 5*time.Second)
+		reply, err := connection.Request(subject, []byte(body), 5*time.Second)
 		if err != nil {
 			panic(err)
 		}
-		json.Unmarshal(reply.Data, &answer)
-		return answer
+		json.Unmarshal(reply.Data, &result)
+		return result
 	}
-	now := ask("epoch.get", "{}")
-	fmt.Println("leads:", now["clusterHead"])
-	fmt.Println("epoch:", now["epoch"])
+	current := ask("epoch.get", "{}")
+	fmt.Println("leads:", current["clusterHead"])
+	fmt.Println("epoch:", current["epoch"])
 	fmt.Println("token:", ask("mat.verify", `{"token":"`+token+`"}`)["reason"])
 }

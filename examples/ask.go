@@ -23,19 +23,19 @@ func main() {
 		return (&net.Dialer{}).DialContext(ctx, "unix", node+"/service.sock")
 	}
 	client := http.Client{Transport: &http.Transport{DialContext: dial}}
-	ask := func(way, method, question string) (answer map[string]any) {
-		request, _ := http.NewRequest(way, "http://localhost/v1/"+method, strings.NewReader(question))
+	ask := func(httpMethod, method, body string) (reply map[string]any) {
+		request, _ := http.NewRequest(httpMethod, "http://localhost/v1/"+method, strings.NewReader(body))
 		request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(secret)))
 		response, err := client.Do(request)
 		if err != nil {
 			panic(err)
 		}
 		defer response.Body.Close()
-		json.NewDecoder(response.Body).Decode(&answer)
-		return answer
+		json.NewDecoder(response.Body).Decode(&reply)
+		return reply
 	}
-	now := ask("GET", "get_current_epoch", "")
-	fmt.Println("leads:", now["clusterHead"])
-	fmt.Println("epoch:", now["epoch"])
+	current := ask("GET", "get_current_epoch", "")
+	fmt.Println("leads:", current["clusterHead"])
+	fmt.Println("epoch:", current["epoch"])
 	fmt.Println("token:", ask("POST", "verify_mat_token", `{"token":"`+token+`"}`)["reason"])
 }

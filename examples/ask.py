@@ -6,21 +6,21 @@ Prints the leader and the epoch, and verifies a token, using the local HTTP API 
 import http.client, json, pathlib, socket, sys, time
 
 node, token = pathlib.Path(sys.argv[1]), sys.argv[2]
-login = {'Authorization': 'Bearer ' + (node / 'service.token').read_text().strip()}
+headers = {'Authorization': 'Bearer ' + (node / 'service.token').read_text().strip()}
 
-def ask(method, question=None):
+def ask(method, body=None):
     service = http.client.HTTPConnection('localhost')
     service.sock = socket.socket(socket.AF_UNIX)
     service.sock.settimeout(15)
     service.sock.connect(str(node / 'service.sock'))
-    service.request('GET' if question is None else 'POST', '/v1/' + method, json.dumps(question or {}), login)
-    answer = service.getresponse()
-    if answer.getheader('Retry-After'):    # the node is starting
-        time.sleep(int(answer.getheader('Retry-After')))
-        return ask(method, question)
-    return json.load(answer)
+    service.request('GET' if body is None else 'POST', '/v1/' + method, json.dumps(body or {}), headers)
+    reply = service.getresponse()
+    if reply.getheader('Retry-After'):    # the node is starting
+        time.sleep(int(reply.getheader('Retry-After')))
+        return ask(method, body)
+    return json.load(reply)
 
-now = ask('get_current_epoch')
-print('leads:', now['clusterHead'])
-print('epoch:', now['epoch'])
+current = ask('get_current_epoch')
+print('leads:', current['clusterHead'])
+print('epoch:', current['epoch'])
 print('token:', ask('verify_mat_token', {'token': token}).get('reason'))

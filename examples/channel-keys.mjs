@@ -7,7 +7,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, nkeyAuthenticator } from 'nats';
 
 const device = 'device-1';
@@ -23,21 +23,21 @@ const { payload } = JSON.parse(readFileSync(join(folder, 'membership.json'), 'ut
 const { members } = JSON.parse(Buffer.from(payload, 'base64').toString('utf8'));
 const deviceMac = members.find(({ name }) => name === device).mac.replaceAll(':', '');
 
-const nc = await connect({
+const connection = await connect({
   servers: nats.url,
   authenticator: nkeyAuthenticator(seed),
   inboxPrefix: `_INBOX.${device}`,
 });
 const ask = async (to, verb, request) => {
-  const reply = await nc.request(`iso.v1.${cluster}.ask.${to}.${device}.${verb}`, JSON.stringify(request), {
+  const reply = await connection.request(`iso.v1.${cluster}.ask.${to}.${device}.${verb}`, JSON.stringify(request), {
     timeout: 10_000,
   });
   return reply.json();
 };
 const maxAttempts = 240;
 let channel;
-for (let tries = 0; channel !== 'sampler' && tries < maxAttempts; tries++) {
-  await pause(500);
+for (let attempt = 0; channel !== 'sampler' && attempt < maxAttempts; attempt++) {
+  await sleep(500);
   const { epoch, clusterHead } = await ask('any', 'epoch.get', {});
   const keys = await ask(clusterHead, 'keys.get', { deviceMac, epoch });
   // Until the validator has derived keys, the reply is an error.
@@ -47,7 +47,7 @@ for (let tries = 0; channel !== 'sampler' && tries < maxAttempts; tries++) {
     `epoch ${epoch}: the keys of ${device} and ${keys.validator} use the channel source ${channel}\n`,
   );
 }
-await nc.close();
+await connection.close();
 if (channel !== 'sampler') {
   process.stderr.write('no channel measurement arrived within two minutes; check that the nodes have radios\n');
   process.exit(1);

@@ -4,7 +4,7 @@
  *
  *   node examples/counter.mjs
  */
-import { action, actor, createSystem, defineActor, defineSupervisor } from 'isochron';
+import { action, actor, createSystem, defineActor } from 'isochron';
 import { assign, setup } from 'xstate';
 
 // The statechart. `check` is a placeholder for an effect.
@@ -26,11 +26,10 @@ const counter = defineActor({
   }),
 });
 
-// The supervision tree, with the backoff between restarts.
+// The system supervises the actor, and waits for this backoff before each restart.
 const backoff = { minMs: 50, maxMs: 1_000, jitter: 0, resetAfterMs: 10_000 };
-const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [actor(counter, { backoff })] });
+const system = await createSystem({ children: [actor(counter, { backoff })] });
 
-const system = await createSystem({ tree });
 const ref = system.actor(counter);
 for (let number = 1; number <= 6; number++) ref.send({ type: 'count', number });
 const { context } = await ref.waitFor((view) => view.context.count === 2);

@@ -22,17 +22,17 @@ const { payload } = JSON.parse(readFileSync(join(folder, 'membership.json'), 'ut
 const { members } = JSON.parse(Buffer.from(payload, 'base64').toString('utf8'));
 const deviceMac = members.find(({ name }) => name === device).mac.replaceAll(':', '');
 
-const nc = await connect({
+const connection = await connect({
   servers: nats.url,
   authenticator: nkeyAuthenticator(seed),
   inboxPrefix: `_INBOX.${device}`,
 });
 const ask = async (verb, request) => {
-  const reply = await nc.request(`iso.v1.${cluster}.ask.any.${device}.${verb}`, JSON.stringify(request));
+  const reply = await connection.request(`iso.v1.${cluster}.ask.any.${device}.${verb}`, JSON.stringify(request));
   return reply.json();
 };
 const { epoch } = await ask('epoch.get', {});
 const keys = await ask('keys.derive', { deviceMac, epoch });
 process.stdout.write(`epoch ${epoch}: ${device} has the pseudonym ${keys.pseudonym} with ${keys.validator}\n`);
 process.stdout.write(`channel: ${keys.channel}, valid until ${new Date(keys.validUntilMs).toISOString()}\n`);
-await nc.close();
+await connection.close();

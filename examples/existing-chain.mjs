@@ -14,13 +14,13 @@ const validators = Array.from({ length: 4 }, () => generateKeyPairSync('ed25519'
 const hashOf = (content) => createHash('sha256').update(JSON.stringify(content)).digest();
 
 const chain = [];
-const produce = (transfer) => {
+const appendBlock = (transfer) => {
   const content = { number: chain.length, previous: chain.at(-1)?.hash ?? '', transfer };
   const hash = hashOf(content);
   const signatures = validators.map(({ privateKey }) => sign(null, hash, privateKey).toString('base64'));
   chain.push({ hash: hash.toString('hex'), bytes: Buffer.from(JSON.stringify({ content, signatures })) });
 };
-for (let i = 0; i < 2_000; i++) produce({ to: `account-${i % 3}`, amount: i });
+for (let i = 0; i < 2_000; i++) appendBlock({ to: `account-${i % 3}`, amount: i });
 
 // ── Block format adapter  ───────────────────────────────────────────────────
 
@@ -40,15 +40,15 @@ const format = {
 
 // ── A full node, and a node that trusts block 1,000 ─────────────────────────
 
-const first = await createSyncManager({ chain: 'transfers', format, link: { discover: () => [] } });
-await first.fill(chain.map(({ bytes }) => bytes));
+const fullNode = await createSyncManager({ chain: 'transfers', format, link: { discover: () => [] } });
+await fullNode.fill(chain.map(({ bytes }) => bytes));
 
 const database = { height: 1_000, balances: {} };
-const second = await createSyncManager({
+const newNode = await createSyncManager({
   chain: 'transfers',
   format,
   after: chain[999].bytes,
-  link: { discover: () => ['first'], ask: async (_peer, question) => first.answer('second', question) },
+  link: { discover: () => ['first'], ask: async (_peer, request) => fullNode.answer('second', request) },
   database: {
     height: () => database.height,
     apply: async (blocks) => {
@@ -60,12 +60,12 @@ const second = await createSyncManager({
     },
   },
 });
-await second.startSync();
+await newNode.startSync();
 process.stdout.write(`${database.height} blocks, ${JSON.stringify(database.balances)}\n`);
 
-produce({ to: 'account-0', amount: 5 });
-await first.fill([chain.at(-1).bytes]);
-second.noteNewBlock({ from: 'first', block: chain.at(-1).bytes });
-await second.startSync(2_001);
-process.stdout.write(`received announced block ${second.block(2_001).header.height}\n`);
-await Promise.all([first.close(), second.close()]);
+appendBlock({ to: 'account-0', amount: 5 });
+await fullNode.fill([chain.at(-1).bytes]);
+newNode.noteNewBlock({ from: 'first', block: chain.at(-1).bytes });
+await newNode.startSync(2_001);
+process.stdout.write(`received announced block ${newNode.block(2_001).header.height}\n`);
+await Promise.all([fullNode.close(), newNode.close()]);

@@ -8,13 +8,13 @@ import { invariants, parseScenario, runScenario } from 'isochron/simulation';
 
 const leadsOnce = {
   promise: 'no validator becomes the leader twice',
-  watch: (_run, broken) => {
-    const led = new Set();
+  watch: (_run, reportViolation) => {
+    const formerLeaders = new Set();
     return {
       entry: ({ type, node, value }) => {
         if (type !== 'head' || !value?.self) return;
-        if (led.has(node)) broken('leads again', node);
-        led.add(node);
+        if (formerLeaders.has(node)) reportViolation('leads again', node);
+        formerLeaders.add(node);
       },
     };
   },

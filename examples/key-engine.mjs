@@ -15,6 +15,7 @@ const hmac = (key, ...parts) => {
 
 export const deriveKeys = (features, sourceMac, destinationMac, domain, version, epoch, nonce, counter, link) => {
   const context = Buffer.concat([sourceMac, destinationMac, Buffer.from(`${domain} ${version} ${epoch} ${counter}`)]);
+  // S is the channel secret, L binds it to this derivation, K is the feature key, and Ks is the session key.
   const S = createHash('sha256').update(features).digest();
   const L = hmac(nonce, S, context);
   const secret = hmac(link.secret, S, L);

@@ -12,7 +12,7 @@ const peers = { anna: honest(chain), ben: honest(chain), mallory: liar(chain, 'c
 const manager = await createSyncManager({
   chain: 'orders',
   validators: chain.validators,
-  link: { discover: () => Object.keys(peers), ask: async (peer, question) => peers[peer](question, 'me') },
+  link: { discover: () => Object.keys(peers), ask: async (peer, request) => peers[peer](request, 'me') },
   state: (store) => new KeyValueMachine(store),
 });
 

@@ -3,29 +3,29 @@
  *
  *   node examples/pool.mjs [jobs]
  */
-import { createSystem, defineSupervisor, jobs } from 'isochron';
+import { createSystem, jobs } from 'isochron';
 import { hash } from './pool/hash.mjs';
 
 const children = [jobs(hash, { workers: 4, queue: { capacity: 16, overflow: 'backpressure' } })];
-const system = await createSystem({ tree: defineSupervisor({ name: 'thumbs', strategy: 'one_for_one', children }) });
+const system = await createSystem({ children });
 const pool = system.pool(hash);
 
-const show = () => {
+const printStatus = () => {
   const { waiting, running, done, failed, retried, workers } = pool.status();
   const workerStates = workers.map(({ state, incarnation }) => `${state} #${incarnation}`).join(', ');
   process.stdout.write(
     `${waiting} queued, ${running} running, ${done} done, ${failed} failed, ${retried} retried | ${workerStates}\n`,
   );
 };
-const status = setInterval(show, 500);
+const statusTimer = setInterval(printStatus, 500);
 
 const results = [];
 for (let id = 1; id <= Number(process.argv[2] ?? 200); id++) {
   await pool.room();
-  results.push(pool.run({ text: `image ${id}`, rounds: 2_000, unlucky: 0.02 }, { withinMs: 30_000 }));
+  results.push(pool.run({ text: `image ${id}`, rounds: 2_000, crashProbability: 0.02 }, { withinMs: 30_000 }));
 }
 const failures = (await Promise.allSettled(results)).filter(({ status }) => status === 'rejected');
-clearInterval(status);
-show();
+clearInterval(statusTimer);
+printStatus();
 for (const { reason } of failures) process.stdout.write(`${reason.message}\n`);
 await system.stop();

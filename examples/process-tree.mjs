@@ -23,20 +23,20 @@ const tree = defineSupervisor({
 const system = await createSystem({ tree, name: 'tree', nats: { servers } });
 
 // Any NATS client can send JSON requests to iso.v1.<cluster>.ask.<to>.<from>.<verb>.
-const nc = await connect({ servers });
+const connection = await connect({ servers });
 const ask = async (verb, request = {}) =>
-  (await nc.request(`iso.v1.local.ask.tree.client.${verb}`, JSON.stringify(request))).json();
-const show = async () => {
+  (await connection.request(`iso.v1.local.ask.tree.client.${verb}`, JSON.stringify(request))).json();
+const printChildren = async () => {
   const { children } = await ask('supervisor.tree');
   for (const { id, status, isolation, pid, incarnation } of children)
     process.stdout.write(`${id} ${status} in ${isolation} ${pid}, incarnation ${incarnation}\n`);
 };
 
-await show();
+await printChildren();
 process.stdout.write('kill -9 tree/one\n');
 await ask('supervisor.kill', { id: 'tree/one' });
-const isBack = ({ name, status, incarnation }) => name === 'one' && status === 'running' && incarnation === 2;
-while (!system.whichChildren().some(isBack)) await new Promise((resolve) => setTimeout(resolve, 20));
-await show();
-await nc.close();
+const hasRestarted = ({ name, status, incarnation }) => name === 'one' && status === 'running' && incarnation === 2;
+while (!system.whichChildren().some(hasRestarted)) await new Promise((resolve) => setTimeout(resolve, 20));
+await printChildren();
+await connection.close();
 process.stdout.write(`exit reason: ${(await system.stop()).type}\n`);

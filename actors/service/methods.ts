@@ -44,7 +44,7 @@ type ServiceMethods = {
   readonly [M in Exclude<ServiceMethodName, 'get_health'>]: (request: ServiceRequest<M>) => Promise<ServiceReply<M>>;
 };
 
-const ask = async <V extends Verb>(
+const askSelfOrValidator = async <V extends Verb>(
   node: ServedNode,
   verb: V,
   request: GivenRequest<V>,
@@ -117,16 +117,16 @@ const fetchServiceKeys = async (
 ): Promise<ServiceKeys> => {
   // Validate the request here too, so that it is rejected just as a validator would reject it.
   parseChannelBits(node, request);
-  const cached = findCachedKeys(node, request);
+  const cachedKeys = findCachedKeys(node, request);
   const fromCache = (keys: KeyMaterial): ServiceKeys => {
     assertChannelAllowed(node, keys);
     return { ...toServiceKeys(node, keys), ...measurementField(request, keys) };
   };
   // The keys of a pseudonym never change.
-  if (cached !== undefined && request.pseudonym !== undefined) return fromCache(cached);
+  if (cachedKeys !== undefined && request.pseudonym !== undefined) return fromCache(cachedKeys);
   try {
     const reply = await fetchKeys(
-      cached === undefined || hasMeasurement(request) ? {} : { timeoutMs: cachedTimeoutMs },
+      cachedKeys === undefined || hasMeasurement(request) ? {} : { timeoutMs: cachedTimeoutMs },
     );
     const material = decryptKeyReply(
       node,
@@ -136,9 +136,9 @@ const fetchServiceKeys = async (
     if (node.identity.role === 'device') keyring.of(node).put(material);
     return { ...toServiceKeys(node, material), ...measurementField(request, reply) };
   } catch (error) {
-    const latest = findCachedKeys(node, request);
-    if (latest === undefined || !allowsCachedKeys(error)) throw error;
-    return fromCache(latest);
+    const latestCachedKeys = findCachedKeys(node, request);
+    if (latestCachedKeys === undefined || !allowsCachedKeys(error)) throw error;
+    return fromCache(latestCachedKeys);
   }
 };
 
@@ -151,7 +151,7 @@ const issueToken = async (node: ServedNode, request: ServiceRequest<'issue_mat_t
   if (material === undefined) throw new UnknownPseudonymError(epoch);
   if (!equalBytes(material.sessionKey, fromHex(sessionKey)))
     throw new BadRequestError('sessionKey', 'expected the session key for this pseudonym');
-  return ask(node, 'mat.issue', {
+  return askSelfOrValidator(node, 'mat.issue', {
     devicePseudonym: pseudonym,
     epoch,
     proof: toHex(matProof(material.featureKey, epoch, material.pseudonym)),
@@ -166,19 +166,20 @@ const issueToken = async (node: ServedNode, request: ServiceRequest<'issue_mat_t
 const currentServers = ({ bus, facts }: ServedNode): string[] => {
   const status = bus.status();
   const memberServers = facts.get(membersFact)?.all.flatMap(({ addresses }) => addresses.flatMap(toServerUrls)) ?? [];
-  const used = status.type === 'connected' ? [status.server] : [];
-  return [...new Set([...used, ...memberServers.map((url) => url.replace(/^\w+:\/\//, ''))])];
+  const connectedServers = status.type === 'connected' ? [status.server] : [];
+  return [...new Set([...connectedServers, ...memberServers.map((url) => url.replace(/^\w+:\/\//, ''))])];
 };
 
 export const createServiceMethods = (node: ServedNode): ServiceMethods => ({
-  get_current_epoch: () => ask(node, 'epoch.get', {}),
-  is_epoch_valid: (request) => ask(node, 'epoch.valid', request),
-  get_feature_config: () => ask(node, 'config.get', {}),
+  get_current_epoch: () => askSelfOrValidator(node, 'epoch.get', {}),
+  is_epoch_valid: (request) => askSelfOrValidator(node, 'epoch.valid', request),
+  get_feature_config: () => askSelfOrValidator(node, 'config.get', {}),
   get_servers: async () => ({ servers: currentServers(node) }),
-  get_key_material: (request) => fetchServiceKeys(node, request, (options) => ask(node, 'keys.get', request, options)),
+  get_key_material: (request) =>
+    fetchServiceKeys(node, request, (options) => askSelfOrValidator(node, 'keys.get', request, options)),
   generate_or_get_key_material: (request) =>
-    fetchServiceKeys(node, request, (options) => ask(node, 'keys.derive', request, options)),
+    fetchServiceKeys(node, request, (options) => askSelfOrValidator(node, 'keys.derive', request, options)),
   issue_mat_token: (request) => issueToken(node, request),
-  verify_mat_token: (request) => ask(node, 'mat.verify', request),
-  revoke_mat_token: (request) => ask(node, 'mat.revoke', { ...request, by: 'service' }),
+  verify_mat_token: (request) => askSelfOrValidator(node, 'mat.verify', request),
+  revoke_mat_token: (request) => askSelfOrValidator(node, 'mat.revoke', { ...request, by: 'service' }),
 });

@@ -23,7 +23,7 @@ export const chainsToAuthority = (certificate: X509Certificate, pems: readonly s
   for (let next: X509Certificate | undefined = certificate; next !== undefined && chain.length < chainMax; ) {
     const current: X509Certificate = next;
     chain.push(current);
-    const authority = authorities.find((one) => isSignedBy(current, one));
+    const authority = authorities.find((candidate) => isSignedBy(current, candidate));
     if (authority !== undefined) return validityPeriodsOverlap([...chain, authority]);
     const issuer = current.issuerCertificate;
     next = issuer?.ca && isSignedBy(current, issuer) ? issuer : undefined;

@@ -54,9 +54,9 @@ interface ConnectorOptions extends ServerLogin {
  */
 export const createConnector = (options: ConnectorOptions, delayMs: () => number): (() => Promise<NatsConnection>) => {
   const { servers, shown, login, tls } = checkServers(options);
-  const given = { ...login, ...options };
-  const { authenticator, refusal } = createAuthenticator(given);
-  const { user, pass, token, inboxPrefix } = given;
+  const credentials = { ...login, ...options };
+  const { authenticator, refusal } = createAuthenticator(credentials);
+  const { user, pass, token, inboxPrefix } = credentials;
   const settings = {
     servers,
     noRandomize: true,
@@ -88,9 +88,9 @@ export const createConnector = (options: ConnectorOptions, delayMs: () => number
  * @throws BusDeniedError if the nonce is malformed
  */
 export const buildConnectAuthFields = (options: ServerLogin, nonce: string | undefined): object => {
-  const given = { ...checkServers(options).login, ...options };
-  const { user, pass, token } = given;
-  return { user, pass, auth_token: token, ...(createAuthenticator(given).authenticator(nonce) ?? {}) };
+  const credentials = { ...checkServers(options).login, ...options };
+  const { user, pass, token } = credentials;
+  return { user, pass, auth_token: token, ...(createAuthenticator(credentials).authenticator(nonce) ?? {}) };
 };
 
 type SuppliedCredentials = Pick<ServerLogin, 'seed' | 'creds' | 'user' | 'token'>;
@@ -100,9 +100,10 @@ type SuppliedCredentials = Pick<ServerLogin, 'seed' | 'creds' | 'user' | 'token'
  * JavaScript signing in nats.js adds 40 ms to startup.
  */
 const createAuthenticator = (
-  given: SuppliedCredentials,
+  credentials: SuppliedCredentials,
 ): { readonly authenticator: Authenticator; readonly refusal: () => string } => {
-  const { jwt, seed }: Credentials = given.creds === undefined ? { seed: given.seed } : parseCredsFile(given.creds);
+  const { jwt, seed }: Credentials =
+    credentials.creds === undefined ? { seed: credentials.seed } : parseCredsFile(credentials.creds);
   const signer = seed === undefined ? undefined : nkeySigner(asText(seed));
   // A server sends a nonce only if it has nkey users.
   let usesNkeys = false;
@@ -115,15 +116,15 @@ const createAuthenticator = (
     const sig = nonce === undefined ? '' : toBase64(signer.sign(utf8(nonce)));
     return { nkey, sig, ...(jwt === undefined ? {} : { jwt }) };
   };
-  const key = (jwt && 'these credentials') ?? (seed && 'this key');
-  const sent = key ?? (given.user && 'this user and password') ?? (given.token && 'this token');
+  const keyText = (jwt && 'these credentials') ?? (seed && 'this key');
+  const suppliedText = keyText ?? (credentials.user && 'this user and password') ?? (credentials.token && 'this token');
   const refusal = (): string => {
     const expectedCredentials = usesNkeys
       ? 'an authorised user key or a valid .creds file'
       : 'a user and password, or a token';
-    return sent === undefined
+    return suppliedText === undefined
       ? `requires authentication with ${expectedCredentials}`
-      : `does not accept ${sent}; it requires ${expectedCredentials}`;
+      : `does not accept ${suppliedText}; it requires ${expectedCredentials}`;
   };
   return { authenticator, refusal };
 };

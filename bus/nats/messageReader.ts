@@ -37,13 +37,13 @@ const parseSize = (digits: string): number => (/^\d{1,9}$/.test(digits) ? Number
 
 const parseControlLine = (text: string): ControlLine => {
   const bytes = text.length + 2;
-  const sizeAt = text.lastIndexOf(' ') + 1;
+  const sizeOffset = text.lastIndexOf(' ') + 1;
   // `MSG` and `HMSG` are followed by a payload and a CRLF. Other lines have no payload.
   const hasPayload = text.startsWith('M') || text.startsWith('H');
-  const length = hasPayload ? bytes + parseSize(text.slice(sizeAt)) + 2 : bytes;
+  const length = hasPayload ? bytes + parseSize(text.slice(sizeOffset)) + 2 : bytes;
   const subjectEnd = text.indexOf(' ', 4);
   const sidEnd = text.indexOf(' ', subjectEnd + 1);
-  const reply = sidEnd + 1 < sizeAt ? text.slice(sidEnd + 1, sizeAt - 1) : '';
+  const reply = sidEnd + 1 < sizeOffset ? text.slice(sidEnd + 1, sizeOffset - 1) : '';
   const isPlain = text.startsWith('MSG ') && subjectEnd > 0 && sidEnd > 0 && !reply.includes(' ');
   const sid = isPlain ? parseSize(text.slice(subjectEnd + 1, sidEnd)) : Number.NaN;
   return { subject: text.slice(4, subjectEnd), sid, reply, bytes, length };
@@ -57,12 +57,12 @@ class WireFrame implements Frame {
   readonly #start: number;
   readonly #end: number;
 
-  constructor({ subject, reply, bytes, length }: ControlLine, chunk: Buffer, at: number) {
+  constructor({ subject, reply, bytes, length }: ControlLine, chunk: Buffer, offset: number) {
     this.subject = subject;
     this.reply = reply;
     this.#chunk = chunk;
-    this.#start = at + bytes;
-    this.#end = at + length - 2;
+    this.#start = offset + bytes;
+    this.#end = offset + length - 2;
   }
 
   get data(): Uint8Array {
@@ -82,9 +82,9 @@ class WireFrame implements Frame {
 
 /** An incomplete line or message at the end of a chunk. */
 type PartialInput =
-  | { readonly what: 'line'; readonly beginning: Buffer }
+  | { readonly kind: 'line'; readonly beginning: Buffer }
   /** The buffer is allocated for the whole message and filled up to `length`. nats.js would copy it several times. */
-  | { readonly what: 'message'; readonly message: Buffer; length: number };
+  | { readonly kind: 'message'; readonly message: Buffer; length: number };
 
 export class MessageReader implements Parser {
   readonly #inner: Parser;
@@ -92,7 +92,7 @@ export class MessageReader implements Parser {
   /**
    * The last parsed line. Consecutive messages often have an identical control line, which is then not parsed again.
    */
-  #last: { readonly line: ControlLine; readonly chunk: Buffer; readonly at: number } | undefined;
+  #lastLine: { readonly line: ControlLine; readonly chunk: Buffer; readonly offset: number } | undefined;
   /** The incomplete input that the next chunk continues. */
   #incomplete: PartialInput | undefined;
 
@@ -110,11 +110,11 @@ export class MessageReader implements Parser {
     const incomplete = this.#incomplete;
     if (this.#inner.state !== parserIdleState) this.#inner.parse(bytes);
     else if (incomplete === undefined) this.#read(chunk);
-    else if (incomplete.what === 'line') this.#read(Buffer.concat([incomplete.beginning, chunk]));
+    else if (incomplete.kind === 'line') this.#read(Buffer.concat([incomplete.beginning, chunk]));
     else this.#continueMessage(incomplete, chunk);
   }
 
-  #continueMessage(incomplete: Extract<PartialInput, { what: 'message' }>, chunk: Buffer): void {
+  #continueMessage(incomplete: Extract<PartialInput, { kind: 'message' }>, chunk: Buffer): void {
     const count = chunk.copy(incomplete.message, incomplete.length);
     incomplete.length += count;
     if (incomplete.length < incomplete.message.length) return;
@@ -124,52 +124,52 @@ export class MessageReader implements Parser {
 
   #read(chunk: Buffer): void {
     this.#incomplete = undefined;
-    for (let at = 0; at < chunk.length; ) {
-      const line = this.#lineAt(chunk, at);
-      const remainingBytes = chunk.length - at;
+    for (let offset = 0; offset < chunk.length; ) {
+      const line = this.#lineAt(chunk, offset);
+      const remainingBytes = chunk.length - offset;
       if (line === undefined && remainingBytes <= lineBytesMax) {
-        this.#incomplete = { what: 'line', beginning: chunk.subarray(at) };
+        this.#incomplete = { kind: 'line', beginning: chunk.subarray(offset) };
         return;
       }
       if (line === undefined || Number.isNaN(line.length) || this.#inner.state !== parserIdleState) {
-        this.#inner.parse(chunk.subarray(at));
+        this.#inner.parse(chunk.subarray(offset));
         return;
       }
       if (line.length > remainingBytes) {
         const message = Buffer.allocUnsafeSlow(line.length);
-        this.#incomplete = { what: 'message', message, length: chunk.copy(message, 0, at) };
+        this.#incomplete = { kind: 'message', message, length: chunk.copy(message, 0, offset) };
         return;
       }
       const handler = this.#handlers.get(line.sid);
-      if (handler === undefined) this.#inner.parse(chunk.subarray(at, at + line.length));
-      else handler(new WireFrame(line, chunk, at));
-      at += line.length;
+      if (handler === undefined) this.#inner.parse(chunk.subarray(offset, offset + line.length));
+      else handler(new WireFrame(line, chunk, offset));
+      offset += line.length;
     }
   }
 
   /** Parses the line at an offset. Returns undefined if the line is incomplete. */
-  #lineAt(chunk: Buffer, at: number): ControlLine | undefined {
-    if (this.#last !== undefined && isSameLineAsLast(this.#last, chunk, at)) return this.#last.line;
-    const cr = chunk.indexOf(carriageReturn, at);
-    if (cr < 0 || cr + 1 >= chunk.length) return undefined;
-    const line = parseControlLine(chunk.toString('latin1', at, cr));
+  #lineAt(chunk: Buffer, offset: number): ControlLine | undefined {
+    if (this.#lastLine !== undefined && isSameLineAsLast(this.#lastLine, chunk, offset)) return this.#lastLine.line;
+    const lineEnd = chunk.indexOf(carriageReturn, offset);
+    if (lineEnd < 0 || lineEnd + 1 >= chunk.length) return undefined;
+    const line = parseControlLine(chunk.toString('latin1', offset, lineEnd));
     // Do not cache a line with a reply subject, because such lines never repeat.
-    if (line.reply === '') this.#last = { line, chunk, at };
+    if (line.reply === '') this.#lastLine = { line, chunk, offset };
     return line;
   }
 }
 
 /**
- * Returns whether the line at `at` is identical to the last one. It compares backwards, because lines most often differ
+ * Returns whether the line at `offset` is identical to the last one. It compares backwards, because lines most often differ
  * at the end.
  */
 const isSameLineAsLast = (
-  last: { line: ControlLine; chunk: Buffer; at: number },
+  last: { line: ControlLine; chunk: Buffer; offset: number },
   chunk: Buffer,
-  at: number,
+  offset: number,
 ): boolean => {
   let i = last.line.bytes;
-  if (at + i > chunk.length) return false;
-  while (i > 0 && chunk[at + i - 1] === last.chunk[last.at + i - 1]) i--;
+  if (offset + i > chunk.length) return false;
+  while (i > 0 && chunk[offset + i - 1] === last.chunk[last.offset + i - 1]) i--;
   return i === 0;
 };

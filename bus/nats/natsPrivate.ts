@@ -46,8 +46,8 @@ interface TriedServer {
   lastConnect: number;
 }
 
-const natsInternals = (nc: NatsConnection): Partial<NatsInternals> =>
-  (nc as { protocol?: Partial<NatsInternals> }).protocol ?? {};
+const natsInternals = (connection: NatsConnection): Partial<NatsInternals> =>
+  (connection as { protocol?: Partial<NatsInternals> }).protocol ?? {};
 
 // ── Connecting ──────────────────────────────────────────────────────────────
 
@@ -62,28 +62,28 @@ export type ConnectionSettings = Omit<ConnectionOptions, 'servers' | 'tls' | 're
  */
 export const openConnection = async (settings: ConnectionSettings, delayMs: () => number): Promise<NatsConnection> => {
   const { servers } = settings;
-  let known: KnownServers | undefined;
-  const waitedOnce = limitReconnectWait(() => known?.getServers() ?? []);
+  let serverPool: KnownServers | undefined;
+  const skipRepeatedWait = limitReconnectWait(() => serverPool?.getServers() ?? []);
   const reconnectDelayHandler = (): number => {
     // The transport factory is global, and any other user of this copy of nats.js replaces it when connecting.
     installTransportFactory();
-    waitedOnce();
+    skipRepeatedWait();
     return delayMs();
   };
   const connection = await connectToFirst(servers, (server) => {
     installTransportFactory();
     return NatsConnectionImpl.connect({ ...settings, servers: [server], reconnectDelayHandler });
   });
-  known = natsInternals(connection).servers;
+  serverPool = natsInternals(connection).servers;
   addServers(connection, servers);
   return connection;
 };
 
 /** Adds `host:port` addresses to try when the connection is lost. */
 export const addServers = (connection: NatsConnection, servers: readonly string[]): void => {
-  const { servers: known } = natsInternals(connection);
-  const listed = new Set(known?.getServers().map(({ listen }) => listen));
-  for (const server of servers) if (!listed.has(server)) known?.addServer(server);
+  const { servers: serverPool } = natsInternals(connection);
+  const listedAddresses = new Set(serverPool?.getServers().map(({ listen }) => listen));
+  for (const server of servers) if (!listedAddresses.has(server)) serverPool?.addServer(server);
 };
 
 /** The IP addresses of the servers that were left on purpose, with the most recent one last. */
@@ -92,9 +92,11 @@ const avoidedAddressesMax = 16;
 
 /** Reconnects to the next server. nats.js would always choose the first address of a DNS name that has several. */
 export const switchServer = (connection: NatsConnection): void => {
-  const left = natsInternals(connection).transport?.socket?.remoteAddress;
-  if (left !== undefined)
-    avoidedAddresses = [...avoidedAddresses.filter((address) => address !== left), left].slice(-avoidedAddressesMax);
+  const currentAddress = natsInternals(connection).transport?.socket?.remoteAddress;
+  if (currentAddress !== undefined)
+    avoidedAddresses = [...avoidedAddresses.filter((address) => address !== currentAddress), currentAddress].slice(
+      -avoidedAddressesMax,
+    );
   if (!connection.isClosed() && !connection.isDraining()) void connection.reconnect();
 };
 
@@ -148,8 +150,9 @@ class TolerantTransport extends NodeTransport {
     try {
       await super.connect(address, options);
     } catch (error) {
-      const isOurs = options.tls != null && 'onClockBehind' in options.tls;
-      if ((error as { readonly code?: unknown }).code !== certNotYetValidCode || !isOurs || this.done) throw error;
+      const toleratesClockBehind = options.tls != null && 'onClockBehind' in options.tls;
+      if ((error as { readonly code?: unknown }).code !== certNotYetValidCode || !toleratesClockBehind || this.done)
+        throw error;
       this.#isClockBehind = true;
       this.yields = [];
       await super.connect(address, options);
@@ -178,8 +181,8 @@ class TolerantTransport extends NodeTransport {
   override async startTLS(): Promise<TLSSocket> {
     const { tls } = this.options;
     if (!this.#isClockBehind || !tls) return super.startTLS();
-    const strict = this.options;
-    this.options = { ...strict, tls: { ...tls, ...{ rejectUnauthorized: false } } };
+    const strictOptions = this.options;
+    this.options = { ...strictOptions, tls: { ...tls, ...{ rejectUnauthorized: false } } };
     const socket = await super.startTLS();
     const { ca, caFile } = tls;
     const pem = caFile === undefined ? ca : await this.loadFile(caFile);
@@ -214,13 +217,13 @@ export const mayHaveHeader = (message: Msg, name: string): boolean => {
  * Creates a fast `publish` that writes one buffer. nats.js uses a `TextEncoder` and three buffers. This saves a
  * quarter of the CPU time of sending and receiving a small bus message.
  */
-export const createPublisher = (nc: NatsConnection): Transport['publish'] => {
-  const parts = natsInternals(nc);
+export const createPublisher = (connection: NatsConnection): Transport['publish'] => {
+  const internals = natsInternals(connection);
   return (subject, data, headers, reply) => {
-    if (headers === undefined && typeof data === 'string' && parts.sendCommand !== undefined) {
+    if (headers === undefined && typeof data === 'string' && internals.sendCommand !== undefined) {
       // Every subject has been validated as ASCII, by the bus or by the server.
       const target = reply === undefined ? subject : `${subject} ${reply}`;
-      parts.sendCommand(Buffer.from(`PUB ${target} ${Buffer.byteLength(data)}\r\n${data}\r\n`));
+      internals.sendCommand(Buffer.from(`PUB ${target} ${Buffer.byteLength(data)}\r\n${data}\r\n`));
       return;
     }
     const options: PublishOptions = {};
@@ -229,7 +232,7 @@ export const createPublisher = (nc: NatsConnection): Transport['publish'] => {
       options.headers = natsHeaders();
       for (const [name, value] of headers) options.headers.append(name, value);
     }
-    nc.publish(subject, typeof data === 'string' ? Buffer.from(data) : data, options);
+    connection.publish(subject, typeof data === 'string' ? Buffer.from(data) : data, options);
   };
 };
 
@@ -237,16 +240,16 @@ export const createPublisher = (nc: NatsConnection): Transport['publish'] => {
  * Installs the fast message reader for `handlers`. nats.js creates a new parser on every reconnect, which is wrapped
  * too. If the parser is not accessible, the normal nats.js callbacks deliver the messages.
  */
-export const installReader = (nc: NatsConnection, handlers: Handlers): void => {
-  const parts = natsInternals(nc);
-  if (parts.parser === undefined) return;
-  let reader = new MessageReader(parts.parser, handlers);
-  Object.defineProperty(parts, 'parser', {
+export const installReader = (connection: NatsConnection, handlers: Handlers): void => {
+  const internals = natsInternals(connection);
+  if (internals.parser === undefined) return;
+  let reader = new MessageReader(internals.parser, handlers);
+  Object.defineProperty(internals, 'parser', {
     configurable: true,
     enumerable: true,
     get: () => reader,
-    set: (fresh: Parser) => {
-      reader = new MessageReader(fresh, handlers);
+    set: (newParser: Parser) => {
+      reader = new MessageReader(newParser, handlers);
     },
   });
 };

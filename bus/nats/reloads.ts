@@ -1,5 +1,5 @@
 /**
- * Maximum number of authentication attempts. A nats-server reloads its configuration whenever a member joins or leaves,
+ * Login retries. A nats-server reloads its configuration whenever a member joins or leaves,
  * and rejects clients that are authenticating at that moment. A single rejection therefore does not prove that the
  * credentials are invalid.
  */

@@ -53,7 +53,8 @@ export interface ServerAccount {
   /** The services and streams that other accounts may import. */
   readonly exports?: readonly AccountExport[];
   readonly imports?: readonly (AccountExport & {
-    readonly account: string /** The local subject. */;
+    readonly account: string;
+    /** The local subject. */
     readonly as?: string;
   })[];
 }
@@ -127,21 +128,21 @@ const authTimeoutSeconds = loginTimeoutMs / 1_000;
  */
 export const natsConfig = (config: ServerConfig): string => {
   const { cluster, host = '127.0.0.1', port = 4222, tls, routes, storeDirectory } = config;
-  const life = routes?.life === undefined ? '' : `-${routes.life}`;
+  const generationSuffix = routes?.life === undefined ? '' : `-${routes.life}`;
   if (!isLoopback(host) && tls === undefined) throw new TlsRequiredError(host);
   return [
     `# Cluster ${cluster}: generated from its membership. Changes here are lost when it is generated again.`,
-    `server_name: ${quote(routes === undefined ? `isochron-${cluster}` : serverName(cluster, routes.server + life))}`,
+    `server_name: ${quote(routes === undefined ? `isochron-${cluster}` : serverName(cluster, routes.server + generationSuffix))}`,
     `host: ${quote(withoutBrackets(host))}`,
     `port: ${checkPort('port', port)}`,
     `max_payload: ${config.maxPayload ?? maxPayloadDefault}`,
     ...optional(tls, tlsLines),
-    ...optional(storeDirectory, (directory) => jetStreamLines(directory + life, config)),
+    ...optional(storeDirectory, (directory) => jetStreamLines(directory + generationSuffix, config)),
     // A server without JetStream still has a system account, through which its owner checks its routes.
     ...(storeDirectory === undefined && routes !== undefined ? accountsLines(systemAccounts(config)) : []),
     ...pingLines,
     ...optional(routes, (settings) => [...reconnectLogLines, ...routeLines(cluster, host, settings, tls)]),
-    ...optional(config.websocketPort, (at) => websocketLines(at, host, config)),
+    ...optional(config.websocketPort, (websocketPort) => websocketLines(websocketPort, host, config)),
     ...block('authorization', [
       `timeout: ${authTimeoutSeconds}`,
       ...list(
@@ -220,7 +221,7 @@ const routeLines = (
     ...optional(tls, tlsLines),
     ...list(
       'routes',
-      [...others, ...later].map((other) => quote(`nats-route://${routeUser}:${secret}@${other}`)),
+      [...others, ...later].map((address) => quote(`nats-route://${routeUser}:${secret}@${address}`)),
     ),
   ]);
 
@@ -254,7 +255,7 @@ const clusterAccounts = (config: ServerConfig): readonly ServerAccount[] => [
 const systemAccounts = ({ systemKey }: ServerConfig): readonly ServerAccount[] =>
   systemKey === undefined ? [] : [{ name: '$SYS', users: [{ ...systemUser, natsKey: systemKey }] }];
 
-/** The system user may send only the requests of `findPeers`, `removePeer` and `askServers`. */
+/** The system user may send only the requests of `findPeers`, `removePeer` and `fetchServerStats`. */
 const systemUser = {
   name: 'system',
   publish: ['$SYS.REQ.SERVER.PING.JSZ', statsSubject, '$JS.API.SERVER.REMOVE'],
@@ -279,11 +280,11 @@ const accountLines = ({ exports = [], hasJetStream, imports = [], name, users }:
   ]);
 
 const accountUserLine = ({ name, natsKey, publish, subscribe }: AccountUser): string => {
-  const allowed = [
+  const allowedSubjects = [
     ...optional(publish, (subjects) => [`publish: ${inlineList(subjects)}`]),
     ...optional(subscribe, (subjects) => [`subscribe: ${inlineList(subjects)}`]),
   ];
-  const permissions = allowed.length === 0 ? '' : `, permissions: { ${allowed.join(', ')} }`;
+  const permissions = allowedSubjects.length === 0 ? '' : `, permissions: { ${allowedSubjects.join(', ')} }`;
   return `{ nkey: ${checkKey(name, natsKey)}${permissions} } # ${name}`;
 };
 

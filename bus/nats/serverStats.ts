@@ -27,23 +27,23 @@ const stallMs = 500;
 const timeoutMs = 2_000;
 
 /**
- * Returns the statistics of all servers. The list is empty if they deny the request, as configurations from earlier
- * releases do.
+ * Returns the statistics of all servers. The list is empty if they deny the request, as configurations from versions
+ * 0.1 and 0.2 do.
  */
-export const fetchServerStats = async (system: NatsConnection): Promise<readonly ServerStats[]> => {
-  const found: ServerStats[] = [];
+export const fetchServerStats = async (systemConnection: NatsConnection): Promise<readonly ServerStats[]> => {
+  const stats: ServerStats[] = [];
   const options = { strategy: 'stall', stall: stallMs, maxWait: timeoutMs } as const;
-  for await (const message of await system.requestMany(statsSubject, '', options)) {
+  for await (const message of await systemConnection.requestMany(statsSubject, '', options)) {
     const { server, statsz } = statsSchema.parse(message.json());
     // This connection itself does not count as a client.
-    const own = server.id === system.info?.server_id ? 1 : 0;
-    found.push({
+    const ownConnections = server.id === systemConnection.info?.server_id ? 1 : 0;
+    stats.push({
       name: server.name,
       version: server.ver,
       startedMs: Date.parse(statsz.start),
-      clients: statsz.connections - own,
+      clients: statsz.connections - ownConnections,
       routes: [...new Set(statsz.routes.map(({ name }) => name))],
     });
   }
-  return found;
+  return stats;
 };

@@ -56,7 +56,7 @@ export interface CheckedServers {
 export const splitServerUrls = (servers: string | readonly string[]): readonly string[] =>
   [servers]
     .flat()
-    .flatMap((one) => one.split(','))
+    .flatMap((entry) => entry.split(','))
     .map((url) => url.trim())
     .filter((url) => url !== '');
 
@@ -76,9 +76,9 @@ export const checkServers = (options: {
   const urls = splitServerUrls(options.servers).map(parseServer);
   const [first] = urls;
   if (first === undefined) throw new BusOptionError('servers', 'at least one');
-  const secure = options.tls !== undefined || urls.some(({ tls }) => tls);
-  const remote = urls.find(({ hostname }) => !isLoopback(hostname));
-  if (remote !== undefined && !secure && options.insecure !== true) throw new TlsRequiredError(remote.url);
+  const usesTls = options.tls !== undefined || urls.some(({ tls }) => tls);
+  const remoteServer = urls.find(({ hostname }) => !isLoopback(hostname));
+  if (remoteServer !== undefined && !usesTls && options.insecure !== true) throw new TlsRequiredError(remoteServer.url);
   const checks = {
     checkServerIdentity: createIdentityCheck(
       options.tls?.name === undefined
@@ -91,7 +91,7 @@ export const checkServers = (options: {
     servers: [...new Set(urls.map(({ host }) => host))],
     shown: urls.map(({ url }) => url).join(', '),
     login: first.login,
-    tls: secure ? { ...options.tls, ...checks } : undefined,
+    tls: usesTls ? { ...options.tls, ...checks } : undefined,
   };
 };
 
@@ -121,20 +121,20 @@ const portMax = 65_535;
 const isPort = (text: string | undefined): boolean =>
   text === undefined || (Number(text) >= 1 && Number(text) <= portMax);
 
-const parseServer = (given: string, _at: number, all: readonly string[]): ServerUrl => {
-  const url = toAsciiDomains(withoutCredentials(given));
+const parseServer = (text: string, _index: number, allUrls: readonly string[]): ServerUrl => {
+  const url = toAsciiDomains(withoutCredentials(text));
   const match = /^(?:(nats|tls):\/\/)?(\[[0-9a-fA-F:.]+\]|[^/:@\s[\]]+)(?::(\d{1,5}))?\/?$/.exec(url);
   const [, scheme, hostname, port] = match ?? [];
-  const login = parseCredentials(/^(?:\w+:\/\/)?(.*)@/s.exec(given)?.[1]);
-  const ambiguous = octalAddressProblem(hostname ?? '');
-  if (ambiguous !== undefined) throw new BusOptionError('servers', ambiguous);
+  const login = parseCredentials(/^(?:\w+:\/\/)?(.*)@/s.exec(text)?.[1]);
+  const octalProblem = octalAddressProblem(hostname ?? '');
+  if (octalProblem !== undefined) throw new BusOptionError('servers', octalProblem);
   if (hostname !== undefined && isPort(port) && login !== undefined)
     return { url, login, host: `${hostname}:${port ?? defaultPort}`, hostname, tls: scheme === 'tls' };
   // A comma in a password may have split the URL, so the error must not quote any part of it.
-  const got = all.some((one) => one.includes('@'))
+  const detail = allUrls.some((entry) => entry.includes('@'))
     ? 'with special characters in credentials percent-encoded (%2C, %2F, %3A and %40 for , / : and @)'
-    : `got ${given.slice(0, 200)}`;
-  throw new BusOptionError('servers', `nats://host:port or tls://host:port, ${got}`);
+    : `got ${text.slice(0, 200)}`;
+  throw new BusOptionError('servers', `nats://host:port or tls://host:port, ${detail}`);
 };
 
 /** Parses the credentials of a URL. Returns undefined if they are malformed. */

@@ -3,7 +3,9 @@
  * and keep running while its server is unreachable.
  */
 import { errors, type Msg, type NatsConnection, type Status, type Subscription } from 'nats';
+import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { settlesWithin } from '../../timing/waiting.ts';
 import type { BusRandom, BusStatus, FrameHandler, Transport, Unsubscribe } from '../bus.ts';
 import { BusCore, type BusOptions } from '../core.ts';
@@ -73,22 +75,22 @@ interface DesiredSubscription {
   readonly queue: string | undefined;
   readonly handler: FrameHandler;
   readonly lasting: boolean;
-  live: Subscription | undefined;
+  natsSubscription: Subscription | undefined;
 }
 
 class NatsTransport implements Transport {
   readonly #clock: Clock;
   readonly #options: NatsOptions;
   #connect: () => Promise<NatsConnection>;
-  readonly #desired = new Set<DesiredSubscription>();
+  readonly #subscriptions = new Set<DesiredSubscription>();
   /** The handlers of the current connection, by subscription id. */
   #handlers = new Map<number, FrameHandler>();
   readonly #listeners = new Set<(status: BusStatus) => void>();
   readonly #backoff: Backoff;
-  #nc: NatsConnection | undefined;
+  #connection: NatsConnection | undefined;
   #state: BusStatus = { type: 'reconnecting' };
   #maxPayload = maxPayloadDefault;
-  #retryTimer: object | undefined;
+  readonly #retryTimer: Timeout;
   /** Whether the server failed to respond while the connection was being closed. */
   #isUnresponsive = false;
   connected = false;
@@ -96,6 +98,7 @@ class NatsTransport implements Transport {
 
   constructor(options: NatsOptions) {
     this.#clock = options.clock;
+    this.#retryTimer = new Timeout(options.clock);
     this.#options = options;
     this.#backoff = new Backoff(options.random);
     this.#connect = this.#createConnector(options.servers);
@@ -124,24 +127,24 @@ class NatsTransport implements Transport {
    */
   async open(): Promise<void> {
     const connect = this.#connect;
-    const nc = await connect();
+    const connection = await connect();
     // The bus was closed or switched to other servers in the meantime.
-    if (this.#state.type === 'closed' || connect !== this.#connect) return nc.close();
-    this.#nc = nc;
+    if (this.#state.type === 'closed' || connect !== this.#connect) return connection.close();
+    this.#connection = connection;
     this.#handlers = new Map();
-    this.publish = createPublisher(nc);
-    installReader(nc, this.#handlers);
-    for (const desired of this.#desired) desired.live = undefined;
-    for (const desired of this.#desired) this.#subscribe(nc, desired);
-    this.#markConnected(nc);
-    void this.#watchStatus(nc);
+    this.publish = createPublisher(connection);
+    installReader(connection, this.#handlers);
+    for (const subscription of this.#subscriptions) subscription.natsSubscription = undefined;
+    for (const subscription of this.#subscriptions) this.#subscribe(connection, subscription);
+    this.#markConnected(connection);
+    void this.#watchStatus(connection);
   }
 
   /** Retries until it connects or the bus is closed. `failure` is the error of the last attempt. */
   keepTrying(failure?: unknown): void {
     if (this.#state.type === 'closed') return;
     if (failure instanceof Error) this.#setStatus({ type: 'reconnecting', reason: failure.message });
-    this.#retryTimer = this.#clock.after(this.#backoff.delayMs(), () => {
+    this.#retryTimer.start(this.#backoff.delayMs(), () => {
       this.#backoff.attempted();
       const connect = this.#connect;
       this.open().catch((error: unknown) => {
@@ -154,64 +157,68 @@ class NatsTransport implements Transport {
   reconnect(servers: readonly string[]): void {
     if (this.#state.type === 'closed') return;
     this.#connect = this.#createConnector(servers);
-    const before = this.#nc;
-    this.#nc = undefined;
-    void before?.close();
+    const previous = this.#connection;
+    this.#connection = undefined;
+    void previous?.close();
     this.#setStatus({ type: 'reconnecting' });
-    if (this.#retryTimer !== undefined) this.#clock.cancel(this.#retryTimer);
+    this.#retryTimer.cancel();
     this.#backoff.reset();
     this.keepTrying();
   }
 
   subscribe(subject: string, queue: string | undefined, handler: FrameHandler, lasting = false): Unsubscribe {
-    const desired: DesiredSubscription = { subject, queue, handler, lasting, live: undefined };
-    this.#desired.add(desired);
-    if (this.#nc !== undefined) this.#subscribe(this.#nc, desired);
+    const subscription: DesiredSubscription = { subject, queue, handler, lasting, natsSubscription: undefined };
+    this.#subscriptions.add(subscription);
+    if (this.#connection !== undefined) this.#subscribe(this.#connection, subscription);
     return () => {
-      this.#desired.delete(desired);
-      if (desired.live === undefined) return;
-      this.#handlers.delete(desired.live.getID());
-      if (!desired.live.isClosed()) desired.live.unsubscribe();
+      this.#subscriptions.delete(subscription);
+      if (subscription.natsSubscription === undefined) return;
+      this.#handlers.delete(subscription.natsSubscription.getID());
+      if (!subscription.natsSubscription.isClosed()) subscription.natsSubscription.unsubscribe();
     };
   }
 
   async flush(): Promise<void> {
     if (!this.connected) throw new BusUnavailableError('the NATS server is unreachable');
-    await this.#nc?.flush();
+    await this.#connection?.flush();
   }
 
   async stopReceiving(): Promise<void> {
     if (!this.connected) return;
-    const inbound = [...this.#desired].filter(({ lasting }) => !lasting);
-    await this.#awaitBriefly(inbound.map(({ live }) => (live?.isClosed() === false ? live.drain() : undefined)));
+    const inbound = [...this.#subscriptions].filter(({ lasting }) => !lasting);
+    await this.#awaitBriefly(
+      inbound.map(({ natsSubscription }) =>
+        natsSubscription?.isClosed() === false ? natsSubscription.drain() : undefined,
+      ),
+    );
   }
 
   async close(): Promise<void> {
     if (this.#state.type === 'closed') return;
-    if (this.#retryTimer !== undefined) this.#clock.cancel(this.#retryTimer);
+    this.#retryTimer.cancel();
     const wasConnected = this.connected;
     this.#setStatus({ type: 'closed' });
-    if (this.#nc === undefined || this.#nc.isClosed()) return;
-    if (wasConnected && !this.#isUnresponsive) await this.#awaitBriefly([this.#nc.flush()]);
-    await this.#awaitBriefly([this.#nc.close()]);
+    if (this.#connection === undefined || this.#connection.isClosed()) return;
+    if (wasConnected && !this.#isUnresponsive) await this.#awaitBriefly([this.#connection.flush()]);
+    await this.#awaitBriefly([this.#connection.close()]);
   }
 
   /** Waits briefly for the server's final replies. A hung server must not keep this process alive. */
-  async #awaitBriefly(answers: readonly (Promise<void> | undefined)[]): Promise<void> {
-    if (!(await settlesWithin(this.#clock, closeTimeoutMs, Promise.allSettled(answers)))) this.#isUnresponsive = true;
+  async #awaitBriefly(replies: readonly (Promise<void> | undefined)[]): Promise<void> {
+    if (!(await settlesWithin(this.#clock, closeTimeoutMs, Promise.allSettled(replies)))) this.#isUnresponsive = true;
   }
 
-  #subscribe(nc: NatsConnection, desired: DesiredSubscription): void {
-    const handler = this.#guardHandler(desired.handler);
+  #subscribe(connection: NatsConnection, subscription: DesiredSubscription): void {
+    const handler = this.#guardHandler(subscription.handler);
     const callback = (error: Error | null, message: Msg) => {
       if (error === null) handler(message);
     };
-    if (desired.live !== undefined) this.#handlers.delete(desired.live.getID());
-    desired.live = nc.subscribe(desired.subject, {
+    if (subscription.natsSubscription !== undefined) this.#handlers.delete(subscription.natsSubscription.getID());
+    subscription.natsSubscription = connection.subscribe(subscription.subject, {
       callback,
-      ...(desired.queue === undefined ? {} : { queue: desired.queue }),
+      ...(subscription.queue === undefined ? {} : { queue: subscription.queue }),
     });
-    this.#handlers.set(desired.live.getID(), handler);
+    this.#handlers.set(subscription.natsSubscription.getID(), handler);
   }
 
   /**
@@ -222,24 +229,25 @@ class NatsTransport implements Transport {
     return (frame) => {
       try {
         handler(frame);
-      } catch (bug) {
+      } catch (error) {
         this.#clock.soon(() => {
-          throw bug;
+          throw error;
         });
       }
     };
   }
 
-  async #watchStatus(nc: NatsConnection): Promise<void> {
-    for await (const status of nc.status()) if (nc === this.#nc) this.#onStatus(nc, status);
+  async #watchStatus(connection: NatsConnection): Promise<void> {
+    for await (const status of connection.status())
+      if (connection === this.#connection) this.#onStatus(connection, status);
     // nats.js stops reconnecting when a server rejects the credentials, but the bus keeps retrying.
-    if (this.#state.type === 'closed' || nc !== this.#nc) return;
-    this.#nc = undefined;
+    if (this.#state.type === 'closed' || connection !== this.#connection) return;
+    this.#connection = undefined;
     this.#setStatus({ type: 'reconnecting' });
     this.keepTrying();
   }
 
-  #onStatus(nc: NatsConnection, status: Status): void {
+  #onStatus(connection: NatsConnection, status: Status): void {
     switch (status.type) {
       case 'reconnecting':
         this.#backoff.attempted();
@@ -250,10 +258,10 @@ class NatsTransport implements Transport {
       case 'reconnect':
         // nats.js emits this once for each attempt that a server rejected.
         if (this.connected) break;
-        for (const desired of this.#desired) {
-          if (desired.live?.isClosed() !== false) this.#subscribe(nc, desired);
+        for (const subscription of this.#subscriptions) {
+          if (subscription.natsSubscription?.isClosed() !== false) this.#subscribe(connection, subscription);
         }
-        this.#markConnected(nc);
+        this.#markConnected(connection);
         break;
       case 'error':
         this.#onError(status.error);
@@ -267,10 +275,10 @@ class NatsTransport implements Transport {
     this.#emit({ type: 'denied', subject: error.subject, operation });
   }
 
-  #markConnected(nc: NatsConnection): void {
+  #markConnected(connection: NatsConnection): void {
     this.#backoff.reset();
-    this.#maxPayload = nc.info?.max_payload ?? maxPayloadDefault;
-    this.#setStatus({ type: 'connected', server: nc.getServer() });
+    this.#maxPayload = connection.info?.max_payload ?? maxPayloadDefault;
+    this.#setStatus({ type: 'connected', server: connection.getServer() });
   }
 
   #setStatus(state: BusStatus): void {
@@ -289,8 +297,8 @@ const reasonOf = (status: BusStatus): string | undefined =>
   status.type === 'reconnecting' ? status.reason : undefined;
 
 /** Returns whether the status is unchanged. Each `connected` counts as a change. */
-const isSameStatus = (before: BusStatus, now: BusStatus): boolean =>
-  now.type !== 'connected' && now.type === before.type && reasonOf(now) === reasonOf(before);
+const isSameStatus = (previous: BusStatus, current: BusStatus): boolean =>
+  current.type !== 'connected' && current.type === previous.type && reasonOf(current) === reasonOf(previous);
 
 /**
  * Exponential backoff with jitter, so that nodes do not all reconnect to a restarted server at once. Reading the delay
@@ -322,7 +330,7 @@ class Backoff {
   }
 
   #randomDelayMs(): number {
-    const ceiling = Math.min(reconnectMaxMs, reconnectMinMs * 2 ** this.#attempts);
+    const ceiling = backoffMs(this.#attempts, { minMs: reconnectMinMs, maxMs: reconnectMaxMs });
     return ceiling * (0.5 + this.#random.fraction() / 2);
   }
 }

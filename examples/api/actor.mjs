@@ -7,8 +7,8 @@ import { createMachine } from 'xstate';
 // In TypeScript, this lets one array hold definitions with different machines.
 const lamp = defineActor({ name: 'lamp', machine: createMachine({}) });
 const door = defineActor({ name: 'door', machine: createMachine({ initial: 'shut', states: { shut: {} } }) });
-const parts = [anyDefinition(lamp), anyDefinition(door)];
+const definitions = [anyDefinition(lamp), anyDefinition(door)];
 assert.deepEqual(
-  parts.map(({ name }) => name),
+  definitions.map(({ name }) => name),
   ['lamp', 'door'],
 );

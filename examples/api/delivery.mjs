@@ -44,9 +44,9 @@ assert.deepEqual(keyFromText(text).secret, key.secret);
 
 // ── overRest, overGrpc
 const client = new DeliveryClient({ key, transport: overRest('http://127.0.0.1:7410') });
-const other = new DeliveryClient({ key, transport: overGrpc('grpc://127.0.0.1:7411') });
+const grpcClient = new DeliveryClient({ key, transport: overGrpc('grpc://127.0.0.1:7411') });
 await client.close();
-await other.close();
+await grpcClient.close();
 
 // ── withSystemKey
 // The holder will trust only administrators who are authorised by this system key.

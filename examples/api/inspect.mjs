@@ -13,5 +13,8 @@ lamp.send({ type: 'press' });
 assert.equal(lamp.getSnapshot().value, 'off');
 
 // ── createInspect
-const hidden = createInspect({ name: 'checkout', sanitize: (value, kind) => (kind === 'context' ? {} : value) });
-createActor(machine, { inspect: hidden }).start().stop();
+const inspectWithoutContext = createInspect({
+  name: 'checkout',
+  sanitize: (value, kind) => (kind === 'context' ? {} : value),
+});
+createActor(machine, { inspect: inspectWithoutContext }).start().stop();

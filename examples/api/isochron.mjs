@@ -103,23 +103,23 @@ const ticker = defineActor({
 });
 
 // ── createVirtualWorld
-const { world, clock: time, pending } = createVirtualWorld();
-const hour = await createSystem({
-  tree: defineSupervisor({ name: 'hour', strategy: 'one_for_one', children: [actor(ticker)] }),
+const { world, clock: virtualClock, pending } = createVirtualWorld();
+const simulation = await createSystem({
+  children: [actor(ticker)],
   world,
 });
-await time.advance(3_600_000);
-assert.equal((await hour.actor(ticker).snapshot()).context.ticks, 3_600);
-await hour.stop();
+await virtualClock.advance(3_600_000);
+assert.equal((await simulation.actor(ticker).snapshot()).context.ticks, 3_600);
+await simulation.stop();
 assert.equal(pending(), 0);
 
 // ── fact, hears
 const weather = fact('house.weather');
 const station = defineActor({
   name: 'station',
-  machine: setup({ actions: { note: assign({ isWet: ({ event }) => event.isWet }) } }).createMachine({
+  machine: setup({ actions: { record: assign({ isWet: ({ event }) => event.isWet }) } }).createMachine({
     context: { isWet: false },
-    on: { rain: { actions: 'note' } },
+    on: { rain: { actions: 'record' } },
   }),
   states: (state) => [state(weather, ({ context }) => context.isWet)],
 });
@@ -137,17 +137,17 @@ house.actor(station).send({ type: 'rain', isWet: true });
 await house.actor(awning).waitFor(({ value }) => value === 'out');
 
 // ── noticesOf
-const nurse = defineActor({
-  name: 'nurse',
-  machine: setup({ actions: { note: assign({ ends: ({ context }) => context.ends + 1 }) } }).createMachine({
-    context: { ends: 0 },
-    on: { ended: { actions: 'note' } },
+const monitor = defineActor({
+  name: 'monitor',
+  machine: setup({ actions: { record: assign({ exits: ({ context }) => context.exits + 1 }) } }).createMachine({
+    context: { exits: 0 },
+    on: { ended: { actions: 'record' } },
   }),
   hears: () => [noticesOf(door, ({ type }) => (type === 'ended' ? { type } : undefined))],
 });
-await house.startChild('house', actor(nurse));
+await house.startChild('house', actor(monitor));
 await house.terminateChild('door');
-await house.actor(nurse).waitFor(({ context }) => context.ends === 1);
+await house.actor(monitor).waitFor(({ context }) => context.exits === 1);
 
 // ── defineVerb, defineMessage, refuse
 const price = defineVerb('shop.price');
@@ -166,7 +166,7 @@ const shop = defineActor({
 
 // ── ask, say
 const till = createVirtualWorld({ name: 'till' });
-const shopping = await createSystem({
+const shopSystem = await createSystem({
   tree: defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [actor(shop)] }),
   world: till.world,
 });
@@ -176,7 +176,7 @@ await till.clock.advance(10);
 const answer = ask(customer.bus, price, {}, { to: 'till' });
 await till.clock.advance(10);
 assert.deepEqual(await answer, { price: 6 });
-await shopping.stop();
+await shopSystem.stop();
 
 // ── defineJob, jobs
 const double = defineJob({ name: 'double', module: import.meta.url, run: ({ number }) => 2 * number });

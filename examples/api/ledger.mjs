@@ -33,7 +33,7 @@ const peers = { anna: honest(chain), ben: honest(chain) };
 const manager = await createSyncManager({
   chain: 'orders',
   validators: chain.validators, // the initial validators: [{ key, power }]
-  link: { discover: () => Object.keys(peers), ask: async (peer, question) => peers[peer](question, 'me') }, // your network
+  link: { discover: () => Object.keys(peers), ask: async (peer, request) => peers[peer](request, 'me') }, // your network
   state: (store) => new KeyValueMachine(store), // optional: without it, payloads are stored but not executed
 });
 await manager.startSync();

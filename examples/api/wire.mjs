@@ -28,7 +28,7 @@ assert.deepEqual(encodeMessage(message), bytes);
 
 // ── featureConfigDigest, isFeatureConfigIntact
 const plan = { frameDurationMs: 10, slotsPerFrame: 10, pilotSlots: [0, 5], trainingPattern: new Uint8Array(8) };
-const drawn = {
+const fields = {
   version: 1,
   configId: new Uint8Array(16),
   pilotPlan: plan,
@@ -38,7 +38,7 @@ const drawn = {
   subcarrierCount: 64,
   quantizationAlpha: 0.8,
 };
-const config = { ...drawn, digest: featureConfigDigest(drawn) };
+const config = { ...fields, digest: featureConfigDigest(fields) };
 assert.equal(isFeatureConfigIntact(config), true);
 
 // ── encodeFeatureConfig, decodeFeatureConfig

@@ -6,8 +6,8 @@ export const hash = defineJob({
   name: 'hash',
   module: import.meta.url,
   retries: 3,
-  run: ({ text, rounds, unlucky }) => {
-    if (Math.random() < unlucky) process.exit(1);
+  run: ({ text, rounds, crashProbability }) => {
+    if (Math.random() < crashProbability) process.exit(1);
     let digest = text;
     for (let round = 0; round < rounds; round++) digest = createHash('sha256').update(digest).digest('hex');
     return digest;

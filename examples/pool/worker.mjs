@@ -7,7 +7,7 @@ import { assign, setup } from 'xstate';
 
 const machine = setup({
   actors: { search: task() },
-  actions: { keep: assign({ found: (_, { below, prime }) => ({ below, prime }) }) },
+  actions: { saveResult: assign({ found: (_, { below, prime }) => ({ below, prime }) }) },
 }).createMachine({
   context: { found: null },
   initial: 'idle',
@@ -17,7 +17,7 @@ const machine = setup({
       invoke: {
         src: 'search',
         input: ({ event }) => event.below,
-        onDone: { target: 'idle', actions: { type: 'keep', params: ({ event }) => event.output } },
+        onDone: { target: 'idle', actions: { type: 'saveResult', params: ({ event }) => event.output } },
         onError: 'idle',
       },
     },

@@ -142,13 +142,13 @@ const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> =
   warnIfModuleMissing(supervisorChild(options.tree));
   const { world, close } = await resolveWorld(options);
   runDueWork(world.clock);
-  const uninstall = options.attributeErrors === false ? doNothing : attributeStrayErrors();
+  const stopAttributingErrors = options.attributeErrors === false ? doNothing : attributeStrayErrors();
   const untrackSignals = options.world === undefined ? trackSignals() : doNothing;
   const cleanUp = async (): Promise<void> => {
     // Exceptions thrown by exiting actors arrive in the next turn of the event loop, and rejections one turn later.
     // Waiting for them requires the real clock.
     const clock = createClock();
-    clock.after(0, () => clock.after(0, uninstall));
+    clock.after(0, () => clock.after(0, stopAttributingErrors));
     untrackSignals();
     await close();
   };
@@ -168,11 +168,12 @@ const isFailure = (reason: ExitReason): boolean =>
 
 /** Opens a World, unless the caller supplied one. A supplied World is closed by the caller. */
 const resolveWorld = async (options: CreateSystemOptions): Promise<OpenWorld> => {
-  const { tree, namespace, world: own } = options;
-  if (own !== undefined && options.inspect) warnNotInspectable('it has a custom World');
+  const { tree, namespace, world: customWorld } = options;
+  if (customWorld !== undefined && options.inspect) warnNotInspectable('it has a custom World');
   // A supplied World keeps its own service identity, unless a namespace is given.
-  if (own !== undefined && namespace === undefined) return { world: own, close: doNothing };
-  const { world, close } = own === undefined ? await openWorld(options) : { world: own, close: doNothing };
+  if (customWorld !== undefined && namespace === undefined) return { world: customWorld, close: doNothing };
+  const { world, close } =
+    customWorld === undefined ? await openWorld(options) : { world: customWorld, close: doNothing };
   return { world: { ...world, service: { tree: tree.name, namespace } }, close };
 };
 
@@ -180,7 +181,7 @@ const resolveWorld = async (options: CreateSystemOptions): Promise<OpenWorld> =>
  * Runs a command that starts a child, and waits for the outcome.
  * @throws the command's errors; ChildStartError
  */
-const startAndWait = (id: () => string, command: (settled: (outcome: ChildOutcome) => void) => void): Promise<void> =>
+const startAndWait = (id: () => string, command: (onSettled: (outcome: ChildOutcome) => void) => void): Promise<void> =>
   new Promise((resolve, reject) => {
     command((outcome) => {
       const { type } = outcome;
@@ -211,12 +212,12 @@ export class ActorSystem {
   /** @internal Use `createSystem`. */
   constructor(
     world: ProgramWorld,
-    { tree, world: own, store, nats, log, metered = true, staysUp = false }: CreateSystemOptions,
+    { tree, world: customWorld, store, nats, log, metered = true, staysUp = false }: CreateSystemOptions,
     cleanUp: () => Promise<void>,
   ) {
-    this.#lifetime = new ProcessLifetime(own === undefined ? tree.name : undefined, staysUp);
+    this.#lifetime = new ProcessLifetime(customWorld === undefined ? tree.name : undefined, staysUp);
     this.#world = world;
-    this.#storageChoice = { store, nats, world: own };
+    this.#storageChoice = { store, nats, world: customWorld };
     const system = new System({ world, tree, metered, onExit: doNothing, namesHolders: log !== undefined });
     const cleanupSkipped = new Promise<void>((resolve) => {
       this.#skipCleanup = resolve;
@@ -225,7 +226,7 @@ export class ActorSystem {
       try {
         await Promise.race([cleanUp(), cleanupSkipped]);
       } finally {
-        this.#finish(own === undefined && this.#isUp && !this.#stopping.signal.aborted && isFailure(reason));
+        this.#finish(customWorld === undefined && this.#isUp && !this.#stopping.signal.aborted && isFailure(reason));
       }
       return reason;
     });
@@ -241,7 +242,7 @@ export class ActorSystem {
       throw error;
     }
     this.#isUp = true;
-    this.#lifetime.begins();
+    this.#lifetime.markStarted();
   }
 
   /**
@@ -270,10 +271,10 @@ export class ActorSystem {
     this.#exited.then(cancel, cancel);
   }
 
-  #finish(gaveUp: boolean): void {
+  #finish(hasFailed: boolean): void {
     this.#stopping.abort();
     this.#restoreSignals?.();
-    this.#lifetime.over(gaveUp);
+    this.#lifetime.markExited(hasFailed);
     if (this.#stoppedBySignal && this.#system.unresponsive.size > 0) forceExitSoon(this.#system.unresponsive);
   }
 
@@ -283,7 +284,7 @@ export class ActorSystem {
    * the process exits with code 1.
    */
   get exited(): Promise<ExitReason> {
-    return this.#lifetime.read(this.#exited);
+    return this.#lifetime.trackExited(this.#exited);
   }
 
   /** Stops the system at the end of an `await using` block. */
@@ -303,16 +304,16 @@ export class ActorSystem {
   ): ActorRef<M, Replies, Errors>;
   /** Returns a reference to the actor with this id or name. Its events and state are not type-checked. */
   actor(id: string): ActorRef;
-  actor(which: string | { readonly name: string }, name?: string): ActorRef {
+  actor(target: string | { readonly name: string }, name?: string): ActorRef {
     return createActorRef(
       this.#system,
-      typeof which === 'string' ? this.#idOf(which) : this.#system.idOfActor(which.name, name),
+      typeof target === 'string' ? this.#idOf(target) : this.#system.idOfActor(target.name, name),
     );
   }
 
   /** Reads a keyed actor's stored state without activating the actor. Resolves with undefined if there is no state. */
   async peek<M extends AnyStateMachine>(definition: ActorDefinition<M>, key: string): Promise<View<M> | undefined> {
-    const { actors, token } = this.#byKey(definition, key);
+    const { actors, token } = this.#resolveKeyed(definition, key);
     const view = await actors.reading.peek(token);
     return view && publicView(view);
   }
@@ -327,7 +328,7 @@ export class ActorSystem {
     query: HistoryWanted = {},
   ): Promise<readonly PastStep[]> {
     checkOptions('history', query, optionTable.history);
-    const { actors, token } = this.#byKey(definition, key);
+    const { actors, token } = this.#resolveKeyed(definition, key);
     return (await actors.reading.history(token, query)) ?? [];
   }
 
@@ -344,7 +345,7 @@ export class ActorSystem {
     } = {},
   ): Promise<KeysFound> {
     checkOptions('keys', query, optionTable.keys);
-    return this.#byKey(definition, 'any').actors.reading.keys(query);
+    return this.#resolveKeyed(definition, 'any').actors.reading.keys(query);
   }
 
   /**
@@ -352,11 +353,11 @@ export class ActorSystem {
    * had none.
    */
   async forget<M extends AnyStateMachine>(definition: ActorDefinition<M>, key: string): Promise<boolean> {
-    const keyed = this.#byKey(definition, key);
+    const keyed = this.#resolveKeyed(definition, key);
     return keyed.actors.forget(keyed.token, keyed.key);
   }
 
-  #byKey({ name }: { readonly name: string }, key: string) {
+  #resolveKeyed({ name }: { readonly name: string }, key: string) {
     const id = this.#system.idOfActor(name, key);
     const keyed = this.#system.byKey(id);
     if (keyed === undefined) throw new UnitNotFoundError(id);
@@ -368,7 +369,7 @@ export class ActorSystem {
    * correct and resend events.
    * @param name the child's name, if it differs from the definition's name
    */
-  deadLettersOf({ name: own }: { readonly name: string }, name = own): KeptLetters {
+  deadLettersOf(definition: { readonly name: string }, name = definition.name): KeptLetters {
     return new KeptLetters(() => this.#system.deadLettersOf(this.#idOf(name)));
   }
 
@@ -386,7 +387,7 @@ export class ActorSystem {
   get internals(): SystemInternals {
     const isKeyed = (name: string) =>
       this.#system.has(this.#idOf(name)) && this.#system.child(this.#idOf(name)).hasKeys;
-    return { world: this.#world, stopping: this.#stopping.signal, isKeyed, byKey: this.#byKey.bind(this) };
+    return { world: this.#world, stopping: this.#stopping.signal, isKeyed, byKey: this.#resolveKeyed.bind(this) };
   }
 
   // ── Children ──────────────────────────────────────────────────────────────
@@ -411,7 +412,7 @@ export class ActorSystem {
     if ('kind' in child) {
       // A malformed child may have no name, so the name is read only after `add` has checked it.
       const id = (): string => this.#idOf(nameOf(child));
-      await startAndWait(id, (settled) => supervisor.add(child, settled));
+      await startAndWait(id, (onSettled) => supervisor.add(child, onSettled));
       warnIfStoreMissing(child, this.#storageChoice);
       return createActorRef(this.#system, id());
     }
@@ -420,7 +421,7 @@ export class ActorSystem {
     const id = this.#idOf(name);
     await startAndWait(
       () => id,
-      (settled) => supervisor.addFromTemplate(name, input, settled),
+      (onSettled) => supervisor.addFromTemplate(name, input, onSettled),
     );
     return createActorRef(this.#system, id);
   }
@@ -438,10 +439,10 @@ export class ActorSystem {
    * @throws CommandRefusedError (`RUNNING`, `RESTARTING`, `NOT_FOUND`, …), ChildStartError
    */
   async restartChild(id: string): Promise<void> {
-    const { supervisor, name, id: full } = this.#system.child(this.#idOf(id));
+    const { supervisor, name, id: fullId } = this.#system.child(this.#idOf(id));
     await startAndWait(
-      () => full,
-      (settled) => supervisor.command('command.start', name, settled),
+      () => fullId,
+      (onSettled) => supervisor.command('command.start', name, onSettled),
     );
   }
 
@@ -512,9 +513,9 @@ export class ActorSystem {
   }
 
   #nextName(pool: SupervisorDefinition): string {
-    const number = `-${++this.#lastChildNumber}`;
-    const base = pool.template === undefined ? pool.name : nameOf(pool.template);
-    const name = `${base.slice(0, nameLengthMax - number.length)}${number}`;
+    const suffix = `-${++this.#lastChildNumber}`;
+    const baseName = pool.template === undefined ? pool.name : nameOf(pool.template);
+    const name = `${baseName.slice(0, nameLengthMax - suffix.length)}${suffix}`;
     return this.#system.has(this.#idOf(name)) ? this.#nextName(pool) : name;
   }
 }

@@ -89,24 +89,28 @@ export class DeadLetters {
   }
 
   add({ id, actor, incarnation }: Addressee, event: AnyEventObject, reason: string): void {
-    const letter = { atMs: this.#clock.now(), to: id, incarnation, event: summaryOf(event), reason };
+    const letter = { atMs: this.#clock.now(), to: id, incarnation, event: summarizeEvent(event), reason };
     this.#retained[this.#total % deadLettersMax] = letter;
     this.#total++;
     this.#metrics.count('dead_letters_total', { actor, reason });
   }
 
   list({ limit = defaultLimit, id }: DeadLetterQuery = {}): LettersFound {
-    const oldest = this.#total % deadLettersMax;
-    const ordered = [...this.#retained.slice(oldest), ...this.#retained.slice(0, oldest)];
-    const retained = this.#total <= deadLettersMax ? this.#retained : ordered;
-    const matching = id === undefined ? retained : retained.filter(({ to }) => to === id);
-    const from = Math.max(0, matching.length - limit);
-    return { total: this.#total, dropped: this.#total - retained.length, letters: matching.slice(from) };
+    const oldestIndex = this.#total % deadLettersMax;
+    const lettersByAge = [...this.#retained.slice(oldestIndex), ...this.#retained.slice(0, oldestIndex)];
+    const retainedLetters = this.#total <= deadLettersMax ? this.#retained : lettersByAge;
+    const matchingLetters = id === undefined ? retainedLetters : retainedLetters.filter(({ to }) => to === id);
+    const firstIndex = Math.max(0, matchingLetters.length - limit);
+    return {
+      total: this.#total,
+      dropped: this.#total - retainedLetters.length,
+      letters: matchingLetters.slice(firstIndex),
+    };
   }
 }
 
 /** The type is added separately, because earlier fields may use up the size limit. */
-const summaryOf = (event: AnyEventObject): unknown => {
+const summarizeEvent = (event: AnyEventObject): unknown => {
   const { value } = toBoundedPlainData(event, eventCharactersMax, { depthMax, bytes: 'length', errors: 'text' });
   return { type: String(event.type).slice(0, eventCharactersMax), ...(typeof value === 'object' && value) };
 };

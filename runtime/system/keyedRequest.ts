@@ -19,46 +19,46 @@ const stoppedCodes: ReadonlySet<string> = new Set(['ACTOR_ENDED', 'NOT_FOUND', '
 export const request = (
   tree: RunningTree,
   id: string,
-  keyed: KeyedActorTarget,
+  target: KeyedActorTarget,
   event: AnyEventObject,
   options: RequestOptions,
 ): Promise<RequestOutcome> => {
   checkRequest(event, options);
   const { until, withinMs = until === undefined ? undefined : defaultUntilTimeoutMs } = options;
-  if (withinMs === undefined) return requestKeyedActor(keyed, event, options);
-  return requestWithin(tree, id, keyed, event, { ...options, withinMs });
+  if (withinMs === undefined) return requestKeyedActor(target, event, options);
+  return requestWithin(tree, id, target, event, { ...options, withinMs });
 };
 
 const requestWithin = async (
   tree: RunningTree,
   id: string,
-  keyed: KeyedActorTarget,
+  target: KeyedActorTarget,
   event: AnyEventObject,
   options: RequestOptions & { readonly withinMs: number },
 ): Promise<RequestOutcome> => {
   const { until, withinMs } = options;
-  const isReached = until === undefined ? undefined : toStatePredicate(keyed.actors.definition.machine, until);
+  const isReached = until === undefined ? undefined : toStatePredicate(target.actors.definition.machine, until);
   /** The last state that was seen after the event. */
-  let last: MachineView | undefined;
-  const found = (view: MachineView): MachineView | undefined => {
-    last = view;
+  let lastView: MachineView | undefined;
+  const matchView = (view: MachineView): MachineView | undefined => {
+    lastView = view;
     return view.status === 'done' || isReached?.(publicView(view)) ? view : undefined;
   };
-  const work = async (check: typeof found, signal: AbortSignal): Promise<RequestOutcome> => {
-    const outcome = await requestKeyedActor(keyed, event, options);
+  const sendAndWait = async (check: typeof matchView, signal: AbortSignal): Promise<RequestOutcome> => {
+    const outcome = await requestKeyedActor(target, event, options);
     if (outcome.outcome !== 'handled' || isReached === undefined || signal.aborted) return outcome;
     const view = check(outcome.view as unknown as MachineView) ?? (await waitFor(tree, id, check, signal));
     return withView({ ...outcome }, () => view);
   };
-  const result = withTimeout(tree.clock, `the request to '${id}'`, { withinMs }, found, work);
-  if (until !== undefined) keyed.actors.finishBeforeStop(result);
+  const result = withTimeout(tree.clock, `the request to '${id}'`, { withinMs }, matchView, sendAndWait);
+  if (until !== undefined) target.actors.finishBeforeStop(result);
   try {
     return await result;
   } catch (error) {
     // If this process has stopped during the wait, a retry in another one continues it.
     const hasStopped = error instanceof IsochronError && stoppedCodes.has(error.code) && tree.byKey(id) === undefined;
     if (error instanceof StalledClockError || !(error instanceof DeadlineError || hasStopped)) throw error;
-    const view = last;
+    const view = lastView;
     return view === undefined ? { outcome: 'unknown' } : withView({ outcome: 'unknown' }, () => view);
   }
 };

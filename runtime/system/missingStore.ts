@@ -10,11 +10,11 @@ export const warnIfStoreMissing = (child: ChildDefinition, { store, nats, world 
     if (kind === 'actor') return definition.durable !== undefined;
     return kind === 'program' && nats === undefined && (definition.hasKeys === true || definition.isSingleton === true);
   };
-  const durable = leavesOf(child).find(needsStore);
-  if (durable === undefined) return;
+  const durableChild = leavesOf(child).find(needsStore);
+  if (durableChild === undefined) return;
   warnOnce(
     'ISOCHRON_NO_STORE',
-    durable.definition.name,
+    durableChild.definition.name,
     "is durable, but createSystem has no `store`, so its state is lost when the process exits. Pass the path of a SQLite file, or store: ':memory:' if that is intended",
   );
 };

@@ -49,9 +49,9 @@ export class Notices {
   readonly #listeners = new Map<string, Set<NoticeListener>>();
   readonly #onListenerError: (id: string, error: unknown) => void;
 
-  /** `failed` is called when a listener throws and is removed. */
-  constructor(failed: (id: string, error: unknown) => void) {
-    this.#onListenerError = failed;
+  /** `onListenerError` is called when a listener throws and is removed. */
+  constructor(onListenerError: (id: string, error: unknown) => void) {
+    this.#onListenerError = onListenerError;
   }
 
   /**
@@ -63,9 +63,9 @@ export class Notices {
     const listeners = this.#listeners.get(key) ?? new Set();
     this.#listeners.set(key, listeners);
     // Wrap the listener, because the same function may be subscribed twice.
-    const wrapped: NoticeListener = (notice) => listener(notice);
-    listeners.add(wrapped);
-    return () => this.#removeListener(key, listeners, wrapped);
+    const subscription: NoticeListener = (notice) => listener(notice);
+    listeners.add(subscription);
+    return () => this.#removeListener(key, listeners, subscription);
   }
 
   publish(notice: Notice): void {

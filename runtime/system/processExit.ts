@@ -18,18 +18,18 @@ const onExit = (): void => {
 
 /** Runs when the event loop is empty. */
 const onBeforeExit = (): void => {
-  const keptAlive = [...runningSystems].filter((lifetime) => lifetime.hold());
-  if (keptAlive.length === 0) for (const lifetime of runningSystems) lifetime.warnAboutExit();
+  const keptAliveSystems = [...runningSystems].filter((lifetime) => lifetime.keepAliveIfRequested());
+  if (keptAliveSystems.length === 0) for (const lifetime of runningSystems) lifetime.warnAboutExit();
 };
 
 const registerLifetime = (
-  to: Set<ProcessLifetime>,
+  lifetimes: Set<ProcessLifetime>,
   lifetime: ProcessLifetime,
   event: 'exit' | 'beforeExit',
   listener: () => void,
 ): void => {
-  if (to.size === 0) process.on(event, listener);
-  to.add(lifetime);
+  if (lifetimes.size === 0) process.on(event, listener);
+  lifetimes.add(lifetime);
 };
 
 /**
@@ -40,10 +40,10 @@ class AwaitTrackingPromise<T> extends Promise<T> {
   onWait: (() => void) | undefined;
 
   // biome-ignore lint/suspicious/noThenProperty: the engine calls it
-  override then<Kept = T, Caught = never>(
-    onFulfilled?: ((value: T) => Kept | PromiseLike<Kept>) | null,
-    onRejected?: ((reason: unknown) => Caught | PromiseLike<Caught>) | null,
-  ): Promise<Kept | Caught> {
+  override then<Fulfilled = T, Rejected = never>(
+    onFulfilled?: ((value: T) => Fulfilled | PromiseLike<Fulfilled>) | null,
+    onRejected?: ((reason: unknown) => Rejected | PromiseLike<Rejected>) | null,
+  ): Promise<Fulfilled | Rejected> {
     if (isNativeResolver(onFulfilled)) this.onWait?.();
     const next = super.then(onFulfilled, onRejected);
     if (next instanceof AwaitTrackingPromise) next.onWait = this.onWait;
@@ -82,31 +82,31 @@ export class ProcessLifetime {
   #keepAliveTimer: Timer | undefined;
   #hasWarned = false;
 
-  /** @param tree the tree's name for the warning about an early exit, or undefined to print no warning */
-  constructor(tree: string | undefined, staysUp: boolean) {
-    this.#treeName = tree;
+  /** @param treeName the tree's name for the warning about an early exit, or undefined to print no warning */
+  constructor(treeName: string | undefined, staysUp: boolean) {
+    this.#treeName = treeName;
     this.#keepsProcessAlive = staysUp;
   }
 
   /** Registers the system once it is up. */
-  begins(): void {
+  markStarted(): void {
     if (!this.#hasExited) registerLifetime(runningSystems, this, 'beforeExit', onBeforeExit);
   }
 
   /** Wraps `exited` for one caller. The process stays alive while the returned promise is being awaited. */
-  read<T>(exited: Promise<T>): Promise<T> {
+  trackExited<T>(exited: Promise<T>): Promise<T> {
     if (unobservedFailures.delete(this) && unobservedFailures.size === 0) process.off('exit', onExit);
     if (this.#hasExited) return exited;
     this.#wasExitedRead = true;
-    const tracked = AwaitTrackingPromise.resolve(exited) as AwaitTrackingPromise<T>;
-    tracked.onWait = () => {
+    const trackingPromise = AwaitTrackingPromise.resolve(exited) as AwaitTrackingPromise<T>;
+    trackingPromise.onWait = () => {
       this.#isAwaited = true;
     };
-    return tracked;
+    return trackingPromise;
   }
 
   /** Keeps the process alive if the application requested that. Returns true if the process is being kept alive. */
-  hold(): boolean {
+  keepAliveIfRequested(): boolean {
     if (this.#keepsProcessAlive || this.#isAwaited)
       this.#keepAliveTimer ??= createClock().after(timerDelayMaxMs, () => {});
     return this.#keepAliveTimer !== undefined;
@@ -121,12 +121,12 @@ export class ProcessLifetime {
     );
   }
 
-  /** Unregisters the system after its exit. `gaveUp` is true if the tree failed. */
-  over(gaveUp: boolean): void {
+  /** Unregisters the system after its exit. `hasFailed` is true if the tree failed. */
+  markExited(hasFailed: boolean): void {
     this.#hasExited = true;
     if (this.#keepAliveTimer !== undefined) createClock().cancel(this.#keepAliveTimer);
     if (runningSystems.delete(this) && runningSystems.size === 0) process.off('beforeExit', onBeforeExit);
-    if (gaveUp && !this.#wasExitedRead) registerLifetime(unobservedFailures, this, 'exit', onExit);
+    if (hasFailed && !this.#wasExitedRead) registerLifetime(unobservedFailures, this, 'exit', onExit);
   }
 }
 
@@ -176,10 +176,10 @@ const onListenerRemoved = (event: string | symbol, listener: unknown): void => {
 /** Tracks which signals the application handles, until the returned function is called. */
 export const trackSignals = (): (() => void) => {
   if (trackerCount++ === 0) process.on('removeListener', onListenerRemoved);
-  let isOver = false;
+  let isReleased = false;
   return () => {
-    if (isOver) return;
-    isOver = true;
+    if (isReleased) return;
+    isReleased = true;
     trackerCount--;
     if (trackerCount === 0) process.off('removeListener', onListenerRemoved);
   };

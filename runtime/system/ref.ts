@@ -103,25 +103,25 @@ class Ref<M extends AnyStateMachine> implements ActorRef<M> {
 
   waitFor(predicate: (view: View<M>) => boolean, options?: WaitOptions): Promise<View<M>> {
     checkOptions('waitFor', options, optionTable.wait);
-    const found = (view: MachineView) => (predicate(publicView(view)) ? publicView<M>(view) : undefined);
-    return withTimeout(this.#tree.clock, `waiting for '${this.id}'`, options, found, (check, signal) =>
+    const matchView = (view: MachineView) => (predicate(publicView(view)) ? publicView<M>(view) : undefined);
+    return withTimeout(this.#tree.clock, `waiting for '${this.id}'`, options, matchView, (check, signal) =>
       waitFor(this.#tree, this.id, check, signal),
     );
   }
 
   ask<T>(event: EventFromLogic<M>, reply: (view: View<M>) => T | undefined, options?: WaitOptions): Promise<T> {
     checkOptions('ask', options, optionTable.wait);
-    const found = (view: MachineView) => reply(publicView(view));
-    return withTimeout(this.#tree.clock, `the reply from '${this.id}'`, options, found, (check, signal) =>
+    const matchView = (view: MachineView) => reply(publicView(view));
+    return withTimeout(this.#tree.clock, `the reply from '${this.id}'`, options, matchView, (check, signal) =>
       ask(this.#tree, this.id, event as AnyEventObject, check, signal),
     );
   }
 
   on<T extends EmittedFrom<M>['type'] | '*'>(type: T, listener: (event: EmittedOf<M, T>) => void): () => void {
-    const listen = (event: AnyEventObject): void => {
+    const onEmitted = (event: AnyEventObject): void => {
       if (type === '*' || type === event.type) listener(event as EmittedOf<M, T>);
     };
-    return this.#tree.watch(this.id, listen, true);
+    return this.#tree.watch(this.id, onEmitted, true);
   }
 
   onNotice(listener: (notice: Notice<M>) => void): () => void {

@@ -93,8 +93,8 @@ export class RunningTree {
   }
 
   /** Returns an actor's id from its definition's name and, optionally, its own name or key. */
-  idOfActor(definition: string, own: string | undefined): string {
-    return own === undefined ? this.idOf(definition) : this.directory.idOfOwn(definition, own);
+  idOfActor(definitionName: string, nameOrKey: string | undefined): string {
+    return nameOrKey === undefined ? this.idOf(definitionName) : this.directory.idOfOwn(definitionName, nameOrKey);
   }
 
   resolve(id: string): Destination | undefined {
@@ -179,8 +179,8 @@ export class RunningTree {
   }
 
   /** Observes a child's dispatches, or its emitted events, across restarts. Returns a function that unsubscribes. */
-  watch(id: string, observer: Observer, emitted = false): () => void {
-    return this.watching.watch(id, observer, emitted);
+  watch(id: string, observer: Observer, wantsEmitted = false): () => void {
+    return this.watching.watch(id, observer, wantsEmitted);
   }
 
   // ── Lifecycle events ──────────────────────────────────────────────────────
@@ -223,8 +223,8 @@ export class RunningTree {
   }
 
   /** Lists the most recent dead letters. */
-  deadLetters(wanted?: DeadLetterQuery): LettersFound {
-    return this.directory.deadLetters.list(wanted);
+  deadLetters(query?: DeadLetterQuery): LettersFound {
+    return this.directory.deadLetters.list(query);
   }
 
   // ── The tree ──────────────────────────────────────────────────────────────

@@ -21,10 +21,10 @@ export const attributeStrayErrors = (): (() => void) => {
     process.on('newListener', onListenersChanged).on('removeListener', onListenersChanged);
     updateRejectionListener();
   }
-  let isOver = false;
+  let isReleased = false;
   return () => {
-    if (isOver) return;
-    isOver = true;
+    if (isReleased) return;
+    isReleased = true;
     if (--systemCount > 0) return;
     process.off('uncaughtExceptionMonitor', onUncaught);
     process.off('newListener', onListenersChanged).off('removeListener', onListenersChanged);
@@ -49,14 +49,14 @@ export const installCrashHandlers = (onUnattributed: (error: unknown) => void): 
 
 /** Node calls this for every uncaught error, then ends the process unless there is an `uncaughtException` listener. */
 const onUncaught = (error: unknown, origin: NodeJS.UncaughtExceptionOrigin): void => {
-  const unit = currentUnit();
+  const incarnation = currentUnit();
   const isRejection = origin === rejectionEvent;
-  if (unit === undefined) {
+  if (incarnation === undefined) {
     if (isRejection && isAttributedToRejecter && process.listenerCount('uncaughtException') === 0) printRejectionHint();
     return;
   }
   if (!process.hasUncaughtExceptionCaptureCallback()) process.once('uncaughtException', () => {});
-  unit.crash(unwrapRejectionReason(error), isRejection);
+  incarnation.crash(unwrapRejectionReason(error), isRejection);
 };
 
 const rejecterContextSinceNode = 24;
@@ -88,9 +88,9 @@ const unwrapRejectionReason = (error: unknown): unknown =>
  */
 
 const onRejected = (reason: unknown): void => {
-  const unit = currentUnit();
-  if (unit === undefined) stopListening();
-  else unit.crash(reason, true);
+  const incarnation = currentUnit();
+  if (incarnation === undefined) stopListening();
+  else incarnation.crash(reason, true);
 };
 
 const updateRejectionListener = (): void => {

@@ -32,7 +32,7 @@ export class System extends RunningTree {
       exited: (reason) => this.#onTreeExited(reason),
     });
     this.#options = options;
-    this.directory.pool = (job, own) => this.pool(job, own);
+    this.directory.pool = (job, poolName) => this.pool(job, poolName);
     this.directory.request = (id, event, request) => createActorRef(this, id).request(event, request);
     this.#started = this.#startupOutcome.promise.then((failure) => {
       if (failure !== undefined) throw new StartFailedError(failure);
@@ -101,12 +101,12 @@ export class System extends RunningTree {
   }
 
   /** Returns the pool that runs a job. */
-  pool<Input, Output>({ name }: JobDefinition<Input, Output>, own = name): Pool<Input, Output> {
-    const id = own.includes('/') ? own : this.idOf(own);
+  pool<Input, Output>({ name }: JobDefinition<Input, Output>, poolName = name): Pool<Input, Output> {
+    const id = poolName.includes('/') ? poolName : this.idOf(poolName);
     // If the pool's child is removed later, callers should see that it has stopped rather than that it is unknown.
-    const wasThere = this.has(id);
-    const find = () => (wasThere && !this.has(id) ? undefined : this.child(id).current?.unit);
-    return createPoolHandle(id, find, (job) => createActorRef(this, `${id}/${idPartOf(name, job)}`));
+    const wasPresent = this.has(id);
+    const findPool = () => (wasPresent && !this.has(id) ? undefined : this.child(id).current?.unit);
+    return createPoolHandle(id, findPool, (job) => createActorRef(this, `${id}/${idPartOf(name, job)}`));
   }
 
   /** Yields the current metric values of each child. */

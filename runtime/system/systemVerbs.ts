@@ -58,8 +58,8 @@ export const serveSystemMethods = (
   const handlers: Handlers = {
     'supervisor.tree': () => {
       const lagMs = loopLagMs?.();
-      const about = { nowMs: clock.now(), ...(checks && { checks: checks() }) };
-      return { ...tree.tree(), ...about, ...(lagMs !== undefined && { loopLagMs: lagMs }) };
+      const processFields = { nowMs: clock.now(), ...(checks && { checks: checks() }) };
+      return { ...tree.tree(), ...processFields, ...(lagMs !== undefined && { loopLagMs: lagMs }) };
     },
     'supervisor.restart': ({ payload }) => handleCommand(tree, 'command.restart', payload.id),
     'supervisor.stop': ({ payload }) => handleCommand(tree, 'command.stop', payload.id),
@@ -69,8 +69,8 @@ export const serveSystemMethods = (
     'supervisor.explain': ({ payload }) => tree.explain(payload.id),
     'actor.send': ({ payload }) => handleSend(tree, payload),
     'actor.snapshot': ({ payload }) => handleSnapshot(tree, world, payload),
-    'actor.keys': async ({ payload: { id, details = false, ...wanted } }) => {
-      const { total, actors } = await tree.actorsOf(id).reading.keys(wanted);
+    'actor.keys': async ({ payload: { id, details = false, ...query } }) => {
+      const { total, actors } = await tree.actorsOf(id).reading.keys(query);
       const keys = actors.map(({ key }) => key);
       if (!details) return { total, keys };
       return {
@@ -81,19 +81,22 @@ export const serveSystemMethods = (
         statuses: tree.actorsOf(id).reading.statuses,
       };
     },
-    'actor.history': async ({ payload: { id, key, ...wanted } }) => {
-      if (key === undefined) return { isKept: true, steps: tree.child(id).recorder.history(wanted) };
+    'actor.history': async ({ payload: { id, key, ...query } }) => {
+      if (key === undefined) return { isKept: true, steps: tree.child(id).recorder.history(query) };
       const { reading, definition } = tree.actorsOf(id);
-      const steps = await reading.history(tokenOf(definition.name, key), wanted);
-      return { isKept: steps !== undefined, steps: newestStepsThatFit(steps?.map(toShownStep) ?? [], historyBytesMax) };
+      const steps = await reading.history(tokenOf(definition.name, key), query);
+      return {
+        isKept: steps !== undefined,
+        steps: newestStepsThatFit(steps?.map(toRedactedStep) ?? [], historyBytesMax),
+      };
     },
     'actor.letters': ({ payload }) => listDeadLetters(tree, payload),
     'actor.resend': async ({ payload: { id, letter, event = {} } }) => {
       const queue = new KeptLetters(() => tree.deadLettersOf(id));
-      return queue.resend(letter, (before) => ({
-        ...before,
-        ...(withEdits(before, event) as object),
-        type: before.type,
+      return queue.resend(letter, (original) => ({
+        ...original,
+        ...(withEdits(original, event) as object),
+        type: original.type,
       }));
     },
     'actor.discard': async ({ payload: { id, letter } }) => {
@@ -137,10 +140,10 @@ const handleCommand = (tree: RunningTree, type: ChildCommand, id: string): { don
   return { done: true };
 };
 
-const handleKill = (tree: RunningTree, id: string, by: string): { done: true } => {
+const handleKill = (tree: RunningTree, id: string, requester: string): { done: true } => {
   const child = tree.child(id);
   if (child.current?.unit === undefined) throw new UnitStateError(id, 'is not running');
-  child.kill(by);
+  child.kill(requester);
   return { done: true };
 };
 
@@ -151,11 +154,11 @@ const handleSend = async (
   const { operable } = machineOf(tree, id);
   if (!operable.includes(event.type)) throw new NotOperableError(id, event.type, operable);
   if (tree.child(id).current === undefined) throw new UnitStateError(id, 'is not running');
-  const sent = destinationOf(tree, id, key).send(withCaller(event, undefined));
-  if (key !== undefined && !(await sent))
+  const isAccepted = resolveDestination(tree, id, key).send(withCaller(event, undefined));
+  if (key !== undefined && !(await isAccepted))
     throw new UnitStateError(id, `did not accept the event ${event.type} for the key '${key}'`);
   // The reply must not overtake the write to a singleton's inbox.
-  if (tree.child(id).current?.unit?.entrust !== undefined && !(await sent))
+  if (tree.child(id).current?.unit?.entrust !== undefined && !(await isAccepted))
     throw new UnitStateError(id, `did not accept the event ${event.type}`);
   return { done: true };
 };
@@ -166,7 +169,7 @@ const handleSnapshot = async (
   { id, key, wakes }: VerbRequest<'actor.snapshot'>,
 ): Promise<GivenReply<'actor.snapshot'>> => {
   const { name, operable } = machineOf(tree, id);
-  const shown = ({ value, tags, context }: MachineView) => ({
+  const toReply = ({ value, tags, context }: MachineView) => ({
     id,
     actor: name,
     value,
@@ -174,12 +177,12 @@ const handleSnapshot = async (
     context: toPlainData(context),
     operable: [...operable],
   });
-  const destination = destinationOf(tree, id, key);
+  const destination = resolveDestination(tree, id, key);
   if (key === undefined) return { ...shown(await destination.snapshot()), ...pendingWorkOfChild(tree, world, id) };
-  if (wakes === true) return shown(await destination.snapshot());
-  const stored = await tree.actorsOf(id).reading.inspect(tokenOf(name, key));
-  if (stored !== undefined) {
-    const { view, pending, unreadable } = stored;
+  if (wakes === true) return toReply(await destination.snapshot());
+  const storedActor = await tree.actorsOf(id).reading.inspect(tokenOf(name, key));
+  if (storedActor !== undefined) {
+    const { view, pending, unreadable } = storedActor;
     const status = view.status === 'done' ? 'done' : 'active';
     return {
       ...shown(view),
@@ -188,9 +191,9 @@ const handleSnapshot = async (
       ...(unreadable && { unreadable: withoutSecrets(unreadable) }),
     };
   }
-  const initial = wakes === undefined ? initialViewOf(tree.actorsOf(id).definition, key, world) : undefined;
-  if (initial === undefined) throw new NoStateError(id, key);
-  return shown(initial);
+  const initialView = wakes === undefined ? initialViewOf(tree.actorsOf(id).definition, key, world) : undefined;
+  if (initialView === undefined) throw new NoStateError(id, key);
+  return toReply(initialView);
 };
 
 /** Reads the stored state, which is in this process even if the machine runs in another thread or process. */
@@ -201,19 +204,19 @@ const pendingWorkOfChild = (tree: RunningTree, { store }: World, id: string) => 
   return state === undefined ? {} : { pending: pendingWorkOf(state) };
 };
 
-const toShown = <T>(value: T): T => toBoundedPlainData(value, historyBytesMax).value as T;
+const toRedacted = <T>(value: T): T => toBoundedPlainData(value, historyBytesMax).value as T;
 
-const toShownStep = ({ event, snapshot, ...step }: PastStep): PastStep => ({
+const toRedactedStep = ({ event, snapshot, ...step }: PastStep): PastStep => ({
   ...step,
-  event: toShown(event),
-  snapshot: { ...snapshot, context: toShown(snapshot.context) },
+  event: toRedacted(event),
+  snapshot: { ...snapshot, context: toRedacted(snapshot.context) },
 });
 
 /** An operator edits the redacted copy of an event. The parts that still equal that copy keep their original values. */
-const withEdits = (original: unknown, edited: unknown, shown: unknown = toShown(original)): unknown => {
-  if (isDeepStrictEqual(edited, shown)) return original;
-  if (!isContainer(original) || !isContainer(edited) || !isContainer(shown)) return edited;
-  const fields = Object.entries(edited).map(([name, part]) => [name, withEdits(original[name], part, shown[name])]);
+const withEdits = (original: unknown, edited: unknown, redacted: unknown = toRedacted(original)): unknown => {
+  if (isDeepStrictEqual(edited, redacted)) return original;
+  if (!isContainer(original) || !isContainer(edited) || !isContainer(redacted)) return edited;
+  const fields = Object.entries(edited).map(([name, part]) => [name, withEdits(original[name], part, redacted[name])]);
   return Array.isArray(edited) ? fields.map(([, part]) => part) : Object.fromEntries(fields);
 };
 
@@ -223,20 +226,20 @@ const isContainer = (value: unknown): value is Readonly<Record<string, unknown>>
 /** Returns the newest steps that fit into `bytesMax`. */
 const newestStepsThatFit = (steps: readonly PastStep[], bytesMax: number): PastStep[] => {
   let bytes = 0;
-  const first = steps.findLastIndex((step) => {
+  const lastOmittedIndex = steps.findLastIndex((step) => {
     bytes += Buffer.byteLength(JSON.stringify(step));
     return bytes > bytesMax;
   });
-  return steps.slice(first + 1);
+  return steps.slice(lastOmittedIndex + 1);
 };
 
 /** Maximum total size of the events in a dead-letter reply, which must fit into one message. */
 const deadLetterEventsBytesMax = 600_000;
 
 const listDeadLetters = async (tree: RunningTree, { id, ...query }: VerbRequest<'actor.letters'>) => {
-  const found = await new KeptLetters(() => tree.deadLettersOf(id)).list(query);
-  const bytesPerEvent = deadLetterEventsBytesMax / Math.max(1, found.letters.length);
-  const shown = found.letters.map(({ event, error, ...letter }) => {
+  const page = await new KeptLetters(() => tree.deadLettersOf(id)).list(query);
+  const bytesPerEvent = deadLetterEventsBytesMax / Math.max(1, page.letters.length);
+  const letters = page.letters.map(({ event, error, ...letter }) => {
     const { value, isCut } = toBoundedPlainData(event, bytesPerEvent);
     return {
       ...letter,
@@ -245,10 +248,10 @@ const listDeadLetters = async (tree: RunningTree, { id, ...query }: VerbRequest<
       ...(error && { error: withoutSecrets(error) }),
     };
   });
-  return { total: found.total, letters: shown };
+  return { total: page.total, letters };
 };
 
-const destinationOf = (tree: RunningTree, id: string, key: string | undefined): Destination =>
+const resolveDestination = (tree: RunningTree, id: string, key: string | undefined): Destination =>
   tree.destination(key === undefined ? id : `${id}/${idPartOf(tree.actorsOf(id).definition.name, key)}`);
 
 /** @throws UnitStateError if the child currently has no machine */

@@ -21,10 +21,10 @@ export interface OwnVerb<Request = unknown, Reply = unknown, Question = Request,
 }
 
 /** A one-way message type, declared with `defineMessage`. */
-export interface OwnMessage<Payload = unknown, Given = Payload> extends CustomSubject {
+export interface OwnMessage<Payload = unknown, Input = Payload> extends CustomSubject {
   /** The message's name, in the form `<concern>.<message>`. */
   readonly name: string;
-  readonly payload?: Schema<Given, Payload>;
+  readonly payload?: Schema<Input, Payload>;
 }
 
 /**
@@ -40,10 +40,10 @@ export const defineVerb = <Request = unknown, Reply = unknown, Question = Reques
 };
 
 /** Declares a one-way message type. Actors handle it in `serves`, and senders publish it with `say`. */
-export const defineMessage = <Payload = unknown, Given = Payload>(
+export const defineMessage = <Payload = unknown, Input = Payload>(
   name: string,
-  options: Omit<OwnMessage<Payload, Given>, 'name'> = {},
-): OwnMessage<Payload, Given> => {
+  options: Omit<OwnMessage<Payload, Input>, 'name'> = {},
+): OwnMessage<Payload, Input> => {
   checkOptions(name, options, optionTable.defineMessage);
   return { ...options, name };
 };
@@ -86,10 +86,10 @@ export interface OwnSayOptions extends Omit<SendOptions, 'subject'> {
  * Publishes a one-way message, or sends it to one node.
  * @throws the errors of `Bus.say`
  */
-export const say = <Given>(
+export const say = <Input>(
   bus: Pick<Bus, 'say' | 'tell'>,
-  { name, subject }: OwnMessage<unknown, Given>,
-  payload: Given,
+  { name, subject }: OwnMessage<unknown, Input>,
+  payload: Input,
   { to, ...options }: OwnSayOptions = {},
 ): void => {
   checkOptions(name, options, optionTable.say);
@@ -108,7 +108,7 @@ export interface ActorRuntimeInfo {
 type MethodHandler<M extends AnyStateMachine, Request, Answer> = (
   snapshot: SnapshotFrom<M>,
   request: BusRequest<Request>,
-  about: ActorRuntimeInfo,
+  runtimeInfo: ActorRuntimeInfo,
 ) => Answer | Promise<Answer>;
 
 /** A handler that involves the machine: the request becomes an event, and a later state provides the reply. */
@@ -185,7 +185,7 @@ export const validateBySchema = <T>(
 ): T | PromiseLike<T> => {
   if (schema === undefined) return value as T;
   const result = schema['~standard'].validate(value);
-  return isPromiseLike(result) ? result.then((later) => unwrap(later, toError)) : unwrap(result, toError);
+  return isPromiseLike(result) ? result.then((asyncResult) => unwrap(asyncResult, toError)) : unwrap(result, toError);
 };
 
 const unwrap = <T>(result: ValidationResult<T>, toError: ErrorFactory): T => {

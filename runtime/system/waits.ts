@@ -2,7 +2,8 @@
 import type { AnyEventObject } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
-import type { Clock, Timer } from '../../timing/clock.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { DeadlineError, rejectOnAbort } from '../../timing/waiting.ts';
 import { whenStalled } from '../clock/virtualClock.ts';
 import { ActorEndedError, MachineStartError, UnitStateError } from '../core/errors.ts';
@@ -24,7 +25,7 @@ export interface WaitOptions {
 
 /** A test that awaits something without advancing its virtual clock fails after this many real milliseconds. */
 const stalledClockTimeoutMs = 1_500;
-/** A timeout of this length stands for none. */
+/** A timeout of at least this length means that the caller wants no timeout. */
 const noTimeoutMs = 1e12;
 
 /** The timeout could never expire, because a test does not advance its virtual clock. */
@@ -33,32 +34,32 @@ export class StalledClockError extends DeadlineError {}
 const currentStateSuffix = (view: MachineView | undefined): string =>
   view === undefined ? '' : `; its state is '${stateText(view.value)}'`;
 
-/** Runs a wait with a timeout, whose error names the last state that was passed to `found`. */
-export const withTimeout = async <Found, T>(
+/** Runs a wait with a timeout, whose error names the last state that was passed to `matchView`. */
+export const withTimeout = async <Match, T>(
   clock: Clock,
-  what: string,
+  operation: string,
   { withinMs = defaultTimeoutMs, signal }: WaitOptions = {},
-  found: (view: MachineView) => Found,
-  work: (found: (view: MachineView) => Found, signal: AbortSignal) => Promise<T>,
+  matchView: (view: MachineView) => Match,
+  work: (matchView: (view: MachineView) => Match, signal: AbortSignal) => Promise<T>,
 ): Promise<T> => {
-  let last: MachineView | undefined;
+  let lastView: MachineView | undefined;
   let stopWatching: (() => void) | undefined;
-  const check = (view: MachineView): Found => {
-    last = view;
-    return found(view);
+  const check = (view: MachineView): Match => {
+    lastView = view;
+    return matchView(view);
   };
-  const timeout = (): Error => new DeadlineError(what, withinMs, currentStateSuffix(last));
+  const timeoutError = (): Error => new DeadlineError(operation, withinMs, currentStateSuffix(lastView));
   const controller = new AbortController();
-  const stall = (): void => {
+  const onStalled = (): void => {
     const hint = '. The virtual clock is not moving: send the missing event, or call `await clock.advance(ms)` first';
-    controller.abort(new StalledClockError(what, stalledClockTimeoutMs, currentStateSuffix(last) + hint));
+    controller.abort(new StalledClockError(operation, stalledClockTimeoutMs, currentStateSuffix(lastView) + hint));
   };
   const cancel = (): void => controller.abort(signal?.reason);
   signal?.throwIfAborted();
-  const timer = clock.after(withinMs, () => controller.abort(timeout()));
+  const timer = clock.after(withinMs, () => controller.abort(timeoutError()));
   signal?.addEventListener('abort', cancel, { once: true });
   try {
-    if (withinMs < noTimeoutMs) stopWatching = whenStalled(clock, stalledClockTimeoutMs, stall);
+    if (withinMs < noTimeoutMs) stopWatching = whenStalled(clock, stalledClockTimeoutMs, onStalled);
     return await Promise.race([work(check, controller.signal), rejectOnAbort(controller.signal)]);
   } finally {
     clock.cancel(timer);
@@ -69,18 +70,18 @@ export const withTimeout = async <Found, T>(
 
 /** A pending wait. It settles its promise once and then releases all its subscriptions. */
 class PendingWait<T> {
-  readonly #resolve: (found: T) => void;
+  readonly #resolve: (result: T) => void;
   readonly #reject: (error: unknown) => void;
   readonly #cleanups: (() => void)[] = [];
-  isOver = false;
+  isSettled = false;
 
-  constructor(resolve: (found: T) => void, reject: (error: unknown) => void, abortSignal: AbortSignal) {
+  constructor(resolve: (result: T) => void, reject: (error: unknown) => void, abortSignal: AbortSignal) {
     this.#resolve = resolve;
     this.#reject = reject;
-    abortSignal.addEventListener('abort', () => this.#end(), { once: true });
+    abortSignal.addEventListener('abort', () => this.#release(), { once: true });
   }
 
-  hold(...releases: readonly (() => void)[]): void {
+  addCleanups(...releases: readonly (() => void)[]): void {
     this.#cleanups.push(...releases);
   }
 
@@ -88,12 +89,12 @@ class PendingWait<T> {
    * Resolves if `find` returns a value. If the caller's code throws, the wait rejects, because observers must not
    * throw.
    */
-  try(find: () => T | undefined): void {
+  resolveIfMatched(find: () => T | undefined): void {
     try {
-      const found = find();
-      if (found === undefined) return;
-      this.#resolve(found);
-      this.#end();
+      const result = find();
+      if (result === undefined) return;
+      this.#resolve(result);
+      this.#release();
     } catch (error) {
       this.fail(error);
     }
@@ -101,11 +102,11 @@ class PendingWait<T> {
 
   fail(error: unknown): void {
     this.#reject(error);
-    this.#end();
+    this.#release();
   }
 
-  #end(): void {
-    this.isOver = true;
+  #release(): void {
+    this.isSettled = true;
     for (const release of this.#cleanups.splice(0)) release();
   }
 }
@@ -118,35 +119,29 @@ const idleTimeoutMs = 250;
 /** How long a wait pauses before it starts a keyed actor again whose machine has crashed at its start. */
 const startRetryMs = 10_000;
 
-/** Waits until `found` returns a value for the current or a later state, across restarts. */
+/** Waits until `matchView` returns a value for the current or a later state, across restarts. */
 export const waitFor = <T>(
   tree: RunningTree,
   id: string,
-  found: (view: MachineView) => T | undefined,
+  matchView: (view: MachineView) => T | undefined,
   abortSignal: AbortSignal,
 ): Promise<T> =>
   new Promise((resolve, reject) => {
     const { clock, notices } = tree;
     const wait = new PendingWait(resolve, reject, abortSignal);
-    /** The exit reason of the incarnation in which the wait began. */
-    let firstExit: ExitReason | undefined;
-    let idleTimer: Timer | undefined;
-    const cancelIdleTimer = (): void => {
-      if (idleTimer !== undefined) clock.cancel(idleTimer);
-    };
+    /** Why the actor last exited, if it has restarted during the wait. */
+    let lastExit: ExitReason | undefined;
+    const idleTimer = new Timeout(clock);
     const failIfIdle = async (reason: ExitReason): Promise<void> => {
       if (await tree.rests(id).catch(() => false)) wait.fail(new ActorEndedError(id, reason));
-      else if (!wait.isOver) startIdleTimer(reason);
+      else if (!wait.isSettled) startIdleTimer(reason);
     };
-    const startIdleTimer = (reason: ExitReason): void => {
-      cancelIdleTimer();
-      idleTimer = clock.after(idleTimeoutMs, () => void failIfIdle(reason));
-    };
+    const startIdleTimer = (reason: ExitReason): void => idleTimer.start(idleTimeoutMs, () => void failIfIdle(reason));
     const check = (view: MachineView): void => {
-      wait.try(() => found(view));
+      wait.resolveIfMatched(() => matchView(view));
       if (view.status === 'done' && tree.byKey(id) !== undefined)
         wait.fail(new ActorEndedError(id, { type: 'normal' }, currentStateSuffix(view)));
-      if (!wait.isOver && firstExit !== undefined) startIdleTimer(firstExit);
+      if (!wait.isSettled && lastExit !== undefined) startIdleTimer(lastExit);
     };
     const checkCurrent = async (): Promise<void> => {
       try {
@@ -156,33 +151,33 @@ export const waitFor = <T>(
         if (view.status === 'done' && view === tree.finalViewOf(id))
           wait.fail(new ActorEndedError(id, { type: 'normal' }, currentStateSuffix(view)));
       } catch (error) {
-        if (wait.isOver) return;
+        if (wait.isSettled) return;
         if (tree.byKey(id) !== undefined) {
           // The state of the keyed actor cannot be read at the moment. If its machine cannot start, a request with
           // `input` may still create it, which the subscription reports without another crash.
           const timer = clock.after(error instanceof MachineStartError ? startRetryMs : idleTimeoutMs, recheck);
-          wait.hold(() => clock.cancel(timer));
+          wait.addCleanups(() => clock.cancel(timer));
           return;
         }
         // Compare the code, because errors from a thread or process lose their class.
         if (!(error instanceof IsochronError && error.code === 'UNIT_STATE')) return wait.fail(error);
-        const down = tree.downFor(id);
-        if (down !== undefined) wait.fail(new ActorEndedError(id, down));
+        const exitReason = tree.downFor(id);
+        if (exitReason !== undefined) wait.fail(new ActorEndedError(id, exitReason));
       }
     };
     const recheck = (): void => void checkCurrent().catch((error: unknown) => wait.fail(error));
-    const listen = (notice: Notice): void => {
+    const onNotice = (notice: Notice): void => {
       if (notice.type === 'started') recheck();
       if (notice.type !== 'ended' || notice.withSupervisor) return;
-      if (notice.restarts) firstExit = notice.reason;
+      if (notice.restarts) lastExit = notice.reason;
       else if (tree.finalViewOf(id) !== undefined) recheck();
       else wait.fail(new ActorEndedError(id, notice.reason));
     };
-    wait.hold(
+    wait.addCleanups(
       tree.watch(id, (_event, view) => check(view)),
       tree.whenGone(recheck),
-      notices.hear(id, listen),
-      cancelIdleTimer,
+      notices.hear(id, onNotice),
+      () => idleTimer.cancel(),
     );
     recheck();
   });
@@ -202,7 +197,7 @@ export const ask = <T>(
     const wait = new PendingWait(resolve, reject, abortSignal);
     const destination = tree.resolve(id);
     let isReceived = false;
-    const listen = (notice: Notice): void => {
+    const onNotice = (notice: Notice): void => {
       if (notice.type === 'deadLetter' && notice.event === event) {
         // An exit notice with the reason follows.
         if (notice.reason === 'crashed') isReceived = true;
@@ -213,14 +208,14 @@ export const ask = <T>(
     };
     const check = ({ type }: AnyEventObject, view: MachineView): void => {
       isReceived ||= destination?.sendAndRead === undefined && type === event.type;
-      if (isReceived) wait.try(() => reply(view));
+      if (isReceived) wait.resolveIfMatched(() => reply(view));
     };
-    wait.hold(tree.watch(id, check), tree.notices.hear(id, listen));
+    wait.addCleanups(tree.watch(id, check), tree.notices.hear(id, onNotice));
     /** The state that the event produced comes first, because other callers may have changed it since. */
     const checkResult = async (view: MachineView | undefined): Promise<void> => {
       isReceived = true;
       if (view !== undefined) check(event, view);
-      if (!wait.isOver) check(event, await tree.look(id));
+      if (!wait.isSettled) check(event, await tree.look(id));
     };
     try {
       checkEvent(event);

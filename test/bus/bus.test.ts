@@ -14,12 +14,12 @@ describe('subjects', () => {
     fc.assert(
       fc.property(names, names, names, topics, (cluster, from, to, topic) => {
         const subjects = subjectsOf(cluster, from);
-        const { askedOf, askedOfAny, prefix, toldTo } = subjectsOf(cluster, to);
+        const { requestPrefix, anyRequestPrefix, prefix, unicastPrefix } = subjectsOf(cluster, to);
         const readBack = (subject: string, start: string) => senderReader(start.length)(subject);
         expect(readBack(subjects.say(topic), `${prefix}say.`)).toEqual({ from, topic });
-        expect(readBack(subjects.tell(to, topic), toldTo)).toEqual({ from, topic });
-        expect(readBack(subjects.ask(to, topic), askedOf)).toEqual({ from, topic });
-        expect(readBack(subjects.ask('any', topic), askedOfAny)).toEqual({ from, topic });
+        expect(readBack(subjects.tell(to, topic), unicastPrefix)).toEqual({ from, topic });
+        expect(readBack(subjects.ask(to, topic), requestPrefix)).toEqual({ from, topic });
+        expect(readBack(subjects.ask('any', topic), anyRequestPrefix)).toEqual({ from, topic });
       }),
     );
   });

@@ -94,6 +94,8 @@ const publishCases = (me: string, role: Role): readonly Case[] => {
     [`${prefix}live.${me}.election`, node],
     [`${prefix}live.validator-2.election`, false],
     ...askCases(me, role),
+    [`${prefix}ask.validator-2.${me}.app.admit`, role === 'validator' || role === 'device'],
+    [`${prefix}ask.validator-2.device-2.app.admit`, false],
     [`${prefix}ask.validator-2.${me}.no.verb`, false],
     [`${prefix}ask.validator-2.${me}.epoch.get.more`, false],
     ['$SRV.PING', person],

@@ -1,6 +1,6 @@
 /** Runs the UDP contract tests in memory. udp.integration.test.ts runs them on real sockets. */
 
-import { MemoryAir } from '../../bus/memory.ts';
+import { MemoryAir } from '../../bus/memoryUdp.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { airContract } from '../support/contracts/airContract.ts';
 

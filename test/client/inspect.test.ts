@@ -8,7 +8,7 @@ import { request } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { assign, createActor, createMachine, fromCallback, fromPromise, setup } from 'xstate';
 import { createInspect } from '../../client/inspect.ts';
-import { http } from '../../client/inspectLink.ts';
+import { http } from '../../client/inspectHttp.ts';
 import { ProgramRegistry } from '../../cluster/webUi/programRegistry.ts';
 import type { ProgramEnvelope, ProgramUpdate } from '../../protocol/programs/reports.ts';
 import { openHub } from '../support/web/programHub.ts';

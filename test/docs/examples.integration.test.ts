@@ -5,7 +5,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { http } from '../../client/inspectLink.ts';
+import { http } from '../../client/inspectHttp.ts';
 import type { ProgramUpdate } from '../../protocol/programs/reports.ts';
 import { endClusters, folderOf, runListing } from '../support/pages.ts';
 import { root } from '../support/repository.ts';
