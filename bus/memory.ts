@@ -269,7 +269,7 @@ class MemoryTransport implements Transport {
   }
 
   subscribe(pattern: string, queue: string | undefined, handler: FrameHandler, lasting = false): Unsubscribe {
-    const subscription = { transport: this, tokens: pattern.split('.'), queue, handler, open: true };
+    const subscription = { transport: this, tokens: pattern.split('.'), queue, handler, isOpen: true };
     const unsubscribe = this.#hub.subscribe(subscription);
     if (!lasting) this.#inboundSubscriptions.add(unsubscribe);
     return () => {

@@ -4,14 +4,15 @@
  */
 import type { Topic } from '../protocol/topics.ts';
 import { Timeout } from '../timing/timeout.ts';
-import type { Bus, BusClock, Unsubscribe } from './bus.ts';
+import type { Bus, Unsubscribe } from './bus.ts';
+import type { Clock } from '../timing/clock.ts';
 
 /** The delay between a hint and its poll. It limits the request rate during a burst of hints. */
 const hintDelayMs = 50;
 
 interface PollingOptions {
   readonly bus: Pick<Bus, 'hear' | 'onStatus'>;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly hintTopic: Topic;
   readonly intervalMs: number;
   /** Calls never overlap. The function must handle its own errors. */

@@ -1,14 +1,15 @@
 /** The epoch subscription of the client library. */
-import type { Bus, BusClock, Unsubscribe } from '../bus/bus.ts';
+import type { Bus, Unsubscribe } from '../bus/bus.ts';
 import { startPolling } from '../bus/polling.ts';
 import type { EpochReply } from '../protocol/time/verbs.ts';
+import type { Clock } from '../timing/clock.ts';
 
 const pollIntervalMs = 1_000;
 const watchedFields = ['epoch', 'clusterHead', 'synchronized'] as const;
 
 interface EpochSource {
   readonly bus: Bus;
-  readonly clock: BusClock;
+  readonly clock: Clock;
   readonly fetchEpoch: () => Promise<EpochReply>;
 }
 

@@ -1,11 +1,12 @@
 /** Verifies admission tokens against a local copy of the validators' state, which is refreshed in the background. */
-import type { Bus, BusClock } from '../bus/bus.ts';
+import type { Bus } from '../bus/bus.ts';
 import { BusOptionError } from '../bus/errors.ts';
 import { startPolling } from '../bus/polling.ts';
 import { askVerb } from '../bus/requester.ts';
 import { errorText } from '../protocol/errors.ts';
 import { decodeTokenBase64, type MatReason } from '../protocol/tokens/mats.ts';
 import { VerifierStateReplica } from '../protocol/tokens/verifierState.ts';
+import type { Clock } from '../timing/clock.ts';
 
 /** An offline verifier of admission tokens. Create one with `client.tokenVerifier()`. */
 export interface TokenVerifier {
@@ -27,7 +28,7 @@ const refreshesPerMaxAge = 4;
 const maxAgeMinMs = 100;
 
 /** @throws BusOptionError, or the error of the first request */
-export const openTokenVerifier = async (bus: Bus, clock: BusClock, maxAgeMs?: number): Promise<TokenVerifier> => {
+export const openTokenVerifier = async (bus: Bus, clock: Clock, maxAgeMs?: number): Promise<TokenVerifier> => {
   if (maxAgeMs !== undefined && !(maxAgeMs >= maxAgeMinMs))
     throw new BusOptionError('maxAgeMs', `at least ${maxAgeMinMs} milliseconds`);
   const replica = new VerifierStateReplica({

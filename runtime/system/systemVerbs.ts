@@ -178,14 +178,14 @@ const handleSnapshot = async (
     operable: [...operable],
   });
   const destination = resolveDestination(tree, id, key);
-  if (key === undefined) return { ...shown(await destination.snapshot()), ...pendingWorkOfChild(tree, world, id) };
+  if (key === undefined) return { ...toReply(await destination.snapshot()), ...pendingWorkOfChild(tree, world, id) };
   if (wakes === true) return toReply(await destination.snapshot());
   const storedActor = await tree.actorsOf(id).reading.inspect(tokenOf(name, key));
   if (storedActor !== undefined) {
     const { view, pending, unreadable } = storedActor;
     const status = view.status === 'done' ? 'done' : 'active';
     return {
-      ...shown(view),
+      ...toReply(view),
       status,
       ...(pending && { pending }),
       ...(unreadable && { unreadable: withoutSecrets(unreadable) }),
