@@ -1,11 +1,10 @@
 /** Decides whether a command applies to the user's inspectable applications instead of a cluster or a NATS server. */
-import { BusDeniedError } from '../bus/errors.ts';
 import { isInspectionRequested } from '../runtime/world/inspection.ts';
-import { ClusterStoppedError, ClusterUnavailableError } from './errors.ts';
+import { ClusterStoppedError, ClusterUnavailableError, messageOf, UsageError } from './errors.ts';
 import type { Caller } from './findCluster.ts';
 import type { LocalApplications } from './localApplications.ts';
 
-const inspectionHint = 'To reach an application without NATS, start it with ISOCHRON_INSPECT=1';
+const inspectionHint = 'to reach an application without NATS, start it with ISOCHRON_INSPECT=1';
 
 /**
  * Calls `onApplications` if `ISOCHRON_INSPECT` is set, or if `onServer` finds neither a cluster nor a server.
@@ -30,11 +29,11 @@ export const withServerOrApplications = async <T>(
     let hint = inspectionHint;
     const applications = await connect().catch((failure: unknown) => {
       // The user may be looking for a cluster, so an unusable socket directory must not hide the first error.
-      if (!(failure instanceof BusDeniedError)) throw failure;
-      hint = failure.message;
+      if (failure instanceof UsageError) throw failure;
+      hint = messageOf(failure);
     });
     if (applications !== undefined) return onApplications(applications);
-    error.message += `\n${hint}`;
+    error.message += ` (${hint})`;
     throw error;
   }
 };

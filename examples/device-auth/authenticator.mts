@@ -17,8 +17,10 @@ const machine = setup({
 }).createMachine({
   context: { sessions: {} },
   initial: 'waitingForKeys',
-  states: { waitingForKeys: { on: { keysReady: 'serving' } }, serving: { on: { keysLost: 'waitingForKeys' } } },
+  states: { waitingForKeys: {}, serving: {} },
   on: {
+    keysReady: '.serving',
+    keysLost: '.waitingForKeys',
     admitted: {
       actions: [
         assign({ sessions: ({ context, event }) => ({ ...context.sessions, ...event.sessions }) }),
