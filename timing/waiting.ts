@@ -74,7 +74,11 @@ export const delay = async (
  * Resolves after `delayMs`, or when the signal aborts, for loops that check the signal themselves.
  * @throws RangeError (as a rejection) for an invalid delay
  */
-export const sleepUnlessAborted = (clock: Clock, delayMs: number, signal: AbortSignal): Promise<void> =>
+export const sleepUnlessAborted = (
+  clock: Pick<Clock, 'after' | 'cancel'>,
+  delayMs: number,
+  signal: AbortSignal,
+): Promise<void> =>
   delay(clock, delayMs, signal).catch((error: unknown) => {
     if (!signal.aborted) throw error;
   });
