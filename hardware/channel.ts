@@ -64,19 +64,19 @@ export const createChannel = ({
   isReciprocal = true,
 }: ChannelOptions): SimulatedChannel => {
   let noiseCount = 0;
-  const next = (): Noise => new Noise((seed * noiseSeedsPerChannel + noiseCount++) % Number.MAX_SAFE_INTEGER);
-  const pathsOf = (noise: Noise): FadingPaths =>
+  const createNoise = (): Noise => new Noise((seed * noiseSeedsPerChannel + noiseCount++) % Number.MAX_SAFE_INTEGER);
+  const createPaths = (noise: Noise): FadingPaths =>
     Array.from({ length: validatorAntennas }, () =>
       Array.from({ length: deviceAntennas }, () => new Fading(noise, dopplerHz)),
     );
-  const paths = pathsOf(next());
-  const reversePaths = isReciprocal ? paths : pathsOf(next());
+  const paths = createPaths(createNoise());
+  const reversePaths = isReciprocal ? paths : createPaths(createNoise());
   return {
-    device: new SimulatedEnd({ paths: reversePaths, isDevice: true, streams, noise: next(), snrDb }),
-    validator: new SimulatedEnd({ paths, isDevice: false, streams, noise: next(), snrDb }),
+    device: new SimulatedEnd({ paths: reversePaths, isDevice: true, streams, noise: createNoise(), snrDb }),
+    validator: new SimulatedEnd({ paths, isDevice: false, streams, noise: createNoise(), snrDb }),
     eavesdropper: (correlation) => {
-      const other = { paths: pathsOf(next()), correlation };
-      return new SimulatedEnd({ paths, other, isDevice: false, streams, noise: next(), snrDb });
+      const eavesdropper = { paths: createPaths(createNoise()), correlation };
+      return new SimulatedEnd({ paths, eavesdropper, isDevice: false, streams, noise: createNoise(), snrDb });
     },
   };
 };
@@ -87,7 +87,7 @@ type FadingPaths = readonly (readonly Fading[])[];
 interface EndOptions {
   readonly paths: FadingPaths;
   /** Set for an eavesdropper, whose channel mixes the legitimate paths (weighted by `correlation`) with its own. */
-  readonly other?: { readonly paths: FadingPaths; readonly correlation: number };
+  readonly eavesdropper?: { readonly paths: FadingPaths; readonly correlation: number };
   readonly isDevice: boolean;
   readonly streams: number;
   readonly noise: Noise;
@@ -100,19 +100,21 @@ class SimulatedEnd implements ChannelEnd {
   readonly #options: EndOptions;
 
   constructor(options: EndOptions) {
-    const [validator, device] = [options.paths.length, options.paths[0]?.length ?? 0];
-    this.receivers = options.isDevice ? device : validator;
-    this.transmitters = Math.min(options.streams, options.isDevice ? validator : device);
+    const validatorAntennas = options.paths.length;
+    const deviceAntennas = options.paths[0]?.length ?? 0;
+    this.receivers = options.isDevice ? deviceAntennas : validatorAntennas;
+    this.transmitters = Math.min(options.streams, options.isDevice ? validatorAntennas : deviceAntennas);
     this.#options = options;
   }
 
   responseAt(elapsedMs: number, receiver = 0, transmitter = 0): Float64Array {
-    const { paths, other, isDevice } = this.#options;
-    const [validator, device] = isDevice ? [transmitter, receiver] : [receiver, transmitter];
+    const { paths, eavesdropper, isDevice } = this.#options;
+    const validator = isDevice ? transmitter : receiver;
+    const device = isDevice ? receiver : transmitter;
     const sum = new Float64Array(2 * symbolTones);
-    const correlation = other?.correlation ?? 1;
+    const correlation = eavesdropper?.correlation ?? 1;
     paths[validator]?.[device]?.addAt(elapsedMs, correlation, sum);
-    other?.paths[validator]?.[device]?.addAt(elapsedMs, Math.sqrt(1 - correlation ** 2), sum);
+    eavesdropper?.paths[validator]?.[device]?.addAt(elapsedMs, Math.sqrt(1 - correlation ** 2), sum);
     return sum;
   }
 
@@ -121,13 +123,13 @@ class SimulatedEnd implements ChannelEnd {
     const { snrDb, noise } = this.#options;
     const csi = new Float64Array(2 * usedTones.length * receivers * transmitters);
     const sigma = Math.sqrt(10 ** (-snrDb / 10) / 2);
-    let at = 0;
+    let outputIndex = 0;
     for (let pair = 0; pair < receivers * transmitters; pair++) {
       const response = this.responseAt(elapsedMs, Math.floor(pair / transmitters), pair % transmitters);
       for (const tone of usedTones) {
         const index = 2 * fftIndex(tone);
-        csi[at++] = (response[index] ?? 0) + sigma * noise.gaussian();
-        csi[at++] = (response[index + 1] ?? 0) + sigma * noise.gaussian();
+        csi[outputIndex++] = (response[index] ?? 0) + sigma * noise.gaussian();
+        csi[outputIndex++] = (response[index + 1] ?? 0) + sigma * noise.gaussian();
       }
     }
     return {
@@ -184,8 +186,9 @@ class Fading {
 /** Adds an echo, which rotates the phase of each tone in proportion to its delay. */
 const addEcho = (sum: Float64Array, delay: number, re: number, im: number): void => {
   for (let tone = 0; tone < symbolTones; tone++) {
-    const turn = (tone * delay) % symbolTones;
-    const [cos, sin] = [cosines[turn] ?? 0, -sineAt(turn)];
+    const phaseIndex = (tone * delay) % symbolTones;
+    const cos = cosines[phaseIndex] ?? 0;
+    const sin = -sineAt(phaseIndex);
     sum[2 * tone] = (sum[2 * tone] ?? 0) + re * cos - im * sin;
     sum[2 * tone + 1] = (sum[2 * tone + 1] ?? 0) + re * sin + im * cos;
   }

@@ -10,9 +10,9 @@ import type { ByteStream } from './csi/capture.ts';
 const { O_NOCTTY, O_NONBLOCK, O_RDONLY, O_RDWR } = constants;
 
 const destroyOnAbort = <Stream extends Socket>(stream: Stream, signal: AbortSignal): Stream => {
-  const end = (): void => void stream.destroy();
-  signal.addEventListener('abort', end, { once: true });
-  stream.once('close', () => signal.removeEventListener('abort', end));
+  const destroy = (): void => void stream.destroy();
+  signal.addEventListener('abort', destroy, { once: true });
+  stream.once('close', () => signal.removeEventListener('abort', destroy));
   return stream;
 };
 
@@ -32,9 +32,9 @@ const openPipe = (path: string, signal: AbortSignal): ByteStream => {
  * @throws the operating system's error if the device cannot be read
  */
 export const openDevice = (path: string, signal: AbortSignal): ByteStream | undefined => {
-  const found = statSync(path, { throwIfNoEntry: false });
-  if (found?.isFIFO()) return openPipe(path, signal);
-  if (!found?.isCharacterDevice()) return undefined;
+  const stats = statSync(path, { throwIfNoEntry: false });
+  if (stats?.isFIFO()) return openPipe(path, signal);
+  if (!stats?.isCharacterDevice()) return undefined;
   const fd = openSync(path, O_RDONLY | O_NONBLOCK | O_NOCTTY);
   if (isatty(fd)) return destroyOnAbort(new ReadStream(fd), signal);
   closeSync(fd);

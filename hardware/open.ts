@@ -45,8 +45,8 @@ const sniffBytes = 65_536;
 
 /** Returns the first bytes of a regular file, or `undefined` for a device, a pipe or a missing file. */
 const readHead = async (path: string): Promise<Buffer | undefined> => {
-  const found = await stat(path).catch(() => undefined);
-  if (found === undefined || !found.isFile()) return undefined;
+  const stats = await stat(path).catch(() => undefined);
+  if (stats === undefined || !stats.isFile()) return undefined;
   const file = await open(path, 'r');
   try {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(sniffBytes), 0, sniffBytes, 0);
@@ -58,8 +58,10 @@ const readHead = async (path: string): Promise<Buffer | undefined> => {
 
 /** Splits a source name into path and options. A question mark may also be part of the file name. */
 const splitSourceName = (source: string): { readonly path: string; readonly options: string } => {
-  const mark = existsSync(source) ? -1 : source.lastIndexOf('?');
-  return mark < 0 ? { path: source, options: '' } : { path: source.slice(0, mark), options: source.slice(mark) };
+  const queryIndex = existsSync(source) ? -1 : source.lastIndexOf('?');
+  return queryIndex < 0
+    ? { path: source, options: '' }
+    : { path: source.slice(0, queryIndex), options: source.slice(queryIndex) };
 };
 
 const isSigmf = (path: string): boolean => /\.sigmf-(meta|data)$/.test(path);
@@ -87,14 +89,14 @@ const openSampleSource = async (source: string, world: SourceWorld): Promise<Sam
   if (isLive(source) || source.startsWith('-?')) return openSamples(source, world);
   const { path, options } = splitSourceName(source);
   const head = isSigmf(path) ? undefined : await readHead(path);
-  const content = head && detectSampleFileType(head);
-  const formatError = head === undefined || content !== undefined ? undefined : nonSampleError(head, path, options);
+  const fileType = head && detectSampleFileType(head);
+  const formatError = head === undefined || fileType !== undefined ? undefined : nonSampleError(head, path, options);
   if (formatError !== undefined) {
     if (options === '') return undefined;
     throw formatError;
   }
   try {
-    return openSamples(source, world, content);
+    return openSamples(source, world, fileType);
   } catch (error) {
     const isNotSampleFile = error instanceof SourceError && error.details.field === 'type' && options === '';
     if (!isNotSampleFile) throw error;

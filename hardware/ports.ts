@@ -38,7 +38,7 @@ export interface SampleSource {
    */
   open(signal: AbortSignal): Promise<Tuning>;
   /** Applies settings and returns the effective ones, which may differ from those requested. */
-  tune(wanted: Partial<Tuning>): Promise<Tuning>;
+  tune(changes: Partial<Tuning>): Promise<Tuning>;
   /**
    * Streams blocks until the recording ends, the signal aborts or a SourceError is thrown.
    * @param isTransient whether the next block may overwrite the samples of the previous one, which is faster
@@ -100,22 +100,22 @@ export const frameDefaults = {
 
 type PartialCsiFrame = Pick<CsiFrame, 'format' | 'tones' | 'csi'> & Partial<CsiFrame>;
 
-/** Fills in `frameDefaults` as defaults. Naming each field is a hundred times faster than spreading. */
-export const csiFrame = (measured: PartialCsiFrame): CsiFrame => ({
-  format: measured.format,
-  timeUs: measured.timeUs,
-  sender: measured.sender,
-  rssiDbm: measured.rssiDbm,
-  noiseDbm: measured.noiseDbm,
-  snrDb: measured.snrDb,
-  cfoHz: measured.cfoHz,
-  channel: measured.channel,
-  bandwidthMhz: measured.bandwidthMhz,
-  receivers: measured.receivers ?? frameDefaults.receivers,
-  transmitters: measured.transmitters ?? frameDefaults.transmitters,
-  tones: measured.tones,
-  csi: measured.csi,
-  details: measured.details ?? frameDefaults.details,
+/** Completes a frame with `frameDefaults`. Naming each field is a hundred times faster than spreading. */
+export const csiFrame = (fields: PartialCsiFrame): CsiFrame => ({
+  format: fields.format,
+  timeUs: fields.timeUs,
+  sender: fields.sender,
+  rssiDbm: fields.rssiDbm,
+  noiseDbm: fields.noiseDbm,
+  snrDb: fields.snrDb,
+  cfoHz: fields.cfoHz,
+  channel: fields.channel,
+  bandwidthMhz: fields.bandwidthMhz,
+  receivers: fields.receivers ?? frameDefaults.receivers,
+  transmitters: fields.transmitters ?? frameDefaults.transmitters,
+  tones: fields.tones,
+  csi: fields.csi,
+  details: fields.details ?? frameDefaults.details,
 });
 
 /** Counts everything in a capture, including what could not be read. */
@@ -156,16 +156,3 @@ export interface SourceClock {
   after(delayMs: number, run: () => void): object;
   cancel(timer: object): void;
 }
-
-/** Resolves after `delayMs`, or at once when `signal` aborts. */
-export const abortableDelay = (clock: SourceClock, delayMs: number, signal: AbortSignal): Promise<void> =>
-  new Promise((resolve) => {
-    if (signal.aborted) return resolve();
-    const done = (): void => {
-      clock.cancel(timer);
-      signal.removeEventListener('abort', done);
-      resolve();
-    };
-    const timer = clock.after(delayMs, done);
-    signal.addEventListener('abort', done, { once: true });
-  });

@@ -48,9 +48,9 @@ const lacksPilots = ({ format }: CsiFrame): boolean => format === 'feitcsi' || f
 const firstFieldLength = (tones: Int16Array): number => {
   let end = tones.length;
   for (;;) {
-    const seen = new Set<number | undefined>();
+    const seenTones = new Set<number | undefined>();
     let from = end;
-    while (from > 0 && !seen.has(tones[from - 1])) seen.add(tones[--from]);
+    while (from > 0 && !seenTones.has(tones[from - 1])) seenTones.add(tones[--from]);
     if (from === 0) return end;
     end = from;
   }
@@ -71,18 +71,22 @@ const findSubbands = (frame: CsiFrame): Int8Array => {
   }
   const isWide = tones.some((tone) => tone < -subbandTones / 2 || tone >= subbandTones / 2);
   const middle = isWide ? subbandTones / 2 : 0;
-  const [from, to] = frame.format === 'esp32' ? [invalidEsp32Values, firstFieldLength(tones)] : [0, tones.length];
+  const isEsp32 = frame.format === 'esp32';
+  const from = isEsp32 ? invalidEsp32Values : 0;
+  const to = isEsp32 ? firstFieldLength(tones) : tones.length;
   return Int8Array.from(tones, (tone, i) => {
     const subband = Math.round((tone - middle) / subbandTones);
     const distance = Math.abs(tone - middle - subband * subbandTones);
-    return i < from || i >= to || distance === 0 || distance > outermostCommonTone ? noSubband : subband + 2;
+    const isComparable = i >= from && i < to && distance > 0 && distance <= outermostCommonTone;
+    // The sub-bands of an 80 MHz channel are −2…1, so adding 2 gives an array index.
+    return isComparable ? subband + 2 : noSubband;
   });
 };
 
 interface CachedSubbands {
   readonly format: CsiFrame['format'];
   readonly bandwidthMhz: number | undefined;
-  readonly quarters: Int8Array;
+  readonly subbands: Int8Array;
 }
 
 /** Sub-band maps, cached by the shared tone array so that they are computed once per frame type. */
@@ -90,35 +94,35 @@ const subbandCache = new WeakMap<Int16Array, CachedSubbands>();
 
 const subbandsOf = (frame: CsiFrame): Int8Array => {
   const { tones, format, bandwidthMhz } = frame;
-  const last = subbandCache.get(tones);
-  if (last?.format === format && last.bandwidthMhz === bandwidthMhz) return last.quarters;
-  const quarters = findSubbands(frame);
-  subbandCache.set(tones, { format, bandwidthMhz, quarters });
-  return quarters;
+  const cacheEntry = subbandCache.get(tones);
+  if (cacheEntry?.format === format && cacheEntry.bandwidthMhz === bandwidthMhz) return cacheEntry.subbands;
+  const subbands = findSubbands(frame);
+  subbandCache.set(tones, { format, bandwidthMhz, subbands });
+  return subbands;
 };
 
 /** Returns the median amplitude of each sub-band, or −1 for a sub-band without tones. */
-const subbandMedians = (amplitudes: Float64Array, quarters: Int8Array): readonly number[] => {
+const subbandMedians = (amplitudes: Float64Array, subbands: Int8Array): readonly number[] => {
   const sorted = new Float64Array(subbandTones);
   return [0, 1, 2, 3].map((subband) => {
     let count = 0;
-    for (let i = 0; i < quarters.length; i++) {
-      if (quarters[i] === subband) sorted[count++] = amplitudes[i] ?? 0;
+    for (let i = 0; i < subbands.length; i++) {
+      if (subbands[i] === subband) sorted[count++] = amplitudes[i] ?? 0;
     }
     return count === 0 ? -1 : (sorted.subarray(0, count).sort()[count >> 1] ?? 0);
   });
 };
 
 /** Marks the usable tones of one antenna pair and normalises their amplitudes in place. */
-const normalise = (amplitudes: Float64Array, usable: Uint8Array, quarters: Int8Array, hasSubbands: boolean): void => {
-  const medians = hasSubbands ? subbandMedians(amplitudes, quarters) : [0, 0, 0, 0];
+const normalise = (amplitudes: Float64Array, usable: Uint8Array, subbands: Int8Array, hasSubbands: boolean): void => {
+  const medians = hasSubbands ? subbandMedians(amplitudes, subbands) : [0, 0, 0, 0];
   const threshold = unusedSubbandRatio * Math.max(...medians);
   let count = 0;
   let power = 0;
   for (let i = 0; i < amplitudes.length; i++) {
     const amplitude = amplitudes[i] ?? 0;
     // Chips write zeros for tones that they did not measure.
-    if (amplitude === 0 || (medians[quarters[i] ?? noSubband] ?? noSubband) < threshold) continue;
+    if (amplitude === 0 || (medians[subbands[i] ?? noSubband] ?? noSubband) < threshold) continue;
     usable[i] = 1;
     count++;
     power += amplitude * amplitude;
@@ -130,10 +134,11 @@ const normalise = (amplitudes: Float64Array, usable: Uint8Array, quarters: Int8A
 /** Returns the normalised amplitudes of a frame, and a mask of the tones that were measured. */
 export const amplitudesOf = (frame: CsiFrame): Amplitudes => {
   const { tones, csi, receivers, transmitters } = frame;
-  const quarters = subbandsOf(frame);
+  const subbands = subbandsOf(frame);
   const values = new Float64Array(tones.length * receivers * transmitters);
   for (let index = 0; index < values.length; index++) {
-    const [real, imaginary] = [csi[2 * index] ?? 0, csi[2 * index + 1] ?? 0];
+    const real = csi[2 * index] ?? 0;
+    const imaginary = csi[2 * index + 1] ?? 0;
     values[index] = Math.sqrt(real * real + imaginary * imaginary);
   }
   const usable = new Uint8Array(values.length);
@@ -141,7 +146,7 @@ export const amplitudesOf = (frame: CsiFrame): Amplitudes => {
   const hasSubbands = hasAllFftTones(frame) && tones.length > subbandTones;
   for (let from = 0; from < values.length; from += tones.length) {
     const to = from + tones.length;
-    normalise(values.subarray(from, to), usable.subarray(from, to), quarters, hasSubbands);
+    normalise(values.subarray(from, to), usable.subarray(from, to), subbands, hasSubbands);
   }
   return { usable, values };
 };
@@ -186,8 +191,8 @@ export class ChannelHistory {
   #entropyBits: number | null = null;
 
   add(window: ChannelWindow): void {
-    const isSame = this.#windows[0]?.values.length === window.values.length;
-    this.#windows = [...(isSame ? this.#windows.slice(1 - windowsMax) : []), window];
+    const hasSameShape = this.#windows[0]?.values.length === window.values.length;
+    this.#windows = [...(hasSameShape ? this.#windows.slice(1 - windowsMax) : []), window];
     this.#isDirty = true;
   }
 
@@ -207,7 +212,7 @@ export class ChannelHistory {
     const usable = (this.#windows[0]?.usable ?? new Uint8Array()).map((_, index) =>
       this.#windows.every((window) => window.usable[index] === 1) ? 1 : 0,
     );
-    const toneCount = usable.reduce((sum, one) => sum + one, 0);
+    const toneCount = usable.reduce((sum, flag) => sum + flag, 0);
     if (toneCount < 2) return null;
     const { quantizationAlpha, subcarrierCount } = fieldParameters;
     const config = { subcarrierSeed, subcarrierCount: Math.min(subcarrierCount, toneCount), quantizationAlpha };

@@ -58,10 +58,11 @@ export const openCapture = async (
       if (signal.aborted) throw new SourceError('CAPTURE_STOPPED', `${name}: stopped before its format was detected`);
       if (chunk === undefined) pending.isAtEnd = true;
       else pending.append(chunk);
-      const found = savedHeader === undefined ? detectFormat(pending) : detectResumedFormat(pending, savedHeader);
-      if (found !== undefined) {
+      const detectedFormat =
+        savedHeader === undefined ? detectFormat(pending) : detectResumedFormat(pending, savedHeader);
+      if (detectedFormat !== undefined) {
         pending.isAtEnd = false;
-        return new CaptureSource(found, pending, chunks, close, headers && saveHeadersTo(headers));
+        return new CaptureSource(detectedFormat, pending, chunks, close, headers && saveHeadersTo(headers));
       }
     }
   } catch (error) {
@@ -116,10 +117,10 @@ class CaptureSource implements CsiSource {
   async *frames(signal: AbortSignal): AsyncGenerator<CsiFrame, void, undefined> {
     let chunk: Uint8Array | undefined = new Uint8Array();
     while (chunk !== undefined) {
-      const read = this.#scanner.add(chunk, this.#chunks.bytes);
-      if (this.format === 'esp32') this.#checkLineLength(chunk, read.length > 0);
+      const newFrames = this.#scanner.add(chunk, this.#chunks.bytes);
+      if (this.format === 'esp32') this.#checkLineLength(chunk, newFrames.length > 0);
       // A loop is faster than `yield*`, which creates an extra promise for each frame.
-      for (const frame of this.#finalizeFrames(read, false)) yield frame;
+      for (const frame of this.#finalizeFrames(newFrames, false)) yield frame;
       chunk = await this.#chunks.next(signal);
       if (signal.aborted) return;
     }
@@ -138,12 +139,12 @@ class CaptureSource implements CsiSource {
     throw new SourceError('CAPTURE_UNKNOWN_FORMAT', `${name}: ${reason}`, { bytes });
   }
 
-  #finalizeFrames(read: readonly CsiFrame[], isFinal: boolean): readonly CsiFrame[] {
-    const frames = this.#reader.settle?.(read, isFinal) ?? read;
-    const [first] = this.#hasCheckedRemarks ? [] : frames;
-    if (first === undefined) return frames;
+  #finalizeFrames(newFrames: readonly CsiFrame[], isFinal: boolean): readonly CsiFrame[] {
+    const frames = this.#reader.releaseFrames?.(newFrames, isFinal) ?? newFrames;
+    const [firstFrame] = this.#hasCheckedRemarks ? [] : frames;
+    if (firstFrame === undefined) return frames;
     this.#hasCheckedRemarks = true;
-    const remark = this.#reader.remarkOn?.(first);
+    const remark = this.#reader.warningFor?.(firstFrame);
     if (remark !== undefined) this.remarks = [remark];
     return frames;
   }
@@ -173,8 +174,8 @@ interface DetectedFormat {
 
 /** Detects the format of a capture whose first record is intact. */
 const detectFormatAtStart = (bytes: CaptureBytes): DetectedFormat | undefined => {
-  const isOther = binaryFormatHint(bytes.buffer.subarray(0, bytes.end)) !== undefined;
-  for (const candidate of isOther ? magicFormats : [...binaryFormats, esp32]) {
+  const isOtherFileType = binaryFormatHint(bytes.buffer.subarray(0, bytes.end)) !== undefined;
+  for (const candidate of isOtherFileType ? magicFormats : [...binaryFormats, esp32]) {
     const reader = candidate.open(bytes, 0);
     if (reader !== undefined) return { format: candidate.format, reader };
   }
@@ -193,14 +194,14 @@ export const isCapture = (head: Uint8Array): boolean => {
  * is used, but only after the whole search window has arrived.
  */
 export const detectFormat = (bytes: CaptureBytes): DetectedFormat | undefined => {
-  const first = detectFormatAtStart(bytes);
-  if (first !== undefined) return first;
+  const formatAtStart = detectFormatAtStart(bytes);
+  if (formatAtStart !== undefined) return formatAtStart;
   if (!bytes.isAtEnd && bytes.end < detectionBytesMax) return undefined;
   if (explainNonCapture(bytes.buffer.subarray(0, bytes.end)) !== undefined) return undefined;
   // Search for one format at a time, because a PicoScenes frame may contain data that looks like FeitCSI.
   for (const candidate of binaryFormats) {
-    for (let at = 1; at < Math.min(bytes.end, detectionBytesMax); at++) {
-      const reader = candidate.open(bytes, at);
+    for (let offset = 1; offset < Math.min(bytes.end, detectionBytesMax); offset++) {
+      const reader = candidate.open(bytes, offset);
       if (reader !== undefined) return { format: candidate.format, reader };
     }
   }
@@ -208,23 +209,23 @@ export const detectFormat = (bytes: CaptureBytes): DetectedFormat | undefined =>
 };
 
 /** Returns a reader that has already read this header. */
-const readerAfter = (header: Uint8Array): DetectedFormat | undefined => {
+const createReaderFromHeader = (header: Uint8Array): DetectedFormat | undefined => {
   const bytes = new ReadBuffer();
   bytes.append(header);
-  const found = detectFormatAtStart(bytes);
-  if (found !== undefined) new RecordScanner(found.reader, bytes).finish();
-  return found;
+  const detectedFormat = detectFormatAtStart(bytes);
+  if (detectedFormat !== undefined) new RecordScanner(detectedFormat.reader, bytes).finish();
+  return detectedFormat;
 };
 
 /** Detects the format of a reopened stream. The saved header is ignored if the writer now uses another format. */
 const detectResumedFormat = (bytes: CaptureBytes, header: Uint8Array): DetectedFormat | undefined => {
   const detected = detectFormat(bytes);
-  const resumed = readerAfter(header);
+  const resumed = createReaderFromHeader(header);
   if (resumed === undefined) return detected;
   // ESP32 lines are recognised without their header, but may be unreadable without it.
   if (detected?.format === 'esp32' && resumed.format === 'esp32') return resumed;
   const frames = new RecordScanner(resumed.reader, new ReadBuffer()).add(bytes.buffer.subarray(0, bytes.end));
-  return frames.length > 0 ? readerAfter(header) : detected;
+  return frames.length > 0 ? createReaderFromHeader(header) : detected;
 };
 
 // ── The stream ───────────────────────────────────────────────────────────────
@@ -259,10 +260,10 @@ class ChunkReader {
 
   /**
    * Detects the text encoding.
-   * @param first the first chunk, which may be too short for detection
+   * @param firstChunk the first chunk, which may be too short for detection
    */
-  async #detectEncoding(first: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
-    let head = first;
+  async #detectEncoding(firstChunk: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
+    let head = firstChunk;
     while (head.length < encodingSniffBytes) {
       const next = await this.#read(signal);
       if (next === undefined) break;

@@ -16,20 +16,23 @@ export type ConvertText = (chunk: Uint8Array) => Uint8Array;
  * Detects UTF-16. A byte order mark counts only if text follows it, because raw samples may begin with the same bytes
  * by chance.
  */
-const encodingOf = (head: Uint8Array): ReturnType<typeof detectUtf16> => {
+const detectEncoding = (head: Uint8Array): ReturnType<typeof detectUtf16> => {
   const [first, second] = head;
   const hasByteOrderMark = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
   return detectUtf16(hasByteOrderMark ? head.subarray(2) : head);
 };
 
-const [lf, cr, space, tab] = [0x0a, 0x0d, 0x20, 0x09];
+const lf = 0x0a;
+const cr = 0x0d;
+const space = 0x20;
+const tab = 0x09;
 
 /**
  * Whether lines end with a bare CR. A CR at the end of the chunk is ignored, because its LF may be in the next chunk.
  */
 const hasNoLineFeeds = (head: Uint8Array): boolean =>
   !head.includes(lf) &&
-  head.some((byte, at) => byte === cr && (head[at + 1] ?? 0) >= space) &&
+  head.some((byte, index) => byte === cr && (head[index + 1] ?? 0) >= space) &&
   head.every((byte) => byte >= tab);
 
 const withLineFeeds: ConvertText = (chunk) => chunk.map((byte) => (byte === cr ? lf : byte));
@@ -39,7 +42,7 @@ const withLineFeeds: ConvertText = (chunk) => chunk.map((byte) => (byte === cr ?
  * @param head the first chunk, at least `encodingSniffBytes` long unless the file is shorter
  */
 export const createTextConverter = (head: Uint8Array): ConvertText | undefined => {
-  const encoding = encodingOf(head);
+  const encoding = detectEncoding(head);
   if (encoding === undefined) return hasNoLineFeeds(head) ? withLineFeeds : undefined;
   const decoder = new TextDecoder(encoding);
   return (chunk) => Buffer.from(decoder.decode(chunk, { stream: true }));
@@ -48,7 +51,7 @@ export const createTextConverter = (head: Uint8Array): ConvertText | undefined =
 // ── Files that are not captures
 
 const compressedHint = (tool: string): string => `it is compressed: ${tool} it first`;
-const savedByHint = (by: string): string => `it was saved by ${by}: use the original capture instead`;
+const savedByHint = (tool: string): string => `it was saved by ${tool}: use the original capture instead`;
 /**
  * The hint for a NumPy or MATLAB file that is passed as a stream or with options. A plain file name is handled by
  * hardware/saved.
@@ -59,24 +62,24 @@ const hdf5Hint =
 const workbookHint = 'it is a spreadsheet workbook: save the sheet as CSV';
 
 /** Magic numbers in hex, each with the reason for rejecting such a file. */
-const magicNumbers: readonly (readonly [hex: RegExp, reason: string])[] = [
-  [/^1f8b08/, compressedHint('gunzip')],
-  [/^504b0(304|506)/, compressedHint('unzip')],
-  [/^425a683\d(314159|177245)/, compressedHint('bunzip2')],
-  [/^fd377a585a00|^5d0000[8-f]000/, compressedHint('unxz')],
-  [/^28b52ffd/, compressedHint('unzstd')],
-  [/^04224d18/, compressedHint('unlz4')],
-  [/^377abcaf271c/, 'it is compressed: unpack it with 7z x first'],
-  [/^526172211a07/, 'it is compressed: unpack it with unrar x first'],
-  [/^4d41544c414220372e33|^894844460d0a/, hdf5Hint],
-  [/^4d41544c4142/, passFileNameHint],
-  [/^934e554d5059/, passFileNameHint],
+const magicNumbers: readonly { readonly pattern: RegExp; readonly reason: string }[] = [
+  { pattern: /^1f8b08/, reason: compressedHint('gunzip') },
+  { pattern: /^504b0(304|506)/, reason: compressedHint('unzip') },
+  { pattern: /^425a683\d(314159|177245)/, reason: compressedHint('bunzip2') },
+  { pattern: /^fd377a585a00|^5d0000[8-f]000/, reason: compressedHint('unxz') },
+  { pattern: /^28b52ffd/, reason: compressedHint('unzstd') },
+  { pattern: /^04224d18/, reason: compressedHint('unlz4') },
+  { pattern: /^377abcaf271c/, reason: 'it is compressed: unpack it with 7z x first' },
+  { pattern: /^526172211a07/, reason: 'it is compressed: unpack it with unrar x first' },
+  { pattern: /^4d41544c414220372e33|^894844460d0a/, reason: hdf5Hint },
+  { pattern: /^4d41544c4142/, reason: passFileNameHint },
+  { pattern: /^934e554d5059/, reason: passFileNameHint },
   // Pickle protocols 2 to 5: an object, a list or a class follows.
-  [/^800[23](5d|7d|28|63|58)|^800[45]95.{10}0000/, savedByHint('Python, as a pickle')],
-  [/^50415231|^4152524f5731|^53514c697465/, savedByHint('a database, as Parquet, Arrow or SQLite')],
-  [/^d0cf11e0a1b11ae1/, workbookHint],
-  [/^255044462d/, 'it is a PDF'],
-  [/^89504e470d0a|^ffd8ffe[01]/, 'it is an image'],
+  { pattern: /^800[23](5d|7d|28|63|58)|^800[45]95.{10}0000/, reason: savedByHint('Python, as a pickle') },
+  { pattern: /^50415231|^4152524f5731|^53514c697465/, reason: savedByHint('a database, as Parquet, Arrow or SQLite') },
+  { pattern: /^d0cf11e0a1b11ae1/, reason: workbookHint },
+  { pattern: /^255044462d/, reason: 'it is a PDF' },
+  { pattern: /^89504e470d0a|^ffd8ffe[01]/, reason: 'it is an image' },
 ];
 const magicBytes = 12;
 
@@ -84,18 +87,18 @@ const magicBytes = 12;
 export const isTar = (head: Buffer): boolean => head.toString('latin1', 257, 262) === 'ustar';
 
 /** ZIP-based formats, recognised by the names of their members. */
-const zipBasedFormats: readonly (readonly [name: string, reason: string])[] = [
-  ['xl/', workbookHint],
-  ['opendocument.spreadsheet', workbookHint],
-  ['.npy', passFileNameHint],
+const zipBasedFormats: readonly { readonly name: string; readonly reason: string }[] = [
+  { name: 'xl/', reason: workbookHint },
+  { name: 'opendocument.spreadsheet', reason: workbookHint },
+  { name: '.npy', reason: passFileNameHint },
 ];
 
 /** Returns the reason for rejecting an archive or another known binary format, even if it contains capture lines. */
 export const binaryFormatHint = (head: Buffer): string | undefined => {
   if (isTar(head)) return 'it is an archive: unpack it with tar xf first';
   const hex = head.toString('hex', 0, magicBytes);
-  const archive = hex.startsWith('504b') ? zipBasedFormats.find(([name]) => head.includes(name)) : undefined;
-  return archive?.[1] ?? magicNumbers.find(([beginning]) => beginning.test(hex))?.[1];
+  const archive = hex.startsWith('504b') ? zipBasedFormats.find(({ name }) => head.includes(name)) : undefined;
+  return archive?.reason ?? magicNumbers.find(({ pattern }) => pattern.test(hex))?.reason;
 };
 
 /** Control characters and invalid UTF-8, except terminal colour codes. A noisy serial line may add a few to a text. */

@@ -9,28 +9,31 @@ const clockWrapUs = 2 ** 32;
  * The range of plausible Unix times in µs (2001 to 2100). Device clocks count from boot, so their values are far
  * smaller.
  */
-const [unixUsMin, unixUsMax] = [1e15, 4.1e15];
+const unixUsMin = 1e15;
+const unixUsMax = 4.1e15;
 
 /**
  * Tracks the seconds since the first frame. When several files are read in sequence, the gaps between them are not
  * counted.
  */
 export class ElapsedTimeTracker {
-  #last: number | undefined;
+  #lastUs: number | undefined;
   #file: unknown;
   #elapsedUs = 0;
 
   /** Returns the elapsed seconds at this frame, or undefined if it has no timestamp. */
   at(frame: CsiFrame): number | undefined {
-    const now = frame.timeUs ?? unixUsOf(frame);
-    if (now === undefined) return undefined;
+    const nowUs = frame.timeUs ?? unixUsOf(frame);
+    if (nowUs === undefined) return undefined;
     const isSameFile = this.#file === frame.details.file;
-    const step = isSameFile ? now - (this.#last ?? now) : 0;
-    this.#last = now;
+    const step = isSameFile ? nowUs - (this.#lastUs ?? nowUs) : 0;
+    this.#lastUs = nowUs;
     this.#file = frame.details.file;
     // A large backward step is a wraparound. A smaller one means that the device restarted, so the elapsed time
     // continues from its last value.
-    this.#elapsedUs += step >= 0 ? step : step < -clockWrapUs / 2 && step > -clockWrapUs ? step + clockWrapUs : 0;
+    const isWraparound = step < -clockWrapUs / 2 && step > -clockWrapUs;
+    if (step >= 0) this.#elapsedUs += step;
+    else if (isWraparound) this.#elapsedUs += step + clockWrapUs;
     return this.#elapsedUs / 1e6;
   }
 }

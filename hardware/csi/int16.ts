@@ -7,14 +7,14 @@ import { endianness } from 'node:os';
 let scratchWords = new Int16Array(1_024);
 let scratchBytes = Buffer.from(scratchWords.buffer);
 
-/** Fills `csi` with alternating real and imaginary parts, starting at offset `at`. */
-export const readInt16 = (buffer: Uint8Array, at: number, csi: Float64Array, isImaginaryFirst: boolean): void => {
+/** Fills `csi` with alternating real and imaginary parts, starting at `offset`. */
+export const readInt16 = (buffer: Uint8Array, offset: number, csi: Float64Array, isImaginaryFirst: boolean): void => {
   const count = csi.length;
   if (count > scratchWords.length) {
     scratchWords = new Int16Array(2 * count);
     scratchBytes = Buffer.from(scratchWords.buffer);
   }
-  scratchBytes.set(buffer.subarray(at, at + 2 * count));
+  scratchBytes.set(buffer.subarray(offset, offset + 2 * count));
   if (endianness() === 'BE') scratchBytes.subarray(0, 2 * count).swap16();
   if (!isImaginaryFirst) {
     csi.set(scratchWords.subarray(0, count));

@@ -7,10 +7,10 @@ import type { CsiFrame } from '../ports.ts';
 import { isAlwaysUsedTone, pilotTones } from './tones.ts';
 
 /** The last tone that any packet uses, by the number of tones on each side of the carrier (802.11-2020, 802.11ax). */
-const lastTones: readonly (readonly [half: number, lastTone: number])[] = [
-  [32, 28],
-  [64, 58],
-  [128, 122],
+const lastTones = [
+  { halfWidth: 32, lastTone: 28 },
+  { halfWidth: 64, lastTone: 58 },
+  { halfWidth: 128, lastTone: 122 },
 ];
 
 /** Number of leading complex values that are invalid on some ESP32 chips. */
@@ -21,8 +21,10 @@ const invalidLeadingValues = 2;
  * stale data in the same words.
  */
 const receiverStateWords = 3;
-const receiverStateIndex = ({ tones, rssiDbm }: CsiFrame): number =>
-  tones.length === 64 ? 28 : rssiDbm === undefined ? tones.length : 0;
+const receiverStateIndex = ({ tones, rssiDbm }: CsiFrame): number => {
+  if (tones.length === 64) return 28;
+  return rssiDbm === undefined ? tones.length : 0;
+};
 
 /** Intel's AX chips do not measure the pilots of packets newer than 802.11g. */
 const lacksPilots = ({ format, details }: CsiFrame): boolean =>
@@ -30,20 +32,22 @@ const lacksPilots = ({ format, details }: CsiFrame): boolean =>
 
 const hasAllFftTones = ({ format }: CsiFrame): boolean => format === 'nexmon' || format === 'esp32';
 
-/**
- * Tone classes. At the edge of a 20 MHz sub-band, 0 means that nothing was transmitted. Elsewhere it is a deep fade.
- */
-const [unusedTone, usedTone, optionalTone] = [0, 1, 2];
+/** A tone that never holds a measurement. */
+const unusedTone = 0;
+/** A tone that every packet uses, so that a value of 0 is a deep fade. */
+const usedTone = 1;
+/** A tone that only some packet types use, so that a value of 0 means that nothing was transmitted. */
+const optionalTone = 2;
 
 /** Classifies the tones of a format that writes every FFT tone, including those that no packet uses. */
 const classifyFftTones = (frame: CsiFrame): Uint8Array => {
   const { format, tones } = frame;
   const widest = tones.reduce((max, tone) => Math.max(max, Math.abs(tone)), 0);
-  const [half, last] = lastTones.find(([least]) => widest <= least) ?? [widest, widest];
-  const isWide = half > 32;
+  const lastTone = lastTones.find(({ halfWidth }) => widest <= halfWidth)?.lastTone ?? widest;
+  const isWide = widest > 32;
   const stateFrom = format === 'nexmon' ? receiverStateIndex(frame) : tones.length;
   return Uint8Array.from(tones, (tone, index) => {
-    if (Math.abs(tone) > last || Math.abs(tone) < (isWide ? 2 : 1)) return unusedTone;
+    if (Math.abs(tone) > lastTone || Math.abs(tone) < (isWide ? 2 : 1)) return unusedTone;
     if (index >= stateFrom && index < stateFrom + receiverStateWords) return unusedTone;
     return isAlwaysUsedTone(tone, isWide) ? usedTone : optionalTone;
   });
@@ -60,10 +64,10 @@ const toneKindsCache = new WeakMap<Int16Array, Map<string, Uint8Array>>();
 
 const cachedToneKinds = (frame: CsiFrame): Uint8Array => {
   const { bandwidthMhz, format, rssiDbm, tones } = frame;
-  const name = `${format} ${bandwidthMhz} ${rssiDbm === undefined} ${lacksPilots(frame)}`;
-  const all = toneKindsCache.get(tones) ?? new Map<string, Uint8Array>();
-  const kinds = all.get(name) ?? classifyTones(frame);
-  if (!all.has(name)) toneKindsCache.set(tones, all.set(name, kinds));
+  const frameType = `${format} ${bandwidthMhz} ${rssiDbm === undefined} ${lacksPilots(frame)}`;
+  const kindsByFrameType = toneKindsCache.get(tones) ?? new Map<string, Uint8Array>();
+  const kinds = kindsByFrameType.get(frameType) ?? classifyTones(frame);
+  if (!kindsByFrameType.has(frameType)) toneKindsCache.set(tones, kindsByFrameType.set(frameType, kinds));
   return kinds;
 };
 

@@ -7,19 +7,22 @@ import { lacksEssentialColumns } from './formats/esp32Rows.ts';
 const useOriginalHint = 'use the original log or capture instead';
 
 /** Texts that a pattern identifies, and the advice for each. */
-const knownTextFormats: readonly (readonly [pattern: RegExp, reason: string])[] = [
-  [
-    /^(?:\S+ )?\d\d:\d\d:\d\d\.\d+ (?:IP6?|ARP|\S+ (?:In|Out) )/m,
-    'it is tcpdump text output: record with -w capture.pcap',
-  ],
-  [/^\s*\d+\s+[\d.]+\s+\S+ (?:→|->) \S+ /m, 'it is tshark text output: record with -w capture.pcap'],
-  [/^"?No\.?"?,"?Time"?,"?Source"?/, 'it is a packet list exported by Wireshark: save the capture as pcapng'],
-  [/^version https:\/\/git-lfs/, 'it is a Git LFS pointer: fetch the file with git lfs pull'],
-  [/^\s*<(?:!doctype|html)/i, 'it is a web page: download the file itself (raw)'],
-  [/^\s*\{\s*"collection"/, 'it is a SigMF collection: pass one of its recordings (.sigmf-meta)'],
-  [/^\{"frame":\{/, `it is the output of isochron capture --json: ${useOriginalHint}`],
-  [/^time_us,pc_time,sender,/, `it is the output of isochron capture --csv: ${useOriginalHint}`],
-  [/^\s*(?:\{\s*["}]|\[\s*(?:[[{"]|-?[\d.]+\s*[,\]]))/, `it is JSON text: ${useOriginalHint}`],
+const knownTextFormats: readonly { readonly pattern: RegExp; readonly reason: string }[] = [
+  {
+    pattern: /^(?:\S+ )?\d\d:\d\d:\d\d\.\d+ (?:IP6?|ARP|\S+ (?:In|Out) )/m,
+    reason: 'it is tcpdump text output: record with -w capture.pcap',
+  },
+  { pattern: /^\s*\d+\s+[\d.]+\s+\S+ (?:→|->) \S+ /m, reason: 'it is tshark text output: record with -w capture.pcap' },
+  {
+    pattern: /^"?No\.?"?,"?Time"?,"?Source"?/,
+    reason: 'it is a packet list exported by Wireshark: save the capture as pcapng',
+  },
+  { pattern: /^version https:\/\/git-lfs/, reason: 'it is a Git LFS pointer: fetch the file with git lfs pull' },
+  { pattern: /^\s*<(?:!doctype|html)/i, reason: 'it is a web page: download the file itself (raw)' },
+  { pattern: /^\s*\{\s*"collection"/, reason: 'it is a SigMF collection: pass one of its recordings (.sigmf-meta)' },
+  { pattern: /^\{"frame":\{/, reason: `it is the output of isochron capture --json: ${useOriginalHint}` },
+  { pattern: /^time_us,pc_time,sender,/, reason: `it is the output of isochron capture --csv: ${useOriginalHint}` },
+  { pattern: /^\s*(?:\{\s*["}]|\[\s*(?:[[{"]|-?[\d.]+\s*[,\]]))/, reason: `it is JSON text: ${useOriginalHint}` },
 ];
 
 /** Matches the titles that scripts give to per-tone amplitude or phase columns. */
@@ -47,18 +50,18 @@ const isHexWord = (cell: string): boolean => /^(?:0x)?[\da-f]{4,8}$/i.test(cell)
 /** Whether the numbers look like tone amplitudes: fractional and non-negative. */
 export const areAmplitudes = (numbers: readonly number[] | Float64Array): boolean =>
   numbers.length >= tonesMin &&
-  numbers.some((one: number) => !Number.isInteger(one)) &&
-  numbers.every((one: number) => one >= 0);
+  numbers.some((value: number) => !Number.isInteger(value)) &&
+  numbers.every((value: number) => value >= 0);
 
 /** Matches the title of a column that holds all the amplitudes or phases of a frame. */
 const listTitlePattern = /^(?:csi[ _-]?)?(?:amplitudes?|magnitudes?|phases?)\b/i;
 
 const findAmplitudeTitle = (line: string): string | undefined => {
   const titles = line.split(/[,;\t|]/).map((title) => title.replace(/^[\s"']+|[\s"']+$/g, ''));
-  const list = titles.find((title) => listTitlePattern.test(title));
-  if (list !== undefined) return list;
-  const found = titles.filter((title) => amplitudeTitlePattern.test(title));
-  return found.length >= tonesMin ? found[0] : undefined;
+  const listTitle = titles.find((title) => listTitlePattern.test(title));
+  if (listTitle !== undefined) return listTitle;
+  const toneTitles = titles.filter((title) => amplitudeTitlePattern.test(title));
+  return toneTitles.length >= tonesMin ? toneTitles[0] : undefined;
 };
 
 /**
@@ -79,12 +82,12 @@ const textSamplesHint = 'it appears to contain samples as text: save them in bin
  * @param text the start of the file
  */
 export const explainUnknownText = (text: string): string => {
-  const found = knownTextFormats.find(([pattern]) => pattern.test(text))?.[1] ?? explainAmplitudeTable(text);
-  if (found !== undefined) return found;
+  const reason = knownTextFormats.find(({ pattern }) => pattern.test(text))?.reason ?? explainAmplitudeTable(text);
+  if (reason !== undefined) return reason;
   const lines = text.split('\n').filter((line) => line.trim() !== '');
   const rows = lines.slice(0, sampledLinesMax).map(splitCells);
   const numbers = rows.map((cells) => cells.filter(isNumber).map(Number));
-  if (numbers.some(areAmplitudes) && numbers.flat().every((one) => one >= 0))
+  if (numbers.some(areAmplitudes) && numbers.flat().every((value) => value >= 0))
     return `it appears to be a text table of amplitudes without the channel values: ${useOriginalHint}`;
   if (lacksEssentialColumns(lines[0] ?? ''))
     return 'it is a table of channel values with neither a mac nor an rssi column: add one of them, or use the original ESP32 log';

@@ -21,12 +21,13 @@ const medianStep = (steps: readonly number[]): number => {
 const phaseSlopeOf = (tones: readonly Tone[]): number => {
   const steps = tones.slice(1).map(({ tone }, i) => tone - (tones[i]?.tone ?? 0));
   const step = medianStep(steps);
-  let [real, imaginary] = [0, 0];
-  for (const [i, { real: c, imaginary: d }] of tones.slice(1).entries()) {
-    const { real: a, imaginary: b } = tones[i] ?? { real: 0, imaginary: 0 };
+  let real = 0;
+  let imaginary = 0;
+  for (const [i, { real: re, imaginary: im }] of tones.slice(1).entries()) {
+    const { real: previousRe, imaginary: previousIm } = tones[i] ?? { real: 0, imaginary: 0 };
     if (steps[i] !== step) continue;
-    real += a * c + b * d;
-    imaginary += a * d - b * c;
+    real += previousRe * re + previousIm * im;
+    imaginary += previousRe * im - previousIm * re;
   }
   return step === 0 ? 0 : Math.atan2(imaginary, real) / step;
 };
@@ -37,9 +38,11 @@ const residualPhase = ({ tone, real, imaginary }: Tone, slope: number, offset: n
 };
 
 const phaseOffsetOf = (tones: readonly Tone[], slope: number): number => {
-  let [x, y] = [0, 0];
+  let x = 0;
+  let y = 0;
   for (const { tone, real, imaginary } of tones) {
-    const [cos, sin] = [Math.cos(slope * tone), Math.sin(slope * tone)];
+    const cos = Math.cos(slope * tone);
+    const sin = Math.sin(slope * tone);
     x += real * cos + imaginary * sin;
     y += imaginary * cos - real * sin;
   }
@@ -49,17 +52,22 @@ const phaseOffsetOf = (tones: readonly Tone[], slope: number): number => {
 /** Returns the residual slope after the coarse estimate, from a weighted least-squares fit. */
 const residualSlope = (tones: readonly Tone[], slope: number): number => {
   const offset = phaseOffsetOf(tones, slope);
-  let [weight, sumTone, sumPhase, sumSquare, sumProduct] = [0, 0, 0, 0, 0];
-  for (const one of tones) {
-    const [own, phase] = [one.real ** 2 + one.imaginary ** 2, residualPhase(one, slope, offset)];
-    weight += own;
-    sumTone += own * one.tone;
-    sumPhase += own * phase;
-    sumSquare += own * one.tone ** 2;
-    sumProduct += own * one.tone * phase;
+  let weight = 0;
+  let sumTone = 0;
+  let sumPhase = 0;
+  let sumSquare = 0;
+  let sumProduct = 0;
+  for (const point of tones) {
+    const power = point.real ** 2 + point.imaginary ** 2;
+    const phase = residualPhase(point, slope, offset);
+    weight += power;
+    sumTone += power * point.tone;
+    sumPhase += power * phase;
+    sumSquare += power * point.tone ** 2;
+    sumProduct += power * point.tone * phase;
   }
-  const spread = weight * sumSquare - sumTone ** 2;
-  return spread === 0 ? 0 : (weight * sumProduct - sumTone * sumPhase) / spread;
+  const determinant = weight * sumSquare - sumTone ** 2;
+  return determinant === 0 ? 0 : (weight * sumProduct - sumTone * sumPhase) / determinant;
 };
 
 /** Returns the values of a frame, rotated so that their phases have zero slope and zero mean. */
@@ -68,16 +76,17 @@ export const sanitisePhases = (frame: CsiFrame): Float64Array => {
   const measured = measuredTones(frame);
   const corrected = Float64Array.from(csi);
   for (let from = 0; from < csi.length / 2; from += tones.length) {
-    const own = Array.from(tones, (tone, i) => {
+    const pairTones = Array.from(tones, (tone, i) => {
       const index = from + i;
-      return { place: index, tone, real: csi[2 * index] ?? 0, imaginary: csi[2 * index + 1] ?? 0 };
+      return { index, tone, real: csi[2 * index] ?? 0, imaginary: csi[2 * index + 1] ?? 0 };
     });
-    const usedTones = own.filter(({ place: index }) => measured[index - from] === 1).sort((a, b) => a.tone - b.tone);
-    const coarse = phaseSlopeOf(usedTones);
-    const slope = coarse + residualSlope(usedTones, coarse);
+    const usedTones = pairTones.filter(({ index }) => measured[index - from] === 1).sort((a, b) => a.tone - b.tone);
+    const coarseSlope = phaseSlopeOf(usedTones);
+    const slope = coarseSlope + residualSlope(usedTones, coarseSlope);
     const offset = phaseOffsetOf(usedTones, slope);
-    for (const { place: index, tone, real, imaginary } of own) {
-      const [cos, sin] = [Math.cos(slope * tone + offset), Math.sin(slope * tone + offset)];
+    for (const { index, tone, real, imaginary } of pairTones) {
+      const cos = Math.cos(slope * tone + offset);
+      const sin = Math.sin(slope * tone + offset);
       corrected[2 * index] = real * cos + imaginary * sin;
       corrected[2 * index + 1] = imaginary * cos - real * sin;
     }

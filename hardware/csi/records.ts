@@ -18,7 +18,7 @@ export interface CaptureBytes {
 export const slackBytes = 8;
 
 /** The record at a position of a capture, and its length. */
-export type FoundRecord = RecordContent & {
+export type ParsedRecord = RecordContent & {
   /** Set if later records cannot be read without this one. `first` begins a new header, and `next` extends it. */
   readonly headerPart?: 'first' | 'next';
 };
@@ -38,54 +38,61 @@ type RecordContent =
 
 /** Reads the records of one capture and holds any state from its headers. */
 export interface CaptureRecordReader {
-  /** Reads the record at `at`. Never throws, and reads at most `slackBytes` beyond `bytes.end`. */
-  read(bytes: CaptureBytes, at: number): FoundRecord;
-  /** Whether a record seems to begin at `at`. The caller guarantees `headBytes` bytes. */
-  begins(bytes: CaptureBytes, at: number): boolean;
-  readonly headBytes: number;
+  /** Reads the record at `offset`. Never throws, and reads at most `slackBytes` beyond `bytes.end`. */
+  read(bytes: CaptureBytes, offset: number): ParsedRecord;
+  /** Whether a record seems to begin at `offset`. The caller guarantees `headerBytes` bytes. */
+  isRecordStart(bytes: CaptureBytes, offset: number): boolean;
+  readonly headerBytes: number;
   /**
    * Buffers frames until it is clear how to interpret them.
    * @param isFinal whether these are the last frames of the capture
    */
-  settle?(frames: readonly CsiFrame[], isFinal: boolean): readonly CsiFrame[];
+  releaseFrames?(frames: readonly CsiFrame[], isFinal: boolean): readonly CsiFrame[];
   /** Returns a caveat about these values for the user. It is called with the first frame. */
-  remarkOn?(frame: CsiFrame): string | undefined;
+  warningFor?(frame: CsiFrame): string | undefined;
 }
 
 export interface CaptureFormat {
   readonly format: CsiFormat;
   /** Name for display. */
   readonly name: string;
-  /** Returns a reader if a capture of this format begins at `at`. */
-  open(bytes: CaptureBytes, at: number): CaptureRecordReader | undefined;
+  /** Returns a reader if a capture of this format begins at `offset`. */
+  open(bytes: CaptureBytes, offset: number): CaptureRecordReader | undefined;
 }
 
-export const needMore = (bytes: number): FoundRecord => ({ kind: 'more', bytes });
-export const headerRecord = (bytes: number): FoundRecord => ({ kind: 'head', bytes });
-export const otherRecord = (bytes: number): FoundRecord => ({ kind: 'other', bytes });
-export const lostSync = (reason: string): FoundRecord => ({ kind: 'lost', reason });
-export const damagedRecord = (bytes: number, reason: string): FoundRecord => ({ kind: 'damaged', bytes, reason });
+export const needMore = (bytes: number): ParsedRecord => ({ kind: 'more', bytes });
+export const headerRecord = (bytes: number): ParsedRecord => ({ kind: 'head', bytes });
+export const otherRecord = (bytes: number): ParsedRecord => ({ kind: 'other', bytes });
+export const lostSync = (reason: string): ParsedRecord => ({ kind: 'lost', reason });
+export const damagedRecord = (bytes: number, reason: string): ParsedRecord => ({ kind: 'damaged', bytes, reason });
 
 /** Reads a 64-bit number; exact up to 2⁵³. */
-export const readUint64 = (view: DataView, at: number, isLittleEndian: boolean): number =>
-  view.getUint32(at + (isLittleEndian ? 4 : 0), isLittleEndian) * 2 ** 32 +
-  view.getUint32(at + (isLittleEndian ? 0 : 4), isLittleEndian);
+export const readUint64 = (view: DataView, offset: number, isLittleEndian: boolean): number =>
+  view.getUint32(offset + (isLittleEndian ? 4 : 0), isLittleEndian) * 2 ** 32 +
+  view.getUint32(offset + (isLittleEndian ? 0 : 4), isLittleEndian);
+
+/** Returns the frequency from which the channels of the 2.4, 5 or 6 GHz band are counted, or 0 outside these bands. */
+const bandStartMhz = (mhz: number): number => {
+  if (mhz > 2407 && mhz < 2484) return 2407;
+  if (mhz > 5000 && mhz < 5950) return 5000;
+  return mhz > 5950 && mhz <= 7125 ? 5950 : 0;
+};
 
 /** Returns the Wi-Fi channel number for a centre frequency, if there is one (802.11, 17.3.8.4.2 and 19.3.15). */
 export const channelOf = (mhz: number): number | undefined => {
   if (mhz === 2484) return 14;
-  const base = mhz > 2407 && mhz < 2484 ? 2407 : mhz > 5000 && mhz < 5950 ? 5000 : mhz > 5950 && mhz <= 7125 ? 5950 : 0;
-  const number = (mhz - base) / 5;
-  return base > 0 && Number.isInteger(number) ? number : undefined;
+  const base = bandStartMhz(mhz);
+  const channel = (mhz - base) / 5;
+  return base > 0 && Number.isInteger(channel) ? channel : undefined;
 };
 
 /** The last address, cached because most frames have the same sender as the one before. */
 let macCache = { key: Number.NaN, mac: '' };
 
 /** Returns the MAC address at an offset as 12 hex digits. */
-export const macAt = (buffer: Buffer, at: number): string => {
-  const key = buffer.readUIntBE(at, 6);
-  if (key !== macCache.key) macCache = { key, mac: buffer.toString('hex', at, at + 6) };
+export const macAt = (buffer: Buffer, offset: number): string => {
+  const key = buffer.readUIntBE(offset, 6);
+  if (key !== macCache.key) macCache = { key, mac: buffer.toString('hex', offset, offset + 6) };
   return macCache.mac;
 };
 
@@ -96,20 +103,20 @@ const senderOffset = 10;
  * Returns the sender of the packet between two offsets, or `undefined` if the address is truncated, zeroed or a group
  * address.
  */
-export const readSenderMac = (buffer: Buffer, at: number, end: number): string | undefined => {
-  if (at + senderOffset + 6 > end || ((buffer[at + senderOffset] ?? 0) & 1) === 1) return undefined;
-  const sender = macAt(buffer, at + senderOffset);
+export const readSenderMac = (buffer: Buffer, offset: number, end: number): string | undefined => {
+  if (offset + senderOffset + 6 > end || ((buffer[offset + senderOffset] ?? 0) & 1) === 1) return undefined;
+  const sender = macAt(buffer, offset + senderOffset);
   return sender === '000000000000' ? undefined : sender;
 };
 
 /** Plausible range of PC timestamps in µs (2001 to 2100). The field may hold garbage if no time was written. */
-const pcTimeRangeUs = [1e15, 4.1e15] as const;
+const pcTimeRangeUs = { min: 1e15, max: 4.1e15 };
 
 /** Returns `details.pcTime` for the Unix time at which the PC saved a record. */
-export const pcTimeOf = (us: number): { readonly pcTime?: string } => {
-  if (us < pcTimeRangeUs[0] || us > pcTimeRangeUs[1]) return {};
-  const seconds = new Date(us / 1_000).toISOString().slice(0, 19);
-  return { pcTime: `${seconds}.${String(Math.floor(us % 1e6)).padStart(6, '0')}Z` };
+export const pcTimeDetail = (unixUs: number): { readonly pcTime?: string } => {
+  if (unixUs < pcTimeRangeUs.min || unixUs > pcTimeRangeUs.max) return {};
+  const seconds = new Date(unixUs / 1_000).toISOString().slice(0, 19);
+  return { pcTime: `${seconds}.${String(Math.floor(unixUs % 1e6)).padStart(6, '0')}Z` };
 };
 
 /** Whether a level was measured. Intel chips report −127 or −128 for an unmeasured level, and other chips report 0. */

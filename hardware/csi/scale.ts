@@ -15,7 +15,7 @@ const powerFactorByStreamCount: Readonly<Record<number, number>> = { 2: 2, 3: db
 
 /** Scales so that the square of a value is its SNR (linux-80211n-csitool-supplementary, get_scaled_csi.m). */
 const intelScale = ({ csi, receivers, transmitters, noiseDbm }: CsiFrame, rssiDbm: number): number => {
-  const sum = csi.reduce((all, value) => all + value * value, 0);
+  const sum = csi.reduce((total, value) => total + value * value, 0);
   const scale = dbToPower(rssiDbm) / (sum / intelGroups);
   const noise = dbToPower(noiseDbm ?? defaultNoiseDbm) + scale * receivers * transmitters;
   return Math.sqrt((scale / noise) * (powerFactorByStreamCount[transmitters] ?? 1));
@@ -30,7 +30,8 @@ export const csiScaleOf = (frame: CsiFrame): number | undefined => {
   if (rssiDbm === undefined) return undefined;
   if (frame.format === 'intel5300') return intelScale(frame, rssiDbm);
   const measured = measuredTones(frame);
-  let [sum, count] = [0, 0];
+  let sum = 0;
+  let count = 0;
   for (let i = 0; i < csi.length; i += 2) {
     if (measured[(i >> 1) % measured.length] === 0) continue;
     sum += (csi[i] ?? 0) ** 2 + (csi[i + 1] ?? 0) ** 2;

@@ -1,6 +1,12 @@
 import type { CaptureCounts, CsiFrame } from '../ports.ts';
 import { findImplausibility } from './consistency.ts';
-import { type CaptureBytes, type CaptureRecordReader, damagedRecord, type FoundRecord, slackBytes } from './records.ts';
+import {
+  type CaptureBytes,
+  type CaptureRecordReader,
+  damagedRecord,
+  type ParsedRecord,
+  slackBytes,
+} from './records.ts';
 import type { HeaderListener } from './streamHeader.ts';
 
 /** Maximum record size in bytes: the largest PicoScenes frame, including its samples. */
@@ -11,18 +17,18 @@ const initialCapacity = 2 ** 12;
 export class ReadBuffer implements CaptureBytes {
   buffer = Buffer.alloc(initialCapacity);
   view = new DataView(this.buffer.buffer, this.buffer.byteOffset, this.buffer.length);
-  at = 0;
+  offset = 0;
   end = 0;
   isAtEnd = false;
 
   append(chunk: Uint8Array): void {
-    if (this.at > 0) {
-      this.buffer.copyWithin(0, this.at, this.end);
-      this.end -= this.at;
-      this.at = 0;
+    if (this.offset > 0) {
+      this.buffer.copyWithin(0, this.offset, this.end);
+      this.end -= this.offset;
+      this.offset = 0;
     }
-    const needed = this.end + chunk.length + slackBytes;
-    if (needed > this.buffer.length) this.#grow(Math.max(needed, 2 * this.buffer.length));
+    const neededBytes = this.end + chunk.length + slackBytes;
+    if (neededBytes > this.buffer.length) this.#grow(Math.max(neededBytes, 2 * this.buffer.length));
     this.buffer.set(chunk, this.end);
     this.end += chunk.length;
   }
@@ -35,12 +41,13 @@ export class ReadBuffer implements CaptureBytes {
   }
 }
 
-const validateRecord = (found: FoundRecord): FoundRecord => {
-  if (found.kind !== 'frame') return found;
-  const contradiction = findImplausibility(found.frame);
-  return contradiction === undefined ? found : damagedRecord(found.bytes, contradiction);
+const validateRecord = (record: ParsedRecord): ParsedRecord => {
+  if (record.kind !== 'frame') return record;
+  const problem = findImplausibility(record.frame);
+  return problem === undefined ? record : damagedRecord(record.bytes, problem);
 };
 
+/** Splits a byte stream into records with a format's reader, counts them, and resynchronises after damage. */
 export class RecordScanner {
   readonly counts: CaptureCounts = { bytes: 0, frames: 0, others: 0, damaged: {} };
   readonly #reader: CaptureRecordReader;
@@ -80,33 +87,33 @@ export class RecordScanner {
   #read(): readonly CsiFrame[] {
     const pending = this.#pending;
     const frames: CsiFrame[] = [];
-    while (pending.at < pending.end && pending.end - pending.at >= this.#bytesNeeded) {
+    while (pending.offset < pending.end && pending.end - pending.offset >= this.#bytesNeeded) {
       if (this.#isOutOfSync && !this.#resync()) break;
-      const found = validateRecord(this.#reader.read(pending, pending.at));
-      if (found.kind === 'more' && !pending.isAtEnd && found.bytes <= captureRecordBytesMax) {
-        this.#bytesNeeded = found.bytes;
+      const record = validateRecord(this.#reader.read(pending, pending.offset));
+      if (record.kind === 'more' && !pending.isAtEnd && record.bytes <= captureRecordBytesMax) {
+        this.#bytesNeeded = record.bytes;
         break;
       }
       this.#bytesNeeded = 0;
-      if (found.kind === 'frame') frames.push(found.frame);
-      else if (found.headerPart !== undefined && found.kind !== 'lost')
-        this.#onHeader?.(found.headerPart, pending.buffer.subarray(pending.at, pending.at + found.bytes));
-      this.#countRecord(found);
+      if (record.kind === 'frame') frames.push(record.frame);
+      else if (record.headerPart !== undefined && record.kind !== 'lost')
+        this.#onHeader?.(record.headerPart, pending.buffer.subarray(pending.offset, pending.offset + record.bytes));
+      this.#countRecord(record);
     }
     return frames;
   }
 
-  #countRecord(found: FoundRecord): void {
-    if (found.kind === 'frame') this.counts.frames++;
-    else if (found.kind === 'other') this.counts.others++;
-    else if (found.kind === 'damaged') this.#countDamage(found.reason);
-    else if (found.kind !== 'head') {
+  #countRecord(record: ParsedRecord): void {
+    if (record.kind === 'frame') this.counts.frames++;
+    else if (record.kind === 'other') this.counts.others++;
+    else if (record.kind === 'damaged') this.#countDamage(record.reason);
+    else if (record.kind !== 'head') {
       // There is no record here. Continue with the next byte, because good records may follow.
-      if (!this.#isInGap) this.#countDamage(found.kind === 'more' ? 'truncated' : found.reason);
+      if (!this.#isInGap) this.#countDamage(record.kind === 'more' ? 'truncated' : record.reason);
       this.#isOutOfSync = true;
     }
     this.#isInGap = this.#isOutOfSync;
-    this.#pending.at += found.kind === 'more' || found.kind === 'lost' ? 1 : found.bytes;
+    this.#pending.offset += record.kind === 'more' || record.kind === 'lost' ? 1 : record.bytes;
   }
 
   #countDamage(reason: string): void {
@@ -116,15 +123,15 @@ export class RecordScanner {
   /** Moves to the next position that looks like a record. */
   #resync(): boolean {
     const pending = this.#pending;
-    const last = pending.end - this.#reader.headBytes;
-    while (pending.at <= last) {
-      if (this.#reader.begins(pending, pending.at)) {
+    const lastOffset = pending.end - this.#reader.headerBytes;
+    while (pending.offset <= lastOffset) {
+      if (this.#reader.isRecordStart(pending, pending.offset)) {
         this.#isOutOfSync = false;
         return true;
       }
-      pending.at++;
+      pending.offset++;
     }
-    if (pending.isAtEnd) pending.at = pending.end;
+    if (pending.isAtEnd) pending.offset = pending.end;
     return false;
   }
 }

@@ -2,7 +2,7 @@
  * Resumes a live stream after its header. The writer of a pipe or serial port sends the header only once, so a reader
  * that reopens the stream needs the copy that an earlier reader saved.
  */
-import type { FoundRecord } from './records.ts';
+import type { ParsedRecord } from './records.ts';
 
 /** Storage for the header of one live stream. */
 export interface HeaderStore {
@@ -14,7 +14,7 @@ export interface HeaderStore {
 const headerBytesMax = 65_536;
 
 /** Receives each record that later records depend on, with its bytes. */
-export type HeaderListener = (part: NonNullable<FoundRecord['headerPart']>, bytes: Uint8Array) => void;
+export type HeaderListener = (part: NonNullable<ParsedRecord['headerPart']>, bytes: Uint8Array) => void;
 
 /** Returns a listener that saves the stream's header whenever it changes. */
 export const saveHeadersTo = (store: HeaderStore): HeaderListener => {

@@ -4,9 +4,9 @@
  */
 
 /** Concatenates inclusive tone ranges. */
-export const toneRanges = (...all: readonly (readonly [from: number, to: number, step?: number])[]): Int16Array =>
+export const toneRanges = (...ranges: readonly (readonly [from: number, to: number, step?: number])[]): Int16Array =>
   Int16Array.from(
-    all.flatMap(([from, to, step = 1]) =>
+    ranges.flatMap(([from, to, step = 1]) =>
       Array.from({ length: Math.floor((to - from) / step) + 1 }, (_, i) => from + i * step),
     ),
   );
@@ -43,7 +43,8 @@ export const usedTonesForCount = (count: number, isVht = false): Int16Array => {
 };
 
 /** The number of tones per 20 MHz sub-band, and the outermost tone that every packet type uses. */
-const [subbandTones, outermostCommonTone] = [64, 26];
+const subbandTones = 64;
+const outermostCommonTone = 26;
 
 /**
  * Whether every packet type uses this tone, at any width. On an 80 MHz channel, 802.11a is duplicated every 20 MHz.

@@ -50,7 +50,7 @@ const symbolPowerRatioMin = 0.25;
 
 export interface Preamble {
   /** First sample of the first long training symbol on the strongest path. */
-  readonly at: number;
+  readonly startSample: number;
   /** Phase rotation of the carrier per sample, radians. */
   readonly rotation: number;
   /** Real and imaginary parts alternate, for `usedTones`. */
@@ -80,9 +80,9 @@ const derotate = (iq: Float32Array, from: number, to: Float64Array, samples: num
     const q = iq[2 * (from + n) + 1] ?? 0;
     to[2 * n] = i * re - q * im;
     to[2 * n + 1] = i * im + q * re;
-    const next = re * stepRe - im * stepIm;
+    const nextRe = re * stepRe - im * stepIm;
     im = re * stepIm + im * stepRe;
-    re = next;
+    re = nextRe;
   }
 };
 
@@ -91,14 +91,14 @@ const autocorrelation = (iq: Float32Array | Float64Array, from: number, samples:
   let re = 0;
   let im = 0;
   let energy = 0;
-  for (let at = 2 * from; at < 2 * (from + samples); at += 2) {
-    const a = iq[at] ?? 0;
-    const b = iq[at + 1] ?? 0;
-    const c = iq[at + 2 * lag] ?? 0;
-    const d = iq[at + 2 * lag + 1] ?? 0;
-    re += a * c + b * d;
-    im += a * d - b * c;
-    energy += a * a + b * b;
+  for (let index = 2 * from; index < 2 * (from + samples); index += 2) {
+    const earlyRe = iq[index] ?? 0;
+    const earlyIm = iq[index + 1] ?? 0;
+    const lateRe = iq[index + 2 * lag] ?? 0;
+    const lateIm = iq[index + 2 * lag + 1] ?? 0;
+    re += earlyRe * lateRe + earlyIm * lateIm;
+    im += earlyRe * lateIm - earlyIm * lateRe;
+    energy += earlyRe * earlyRe + earlyIm * earlyIm;
   }
   return { re, im, energy };
 };
@@ -117,14 +117,14 @@ const carrierRatioMin = 0.85;
  */
 export const isCarrier = (iq: Float32Array, end: number): boolean => {
   const from = end - carrierTestSamples - shortPeriod;
-  const half = autocorrelation(iq, from, carrierTestSamples, shortPeriod / 2);
-  const whole = autocorrelation(iq, from, carrierTestSamples, shortPeriod);
-  return Math.hypot(half.re, half.im) > carrierRatioMin * Math.hypot(whole.re, whole.im);
+  const halfPeriod = autocorrelation(iq, from, carrierTestSamples, shortPeriod / 2);
+  const fullPeriod = autocorrelation(iq, from, carrierTestSamples, shortPeriod);
+  return Math.hypot(halfPeriod.re, halfPeriod.im) > carrierRatioMin * Math.hypot(fullPeriod.re, fullPeriod.im);
 };
 
 /** Whether Q is missing. Without Q, the tones on both sides of the carrier overlap and cannot be separated. */
 export const isReal = (iq: Float32Array, end: number): boolean => {
-  for (let at = 2 * (end - carrierTestSamples) + 1; at < 2 * end; at += 2) if (iq[at] !== 0) return false;
+  for (let index = 2 * (end - carrierTestSamples) + 1; index < 2 * end; index += 2) if (iq[index] !== 0) return false;
   return true;
 };
 
@@ -146,12 +146,12 @@ const longCorrelation = (iq: Float64Array, from: number): number => {
   let re = 0;
   let im = 0;
   for (let n = 0; n < 2 * symbolTones; n += 2) {
-    const a = longSymbol[n] as number;
-    const b = longSymbol[n + 1] as number;
-    const c = iq[2 * from + n] as number;
-    const d = iq[2 * from + n + 1] as number;
-    re += a * c + b * d;
-    im += a * d - b * c;
+    const expectedRe = longSymbol[n] as number;
+    const expectedIm = longSymbol[n + 1] as number;
+    const sampleRe = iq[2 * from + n] as number;
+    const sampleIm = iq[2 * from + n + 1] as number;
+    re += expectedRe * sampleRe + expectedIm * sampleIm;
+    im += expectedRe * sampleIm - expectedIm * sampleRe;
   }
   return re * re + im * im;
 };
@@ -192,19 +192,22 @@ export class ChannelEstimator {
     derotate(iq, start - longFftAdvanceSamples, this.#scratch, sampleCount, fineRotation);
     const csi = new Float64Array(2 * usedTones.length);
     const snr = this.#estimateResponse(csi);
-    const first = longCorrelation(this.#scratch, longFftAdvanceSamples);
-    const second = longCorrelation(this.#scratch, longFftAdvanceSamples + symbolTones);
-    if (smoothness(csi) < smoothnessMin || Math.min(first, second) < symbolPowerRatioMin * Math.max(first, second))
+    const firstPower = longCorrelation(this.#scratch, longFftAdvanceSamples);
+    const secondPower = longCorrelation(this.#scratch, longFftAdvanceSamples + symbolTones);
+    if (
+      smoothness(csi) < smoothnessMin ||
+      Math.min(firstPower, secondPower) < symbolPowerRatioMin * Math.max(firstPower, secondPower)
+    )
       return 'other';
     if (snr < snrMin) return 'weak';
     const { energy } = autocorrelation(this.#scratch, longFftAdvanceSamples, 2 * symbolTones, 0);
     return {
-      at: start,
+      startSample: start,
       rotation: fineRotation,
       csi,
       snrDb: Math.min(10 * Math.log10(snr), snrDbMax),
       power: energy / (2 * symbolTones),
-      correlation: Math.sqrt((first + second) / (energy * symbolTones)),
+      correlation: Math.sqrt((firstPower + secondPower) / (energy * symbolTones)),
       pattern: symbols > 0 ? this.#matchPattern(csi, symbols) : undefined,
     };
   }
@@ -245,18 +248,18 @@ export class ChannelEstimator {
     for (let i = 0; i < usedTones.length; i++) {
       const tone = usedTones[i] as number;
       const index = 2 * fftIndex(tone);
-      const a = this.#firstSymbol[index] as number;
-      const b = this.#firstSymbol[index + 1] as number;
-      const c = this.#secondSymbol[index] as number;
-      const d = this.#secondSymbol[index + 1] as number;
-      sum += (a + c) ** 2 + (b + d) ** 2;
-      difference += (a - c) ** 2 + (b - d) ** 2;
+      const firstRe = this.#firstSymbol[index] as number;
+      const firstIm = this.#firstSymbol[index + 1] as number;
+      const secondRe = this.#secondSymbol[index] as number;
+      const secondIm = this.#secondSymbol[index + 1] as number;
+      sum += (firstRe + secondRe) ** 2 + (firstIm + secondIm) ** 2;
+      difference += (firstRe - secondRe) ** 2 + (firstIm - secondIm) ** 2;
       const root = 2 * fftIndex((tone * longFftAdvanceSamples) % symbolTones);
       const re = rootsOfUnity[root] as number;
       const im = rootsOfUnity[root + 1] as number;
-      const half = (longSigns[i] as number) / 2;
-      csi[2 * i] = half * ((a + c) * re - (b + d) * im);
-      csi[2 * i + 1] = half * ((a + c) * im + (b + d) * re);
+      const scale = (longSigns[i] as number) / 2;
+      csi[2 * i] = scale * ((firstRe + secondRe) * re - (firstIm + secondIm) * im);
+      csi[2 * i + 1] = scale * ((firstRe + secondRe) * im + (firstIm + secondIm) * re);
     }
     return sum / difference - 1;
   }
@@ -267,8 +270,8 @@ export class ChannelEstimator {
    */
   #matchPattern(csi: Float64Array, symbols: number): number {
     let sum = 0;
-    let sent = 0;
-    let received = 0;
+    let expectedEnergy = 0;
+    let receivedEnergy = 0;
     for (let symbol = 0; symbol < symbols; symbol++) {
       const from =
         2 * (longFftAdvanceSamples + 2 * symbolTones + patternSymbolSamples * symbol + patternFftAdvanceSamples);
@@ -281,21 +284,21 @@ export class ChannelEstimator {
         const root = 2 * fftIndex((tone * patternFftAdvanceSamples) % symbolTones);
         const cos = rootsOfUnity[root] as number;
         const sin = rootsOfUnity[root + 1] as number;
-        const a = this.#firstSymbol[index] as number;
-        const b = this.#firstSymbol[index + 1] as number;
-        const c = a * cos - b * sin;
-        const d = a * sin + b * cos;
+        const rawRe = this.#firstSymbol[index] as number;
+        const rawIm = this.#firstSymbol[index + 1] as number;
+        const receivedRe = rawRe * cos - rawIm * sin;
+        const receivedIm = rawRe * sin + rawIm * cos;
         const sign = this.#pattern[symbol]?.[i] ?? 0;
-        const h = sign * (csi[2 * i] as number);
-        const g = sign * (csi[2 * i + 1] as number);
-        re += h * c + g * d;
-        im += h * d - g * c;
-        sent += h * h + g * g;
-        received += c * c + d * d;
+        const expectedRe = sign * (csi[2 * i] as number);
+        const expectedIm = sign * (csi[2 * i + 1] as number);
+        re += expectedRe * receivedRe + expectedIm * receivedIm;
+        im += expectedRe * receivedIm - expectedIm * receivedRe;
+        expectedEnergy += expectedRe * expectedRe + expectedIm * expectedIm;
+        receivedEnergy += receivedRe * receivedRe + receivedIm * receivedIm;
       }
       sum += Math.hypot(re, im);
     }
-    return sum / Math.sqrt(sent * received);
+    return sum / Math.sqrt(expectedEnergy * receivedEnergy);
   }
 }
 

@@ -8,7 +8,8 @@ import { createChannel } from '../channel.ts';
 import { createTextConverter, isTar } from '../csi/firstBytes.ts';
 import type { HeaderStore } from '../csi/streamHeader.ts';
 import { type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
-import { datatypeOf, parseFileName } from './datatypes.ts';
+import { parseDatatypeName } from './datatypes.ts';
+import { parseFileName } from './fileName.ts';
 import { PipedSource, type RecordedFile, RecordedSource } from './recording.ts';
 import { RtlTcpSource } from './rtlTcp.ts';
 import { describeArchive, parseSigmfFile, sigmfBytesMax, withCorrectedDatatype } from './sigmf.ts';
@@ -28,7 +29,7 @@ export interface SourceWorld {
 const invalidOptionError = (field: string, message: string): SourceError =>
   new SourceError('OPTION_INVALID', `${field}: ${message}`, { field });
 
-/** The options after the `?`. Each option is removed when it is read, so that `end` can report unknown ones. */
+/** The options after the `?`. Each option is removed when it is read, so that any that remain are unknown. */
 class QueryOptions {
   readonly #unread: Map<string, string>;
 
@@ -55,7 +56,7 @@ class QueryOptions {
     return value;
   }
 
-  end(): void {
+  rejectUnknown(): void {
     const [name] = this.#unread.keys();
     if (name !== undefined) throw invalidOptionError(name, 'unknown option for this source');
   }
@@ -70,10 +71,10 @@ const openRaw = (path: string, options: QueryOptions): SampleSource => {
   const name = basename(path);
   const nameMetadata = parseFileName(name);
   const type = options.text('type');
-  const datatype = type === undefined ? nameMetadata.datatype : datatypeOf(type);
+  const datatype = type === undefined ? nameMetadata.datatype : parseDatatypeName(type);
   const rateHz = options.number('rate', 1, rateHzMax) ?? nameMetadata.rateHz;
   const centerHz = options.number('freq', 0, centerHzMax) ?? nameMetadata.centerHz ?? 0;
-  options.end();
+  options.rejectUnknown();
   if (datatype === undefined) {
     throw invalidOptionError(
       'type',
@@ -118,7 +119,7 @@ const describeSigmf = async (path: string): Promise<RecordedFile> => {
 const openWithMetadata = (options: QueryOptions, describe: () => Promise<RecordedFile>): SampleSource => {
   const channel = options.number('channel', 0, 999) ?? 0;
   const rateHz = options.number('rate', 1, rateHzMax);
-  options.end();
+  options.rejectUnknown();
   return new RecordedSource(async () => {
     const file = await describe();
     return { ...file, recording: { ...file.recording, rateHz: rateHz ?? file.recording.rateHz } };
@@ -133,11 +134,16 @@ const isSigmfMetadata = (head: Buffer): boolean =>
   /^\s*\{/.test(head.toString('latin1', 0, 64)) && head.includes('core:datatype');
 
 /** Detects the file type from its first bytes. Returns `undefined` for headerless samples. */
-export const detectSampleFileType = (head: Buffer): SampleFile | undefined =>
-  isWav(head) ? 'wav' : isTar(head) ? 'archive' : isSigmfMetadata(head) ? 'description' : undefined;
+export const detectSampleFileType = (head: Buffer): SampleFile | undefined => {
+  if (isWav(head)) return 'wav';
+  if (isTar(head)) return 'archive';
+  return isSigmfMetadata(head) ? 'description' : undefined;
+};
 
-const fileTypeByExtension = (path: string): SampleFile | undefined =>
-  /\.sigmf$/i.test(path) ? 'archive' : /\.(wav|rf64)$/i.test(path) ? 'wav' : undefined;
+const fileTypeByExtension = (path: string): SampleFile | undefined => {
+  if (/\.sigmf$/i.test(path)) return 'archive';
+  return /\.(wav|rf64)$/i.test(path) ? 'wav' : undefined;
+};
 
 // ── Servers ─────────────────────────────────────────────────────────────────
 
@@ -148,13 +154,15 @@ const openRtlTcp = (address: string, options: QueryOptions, clock: SourceClock):
   if (host === undefined) throw invalidOptionError('address', 'expected rtl_tcp://<host>:<port>');
   const addressProblem = octalAddressProblem(host);
   if (addressProblem !== undefined) throw invalidOptionError('address', `expected ${addressProblem}`);
-  const wanted = {
+  const requestedTuning = {
     centerHz: options.number('freq', 0, centerHzMax),
     rateHz: options.number('rate', 1, rateHzMax),
     gainDb: options.number('gain', -100, 100),
   };
-  options.end();
-  const tuning: Partial<Tuning> = Object.fromEntries(Object.entries(wanted).filter(([, value]) => value !== undefined));
+  options.rejectUnknown();
+  const tuning: Partial<Tuning> = Object.fromEntries(
+    Object.entries(requestedTuning).filter(([, value]) => value !== undefined),
+  );
   return new RtlTcpSource({ host: host.replace(/^\[|\]$/g, ''), port: Number(port ?? rtlTcpPort), clock, tuning });
 };
 
@@ -179,7 +187,7 @@ const openSimulated = (options: QueryOptions, { clock, channel, trainingPattern 
     ...(trainingPattern === undefined ? {} : { trainingPattern }),
     clock: isLive ? clock : undefined,
   });
-  options.end();
+  options.rejectUnknown();
   return source;
 };
 
@@ -190,15 +198,15 @@ const openSimulated = (options: QueryOptions, { clock, channel, trainingPattern 
  * @throws SourceError if an option is missing or invalid. A missing source is reported only by `open`.
  */
 export const openSamples = (source: string, world: SourceWorld, content?: SampleFile): SampleSource => {
-  const mark = source.lastIndexOf('?');
-  const location = mark < 0 ? source : source.slice(0, mark);
-  const options = new QueryOptions(mark < 0 ? '' : source.slice(mark + 1));
+  const queryIndex = source.lastIndexOf('?');
+  const location = queryIndex < 0 ? source : source.slice(0, queryIndex);
+  const options = new QueryOptions(queryIndex < 0 ? '' : source.slice(queryIndex + 1));
   if (location.startsWith('rtl_tcp:')) return openRtlTcp(location.slice('rtl_tcp:'.length), options, world.clock);
   if (location === 'sim:') return openSimulated(options, world);
   if (location.startsWith('sim:')) throw invalidOptionError('address', `expected sim: or sim:?seed=7, got ${location}`);
   if (content === 'description' || /\.sigmf-(meta|data)$/.test(location))
     return openWithMetadata(options, () => describeSigmf(location));
-  const found = options.has('type') ? undefined : (content ?? fileTypeByExtension(location));
-  if (found === 'archive') return openWithMetadata(options, () => describeArchive(location));
-  return found === 'wav' ? openWithMetadata(options, () => describeWav(location)) : openRaw(location, options);
+  const fileType = options.has('type') ? undefined : (content ?? fileTypeByExtension(location));
+  if (fileType === 'archive') return openWithMetadata(options, () => describeArchive(location));
+  return fileType === 'wav' ? openWithMetadata(options, () => describeWav(location)) : openRaw(location, options);
 };

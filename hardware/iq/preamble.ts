@@ -34,9 +34,9 @@ export const longSigns: Int8Array = Int8Array.from([
 ]);
 
 /** The short training symbol (equation 17-7): sign of both parts of each tone. */
-const shortSigns: readonly (readonly [tone: number, sign: number])[] = [
-  ...([-24, -16, -4, 12, 16, 20, 24] as const).map((tone) => [tone, 1] as const),
-  ...([-20, -12, -8, 4, 8] as const).map((tone) => [tone, -1] as const),
+const shortSigns = [
+  ...[-24, -16, -4, 12, 16, 20, 24].map((tone) => ({ tone, sign: 1 })),
+  ...[-20, -12, -8, 4, 8].map((tone) => ({ tone, sign: -1 })),
 ];
 /** Scales the short symbol to the same power as 52 tones of ±1. */
 const shortScale = Math.sqrt(13 / 6);
@@ -64,7 +64,7 @@ const repeatPeriod = (period: Float64Array, length: number): Float64Array => {
 
 const shortSymbol = (): Float64Array => {
   const tones = new Float64Array(2 * symbolTones);
-  for (const [tone, sign] of shortSigns) tones.fill(sign * shortScale, 2 * fftIndex(tone), 2 * fftIndex(tone) + 2);
+  for (const { tone, sign } of shortSigns) tones.fill(sign * shortScale, 2 * fftIndex(tone), 2 * fftIndex(tone) + 2);
   return toSamples(tones);
 };
 
@@ -142,16 +142,17 @@ export interface PilotFile {
  */
 export const pilotFile = ({ plan, rateHz, datatype }: PilotFileOptions): PilotFile => {
   const { frameDurationMs, trainingPattern } = plan;
-  const invalid = (message: string) => new SourceError('OPTION_INVALID', `rate: ${message}`, { field: 'rate' });
+  const invalidRateError = (message: string) =>
+    new SourceError('OPTION_INVALID', `rate: ${message}`, { field: 'rate' });
   const samples = Math.round((frameDurationMs * rateHz) / msPerSecond);
   if (samples > samplesMax)
-    throw invalid(`a frame of ${samples} samples exceeds the limit of ${samplesMax}; lower the rate`);
+    throw invalidRateError(`a frame of ${samples} samples exceeds the limit of ${samplesMax}; lower the rate`);
   const pilot = pilotSamples(trainingPattern);
   const starts = pilotTimes(plan, 0, frameDurationMs).map((ms) => Math.round((ms * rateHz) / msPerSecond));
   // The frame is repeated, so its last pilot must end before the first of the next.
   const ends = [...starts.slice(1), samples + (starts[0] ?? 0)];
   if (starts.some((start, i) => start + pilot.length / 2 > (ends[i] ?? 0)))
-    throw invalid(`pilots of ${pilot.length / 2} samples would overlap; raise the rate`);
+    throw invalidRateError(`pilots of ${pilot.length / 2} samples would overlap; raise the rate`);
   const data = Buffer.alloc(samples * bytesPerSample[datatype]);
   const writeSample = createSampleWriter(data, datatype);
   const scale = peakAmplitude / pilot.reduce((max, value) => Math.max(max, Math.abs(value)), 0);
@@ -160,14 +161,14 @@ export const pilotFile = ({ plan, rateHz, datatype }: PilotFileOptions): PilotFi
   return { meta: buildSigmfMetadata({ rateHz, datatype, starts, length: pilot.length / 2 }), data, samples, starts };
 };
 
-const createSampleWriter = (data: Buffer, datatype: PilotDatatype): ((value: number, at: number) => void) => {
+const createSampleWriter = (data: Buffer, datatype: PilotDatatype): ((value: number, index: number) => void) => {
   switch (datatype) {
     case 'ci8':
-      return (value, at) => void data.writeInt8(Math.round(value * 0x7f), at);
+      return (value, index) => void data.writeInt8(Math.round(value * 0x7f), index);
     case 'ci16_le':
-      return (value, at) => void data.writeInt16LE(Math.round(value * 0x7fff), 2 * at);
+      return (value, index) => void data.writeInt16LE(Math.round(value * 0x7fff), 2 * index);
     case 'cf32_le':
-      return (value, at) => void data.writeFloatLE(value, 4 * at);
+      return (value, index) => void data.writeFloatLE(value, 4 * index);
   }
 };
 

@@ -46,16 +46,16 @@ interface Span {
   readonly to: number;
 }
 
-const spansOf = (
+const segmentSpans = (
   { segments, datatype, channels, trailingBytes }: SampleRecording,
   { path, size }: FilePart,
 ): Span[] => {
-  const step = datatype.bytesPerSample * channels;
+  const strideBytes = datatype.bytesPerSample * channels;
   const end = size - trailingBytes;
-  let headers = 0;
+  let totalHeaderBytes = 0;
   const starts = segments.map(({ start, headerBytes }) => {
-    headers += headerBytes;
-    return start * step + headers;
+    totalHeaderBytes += headerBytes;
+    return start * strideBytes + totalHeaderBytes;
   });
   return segments.map((segment, i) => {
     const from = starts[i] ?? 0;
@@ -65,20 +65,20 @@ const spansOf = (
       const details = { field: `captures.${i}.core:sample_start`, offset: from, size };
       throw new SourceError('SAMPLES_TRUNCATED', `${path} ends before the start of segment ${i}`, details);
     }
-    return { segment, from, to: from + Math.floor((to - from) / step) * step };
+    return { segment, from, to: from + Math.floor((to - from) / strideBytes) * strideBytes };
   });
 };
 
 /** Extracts one of several interleaved channels. */
 const extractChannel = (iq: Float32Array, channels: number, channel: number): Float32Array => {
   if (channels === 1) return iq;
-  const picked = new Float32Array(iq.length / channels);
-  for (let n = 0; n < picked.length; n += 2) {
-    const at = n * channels + 2 * channel;
-    picked[n] = iq[at] as number;
-    picked[n + 1] = iq[at + 1] as number;
+  const channelSamples = new Float32Array(iq.length / channels);
+  for (let n = 0; n < channelSamples.length; n += 2) {
+    const index = n * channels + 2 * channel;
+    channelSamples[n] = iq[index] as number;
+    channelSamples[n + 1] = iq[index + 1] as number;
   }
-  return picked;
+  return channelSamples;
 };
 
 /** The part of a file with the samples and their headers: all of it, or one file in an archive. */
@@ -95,8 +95,8 @@ class FilePart {
     this.size = size;
   }
 
-  async read(bytes: Uint8Array, offset: number, length: number, at: number): Promise<number> {
-    return (await this.#file.read(bytes, offset, length, this.#from + at)).bytesRead;
+  async read(bytes: Uint8Array, offset: number, length: number, position: number): Promise<number> {
+    return (await this.#file.read(bytes, offset, length, this.#from + position)).bytesRead;
   }
 
   close(): Promise<void> {
@@ -109,7 +109,7 @@ class FileDigest {
   readonly #file: FilePart;
   readonly #expected: string;
   readonly #hash: Hasher = createSha512();
-  #at = 0;
+  #position = 0;
 
   constructor(file: FilePart, expected: string) {
     this.#file = file;
@@ -117,35 +117,35 @@ class FileDigest {
   }
 
   /** Hashes the bytes at `offset`, after reading and hashing any bytes that were skipped before them. */
-  async take(bytes: Uint8Array, offset: number): Promise<void> {
+  async update(bytes: Uint8Array, offset: number): Promise<void> {
     await this.#skipTo(offset);
     this.#hash.update(bytes);
-    this.#at += bytes.length;
+    this.#position += bytes.length;
   }
 
   /** @throws SourceError if the hash does not match the metadata */
   async verify(size: number): Promise<void> {
     await this.#skipTo(size);
-    const found = toHex(this.#hash.digest());
-    if (found !== this.#expected) {
+    const actualHash = toHex(this.#hash.digest());
+    if (actualHash !== this.#expected) {
       throw new SourceError(
         'SAMPLES_DAMAGED',
         `${this.#file.path}: the samples do not match their metadata: core:sha512 differs`,
         {
           field: 'global.core:sha512',
-          found,
+          found: actualHash,
         },
       );
     }
   }
 
   async #skipTo(offset: number): Promise<void> {
-    while (this.#at < offset) {
-      const bytes = new Uint8Array(Math.min(hashChunkBytes, offset - this.#at));
-      const bytesRead = await this.#file.read(bytes, 0, bytes.length, this.#at);
+    while (this.#position < offset) {
+      const bytes = new Uint8Array(Math.min(hashChunkBytes, offset - this.#position));
+      const bytesRead = await this.#file.read(bytes, 0, bytes.length, this.#position);
       if (bytesRead === 0) return;
       this.#hash.update(bytes.subarray(0, bytesRead));
-      this.#at += bytesRead;
+      this.#position += bytesRead;
     }
   }
 }
@@ -166,7 +166,7 @@ const reasonOf = (error: unknown): string =>
 export class RecordedSource implements SampleSource {
   readonly #describe: () => Promise<RecordedFile>;
   readonly #channel: number;
-  #opened: { file: FilePart; recording: SampleRecording; rateHz: number } | undefined;
+  #openFile: { file: FilePart; recording: SampleRecording; rateHz: number } | undefined;
   remarks: readonly string[] = [];
 
   /**
@@ -179,8 +179,8 @@ export class RecordedSource implements SampleSource {
   }
 
   async open(): Promise<Tuning> {
-    this.#opened ??= await this.#openRecording();
-    const { recording, rateHz } = this.#opened;
+    this.#openFile ??= await this.#openRecording();
+    const { recording, rateHz } = this.#openFile;
     return { centerHz: recording.segments[0]?.centerHz ?? 0, rateHz, gainDb: undefined };
   }
 
@@ -225,33 +225,33 @@ export class RecordedSource implements SampleSource {
 
   async *#blocks(signal: AbortSignal, isTransient: boolean): AsyncGenerator<SampleBlock, void> {
     await this.open();
-    if (this.#opened === undefined) return;
-    const { file, recording, rateHz } = this.#opened;
+    if (this.#openFile === undefined) return;
+    const { file, recording, rateHz } = this.#openFile;
     const digest = recording.sha512 === undefined ? undefined : new FileDigest(file, recording.sha512);
     const { datatype, channels } = recording;
     // Reuse one buffer for all blocks, to reduce garbage collection.
     const partBytes = datatype.bytesPerSample * channels * Math.ceil(blockSamples / channels);
     const buffer = new Uint8Array(blocksPerRead * partBytes);
     const samples = isTransient ? new Float32Array((2 * partBytes) / datatype.bytesPerSample) : undefined;
-    let expected = recording.segments[0]?.streamIndex ?? 0;
-    for (const { segment, from, to } of spansOf(recording, file)) {
-      let droppedBefore = Math.max(0, segment.streamIndex - expected);
-      expected += droppedBefore;
-      for (let at = from; at < to; at += buffer.length) {
+    let nextSample = recording.segments[0]?.streamIndex ?? 0;
+    for (const { segment, from, to } of segmentSpans(recording, file)) {
+      let droppedBefore = Math.max(0, segment.streamIndex - nextSample);
+      nextSample += droppedBefore;
+      for (let position = from; position < to; position += buffer.length) {
         if (signal.aborted) return;
-        const bytes = buffer.subarray(0, Math.min(buffer.length, to - at));
-        await readFully(bytes, file, at);
-        await digest?.take(bytes, at);
+        const bytes = buffer.subarray(0, Math.min(buffer.length, to - position));
+        await readFully(bytes, file, position);
+        await digest?.update(bytes, position);
         for (let part = 0; part < bytes.length; part += partBytes) {
           const iq = extractChannel(
             datatype.decode(bytes.subarray(part, part + partBytes), samples),
             channels,
             this.#channel,
           );
-          const sinceUs = (1e6 * (expected - segment.streamIndex)) / rateHz;
+          const sinceUs = (1e6 * (nextSample - segment.streamIndex)) / rateHz;
           const unixUs = segment.unixUs === undefined ? undefined : segment.unixUs + sinceUs;
-          yield { iq, centerHz: segment.centerHz, rateHz, firstSample: expected, droppedBefore, unixUs };
-          expected += iq.length / 2;
+          yield { iq, centerHz: segment.centerHz, rateHz, firstSample: nextSample, droppedBefore, unixUs };
+          nextSample += iq.length / 2;
           droppedBefore = 0;
         }
       }
@@ -260,9 +260,9 @@ export class RecordedSource implements SampleSource {
   }
 
   async close(): Promise<void> {
-    const opened = this.#opened;
-    this.#opened = undefined;
-    await opened?.file.close();
+    const current = this.#openFile;
+    this.#openFile = undefined;
+    await current?.file.close();
   }
 }
 
@@ -279,12 +279,12 @@ const openFile = async (path: string): Promise<FileHandle> => {
 };
 
 /** Reads until `bytes` is full. */
-const readFully = async (bytes: Uint8Array, file: FilePart, at: number): Promise<void> => {
+const readFully = async (bytes: Uint8Array, file: FilePart, position: number): Promise<void> => {
   for (let filledBytes = 0; filledBytes < bytes.length; ) {
-    const bytesRead = await file.read(bytes, filledBytes, bytes.length - filledBytes, at + filledBytes);
+    const bytesRead = await file.read(bytes, filledBytes, bytes.length - filledBytes, position + filledBytes);
     if (bytesRead === 0)
       throw new SourceError('SAMPLES_TRUNCATED', `${file.path} was truncated while it was being read`, {
-        offset: at + filledBytes,
+        offset: position + filledBytes,
       });
     filledBytes += bytesRead;
   }
@@ -329,12 +329,12 @@ export class PipedSource implements SampleSource {
     signal.addEventListener('abort', stop, { once: true });
     if (signal.aborted) stop();
     try {
-      let rest: Uint8Array = new Uint8Array();
+      let partialSample: Uint8Array = new Uint8Array();
       for await (const chunk of input) {
-        const bytes = Buffer.concat([rest, chunk]);
-        const whole = bytes.length - (bytes.length % this.#options.datatype.bytesPerSample);
-        rest = bytes.subarray(whole);
-        if (whole > 0) yield this.#toBlock(bytes.subarray(0, whole));
+        const bytes = Buffer.concat([partialSample, chunk]);
+        const alignedBytes = bytes.length - (bytes.length % this.#options.datatype.bytesPerSample);
+        partialSample = bytes.subarray(alignedBytes);
+        if (alignedBytes > 0) yield this.#toBlock(bytes.subarray(0, alignedBytes));
       }
     } catch (error) {
       if (!this.#isClosed) throw new SourceError('SOURCE_LOST', `the sample stream failed: ${String(error)}`);

@@ -1,14 +1,11 @@
 /** An rtl_tcp client that streams live samples. After a lost connection it reconnects and restores its settings. */
+
 import { connect, type Socket } from 'node:net';
-import {
-  abortableDelay,
-  type SampleBlock,
-  type SampleSource,
-  type SourceClock,
-  SourceError,
-  type Tuning,
-} from '../ports.ts';
-import { type Datatype, datatypeOf } from './datatypes.ts';
+import { sleepUnlessAborted } from '../../timing/waiting.ts';
+import { type SampleBlock, type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
+import { type Datatype, parseDatatypeName } from './datatypes.ts';
+import { parseHeader, type RtlHeader, rtlTcpHeaderBytes, setFrequency, setGain, setRate } from './rtlTcpProtocol.ts';
+import { SampleQueue } from './sampleQueue.ts';
 
 /** Timeout for the header. A busy server accepts a second connection but sends nothing. */
 const headerTimeoutMs = 5_000;
@@ -43,7 +40,7 @@ interface Link {
   readonly header: RtlHeader;
 }
 
-const cu8Datatype = datatypeOf('cu8') as Datatype;
+const cu8Datatype = parseDatatypeName('cu8') as Datatype;
 
 export class RtlTcpSource implements SampleSource {
   readonly #options: RtlTcpOptions;
@@ -77,21 +74,22 @@ export class RtlTcpSource implements SampleSource {
    * resampler rate and the nearest tuner gain.
    * @throws SourceError if the receiver does not support the settings, in which case nothing is changed
    */
-  tune(wanted: Partial<Tuning>): Promise<Tuning> {
-    const done = this.#commandQueue.then(() => this.#apply(wanted));
+  tune(changes: Partial<Tuning>): Promise<Tuning> {
+    const result = this.#commandQueue.then(() => this.#apply(changes));
     // The caller gets the error; the next command runs anyway.
-    this.#commandQueue = done.catch(() => {});
-    return done;
+    this.#commandQueue = result.catch(() => {});
+    return result;
   }
 
-  async #apply(wanted: Partial<Tuning>): Promise<Tuning> {
+  async #apply(changes: Partial<Tuning>): Promise<Tuning> {
     const header = this.#link?.header ?? { tuner: 'unknown', gainsDb: [] };
-    const { centerHz, rateHz, gainDb } = { ...this.#tuning, ...wanted };
-    const settings = [setRate(rateHz), setFrequency(centerHz)] as const;
+    const { centerHz, rateHz, gainDb } = { ...this.#tuning, ...changes };
+    const rate = setRate(rateHz);
+    const frequency = setFrequency(centerHz);
     const gain = setGain(gainDb, header);
-    const slowerHz = Math.min(this.#tuning.rateHz, settings[0].value);
-    this.#tuning = { centerHz: settings[1].value, rateHz: settings[0].value, gainDb: gain.value };
-    const bytes = [...settings, gain].flatMap(({ commands }) => commands);
+    const slowerHz = Math.min(this.#tuning.rateHz, rate.value);
+    this.#tuning = { centerHz: frequency.value, rateHz: rate.value, gainDb: gain.value };
+    const bytes = [rate, frequency, gain].flatMap(({ commands }) => commands);
     await send(this.#link?.socket, Buffer.concat(bytes));
     this.#settledAtMs = this.#options.clock.elapsed() + settleMs(slowerHz);
     this.#queue.drop();
@@ -131,7 +129,7 @@ export class RtlTcpSource implements SampleSource {
     const wake = (): void => wakeController.abort();
     this.#wake = wake;
     signal.addEventListener('abort', wake, { once: true });
-    await abortableDelay(this.#options.clock, idleTimeoutMs, wakeController.signal);
+    await sleepUnlessAborted(this.#options.clock, idleTimeoutMs, wakeController.signal);
     signal.removeEventListener('abort', wake);
     if (this.#options.clock.elapsed() - this.#lastReceivedMs >= idleTimeoutMs) this.#link?.socket.destroy();
   }
@@ -159,12 +157,12 @@ export class RtlTcpSource implements SampleSource {
     const { clock } = this.#options;
     const lostMs = this.#lastReceivedMs;
     for (const [attempt, waitMs] of reconnectDelaysMs.entries()) {
-      await abortableDelay(clock, waitMs, signal);
+      await sleepUnlessAborted(clock, waitMs, signal);
       if (signal.aborted || this.#isClosed) return;
       try {
         await this.#connect(signal);
-        const missed = Math.round(((clock.elapsed() - lostMs) * this.#tuning.rateHz) / msPerSecond);
-        this.#queue.restart(missed * cu8Datatype.bytesPerSample);
+        const missedSamples = Math.round(((clock.elapsed() - lostMs) * this.#tuning.rateHz) / msPerSecond);
+        this.#queue.restart(missedSamples * cu8Datatype.bytesPerSample);
         await this.tune({});
         return;
       } catch (error) {
@@ -197,14 +195,14 @@ const connectLink = (
     const socket = connect({ host, port, noDelay: true });
     const fail = (code: string, reason: string): void => {
       socket.destroy();
-      settle();
+      cleanUp();
       reject(new SourceError(code, `rtl_tcp at ${host}:${port}: ${reason}`, { host, port }));
     };
     const timer = clock.after(headerTimeoutMs, () =>
       fail('SOURCE_SILENT', 'the server did not send a header; it may be in use by another client'),
     );
     const abort = (): void => fail('SOURCE_CLOSED', 'stopped before the connection was ready');
-    const settle = (): void => {
+    const cleanUp = (): void => {
       clock.cancel(timer);
       signal.removeEventListener('abort', abort);
     };
@@ -216,12 +214,12 @@ const connectLink = (
       try {
         const parsed = parseHeader(header);
         socket.on('data', onData);
-        settle();
+        cleanUp();
         resolve({ socket, header: parsed });
         onData(header.subarray(rtlTcpHeaderBytes));
       } catch (error) {
         socket.destroy();
-        settle();
+        cleanUp();
         reject(error);
       }
     };
@@ -231,184 +229,3 @@ const connectLink = (
     signal.addEventListener('abort', abort, { once: true });
     if (signal.aborted) abort();
   });
-
-// ── The protocol (osmocom rtl-sdr, `src/rtl_tcp.c`) ──────────────────────────
-
-const rtlTcpHeaderBytes = 12;
-
-interface Tuner {
-  readonly name: string;
-  /** In tenths of a dB, as `rtlsdr_get_tuner_gains` lists them. */
-  readonly gains: readonly number[];
-}
-
-const r820Gains = [
-  0, 9, 14, 27, 37, 77, 87, 125, 144, 157, 166, 197, 207, 229, 254, 280, 297, 328, 338, 364, 372, 386, 402, 421, 434,
-  439, 445, 480, 496,
-];
-/** Tuners by their number in the header. */
-const tuners: readonly Tuner[] = [
-  { name: 'unknown', gains: [] },
-  { name: 'E4000', gains: [-10, 15, 40, 65, 90, 115, 140, 165, 190, 215, 240, 290, 340, 420] },
-  { name: 'FC0012', gains: [-99, -40, 71, 179, 192] },
-  {
-    name: 'FC0013',
-    gains: [-99, -73, -65, -63, -60, -58, -54, 58, 61, 63, 65, 67, 68, 70, 71, 179, 181, 182, 184, 186, 188, 191, 197],
-  },
-  { name: 'FC2580', gains: [0] },
-  { name: 'R820T', gains: r820Gains },
-  { name: 'R828D', gains: r820Gains },
-];
-
-interface RtlHeader {
-  readonly tuner: string;
-  /** Supported gains in dB, ascending. Empty if the server's list differs from librtlsdr's. */
-  readonly gainsDb: readonly number[];
-}
-
-/** @throws SourceError if the bytes are not from rtl_tcp */
-export const parseHeader = (bytes: Uint8Array): RtlHeader => {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  if (bytes.length < rtlTcpHeaderBytes || view.getUint32(0) !== 0x52544c30) {
-    throw new SourceError('NOT_RTL_TCP', 'the server is not rtl_tcp: its data does not begin with RTL0', { offset: 0 });
-  }
-  const { name, gains } = tuners[view.getUint32(4)] ?? { name: 'unknown', gains: [] };
-  return { tuner: name, gainsDb: gains.length === view.getUint32(8) ? gains.map((gain) => gain / 10) : [] };
-};
-
-const commandCodes = { frequency: 0x01, rate: 0x02, gainMode: 0x03, gain: 0x04, gainIndex: 0x0d } as const;
-
-const encodeCommand = (name: keyof typeof commandCodes, value: number): Uint8Array => {
-  const bytes = new Uint8Array(5);
-  const view = new DataView(bytes.buffer);
-  view.setUint8(0, commandCodes[name]);
-  view.setUint32(1, value);
-  return bytes;
-};
-
-/** The commands that apply a setting, and the resulting effective value. */
-interface Setting<Value> {
-  readonly commands: readonly Uint8Array[];
-  readonly value: Value;
-}
-
-const invalidOptionError = (field: string, message: string): SourceError =>
-  new SourceError('OPTION_INVALID', message, { field });
-
-/** The highest frequency that the protocol can express. The tuner's real range is unknown. */
-const hzMax = 2 ** 32 - 1;
-
-export const setFrequency = (hz: number): Setting<number> => {
-  const value = Math.round(hz);
-  if (!(value >= 0 && value <= hzMax)) throw invalidOptionError('centerHz', `${hz} Hz: rtl_tcp accepts 0 to ${hzMax}`);
-  return { commands: [encodeCommand('frequency', value)], value };
-};
-
-const crystalHz = 28.8e6;
-
-/**
- * Sets the sample rate. The actual rate is determined by the RTL2832U's resampler, whose ratio is a multiple of 4
- * (`rtlsdr_set_sample_rate`).
- */
-export const setRate = (hz: number): Setting<number> => {
-  const requestedHz = Math.round(hz);
-  if (!((requestedHz > 225_000 && requestedHz <= 300_000) || (requestedHz > 900_000 && requestedHz <= 3_200_000))) {
-    throw invalidOptionError(
-      'rateHz',
-      `${hz} Hz: the RTL2832U supports sample rates of 225 001 to 300 000 or 900 001 to 3 200 000 Hz`,
-    );
-  }
-  const ratio = Math.floor((crystalHz * 2 ** 22) / requestedHz / 4) * 4;
-  return { commands: [encodeCommand('rate', requestedHz)], value: (crystalHz * 2 ** 22) / ratio };
-};
-
-/** Selects the nearest gain of the tuner; `undefined` for automatic gain. */
-export const setGain = (db: number | undefined, { gainsDb }: RtlHeader): Setting<number | undefined> => {
-  if (db === undefined) return { commands: [encodeCommand('gainMode', 0)], value: undefined };
-  if (!Number.isFinite(db) || Math.abs(db) > 100)
-    throw invalidOptionError('gainDb', `${db} dB: expected a gain from -100 to 100 dB`);
-  const manual = encodeCommand('gainMode', 1);
-  if (gainsDb.length === 0) return { commands: [manual, encodeCommand('gain', Math.round(10 * db) >>> 0)], value: db };
-  const distances = gainsDb.map((gain) => Math.abs(gain - db));
-  const index = distances.indexOf(Math.min(...distances));
-  return { commands: [manual, encodeCommand('gainIndex', index)], value: gainsDb[index] };
-};
-
-// ── The queue ────────────────────────────────────────────────────────────────
-
-/** Block size: 8 ms at 2 Msps. It is even, so that I and Q stay together. */
-export const queueBlockBytes = 32_768;
-/**
- * Queue capacity in blocks. This is a quarter of a second at 2 Msps, enough to cover a busy event loop. Older samples
- * are of no use.
- */
-const blocksMax = 32;
-
-interface QueuedBlock {
-  readonly bytes: Uint8Array;
-  /** Bytes lost since the last block. */
-  readonly droppedBytes: number;
-}
-
-/**
- * A bounded queue of sample blocks. A live receiver has no backpressure, so the queue drops and counts blocks when the
- * reader is too slow. Otherwise the server would drop samples silently.
- */
-export class SampleQueue {
-  #currentBlock = new Uint8Array(queueBlockBytes);
-  #filledBytes = 0;
-  #blocks: QueuedBlock[] = [];
-  #droppedBytes = 0;
-  #onArrival: (() => void) | undefined;
-
-  push(bytes: Uint8Array): void {
-    for (let from = 0; from < bytes.length; ) {
-      const part = bytes.subarray(from, from + queueBlockBytes - this.#filledBytes);
-      this.#currentBlock.set(part, this.#filledBytes);
-      this.#filledBytes += part.length;
-      from += part.length;
-      if (this.#filledBytes === queueBlockBytes) this.#enqueueBlock();
-    }
-  }
-
-  #enqueueBlock(): void {
-    this.#filledBytes = 0;
-    if (this.#blocks.length >= blocksMax) {
-      this.#droppedBytes += queueBlockBytes;
-      return;
-    }
-    this.#blocks.push({ bytes: this.#currentBlock, droppedBytes: this.#droppedBytes });
-    this.#droppedBytes = 0;
-    this.#currentBlock = new Uint8Array(queueBlockBytes);
-    this.#onArrival?.();
-  }
-
-  /** Drops all buffered bytes, except for a half sample whose other half has not arrived yet. */
-  drop(): void {
-    const half = this.#filledBytes % 2;
-    this.#currentBlock[0] = this.#currentBlock[this.#filledBytes - half] ?? 0;
-    this.#discard(this.#filledBytes - half);
-    this.#filledBytes = half;
-  }
-
-  /** Realigns to a sample boundary after a reconnect, during which `missedBytes` were lost. */
-  restart(missedBytes: number): void {
-    this.#discard(this.#filledBytes - (this.#filledBytes % 2) + missedBytes);
-    this.#filledBytes = 0;
-  }
-
-  #discard(bytes: number): void {
-    for (const block of this.#blocks) this.#droppedBytes += block.bytes.length + block.droppedBytes;
-    this.#droppedBytes += bytes;
-    this.#blocks = [];
-  }
-
-  shift(): QueuedBlock | undefined {
-    return this.#blocks.shift();
-  }
-
-  /** Sets the function to call when a block is ready. */
-  onArrival(listener: (() => void) | undefined): void {
-    this.#onArrival = listener;
-  }
-}

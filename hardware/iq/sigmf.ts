@@ -6,7 +6,7 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { z } from 'zod';
 import { errorText } from '../../protocol/errors.ts';
 import { SourceError } from '../ports.ts';
-import { type Datatype, datatypeOf } from './datatypes.ts';
+import { type Datatype, parseDatatypeName } from './datatypes.ts';
 import type { RecordedFile, RecordingSegment, SampleRecording } from './recording.ts';
 
 /** Maximum size of a metadata file in bytes. It bounds memory use and is enough for 100,000 annotations. */
@@ -72,7 +72,7 @@ interface Sigmf {
   /** What is missing, and what was assumed. */
   readonly remarks: readonly string[];
   /** Samples that the annotations cover. */
-  readonly annotated: number;
+  readonly annotatedSamples: number;
 }
 
 const invalidSigmfError = (field: string, message: string): SourceError =>
@@ -88,12 +88,12 @@ const isSigmfMetadata = (value: unknown): boolean =>
   isObject(value) && isObject(value.global) && typeof value.global['core:datatype'] === 'string';
 
 /** Some tools nest the metadata in a wrapper object, as in the ORACLE recordings. */
-const unwrapMetadata = (json: unknown, wrappers = 0): unknown => {
-  if (isSigmfMetadata(json) || !isObject(json) || wrappers === nestingDepthMax) return json;
+const unwrapMetadata = (json: unknown, depth = 0): unknown => {
+  if (isSigmfMetadata(json) || !isObject(json) || depth === nestingDepthMax) return json;
   if (typeof json['core:datatype'] === 'string') return { ...json, global: json };
   return (
     Object.values(json)
-      .map((value) => unwrapMetadata(value, wrappers + 1))
+      .map((value) => unwrapMetadata(value, depth + 1))
       .find(isSigmfMetadata) ?? json
   );
 };
@@ -135,15 +135,15 @@ const segmentsOf = ({ global, captures }: Meta): RecordingSegment[] => {
     centerHz: capture['core:frequency'] ?? global['core:frequency'] ?? 0,
     unixUs: parseUnixUs(String(capture['core:datetime'] ?? '')),
   }));
-  const unsorted = segments.findIndex(({ start }, i) => start < (segments[i - 1]?.start ?? 0));
-  if (unsorted >= 0)
-    throw invalidSigmfError(`captures.${unsorted}.core:sample_start`, 'captures must be in ascending order');
+  const unsortedIndex = segments.findIndex(({ start }, i) => start < (segments[i - 1]?.start ?? 0));
+  if (unsortedIndex >= 0)
+    throw invalidSigmfError(`captures.${unsortedIndex}.core:sample_start`, 'captures must be in ascending order');
   if (first === offset && segments.length > 0) return segments;
   return [{ start: 0, streamIndex: offset, headerBytes: 0, centerHz: 0 }, ...segments];
 };
 
 const requireDatatype = (name: string): Datatype => {
-  const type = datatypeOf(name);
+  const type = parseDatatypeName(name);
   if (type === undefined) throw invalidSigmfError('global.core:datatype', `unknown datatype ${name.slice(0, 32)}`);
   return type;
 };
@@ -152,19 +152,19 @@ const requireDatatype = (name: string): Datatype => {
 export const parseSigmf = (text: string): Sigmf => {
   const meta = parseMetadata(text);
   const { global } = meta;
-  const required = global['core:extensions'].find(({ optional }) => !optional);
-  if (required !== undefined) {
+  const requiredExtension = global['core:extensions'].find(({ optional }) => !optional);
+  if (requiredExtension !== undefined) {
     throw invalidSigmfError(
       'global.core:extensions',
-      `the extension ${required.name.slice(0, 64)} is required but not supported`,
+      `the extension ${requiredExtension.name.slice(0, 64)} is required but not supported`,
     );
   }
   if (global['core:metadata_only'] && global['core:dataset'] === undefined) {
     throw invalidSigmfError('global.core:metadata_only', 'the recording contains only metadata, no samples');
   }
   return {
-    annotated: meta.annotations.reduce(
-      (max, one) => Math.max(max, one['core:sample_start'] + one['core:sample_count']),
+    annotatedSamples: meta.annotations.reduce(
+      (max, annotation) => Math.max(max, annotation['core:sample_start'] + annotation['core:sample_count']),
       0,
     ),
     dataset: global['core:dataset'],
@@ -195,9 +195,9 @@ export const parseSigmfFile = (path: string, text: string): Sigmf => {
  * count reveal the mismatch.
  */
 export const withCorrectedDatatype = (sigmf: Sigmf, bytes: number): Pick<Sigmf, 'recording' | 'remarks'> => {
-  const { recording, remarks, annotated } = sigmf;
-  const doubles = datatypeOf('cf64_le');
-  const isDouble = /^cf32(_le)?$/.test(recording.datatype.name) && bytes === 16 * annotated * recording.channels;
+  const { recording, remarks, annotatedSamples } = sigmf;
+  const doubles = parseDatatypeName('cf64_le');
+  const isDouble = /^cf32(_le)?$/.test(recording.datatype.name) && bytes === 16 * annotatedSamples * recording.channels;
   if (!isDouble || bytes === 0 || doubles === undefined) return { recording, remarks };
   const remark = 'core:datatype is cf32, but the file has 16 bytes per sample; reading it as cf64';
   return { recording: { ...recording, datatype: doubles }, remarks: [...remarks, remark] };
@@ -245,14 +245,14 @@ const readTarEntries = async (path: string, file: FileHandle): Promise<readonly 
   const { size } = await file.stat();
   const members: TarEntry[] = [];
   let extendedHeader = '';
-  let at = 0;
-  for (let blocks = 0; at + tarBlockBytes <= size && blocks < tarHeadersMax; blocks++) {
-    const block = await readAt(file, { from: at, bytes: tarBlockBytes });
+  let offset = 0;
+  for (let blocks = 0; offset + tarBlockBytes <= size && blocks < tarHeadersMax; blocks++) {
+    const block = await readAt(file, { from: offset, bytes: tarBlockBytes });
     if (block[0] === 0) break;
     const kind = String.fromCharCode(block[156] ?? 0);
     const bytes = Number(paxField(extendedHeader, 'size') ?? tarEntrySize(block));
-    if (!Number.isSafeInteger(bytes) || bytes < 0) throw archiveError(path, `the archive is damaged at byte ${at}`);
-    const from = at + tarBlockBytes;
+    if (!Number.isSafeInteger(bytes) || bytes < 0) throw archiveError(path, `the archive is damaged at byte ${offset}`);
+    const from = offset + tarBlockBytes;
     const isExtension = kind === 'x' || kind === 'L';
     if (kind === '0' || kind === '\0') {
       const prefix = textAt(block, 345, 155);
@@ -261,31 +261,32 @@ const readTarEntries = async (path: string, file: FileHandle): Promise<readonly 
     }
     const content = isExtension ? await readAt(file, { from, bytes: Math.min(bytes, 65_536) }) : undefined;
     // GNU tar stores a long name as the content of a separate member.
-    extendedHeader =
-      content === undefined ? '' : kind === 'L' ? `0 path=${textAt(content, 0, content.length)}\n` : content.toString();
-    at = from + Math.ceil(bytes / tarBlockBytes) * tarBlockBytes;
+    if (content !== undefined && kind === 'L') extendedHeader = `0 path=${textAt(content, 0, content.length)}\n`;
+    else extendedHeader = content?.toString() ?? '';
+    offset = from + Math.ceil(bytes / tarBlockBytes) * tarBlockBytes;
   }
   return members;
 };
 
 const readArchiveMetadata = async (path: string, file: FileHandle): Promise<RecordedFile> => {
   const members = await readTarEntries(path, file);
-  const descriptions = members.filter(({ name }) => name.endsWith('.sigmf-meta'));
-  const [meta] = descriptions;
+  const metadataFiles = members.filter(({ name }) => name.endsWith('.sigmf-meta'));
+  const [meta] = metadataFiles;
   if (meta === undefined) throw archiveError(path, 'the archive contains no SigMF recording; unpack it with tar xf');
-  if (descriptions.length > 1) {
-    const names = descriptions.slice(0, 5).map(({ name }) => name);
+  if (metadataFiles.length > 1) {
+    const names = metadataFiles.slice(0, 5).map(({ name }) => name);
     throw archiveError(
       path,
-      `the archive contains ${descriptions.length} recordings (${names.join(', ')}); unpack it with tar xf`,
+      `the archive contains ${metadataFiles.length} recordings (${names.join(', ')}); unpack it with tar xf`,
     );
   }
   if (meta.bytes > sigmfBytesMax) throw archiveError(path, `${meta.name} is too large (${meta.bytes} bytes)`);
   const sigmf = parseSigmfFile(`${path} (${meta.name})`, (await readAt(file, meta)).toString('utf8'));
   const { dataset } = sigmf;
-  const wanted = dataset === undefined ? meta.name.replace(/-meta$/, '-data') : meta.name.replace(/[^/]*$/, dataset);
-  const data = members.find(({ name }) => name === wanted);
-  if (data === undefined) throw archiveError(path, `the archive has no ${wanted}`);
+  const dataFileName =
+    dataset === undefined ? meta.name.replace(/-meta$/, '-data') : meta.name.replace(/[^/]*$/, dataset);
+  const data = members.find(({ name }) => name === dataFileName);
+  if (data === undefined) throw archiveError(path, `the archive has no ${dataFileName}`);
   return { file: path, ...withCorrectedDatatype(sigmf, data.bytes), part: data };
 };
 

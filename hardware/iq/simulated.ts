@@ -1,14 +1,8 @@
 /** A simulated receiver of periodic pilots, with a channel, noise and a carrier frequency offset. */
 
+import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import { Noise } from '../channel.ts';
-import {
-  abortableDelay,
-  type SampleBlock,
-  type SampleSource,
-  type SourceClock,
-  SourceError,
-  type Tuning,
-} from '../ports.ts';
+import { type SampleBlock, type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
 import { pilotSamples, symbolTones, toSamples, usedTones } from './preamble.ts';
 
 /** Response of a channel, such as one end of a `SimulatedChannel`. */
@@ -52,18 +46,18 @@ const impulseResponseOf = (response: Float64Array): Float64Array => {
 /** Echoes weaker than this (90 dB below the signal) are skipped to save time. */
 const echoPowerMin = 1e-9;
 
-/** Convolves `sent` with the echoes. The result begins 32 samples earlier and is 64 samples longer. */
-const convolve = (sent: Float64Array, echoes: Float64Array): Float64Array => {
-  const received = new Float64Array(sent.length + echoes.length);
+/** Convolves `signal` with the echoes. The result begins 32 samples earlier and is 64 samples longer. */
+const convolve = (signal: Float64Array, echoes: Float64Array): Float64Array => {
+  const received = new Float64Array(signal.length + echoes.length);
   for (let echo = 0; echo < echoes.length; echo += 2) {
     const re = echoes[echo] ?? 0;
     const im = echoes[echo + 1] ?? 0;
     if (re * re + im * im < echoPowerMin) continue;
-    for (let at = 0; at < sent.length; at += 2) {
-      const i = sent[at] as number;
-      const q = sent[at + 1] as number;
-      received[at + echo] = (received[at + echo] as number) + i * re - q * im;
-      received[at + echo + 1] = (received[at + echo + 1] as number) + i * im + q * re;
+    for (let index = 0; index < signal.length; index += 2) {
+      const i = signal[index] as number;
+      const q = signal[index + 1] as number;
+      received[index + echo] = (received[index + echo] as number) + i * re - q * im;
+      received[index + echo + 1] = (received[index + echo + 1] as number) + i * im + q * re;
     }
   }
   return received;
@@ -125,13 +119,13 @@ export class SimulatedSource implements SampleSource {
   async #waitForNextBlock(signal: AbortSignal): Promise<number> {
     const { clock } = this.#options;
     if (clock === undefined) return 0;
-    const perMs = this.#tuning.rateHz / msPerSecond;
-    const aheadMs = (this.#nextSample + blockSamples) / perMs - clock.elapsed();
-    if (aheadMs > 0) await abortableDelay(clock, aheadMs, signal);
+    const samplesPerMs = this.#tuning.rateHz / msPerSecond;
+    const aheadMs = (this.#nextSample + blockSamples) / samplesPerMs - clock.elapsed();
+    if (aheadMs > 0) await sleepUnlessAborted(clock, aheadMs, signal);
     if (aheadMs > -bufferMs) return 0;
-    const lost = Math.floor(-aheadMs * perMs);
-    this.#nextSample += lost;
-    return lost;
+    const lostSamples = Math.floor(-aheadMs * samplesPerMs);
+    this.#nextSample += lostSamples;
+    return lostSamples;
   }
 
   #generateSamples(first: number, samples: number): Float32Array {
@@ -139,9 +133,13 @@ export class SimulatedSource implements SampleSource {
     const noise = this.#noise;
     const iq = new Float32Array(2 * samples);
     for (let i = 0; i < iq.length; i++) iq[i] = noiseAmplitude * noise.gaussian();
-    const every = this.#pilotIntervalSamples;
-    for (let at = Math.max(1, Math.floor(first / every)); at * every - halfSymbol < first + samples; at++) {
-      this.#addPilot(iq, first, at * every - halfSymbol);
+    const interval = this.#pilotIntervalSamples;
+    for (
+      let pilotIndex = Math.max(1, Math.floor(first / interval));
+      pilotIndex * interval - halfSymbol < first + samples;
+      pilotIndex++
+    ) {
+      this.#addPilot(iq, first, pilotIndex * interval - halfSymbol);
     }
     return iq;
   }
@@ -161,14 +159,14 @@ export class SimulatedSource implements SampleSource {
     const { rateHz } = this.#tuning;
     const received = convolve(this.#pilot, impulseResponseOf(channel.responseAt((start / rateHz) * msPerSecond)));
     const rotation = (2 * Math.PI * cfoHz) / rateHz;
-    for (let at = 0; at < received.length; at += 2) {
-      const angle = rotation * (at / 2);
+    for (let index = 0; index < received.length; index += 2) {
+      const angle = rotation * (index / 2);
       const re = signalLevel * Math.cos(angle);
       const im = signalLevel * Math.sin(angle);
-      const i = received[at] as number;
-      const q = received[at + 1] as number;
-      received[at] = i * re - q * im;
-      received[at + 1] = i * im + q * re;
+      const i = received[index] as number;
+      const q = received[index + 1] as number;
+      received[index] = i * re - q * im;
+      received[index + 1] = i * im + q * re;
     }
     return received;
   }

@@ -6,7 +6,8 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { SourceError } from '../ports.ts';
-import { type Datatype, datatypeOf, parseFileName } from './datatypes.ts';
+import { type Datatype, parseDatatypeName } from './datatypes.ts';
+import { parseFileName } from './fileName.ts';
 import type { RecordedFile } from './recording.ts';
 
 export const isWav = (head: Buffer): boolean =>
@@ -19,17 +20,21 @@ const chunksMax = 64;
 
 interface Chunk {
   readonly name: string;
-  readonly at: number;
+  readonly offset: number;
   readonly bytes: number;
 }
 
 async function* readChunkHeaders(file: FileHandle, size: number): AsyncGenerator<Chunk, void> {
   const head = Buffer.alloc(chunkHeaderBytes);
-  for (let at = 12, left = chunksMax; at + chunkHeaderBytes <= size && left > 0; left--) {
-    await file.read(head, 0, chunkHeaderBytes, at);
+  for (
+    let offset = 12, remainingChunks = chunksMax;
+    offset + chunkHeaderBytes <= size && remainingChunks > 0;
+    remainingChunks--
+  ) {
+    await file.read(head, 0, chunkHeaderBytes, offset);
     const bytes = head.readUInt32LE(4);
-    yield { name: head.toString('latin1', 0, 4), at: at + chunkHeaderBytes, bytes };
-    at += chunkHeaderBytes + bytes + (bytes % 2);
+    yield { name: head.toString('latin1', 0, 4), offset: offset + chunkHeaderBytes, bytes };
+    offset += chunkHeaderBytes + bytes + (bytes % 2);
   }
 }
 
@@ -41,16 +46,25 @@ const extensibleFormat = 0xfffe;
 const invalidWavError = (path: string, message: string): SourceError =>
   new SourceError('SAMPLES_UNREADABLE', `${path}: ${message}`, { file: path });
 
+/** Returns the SigMF letter for a WAV sample format. PCM samples are unsigned only if they have 8 bits. */
+const scalarPrefix = (formatCode: number, bits: number): string => {
+  if (formatCode === floatFormat) return 'f';
+  if (formatCode !== pcmFormat) return '';
+  return bits === 8 ? 'u' : 'i';
+};
+
 const parseWavDatatype = (path: string, format: Buffer): Datatype => {
-  const [code, channels, bits] = [format.readUInt16LE(0), format.readUInt16LE(2), format.readUInt16LE(14)];
+  const code = format.readUInt16LE(0);
+  const channels = format.readUInt16LE(2);
+  const bits = format.readUInt16LE(14);
   const kind = code === extensibleFormat && format.length >= 26 ? format.readUInt16LE(24) : code;
   if (channels !== 2)
     throw invalidWavError(
       path,
       `this is a sound recording with ${channels} channel(s), but IQ samples need two; record baseband (IQ) instead`,
     );
-  const typePrefix = kind === floatFormat ? 'f' : kind === pcmFormat ? (bits === 8 ? 'u' : 'i') : '';
-  const type = datatypeOf(`c${typePrefix}${bits}${bits === 8 ? '' : '_le'}`);
+  const typePrefix = scalarPrefix(kind, bits);
+  const type = parseDatatypeName(`c${typePrefix}${bits}${bits === 8 ? '' : '_le'}`);
   if (type === undefined)
     throw invalidWavError(
       path,
@@ -65,26 +79,26 @@ const carrierOffset = 32;
 /**
  * Returns the carrier frequency from an `auxi` chunk. SDR Console writes XML; other tools write 32 bits, which overflow
  * above 4.29 GHz.
- * @param named the carrier frequency from the file name
+ * @param fileNameHz the carrier frequency from the file name
  */
-const parseCarrierHz = (chunk: Buffer, named: number): number => {
+const parseCarrierHz = (chunk: Buffer, fileNameHz: number): number => {
   const [, xmlFrequency] = /RadioCenterFreq="(\d+)"/.exec(chunk.toString('latin1').replaceAll('\0', '')) ?? [];
   if (xmlFrequency !== undefined) return Number(xmlFrequency);
-  const declared = chunk.length < carrierOffset + 4 ? 0 : chunk.readUInt32LE(carrierOffset);
-  return declared === 0 || named % 2 ** 32 === declared ? named : declared;
+  const declaredHz = chunk.length < carrierOffset + 4 ? 0 : chunk.readUInt32LE(carrierOffset);
+  return declaredHz === 0 || fileNameHz % 2 ** 32 === declaredHz ? fileNameHz : declaredHz;
 };
 
-const readChunk = async (file: FileHandle, { at, bytes }: Chunk): Promise<Buffer> => {
+const readChunk = async (file: FileHandle, { offset, bytes }: Chunk): Promise<Buffer> => {
   const content = Buffer.alloc(Math.min(bytes, metadataBytesMax));
-  const { bytesRead } = await file.read(content, 0, content.length, at);
+  const { bytesRead } = await file.read(content, 0, content.length, offset);
   return content.subarray(0, bytesRead);
 };
 
 const readWavMetadata = async (path: string, file: FileHandle): Promise<RecordedFile> => {
   const { size } = await file.stat();
   let format: Buffer | undefined;
-  const named = parseFileName(basename(path));
-  let centerHz = named.centerHz ?? 0;
+  const nameMetadata = parseFileName(basename(path));
+  let centerHz = nameMetadata.centerHz ?? 0;
   let rf64Bytes = 0;
   for await (const chunk of readChunkHeaders(file, size)) {
     if (chunk.name === 'fmt ') format = await readChunk(file, chunk);
@@ -92,18 +106,18 @@ const readWavMetadata = async (path: string, file: FileHandle): Promise<Recorded
     if (chunk.name === 'auxi') centerHz = parseCarrierHz(await readChunk(file, chunk), centerHz);
     if (chunk.name !== 'data' || format === undefined || format.length < 16) continue;
     // The header has no length if the recording was interrupted, and a wrong length if it exceeds 4 GB.
-    const declared = rf64Bytes > 0 ? rf64Bytes : chunk.bytes;
-    const isLengthValid = declared > 0 && declared < 2 ** 32 - 1 && chunk.at + declared <= size;
-    const bytes = isLengthValid || rf64Bytes > 0 ? Math.min(declared, size - chunk.at) : size - chunk.at;
+    const declaredBytes = rf64Bytes > 0 ? rf64Bytes : chunk.bytes;
+    const isLengthValid = declaredBytes > 0 && declaredBytes < 2 ** 32 - 1 && chunk.offset + declaredBytes <= size;
+    const bytes = isLengthValid || rf64Bytes > 0 ? Math.min(declaredBytes, size - chunk.offset) : size - chunk.offset;
     const recording = {
       datatype: parseWavDatatype(path, format),
       rateHz: format.readUInt32LE(4),
       channels: 1,
-      segments: [{ start: 0, streamIndex: 0, headerBytes: 0, centerHz, unixUs: named.unixUs }],
+      segments: [{ start: 0, streamIndex: 0, headerBytes: 0, centerHz, unixUs: nameMetadata.unixUs }],
       trailingBytes: 0,
       sha512: undefined,
     };
-    return { file: path, recording, part: { from: chunk.at, bytes } };
+    return { file: path, recording, part: { from: chunk.offset, bytes } };
   }
   throw invalidWavError(path, 'the WAV file has no samples');
 };

@@ -39,8 +39,8 @@ export interface SavedRecords {
 
 export type SavedVariable = SavedArray | SavedText | SavedRecords;
 
-export const isArray = (saved: SavedVariable | undefined): saved is SavedArray =>
-  saved !== undefined && 'real' in saved;
+export const isArray = (variable: SavedVariable | undefined): variable is SavedArray =>
+  variable !== undefined && 'real' in variable;
 
 /** An array to be written. `part` returns a range of frames, so that a long recording is never in memory twice. */
 export interface ArrayToWrite {
@@ -58,7 +58,7 @@ export const arrayBytesMax = 2 ** 31 - 1;
 /** Number of rows written per batch, a few MB. */
 export const rowsPerBatch = 1_024;
 
-export const product = (sizes: readonly number[]): number => sizes.reduce((all, size) => all * size, 1);
+export const product = (sizes: readonly number[]): number => sizes.reduce((total, size) => total * size, 1);
 
 /** Returns the length of the longest line in a text array. */
 export const longestLineLength = ({ part, sizes: [rows = 0] }: ArrayToWrite): number => {

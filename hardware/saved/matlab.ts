@@ -17,27 +17,40 @@ import {
 
 const headerBytes = 128;
 /** Data type codes. */
-const [miInt8, miUint16, miInt32, miUint32, miSingle, miDouble, miMatrix, miCompressed] = [1, 4, 5, 6, 7, 9, 14, 15];
+const miInt8 = 1;
+const miInt16 = 3;
+const miUint16 = 4;
+const miInt32 = 5;
+const miUint32 = 6;
+const miSingle = 7;
+const miDouble = 9;
+const miMatrix = 14;
+const miCompressed = 15;
 /** Array class codes. */
-const [cellClass, structClass, charClass, doubleClass, singleClass, int16Class] = [1, 2, 4, 6, 7, 10];
+const cellClass = 1;
+const structClass = 2;
+const charClass = 4;
+const doubleClass = 6;
+const singleClass = 7;
+const int16Class = 10;
 const complexFlag = 0x800;
 
-const damagedFileError = (what: string): SourceError => new SourceError('ARRAYS_UNREADABLE', what);
+const damagedFileError = (message: string): SourceError => new SourceError('ARRAYS_UNREADABLE', message);
 
 // ── Read ────────────────────────────────────────────────────────────────────
 
-const numberTypes: Readonly<Record<number, readonly [bytes: number, read: (b: Buffer, at: number) => number]>> = {
-  1: [1, (bytes, at) => bytes.readInt8(at)],
-  2: [1, (bytes, at) => bytes.readUInt8(at)],
-  3: [2, (bytes, at) => bytes.readInt16LE(at)],
-  4: [2, (bytes, at) => bytes.readUInt16LE(at)],
-  5: [4, (bytes, at) => bytes.readInt32LE(at)],
-  6: [4, (bytes, at) => bytes.readUInt32LE(at)],
-  7: [4, (bytes, at) => bytes.readFloatLE(at)],
-  9: [8, (bytes, at) => bytes.readDoubleLE(at)],
-  12: [8, (bytes, at) => Number(bytes.readBigInt64LE(at))],
-  13: [8, (bytes, at) => Number(bytes.readBigUInt64LE(at))],
-  16: [1, (bytes, at) => bytes.readUInt8(at)],
+const numberTypes: Readonly<Record<number, { size: number; read: (bytes: Buffer, offset: number) => number }>> = {
+  1: { size: 1, read: (bytes, offset) => bytes.readInt8(offset) },
+  2: { size: 1, read: (bytes, offset) => bytes.readUInt8(offset) },
+  3: { size: 2, read: (bytes, offset) => bytes.readInt16LE(offset) },
+  4: { size: 2, read: (bytes, offset) => bytes.readUInt16LE(offset) },
+  5: { size: 4, read: (bytes, offset) => bytes.readInt32LE(offset) },
+  6: { size: 4, read: (bytes, offset) => bytes.readUInt32LE(offset) },
+  7: { size: 4, read: (bytes, offset) => bytes.readFloatLE(offset) },
+  9: { size: 8, read: (bytes, offset) => bytes.readDoubleLE(offset) },
+  12: { size: 8, read: (bytes, offset) => Number(bytes.readBigInt64LE(offset)) },
+  13: { size: 8, read: (bytes, offset) => Number(bytes.readBigUInt64LE(offset)) },
+  16: { size: 1, read: (bytes, offset) => bytes.readUInt8(offset) },
 };
 
 interface Element {
@@ -47,23 +60,24 @@ interface Element {
 
 /** Yields the data elements. Content of up to four bytes is stored in the tag itself. */
 function* parseElements(bytes: Buffer): Generator<Element> {
-  for (let at = 0; at + 8 <= bytes.length; ) {
-    const type = bytes.readUInt32LE(at);
+  for (let offset = 0; offset + 8 <= bytes.length; ) {
+    const type = bytes.readUInt32LE(offset);
     const isSmall = type > 0xffff;
-    const length = isSmall ? type >>> 16 : bytes.readUInt32LE(at + 4);
-    const from = at + (isSmall ? 4 : 8);
+    const length = isSmall ? type >>> 16 : bytes.readUInt32LE(offset + 4);
+    const from = offset + (isSmall ? 4 : 8);
     if (from + length > bytes.length) throw damagedFileError('the file ends in the middle of an array: copy it again');
     yield { type: type & 0xffff, content: bytes.subarray(from, from + length) };
     // Compressed elements are not padded to a multiple of eight bytes.
-    at = isSmall ? at + 8 : from + (type === miCompressed ? length : 8 * Math.ceil(length / 8));
+    const storedBytes = type === miCompressed ? length : 8 * Math.ceil(length / 8);
+    offset = isSmall ? offset + 8 : from + storedBytes;
   }
 }
 
 const decodeNumbers = ({ type, content }: Element): Float64Array => {
-  const [bytes, read] = numberTypes[type] ?? [];
-  if (bytes === undefined || read === undefined)
-    throw damagedFileError(`it contains an unknown numeric type (${type})`);
-  return Float64Array.from({ length: Math.floor(content.length / bytes) }, (_, i) => read(content, bytes * i));
+  const numberType = numberTypes[type];
+  if (numberType === undefined) throw damagedFileError(`it contains an unknown numeric type (${type})`);
+  const { size, read } = numberType;
+  return Float64Array.from({ length: Math.floor(content.length / size) }, (_, i) => read(content, size * i));
 };
 
 const emptyElement: Element = { type: miInt8, content: Buffer.alloc(0) };
@@ -90,8 +104,8 @@ const structToRecords = (
   const records = Array.from({ length: count }, (_, record) => {
     const fieldEntries = fields.flatMap((field, i) => {
       const value = values[record * fields.length + i];
-      const saved = value && parseMatrix(value.content);
-      return saved === undefined ? [] : [[field, saved] as const];
+      const variable = value && parseMatrix(value.content);
+      return variable === undefined ? [] : [[field, variable] as const];
     });
     return new Map(fieldEntries);
   });
@@ -102,9 +116,9 @@ const structToRecords = (
 const cellArrayToRecords = (name: string, cells: readonly Element[]): SavedRecords => ({
   name,
   records: cells.flatMap(({ content }) => {
-    const saved = parseMatrix(content);
-    if (isArray(saved)) return [new Map([['csi', saved]])];
-    return saved !== undefined && 'records' in saved ? saved.records : [];
+    const variable = parseMatrix(content);
+    if (isArray(variable)) return [new Map([['csi', variable]])];
+    return variable !== undefined && 'records' in variable ? variable.records : [];
   }),
 });
 
@@ -131,16 +145,16 @@ const parseMatrix = (matrix: Buffer): SavedVariable | undefined => {
 export const readMatlab = (file: Buffer): readonly SavedVariable[] => {
   if (file.toString('latin1', 126, 128) !== 'IM')
     throw damagedFileError('it was saved on a big-endian computer: save it again with MATLAB on a PC');
-  const all: SavedVariable[] = [];
+  const variables: SavedVariable[] = [];
   for (const { type, content } of parseElements(file.subarray(headerBytes))) {
     const [matrix] =
       type === miCompressed
         ? parseElements(inflateSync(content, { maxOutputLength: arrayBytesMax }))
         : [{ type, content }];
-    const saved = matrix?.type === miMatrix ? parseMatrix(matrix.content) : undefined;
-    if (saved !== undefined) all.push(saved);
+    const variable = matrix?.type === miMatrix ? parseMatrix(matrix.content) : undefined;
+    if (variable !== undefined) variables.push(variable);
   }
-  return all;
+  return variables;
 };
 
 // ── Write ───────────────────────────────────────────────────────────────────
@@ -158,14 +172,13 @@ const paddingOf = (length: number): Buffer => Buffer.alloc((8 - (length % 8)) % 
 const encodeElement = (type: number, content: Buffer): Buffer =>
   Buffer.concat([encodeTag(type, content.length), content, paddingOf(content.length)]);
 
-const encodeInt32s = (...all: readonly number[]): Buffer => Buffer.from(Int32Array.from(all).buffer);
+const encodeInt32s = (...values: readonly number[]): Buffer => Buffer.from(Int32Array.from(values).buffer);
 
-/** The array class, data type and element size for each output type. */
 const outputTypes = {
-  complex64: [singleClass | complexFlag, miSingle, 4],
-  float64: [doubleClass, miDouble, 8],
-  int16: [int16Class, 3, 2],
-  text: [charClass, miUint16, 2],
+  complex64: { arrayFlags: singleClass | complexFlag, dataType: miSingle, bytes: 4 },
+  float64: { arrayFlags: doubleClass, dataType: miDouble, bytes: 8 },
+  int16: { arrayFlags: int16Class, dataType: miInt16, bytes: 2 },
+  text: { arrayFlags: charClass, dataType: miUint16, bytes: 2 },
 } as const;
 
 /**
@@ -173,11 +186,11 @@ const outputTypes = {
  * @param step stride between two elements of a row
  */
 function* encodeColumnMajor({ part, sizes, type }: ArrayToWrite, offset: number, step: number): Generator<Buffer> {
-  const [rows = 0, ...others] = sizes;
-  const columnCount = product(others);
-  const bytes = outputTypes[type][2];
+  const [rows = 0, ...otherSizes] = sizes;
+  const columnCount = product(otherSizes);
+  const { bytes } = outputTypes[type];
   // MATLAB's second dimension changes faster than the last one.
-  const order = Array.from({ length: columnCount }, (_, index) => rowMajorIndex(index, others));
+  const order = Array.from({ length: columnCount }, (_, index) => rowMajorIndex(index, otherSizes));
   for (let from = 0; from < columnCount; from += rowsPerBatch) {
     const columns = order.slice(from, from + rowsPerBatch);
     const block = Buffer.alloc(bytes * rows * columns.length);
@@ -187,10 +200,10 @@ function* encodeColumnMajor({ part, sizes, type }: ArrayToWrite, offset: number,
       for (const [column, index] of columns.entries())
         for (let i = row; i < end; i++) {
           const value = Number(numbers[(i - row) * columnCount * step + index * step + offset] ?? 0);
-          const at = bytes * (column * rows + i);
-          if (type === 'float64') block.writeDoubleLE(value, at);
-          else if (type === 'int16') block.writeInt16LE(value, at);
-          else block.writeFloatLE(value, at);
+          const byteOffset = bytes * (column * rows + i);
+          if (type === 'float64') block.writeDoubleLE(value, byteOffset);
+          else if (type === 'int16') block.writeInt16LE(value, byteOffset);
+          else block.writeFloatLE(value, byteOffset);
         }
     }
     yield block;
@@ -199,13 +212,15 @@ function* encodeColumnMajor({ part, sizes, type }: ArrayToWrite, offset: number,
 
 /** Converts an index in column order (first dimension fastest) to row order (last dimension fastest). */
 const rowMajorIndex = (index: number, sizes: readonly number[]): number => {
-  let [left, at, step] = [index, 0, product(sizes)];
+  let remainder = index;
+  let result = 0;
+  let stride = product(sizes);
   for (const size of sizes) {
-    step /= size;
-    at += (left % size) * step;
-    left = Math.floor(left / size);
+    stride /= size;
+    result += (remainder % size) * stride;
+    remainder = Math.floor(remainder / size);
   }
-  return at;
+  return result;
 };
 
 const encodeTextColumnMajor = (array: ArrayToWrite, width: number): Buffer => {
@@ -220,11 +235,11 @@ const encodeTextColumnMajor = (array: ArrayToWrite, width: number): Buffer => {
 
 function* encodeMatrix(array: ArrayToWrite): Generator<Buffer> {
   const { name, sizes, type } = array;
-  const [kind, dataType, bytes] = outputTypes[type];
+  const { arrayFlags, dataType, bytes } = outputTypes[type];
   const width = type === 'text' ? longestLineLength(array) : 1;
   const dimensions = sizes.length === 1 ? [...sizes, width] : sizes;
   const head = Buffer.concat([
-    encodeElement(miUint32, encodeInt32s(kind, 0)),
+    encodeElement(miUint32, encodeInt32s(arrayFlags, 0)),
     encodeElement(miInt32, encodeInt32s(...dimensions)),
     encodeElement(miInt8, Buffer.from(name)),
   ]);

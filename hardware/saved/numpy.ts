@@ -36,8 +36,8 @@ const encodeHeader = ({ sizes, type }: ArrayToWrite, width: number): Buffer => {
 const encodeUtf32 = (lines: readonly string[], width: number): Buffer => {
   const bytes = Buffer.alloc(4 * width * lines.length);
   for (const [row, line] of lines.entries())
-    for (const [at, character] of [...line].entries())
-      bytes.writeUInt32LE(character.codePointAt(0) ?? 0, 4 * (width * row + at));
+    for (const [column, character] of [...line].entries())
+      bytes.writeUInt32LE(character.codePointAt(0) ?? 0, 4 * (width * row + column));
   return bytes;
 };
 
@@ -46,7 +46,8 @@ const encodePart = (part: ReturnType<ArrayToWrite['part']>, width: number): Buff
   const bytes = Buffer.from(part.buffer, part.byteOffset, part.byteLength);
   if (endianness() === 'LE') return bytes;
   const size = part.BYTES_PER_ELEMENT;
-  return size === 2 ? bytes.swap16() : size === 4 ? bytes.swap32() : bytes.swap64();
+  if (size === 2) return bytes.swap16();
+  return size === 4 ? bytes.swap32() : bytes.swap64();
 };
 
 function* encodeNpy(array: ArrayToWrite): Generator<Buffer> {
@@ -66,21 +67,21 @@ const zipVersion = 20;
 /** A fixed date, 1 January 1980, which makes the output reproducible. */
 const zipDate = 0x21;
 
-const packLittleEndian = (...all: readonly (readonly [value: number, bytes: 2 | 4])[]): Buffer => {
-  const bytes = Buffer.alloc(all.reduce((sum, [, size]) => sum + size, 0));
-  let at = 0;
-  for (const [value, size] of all) at = bytes.writeUIntLE(value, at, size);
+const packLittleEndian = (...fields: readonly (readonly [value: number, bytes: 2 | 4])[]): Buffer => {
+  const bytes = Buffer.alloc(fields.reduce((sum, [, size]) => sum + size, 0));
+  let offset = 0;
+  for (const [value, size] of fields) offset = bytes.writeUIntLE(value, offset, size);
   return bytes;
 };
 
 /** Yields the bytes of an uncompressed `.npz`, which NumPy can read at disk speed. */
 export function* encodeNpz(arrays: readonly ArrayToWrite[]): Generator<Buffer> {
   const directory: Buffer[] = [];
-  let at = 0;
+  let offset = 0;
   for (const array of arrays) {
     const name = Buffer.from(`${array.name}.npy`);
-    const start = at;
-    const common = [
+    const start = offset;
+    const commonFields = [
       [zipVersion, 2],
       [zipFlags, 2],
       [0, 2],
@@ -88,24 +89,25 @@ export function* encodeNpz(arrays: readonly ArrayToWrite[]): Generator<Buffer> {
       [zipDate, 2],
     ] as const;
     const head = Buffer.concat([
-      packLittleEndian([0x04034b50, 4], ...common, [0, 4], [0, 4], [0, 4], [name.length, 2], [0, 2]),
+      packLittleEndian([0x04034b50, 4], ...commonFields, [0, 4], [0, 4], [0, 4], [name.length, 2], [0, 2]),
       name,
     ]);
     yield head;
-    let [sum, length] = [0, 0];
+    let checksum = 0;
+    let length = 0;
     for (const chunk of encodeNpy(array)) {
-      sum = crc32(chunk, sum);
+      checksum = crc32(chunk, checksum);
       length += chunk.length;
       yield chunk;
     }
     const sizes = [
-      [sum, 4],
+      [checksum, 4],
       [length, 4],
       [length, 4],
     ] as const;
     yield packLittleEndian([0x08074b50, 4], ...sizes);
-    at += head.length + length + 16;
-    const rest = [
+    offset += head.length + length + 16;
+    const directoryFields = [
       [name.length, 2],
       [0, 2],
       [0, 2],
@@ -114,56 +116,66 @@ export function* encodeNpz(arrays: readonly ArrayToWrite[]): Generator<Buffer> {
       [0, 4],
       [start, 4],
     ] as const;
-    directory.push(packLittleEndian([0x02014b50, 4], [zipVersion, 2], ...common, ...sizes, ...rest), name);
+    directory.push(
+      packLittleEndian([0x02014b50, 4], [zipVersion, 2], ...commonFields, ...sizes, ...directoryFields),
+      name,
+    );
   }
-  const end = Buffer.concat(directory);
-  yield end;
+  const centralDirectory = Buffer.concat(directory);
+  yield centralDirectory;
   const count = arrays.length;
-  yield packLittleEndian([0x06054b50, 4], [0, 2], [0, 2], [count, 2], [count, 2], [end.length, 4], [at, 4], [0, 2]);
+  yield packLittleEndian(
+    [0x06054b50, 4],
+    [0, 2],
+    [0, 2],
+    [count, 2],
+    [count, 2],
+    [centralDirectory.length, 4],
+    [offset, 4],
+    [0, 2],
+  );
 }
 
 // ── Read ────────────────────────────────────────────────────────────────────
 
-const damagedFileError = (what: string): SourceError => new SourceError('ARRAYS_UNREADABLE', what);
+const damagedFileError = (message: string): SourceError => new SourceError('ARRAYS_UNREADABLE', message);
 
 /** Returns the members of a ZIP file, using its central directory. */
 const readZipEntries = (zip: Buffer): ReadonlyMap<string, Buffer> => {
   const end = zip.lastIndexOf(Buffer.from('504b0506', 'hex'));
   if (end < 0 || end + 22 > zip.length) throw damagedFileError('the file is truncated; copy it again');
   const members = new Map<string, Buffer>();
-  let at = zip.readUInt32LE(end + 16);
-  for (let left = zip.readUInt16LE(end + 10); left > 0; left--) {
-    if (at + 46 > zip.length || zip.readUInt32LE(at) !== 0x02014b50)
+  let offset = zip.readUInt32LE(end + 16);
+  for (let remainingEntries = zip.readUInt16LE(end + 10); remainingEntries > 0; remainingEntries--) {
+    if (offset + 46 > zip.length || zip.readUInt32LE(offset) !== 0x02014b50)
       throw damagedFileError('its ZIP directory is damaged: copy it again');
-    const [method, compressedBytes, start] = [
-      zip.readUInt16LE(at + 10),
-      zip.readUInt32LE(at + 20),
-      zip.readUInt32LE(at + 42),
-    ];
-    const nameEnd = at + 46 + zip.readUInt16LE(at + 28);
+    const method = zip.readUInt16LE(offset + 10);
+    const compressedBytes = zip.readUInt32LE(offset + 20);
+    const start = zip.readUInt32LE(offset + 42);
+    const nameEnd = offset + 46 + zip.readUInt16LE(offset + 28);
     if (start + 30 > zip.length) throw damagedFileError('its ZIP directory is damaged: copy it again');
     const from = start + 30 + zip.readUInt16LE(start + 26) + zip.readUInt16LE(start + 28);
     const content = zip.subarray(from, from + compressedBytes);
     members.set(
-      zip.toString('utf8', at + 46, nameEnd),
+      zip.toString('utf8', offset + 46, nameEnd),
       method === 8 ? inflateRawSync(content, { maxOutputLength: arrayBytesMax }) : content,
     );
-    at = nameEnd + zip.readUInt16LE(at + 30) + zip.readUInt16LE(at + 32);
+    offset = nameEnd + zip.readUInt16LE(offset + 30) + zip.readUInt16LE(offset + 32);
   }
   return members;
 };
 
-const readersByDtype: Readonly<Record<string, (bytes: Buffer, at: number) => number>> = {
-  i1: (bytes, at) => bytes.readInt8(at),
-  u1: (bytes, at) => bytes.readUInt8(at),
-  i2: (bytes, at) => bytes.readInt16LE(at),
-  u2: (bytes, at) => bytes.readUInt16LE(at),
-  i4: (bytes, at) => bytes.readInt32LE(at),
-  u4: (bytes, at) => bytes.readUInt32LE(at),
-  i8: (bytes, at) => Number(bytes.readBigInt64LE(at)),
-  u8: (bytes, at) => Number(bytes.readBigUInt64LE(at)),
-  f4: (bytes, at) => bytes.readFloatLE(at),
-  f8: (bytes, at) => bytes.readDoubleLE(at),
+const readersByDtype: Readonly<Record<string, (bytes: Buffer, offset: number) => number>> = {
+  i1: (bytes, offset) => bytes.readInt8(offset),
+  u1: (bytes, offset) => bytes.readUInt8(offset),
+  i2: (bytes, offset) => bytes.readInt16LE(offset),
+  u2: (bytes, offset) => bytes.readUInt16LE(offset),
+  i4: (bytes, offset) => bytes.readInt32LE(offset),
+  u4: (bytes, offset) => bytes.readUInt32LE(offset),
+  i8: (bytes, offset) => Number(bytes.readBigInt64LE(offset)),
+  u8: (bytes, offset) => Number(bytes.readBigUInt64LE(offset)),
+  f4: (bytes, offset) => bytes.readFloatLE(offset),
+  f8: (bytes, offset) => bytes.readDoubleLE(offset),
 };
 
 /** Decodes the numbers of an array. A complex number is stored as a pair of floats. */
@@ -191,9 +203,9 @@ const decodeLines = (bytes: Buffer, length: number, count: number): readonly str
 
 const parseNpy = (name: string, npy: Buffer): SavedVariable | undefined => {
   if (!npy.subarray(0, magic.length).equals(magic)) return undefined;
-  const isLong = (npy[6] ?? 1) > 1;
-  const from = isLong ? 12 : 10;
-  const start = from + (isLong ? npy.readUInt32LE(8) : npy.readUInt16LE(8));
+  const hasLongHeader = (npy[6] ?? 1) > 1;
+  const from = hasLongHeader ? 12 : 10;
+  const start = from + (hasLongHeader ? npy.readUInt32LE(8) : npy.readUInt16LE(8));
   const head = npy.toString('latin1', from, start);
   // h5py represents MATLAB's complex numbers as structured (real, imag) pairs.
   const [, pair = ''] = /'descr': \[\('real', '<f([48])'\), \('imag', '<f\1'\)\]/.exec(head) ?? [];

@@ -30,9 +30,9 @@ class SavedSource implements CsiSource {
   }
 
   async *frames(signal: AbortSignal): AsyncGenerator<CsiFrame, void, undefined> {
-    for (let at = 0; at < this.#frames.count && !signal.aborted; at++) {
+    for (let index = 0; index < this.#frames.count && !signal.aborted; index++) {
       this.counts.frames++;
-      yield this.#frames.frameAt(at);
+      yield this.#frames.frameAt(index);
     }
   }
 

@@ -13,15 +13,15 @@ export interface SavedFrames {
   readonly format: CsiFormat;
   readonly count: number;
   readonly remarks: readonly string[];
-  frameAt(at: number): CsiFrame;
+  frameAt(index: number): CsiFrame;
 }
 
 /** Advice on how to save an array unambiguously. */
 const layoutAdvice =
   'Save it as csi (frames × receivers × transmitters × tones, complex) with tones (subcarrier indices, 0 is the carrier), using numpy.savez or scipy.io.savemat';
 
-const ambiguousLayoutError = (what: string): SourceError =>
-  new SourceError('CAPTURE_UNKNOWN_FORMAT', `${what}. ${layoutAdvice}`);
+const ambiguousLayoutError = (problem: string): SourceError =>
+  new SourceError('CAPTURE_UNKNOWN_FORMAT', `${problem}. ${layoutAdvice}`);
 
 // ── A single array: inferring its axes
 
@@ -41,24 +41,25 @@ const stridesOf = ({ sizes, isColumnOrder }: SavedArray): readonly number[] =>
 
 /** Returns a function that extracts one frame in the layout of `CsiFrame.csi`. NaN (not measured) becomes 0. */
 const createFrameExtractor = (array: SavedArray, axes: Axes) => {
-  const steps = stridesOf(array);
-  const stepOf = (axis: number | undefined): number => (axis === undefined ? 0 : (steps[axis] ?? 0));
-  const [receivers, transmitters] = [axisLength(array, axes.receivers), axisLength(array, axes.transmitters)];
+  const strides = stridesOf(array);
+  const axisStride = (axis: number | undefined): number => (axis === undefined ? 0 : (strides[axis] ?? 0));
+  const receivers = axisLength(array, axes.receivers);
+  const transmitters = axisLength(array, axes.transmitters);
   const tones = axisLength(array, axes.tones);
   const { real, imaginary = [] } = array;
   return (frame: number): Float64Array => {
     const csi = new Float64Array(2 * receivers * transmitters * tones);
-    let to = 0;
+    let outputIndex = 0;
     for (let receiver = 0; receiver < receivers; receiver++)
       for (let transmitter = 0; transmitter < transmitters; transmitter++)
         for (let tone = 0; tone < tones; tone++) {
-          const at =
-            frame * stepOf(axes.frames) +
-            receiver * stepOf(axes.receivers) +
-            transmitter * stepOf(axes.transmitters) +
-            tone * stepOf(axes.tones);
-          csi[to++] = real[at] || 0;
-          csi[to++] = imaginary[at] || 0;
+          const index =
+            frame * axisStride(axes.frames) +
+            receiver * axisStride(axes.receivers) +
+            transmitter * axisStride(axes.transmitters) +
+            tone * axisStride(axes.tones);
+          csi[outputIndex++] = real[index] || 0;
+          csi[outputIndex++] = imaginary[index] || 0;
         }
     return csi;
   };
@@ -70,18 +71,23 @@ const toneCounts: readonly number[] = [
 ];
 const antennasMax = 8;
 
-/** @param isSingleFrame whether the array has a single frame @throws SourceError if two dimensions may be the tones */
+/**
+ * Infers the meaning of each dimension from its size.
+ * @throws SourceError if the sizes are ambiguous
+ */
 const findAxes = (array: SavedArray, isSingleFrame: boolean): Axes => {
   const { name, sizes } = array;
   const shape = `${name} is ${sizes.join(' × ')}`;
   const axes = sizes.map((size, axis) => ({ size, axis })).filter(({ size }) => size > 1);
-  const [tones, other] = axes.filter(({ size }) => toneCounts.includes(size));
+  const [tones, secondCandidate] = axes.filter(({ size }) => toneCounts.includes(size));
   if (tones === undefined) throw ambiguousLayoutError(`${shape}, and no dimension matches a known number of tones`);
-  if (other !== undefined)
-    throw ambiguousLayoutError(`${shape}, and either ${tones.size} or ${other.size} could be the number of tones`);
-  const rest = axes.filter((one) => one !== tones);
-  const frames = isSingleFrame ? undefined : rest.toSorted((a, b) => b.size - a.size)[0];
-  const antennas = rest.filter((one) => one !== frames);
+  if (secondCandidate !== undefined)
+    throw ambiguousLayoutError(
+      `${shape}, and either ${tones.size} or ${secondCandidate.size} could be the number of tones`,
+    );
+  const nonToneAxes = axes.filter((dimension) => dimension !== tones);
+  const frames = isSingleFrame ? undefined : nonToneAxes.toSorted((a, b) => b.size - a.size)[0];
+  const antennas = nonToneAxes.filter((dimension) => dimension !== frames);
   if (antennas.length > 2 || antennas.some(({ size }) => size > antennasMax))
     throw ambiguousLayoutError(`${shape}, which has more dimensions than frames, antennas and tones`);
   return {
@@ -94,8 +100,10 @@ const findAxes = (array: SavedArray, isSingleFrame: boolean): Axes => {
 
 /** Returns the upper or lower quartile of the amplitudes at these indices. */
 const quartileAt = (frames: readonly Float64Array[], indices: readonly number[], isUpper: boolean): number => {
-  const all = frames.flatMap((csi) => indices.map((at) => Math.hypot(csi[2 * at] ?? 0, csi[2 * at + 1] ?? 0)));
-  return all.toSorted((a, b) => (isUpper ? b - a : a - b))[all.length >> 2] ?? 0;
+  const amplitudes = frames.flatMap((csi) =>
+    indices.map((index) => Math.hypot(csi[2 * index] ?? 0, csi[2 * index + 1] ?? 0)),
+  );
+  return amplitudes.toSorted((a, b) => (isUpper ? b - a : a - b))[amplitudes.length >> 2] ?? 0;
 };
 
 /**
@@ -125,30 +133,30 @@ const framesFromArray = (array: SavedArray, isSingleFrame = false): SavedFrames 
   const axes = findAxes(array, isSingleFrame);
   const valuesAt = createFrameExtractor(array, axes);
   const count = axisLength(array, axes.frames);
-  const first = Array.from({ length: Math.min(count, framesSampled) }, (_, at) => valuesAt(at));
-  const tones = inferTones(first, axisLength(array, axes.tones));
-  const words = array.sizes.map((size, axis) => {
-    const word = (['frames', 'receivers', 'transmitters', 'tones'] as const).find((one) => axes[one] === axis);
-    return `${size}${word === undefined ? '' : ` ${word}`}`;
+  const sampleFrames = Array.from({ length: Math.min(count, framesSampled) }, (_, index) => valuesAt(index));
+  const tones = inferTones(sampleFrames, axisLength(array, axes.tones));
+  const axisLabels = array.sizes.map((size, axis) => {
+    const axisName = (['frames', 'receivers', 'transmitters', 'tones'] as const).find((name) => axes[name] === axis);
+    return `${size}${axisName === undefined ? '' : ` ${axisName}`}`;
   });
   const antennas = { receivers: axisLength(array, axes.receivers), transmitters: axisLength(array, axes.transmitters) };
   return {
     format: 'array',
     count,
-    remarks: [`read ${array.name} as ${words.join(' × ')}`],
-    frameAt: (at) => csiFrame({ ...antennas, format: 'array', tones, csi: valuesAt(at) }),
+    remarks: [`read ${array.name} as ${axisLabels.join(' × ')}`],
+    frameAt: (index) => csiFrame({ ...antennas, format: 'array', tones, csi: valuesAt(index) }),
   };
 };
 
 // ── Files exported by Isochron
 
-const numberAt = (saved: SavedVariable | undefined, at: number): number | undefined => {
-  const value = isArray(saved) ? saved.real[at] : undefined;
+const numberAt = (variable: SavedVariable | undefined, index: number): number | undefined => {
+  const value = isArray(variable) ? variable.real[index] : undefined;
   return value === undefined || Number.isNaN(value) ? undefined : value;
 };
 
-const textAt = (saved: SavedVariable | undefined, at: number): string | undefined =>
-  (saved !== undefined && 'lines' in saved && saved.lines[at]) || undefined;
+const textAt = (variable: SavedVariable | undefined, index: number): string | undefined =>
+  (variable !== undefined && 'lines' in variable && variable.lines[index]) || undefined;
 
 /** Numeric fields of `details` that are saved, each as an array of the same name. */
 export const numericDetailNames: readonly string[] = ['core', 'stream', 'agc', 'rssiA', 'rssiB', 'rssiC', 'rate'];
@@ -156,19 +164,19 @@ export const textDetailNames: readonly string[] = ['pcTime', 'modulation', 'devi
 
 const framesFromExport = (
   csi: SavedArray,
-  all: ReadonlyMap<string, SavedVariable>,
+  variablesByName: ReadonlyMap<string, SavedVariable>,
   indices: SavedArray,
 ): SavedFrames => {
   const valuesAt = createFrameExtractor(csi, { frames: 0, receivers: 1, transmitters: 2, tones: 3 });
   const tones = Int16Array.from(indices.real);
-  const formatAt = (at: number): CsiFormat => {
-    const text = textAt(all.get('format'), at) ?? textAt(all.get('format'), 0);
+  const formatAt = (index: number): CsiFormat => {
+    const text = textAt(variablesByName.get('format'), index) ?? textAt(variablesByName.get('format'), 0);
     return csiFormats.find((format) => format === text) ?? 'array';
   };
-  const number = (name: string, at: number): number | undefined => numberAt(all.get(name), at);
-  const detailsAt = (at: number): CsiFrame['details'] => {
-    const texts = textDetailNames.map((name) => [name, textAt(all.get(name), at)] as const);
-    const numbers = numericDetailNames.map((name) => [name, number(name, at)] as const);
+  const readNumber = (name: string, index: number): number | undefined => numberAt(variablesByName.get(name), index);
+  const detailsAt = (index: number): CsiFrame['details'] => {
+    const texts = textDetailNames.map((name) => [name, textAt(variablesByName.get(name), index)] as const);
+    const numbers = numericDetailNames.map((name) => [name, readNumber(name, index)] as const);
     return Object.fromEntries(
       [...numbers, ...texts].flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])),
     );
@@ -177,20 +185,20 @@ const framesFromExport = (
     format: formatAt(0),
     count: csi.sizes[0] ?? 0,
     remarks: [],
-    frameAt: (at) =>
+    frameAt: (index) =>
       csiFrame({
-        format: formatAt(at),
-        timeUs: number('time_us', at),
-        sender: textAt(all.get('sender'), at),
-        rssiDbm: number('rssi', at),
-        noiseDbm: number('noise', at),
-        channel: number('channel', at),
-        bandwidthMhz: number('bandwidth', at),
+        format: formatAt(index),
+        timeUs: readNumber('time_us', index),
+        sender: textAt(variablesByName.get('sender'), index),
+        rssiDbm: readNumber('rssi', index),
+        noiseDbm: readNumber('noise', index),
+        channel: readNumber('channel', index),
+        bandwidthMhz: readNumber('bandwidth', index),
         receivers: csi.sizes[1] ?? 1,
         transmitters: csi.sizes[2] ?? 1,
         tones,
-        csi: valuesAt(at),
-        details: detailsAt(at),
+        csi: valuesAt(index),
+        details: detailsAt(index),
       }),
   };
 };
@@ -201,20 +209,31 @@ type SavedRecord = SavedRecords['records'][number];
 
 /** Converts a record from the Intel 5300 toolbox. Its `read_bf_file` puts the transmitter axis first. */
 const intelFrame = (record: SavedRecord, csi: SavedArray): CsiFrame => {
-  const number = (name: string): number => numberAt(record.get(name), 0) ?? 0;
-  const [rssiA, rssiB, rssiC, agc] = [number('rssi_a'), number('rssi_b'), number('rssi_c'), number('agc')];
-  const isWide = (number('rate') & 0x800) !== 0;
+  const readNumber = (name: string): number => numberAt(record.get(name), 0) ?? 0;
+  const rssiA = readNumber('rssi_a');
+  const rssiB = readNumber('rssi_b');
+  const rssiC = readNumber('rssi_c');
+  const agc = readNumber('agc');
+  const isWide = (readNumber('rate') & 0x800) !== 0;
   return csiFrame({
     format: 'intel5300',
     timeUs: numberAt(record.get('timestamp_low'), 0),
     rssiDbm: totalRssiDbm(rssiA, rssiB, rssiC, agc),
-    noiseDbm: measuredDbm(number('noise')),
+    noiseDbm: measuredDbm(readNumber('noise')),
     bandwidthMhz: isWide ? 40 : 20,
     receivers: csi.sizes[1] ?? 1,
     transmitters: csi.sizes[0] ?? 1,
     tones: isWide ? intelTones40Mhz : intelTones20Mhz,
     csi: createFrameExtractor(csi, { frames: undefined, transmitters: 0, receivers: 1, tones: 2 })(0),
-    details: { count: number('bfee_count'), rssiA, rssiB, rssiC, noise: number('noise'), agc, rate: number('rate') },
+    details: {
+      count: readNumber('bfee_count'),
+      rssiA,
+      rssiB,
+      rssiC,
+      noise: readNumber('noise'),
+      agc,
+      rate: readNumber('rate'),
+    },
   });
 };
 
@@ -250,7 +269,7 @@ const framesFromRecords = ({ name, records }: SavedRecords): SavedFrames | undef
     return {
       ...frames,
       count: complexRecords.length,
-      frameAt: (at) => framesFromArray(complexRecords[at]?.csi ?? first.csi, true).frameAt(0),
+      frameAt: (index) => framesFromArray(complexRecords[index]?.csi ?? first.csi, true).frameAt(0),
     };
   }
   const read = isIntel ? intelFrame : atherosFrame;
@@ -258,8 +277,8 @@ const framesFromRecords = ({ name, records }: SavedRecords): SavedFrames | undef
     format: isIntel ? 'intel5300' : 'atheros',
     count: complexRecords.length,
     remarks: [],
-    frameAt: (at) => {
-      const { record, csi } = complexRecords[at] ?? first;
+    frameAt: (index) => {
+      const { record, csi } = complexRecords[index] ?? first;
       return read(record, csi);
     },
   };
@@ -268,16 +287,17 @@ const framesFromRecords = ({ name, records }: SavedRecords): SavedFrames | undef
 // ── Dispatch
 
 /** @throws SourceError if there are no channel values, or it is not clear how to read them */
-export const extractFrames = (saved: readonly SavedVariable[]): SavedFrames => {
-  const all = new Map(saved.map((one) => [one.name, one]));
-  const [csi, tones] = [all.get('csi'), all.get('tones')];
+export const extractFrames = (variables: readonly SavedVariable[]): SavedFrames => {
+  const variablesByName = new Map(variables.map((variable) => [variable.name, variable]));
+  const csi = variablesByName.get('csi');
+  const tones = variablesByName.get('tones');
   if (isArray(csi) && csi.sizes.length === 4 && isArray(tones) && tones.real.length === csi.sizes[3])
-    return framesFromExport(csi, all, tones);
-  const records = saved
-    .flatMap((one) => ('records' in one ? [framesFromRecords(one)] : []))
-    .find((one) => one !== undefined);
+    return framesFromExport(csi, variablesByName, tones);
+  const records = variables
+    .flatMap((variable) => ('records' in variable ? [framesFromRecords(variable)] : []))
+    .find((frames) => frames !== undefined);
   if (records !== undefined) return records;
-  const arrays = saved.filter(isArray).toSorted((a, b) => b.real.length - a.real.length);
+  const arrays = variables.filter(isArray).toSorted((a, b) => b.real.length - a.real.length);
   const complex = arrays.find(({ imaginary }) => imaginary !== undefined);
   if (complex !== undefined) return framesFromArray(complex);
   const [largest] = arrays;
@@ -290,8 +310,8 @@ export const extractFrames = (saved: readonly SavedVariable[]): SavedFrames => {
 /** Explains what a real-valued array probably contains. Amplitudes are never negative, and phases are not integers. */
 const explainRealArray = ({ name, real, sizes }: SavedArray): string => {
   const array = `its largest array, ${name} (${sizes.join(' × ')})`;
-  const sample = Array.from({ length: Math.min(real.length, numbersSampled) }, (_, at) => real[at] ?? 0);
-  if (sample.every((one) => !(one < 0)))
+  const sample = Array.from({ length: Math.min(real.length, numbersSampled) }, (_, index) => real[index] ?? 0);
+  if (sample.every((value) => !(value < 0)))
     return `${array}, has no complex values, only amplitudes or features: use the original capture instead`;
   const last = sizes.at(-1) ?? 0;
   const isInterleaved = last === 2 || (toneCounts.includes(last / 2) && sample.every(Number.isInteger));

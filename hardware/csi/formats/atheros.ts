@@ -8,11 +8,11 @@ import {
   type CaptureFormat,
   type CaptureRecordReader,
   channelOf,
-  type FoundRecord,
   headerRecord,
   lostSync,
   needMore,
   otherRecord,
+  type ParsedRecord,
   readSenderMac,
   readUint64,
 } from '../records.ts';
@@ -31,21 +31,27 @@ const rssiBad = -128;
 export const atherosCsiBytes = (tones: number, pairs: number): number => Math.ceil((tones * pairs * 20) / 8);
 
 /**
- * Reads the packed CSI values at `at`. They are ordered by tone, then transmitter, then receiver, with the imaginary
- * part first.
+ * Reads the packed CSI values at `offset`. They are ordered by tone, then transmitter, then receiver, with the
+ * imaginary part first.
  */
-export const readTenBitCsi = (view: DataView, at: number, tones: number, receivers: number, transmitters: number) => {
+export const readTenBitCsi = (
+  view: DataView,
+  offset: number,
+  tones: number,
+  receivers: number,
+  transmitters: number,
+) => {
   const pairs = receivers * transmitters;
   const csi = new Float64Array(2 * tones * pairs);
-  let to = 0;
+  let outputIndex = 0;
   for (let pair = 0; pair < pairs; pair++) {
     const receiver = Math.floor(pair / transmitters);
     let bit = 20 * ((pair - receiver * transmitters) * receivers + receiver);
     for (let tone = 0; tone < tones; tone++, bit += 20 * pairs) {
       // Each 20-bit value starts on a byte or nibble boundary.
-      const word = view.getUint32(at + (bit >> 3), true) >>> (bit & 7);
-      csi[to++] = (word << 12) >> 22;
-      csi[to++] = (word << 22) >> 22;
+      const word = view.getUint32(offset + (bit >> 3), true) >>> (bit & 7);
+      csi[outputIndex++] = (word << 12) >> 22;
+      csi[outputIndex++] = (word << 22) >> 22;
     }
   }
   return csi;
@@ -54,7 +60,7 @@ export const readTenBitCsi = (view: DataView, at: number, tones: number, receive
 const isOneToMax = (value: number, max: number): boolean => value >= 1 && value <= max;
 
 class AtherosReader implements CaptureRecordReader {
-  readonly headBytes = lengthBytes + statusBytes;
+  readonly headerBytes = lengthBytes + statusBytes;
   readonly #isLittleEndian: boolean;
   /** Whether the log starts with a byte-order flag, which newer tools write. */
   #hasByteOrderFlag: boolean;
@@ -64,67 +70,72 @@ class AtherosReader implements CaptureRecordReader {
     this.#hasByteOrderFlag = hasFlag;
   }
 
-  begins({ view }: CaptureBytes, at: number): boolean {
-    const status = at + lengthBytes;
-    const [tones, receivers, transmitters] = [16, 17, 18].map((offset) => view.getUint8(status + offset)) as [
-      number,
-      number,
-      number,
-    ];
-    const csi = view.getUint16(status + 8, this.#isLittleEndian);
+  isRecordStart({ view }: CaptureBytes, offset: number): boolean {
+    const statusOffset = offset + lengthBytes;
+    const tones = view.getUint8(statusOffset + 16);
+    const receivers = view.getUint8(statusOffset + 17);
+    const transmitters = view.getUint8(statusOffset + 18);
+    const csiBytes = view.getUint16(statusOffset + 8, this.#isLittleEndian);
     const isCsi =
       (tones === 56 || tones === 114) &&
       isOneToMax(receivers, chainsMax) &&
       isOneToMax(transmitters, chainsMax) &&
-      csi === atherosCsiBytes(tones, receivers * transmitters);
-    return (isCsi || csi === 0) && this.#areLengthsConsistent(view, at, csi);
+      csiBytes === atherosCsiBytes(tones, receivers * transmitters);
+    return (isCsi || csiBytes === 0) && this.#areLengthsConsistent(view, offset, csiBytes);
   }
 
-  #areLengthsConsistent(view: DataView, at: number, csi: number): boolean {
-    const length = view.getUint16(at, this.#isLittleEndian);
-    const known = statusBytes + csi + view.getUint16(at + lengthBytes + 23, this.#isLittleEndian);
-    // Some versions include the length at the end of the driver's buffer.
-    return length === known || length === known + 2;
+  #areLengthsConsistent(view: DataView, offset: number, csiBytes: number): boolean {
+    const length = view.getUint16(offset, this.#isLittleEndian);
+    const expectedBytes = statusBytes + csiBytes + view.getUint16(offset + lengthBytes + 23, this.#isLittleEndian);
+    // Some versions of the tool also count the two-byte length field at the end of the driver's buffer.
+    return length === expectedBytes || length === expectedBytes + 2;
   }
 
-  read(bytes: CaptureBytes, at: number): FoundRecord {
+  read(bytes: CaptureBytes, offset: number): ParsedRecord {
     const { view, end } = bytes;
     if (this.#hasByteOrderFlag) {
       this.#hasByteOrderFlag = false;
       return headerRecord(1);
     }
-    if (end - at < this.headBytes) return needMore(this.headBytes);
-    if (!this.begins(bytes, at)) return lostSync('no record');
-    const recordBytes = lengthBytes + view.getUint16(at, this.#isLittleEndian);
-    if (end - at < recordBytes) return needMore(recordBytes);
-    if (view.getUint16(at + lengthBytes + 8, this.#isLittleEndian) === 0) return otherRecord(recordBytes);
-    return { kind: 'frame', bytes: recordBytes, frame: this.#readFrame(bytes, at + lengthBytes, at + recordBytes) };
+    if (end - offset < this.headerBytes) return needMore(this.headerBytes);
+    if (!this.isRecordStart(bytes, offset)) return lostSync('no record');
+    const recordBytes = lengthBytes + view.getUint16(offset, this.#isLittleEndian);
+    if (end - offset < recordBytes) return needMore(recordBytes);
+    if (view.getUint16(offset + lengthBytes + 8, this.#isLittleEndian) === 0) return otherRecord(recordBytes);
+    return {
+      kind: 'frame',
+      bytes: recordBytes,
+      frame: this.#readFrame(bytes, offset + lengthBytes, offset + recordBytes),
+    };
   }
 
   /** Reads one frame. In the record, the CSI values are followed by the packet itself. */
-  #readFrame({ buffer, view }: CaptureBytes, at: number, end: number): CsiFrame {
-    const byte = (offset: number): number => view.getUint8(at + offset);
-    const [count, receivers, transmitters, rssi] = [byte(16), byte(17), byte(18), view.getInt8(at + 19)];
-    const mhz = view.getUint16(at + 10, this.#isLittleEndian);
+  #readFrame({ buffer, view }: CaptureBytes, offset: number, end: number): CsiFrame {
+    const readByte = (fieldOffset: number): number => view.getUint8(offset + fieldOffset);
+    const toneCount = readByte(16);
+    const receivers = readByte(17);
+    const transmitters = readByte(18);
+    const rssi = view.getInt8(offset + 19);
+    const mhz = view.getUint16(offset + 10, this.#isLittleEndian);
     return csiFrame({
       format: 'atheros',
-      timeUs: readUint64(view, at, this.#isLittleEndian),
-      sender: readSenderMac(buffer, at + statusBytes + view.getUint16(at + 8, this.#isLittleEndian), end),
+      timeUs: readUint64(view, offset, this.#isLittleEndian),
+      sender: readSenderMac(buffer, offset + statusBytes + view.getUint16(offset + 8, this.#isLittleEndian), end),
       rssiDbm: rssi === rssiBad ? undefined : rssi + noiseFloorDbm,
       channel: channelOf(mhz),
-      bandwidthMhz: byte(15) === 0 ? 20 : 40,
+      bandwidthMhz: readByte(15) === 0 ? 20 : 40,
       receivers,
       transmitters,
-      tones: usedTonesForCount(count),
-      csi: readTenBitCsi(view, at + statusBytes, count, receivers, transmitters),
+      tones: usedTonesForCount(toneCount),
+      csi: readTenBitCsi(view, offset + statusBytes, toneCount, receivers, transmitters),
       details: {
         mhz,
-        error: byte(12),
-        noise: byte(13),
-        rate: byte(14),
-        rssi1: byte(20),
-        rssi2: byte(21),
-        rssi3: byte(22),
+        error: readByte(12),
+        noise: readByte(13),
+        rate: readByte(14),
+        rssi1: readByte(20),
+        rssi2: readByte(21),
+        rssi3: readByte(22),
       },
     });
   }
@@ -134,21 +145,21 @@ class AtherosReader implements CaptureRecordReader {
 const bigEndianFlag = 0xff;
 /** Used only to recognise the format. */
 const detectionReaders = [true, false].map((isLittleEndian) => ({
-  isLittle: isLittleEndian,
+  isLittleEndian,
   reader: new AtherosReader(isLittleEndian, false),
 }));
 
 export const atheros: CaptureFormat = {
   format: 'atheros',
   name: 'Atheros CSI Tool',
-  open(bytes, at) {
+  open(bytes, offset) {
     const { view, end } = bytes;
-    for (const { isLittle: isLittleEndian, reader } of detectionReaders) {
-      for (const from of [at, at + 1]) {
-        const matchesFlag = from === at || (view.getUint8(at) === bigEndianFlag) !== isLittleEndian;
-        if (end - from < reader.headBytes || !matchesFlag) continue;
+    for (const { isLittleEndian, reader } of detectionReaders) {
+      for (const from of [offset, offset + 1]) {
+        const matchesFlag = from === offset || (view.getUint8(offset) === bigEndianFlag) !== isLittleEndian;
+        if (end - from < reader.headerBytes || !matchesFlag) continue;
         const hasCsi = view.getUint16(from + lengthBytes + 8, isLittleEndian) > 0;
-        if (hasCsi && reader.begins(bytes, from)) return new AtherosReader(isLittleEndian, from > at);
+        if (hasCsi && reader.isRecordStart(bytes, from)) return new AtherosReader(isLittleEndian, from > offset);
       }
     }
     return undefined;

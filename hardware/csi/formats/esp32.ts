@@ -12,12 +12,12 @@ import {
   type CaptureFormat,
   type CaptureRecordReader,
   damagedRecord,
-  type FoundRecord,
   headerRecord,
   lostSync,
   measuredDbm,
   needMore,
   otherRecord,
+  type ParsedRecord,
   signedDbm,
 } from '../records.ts';
 import {
@@ -52,19 +52,20 @@ export const amplitudesOnlyReason = 'amplitudes instead of channel values';
 const comma = 0x2c;
 const space = 0x20;
 const minus = 0x2d;
-const [zero, nine] = [0x30, 0x39];
+const zero = 0x30;
+const nine = 0x39;
 const openBracket = 0x5b;
 const closeBracket = 0x5d;
 
 /** Parses the integer between two offsets, or returns `undefined`. */
 const parseInteger = (buffer: Buffer, from: number, to: number): number | undefined => {
-  let at = from;
-  const isNegative = buffer[at] === minus;
-  if (isNegative) at++;
-  if (at >= to || to - at > 10) return undefined;
+  let offset = from;
+  const isNegative = buffer[offset] === minus;
+  if (isNegative) offset++;
+  if (offset >= to || to - offset > 10) return undefined;
   let value = 0;
-  for (; at < to; at++) {
-    const digit = (buffer[at] ?? 0) - 0x30;
+  for (; offset < to; offset++) {
+    const digit = (buffer[offset] ?? 0) - 0x30;
     if (digit < 0 || digit > 9) return undefined;
     value = value * 10 + digit;
   }
@@ -81,8 +82,8 @@ const pcTimeBytesMin = 10;
  * Whether the text before the `CSI_DATA` marker is the remainder of another line. A valid prefix has at most a row
  * number and a timestamp.
  */
-const isPreviousLineRemainder = (before: string): boolean =>
-  !/^[\s"\d,;\u00EF\u00BB\u00BF]*$/.test(before) && findPcTime(before) === undefined;
+const isPreviousLineRemainder = (prefix: string): boolean =>
+  !/^[\s"\d,;\u00EF\u00BB\u00BF]*$/.test(prefix) && findPcTime(prefix) === undefined;
 
 /** A parsed line, independent of its original formatting. */
 interface Line {
@@ -92,7 +93,7 @@ interface Line {
   readonly sender: string | undefined;
   readonly pcTime: string | undefined;
   /** Returns the integer in a column, or `undefined` if the column does not exist. */
-  number(column: number): number | undefined;
+  integerAt(column: number): number | undefined;
 }
 
 /**
@@ -116,19 +117,19 @@ const holdsAmplitudesOrPhases = (csi: Float64Array): boolean => {
   return !isField && csi.every((value) => value >= 0);
 };
 
-const validateNumbers = ({ columns, csi, number }: Line): string | undefined => {
+const validateNumbers = ({ columns, csi, integerAt }: Line): string | undefined => {
   const count = csi.length;
-  const length = columns.length < 0 ? count : number(columns.length);
+  const length = columns.length < 0 ? count : integerAt(columns.length);
   if (2 * count === length && holdsAmplitudesOrPhases(csi)) return amplitudesOnlyReason;
-  const isWhole =
+  const isComplete =
     count === length || (count === legacyFieldValueCount && length !== undefined && length > legacyFieldValueCount);
-  return isWhole && count > 0 && count % 2 === 0 ? undefined : 'numbers are missing';
+  return isComplete && count > 0 && count % 2 === 0 ? undefined : 'numbers are missing';
 };
 
-const detailsOf = ({ columns, pcTime, number }: Line): CsiFrame['details'] => {
+const readDetails = ({ columns, pcTime, integerAt }: Line): CsiFrame['details'] => {
   const details: Record<string, number | string> = {};
-  for (const [column, name] of columns.details) {
-    const value = number(column);
+  for (const { column, name } of columns.details) {
+    const value = integerAt(column);
     if (value !== undefined) details[name] = value;
   }
   if (pcTime !== undefined) details.pcTime = pcTime;
@@ -138,11 +139,13 @@ const detailsOf = ({ columns, pcTime, number }: Line): CsiFrame['details'] => {
 /** Whether a column exists but does not contain a number. */
 const isInvalidColumn = (column: number, value: number | undefined): boolean => column >= 0 && value === undefined;
 
-const frameOf = (line: Line): CsiFrame | string => {
-  const fault = validateNumbers(line);
-  if (fault !== undefined) return fault;
-  const { columns, csi, number } = line;
-  const [rssi, noise, time] = [number(columns.rssi), number(columns.noise), number(columns.time)];
+const toFrame = (line: Line): CsiFrame | string => {
+  const problem = validateNumbers(line);
+  if (problem !== undefined) return problem;
+  const { columns, csi, integerAt } = line;
+  const rssi = integerAt(columns.rssi);
+  const noise = integerAt(columns.noise);
+  const time = integerAt(columns.time);
   if (
     isInvalidColumn(columns.rssi, rssi) ||
     isInvalidColumn(columns.noise, noise) ||
@@ -150,10 +153,10 @@ const frameOf = (line: Line): CsiFrame | string => {
   )
     return 'columns are damaged';
   if (columns.mac >= 0 && line.sender === undefined) return 'columns are damaged';
-  const isWide = number(columns.bandwidth) === 1;
-  const isOld = columns.bandwidth >= 0 || columns.signalMode >= 0;
-  const mapped = mapEsp32Tones(csi, { secondary: number(columns.secondary), isWide, isOld });
-  if (typeof mapped === 'string') return mapped;
+  const isWide = integerAt(columns.bandwidth) === 1;
+  const isPreWifi6 = columns.bandwidth >= 0 || columns.signalMode >= 0;
+  const mapping = mapEsp32Tones(csi, { secondary: integerAt(columns.secondary), isWide, isPreWifi6 });
+  if (typeof mapping === 'string') return mapping;
   return csiFrame({
     format: 'esp32',
     // Some tools print the unsigned 32-bit timestamp as a signed number.
@@ -161,30 +164,30 @@ const frameOf = (line: Line): CsiFrame | string => {
     sender: line.sender,
     rssiDbm: rssi === undefined ? undefined : signedDbm(rssi),
     noiseDbm: measuredDbm(noise),
-    channel: number(columns.channel),
-    bandwidthMhz: isWide || mapped.isWide ? 40 : 20,
-    tones: mapped.tones,
-    csi: mapped.csi,
-    details: detailsOf(line),
+    channel: integerAt(columns.channel),
+    bandwidthMhz: isWide || mapping.isWide ? 40 : 20,
+    tones: mapping.tones,
+    csi: mapping.csi,
+    details: readDetails(line),
   });
 };
 
-const parseRow = ({ cells, list }: Esp32Row, { columns, start }: ColumnLayout, numbers: Float64Array): Line => {
+const parseRow = ({ cells, listIndex }: Esp32Row, { columns, start }: ColumnLayout, numbers: Float64Array): Line => {
   const cell = (column: number): string | undefined => (column < 0 ? undefined : cells[start + column]);
   const hasDecimals = /[.,]/.test(cell(columns.length) ?? '');
   const sender = cell(columns.mac);
   const clockColumnPcTime = pcTimeInClockColumn(cell(columns.time));
   return {
     columns: clockColumnPcTime === undefined ? columns : { ...columns, time: -1 },
-    // The imaginary part comes first.
+    // The ESP32 prints the imaginary part first, so `i ^ 1` swaps each pair.
     csi: numbers.map((_, i) => numbers[i ^ 1] ?? 0),
     sender: sender === undefined ? undefined : readMac(sender),
     pcTime:
       clockColumnPcTime ??
-      findPcTime(cells.slice(list + 1).join(' ')) ??
+      findPcTime(cells.slice(listIndex + 1).join(' ')) ??
       findPcTime(cells.slice(0, start).join(' ')) ??
       leadingPcTime(cell(columns.pcTime)),
-    number: (column) => {
+    integerAt: (column) => {
       const value = parseLocaleNumber(cell(column), hasDecimals || column !== columns.time);
       // The tools write whole microseconds, so a value with a fraction is in seconds.
       return column === columns.time && value !== undefined && !Number.isInteger(value)
@@ -195,57 +198,70 @@ const parseRow = ({ cells, list }: Esp32Row, { columns, start }: ColumnLayout, n
 };
 
 class Esp32Reader implements CaptureRecordReader {
-  readonly headBytes = marker.length;
+  readonly headerBytes = marker.length;
   readonly #columnFinder = new ColumnFinder();
   readonly #commaOffsets = new Int32Array(columnsMax);
   readonly #numbers = new Float64Array(valuesPerLineMax);
   /** The last parsed MAC address, cached because most lines come from the same sender. */
   #sender: { readonly text: string; readonly mac: string | undefined } = { text: '', mac: undefined };
 
-  begins({ buffer, end }: CaptureBytes, at: number): boolean {
+  isRecordStart({ buffer, end }: CaptureBytes, offset: number): boolean {
     return (
-      at + marker.length <= end && buffer[at] === 0x43 && buffer.toString('latin1', at, at + marker.length) === marker
+      offset + marker.length <= end &&
+      buffer[offset] === 0x43 &&
+      buffer.toString('latin1', offset, offset + marker.length) === marker
     );
   }
 
-  read(bytes: CaptureBytes, at: number): FoundRecord {
+  read(bytes: CaptureBytes, offset: number): ParsedRecord {
     const { buffer, end, isAtEnd: isFinal } = bytes;
-    const newline = buffer.indexOf(0x0a, at);
-    const isWhole = newline >= 0 && newline < end;
-    if (!isWhole && !isFinal && end - at <= lineBytesMax) return needMore(end - at + 1);
-    const lineEnd = isWhole ? newline + 1 : end;
+    const newline = buffer.indexOf(0x0a, offset);
+    const hasLineEnd = newline >= 0 && newline < end;
+    if (!hasLineEnd && !isFinal && end - offset <= lineBytesMax) return needMore(end - offset + 1);
+    const lineEnd = hasLineEnd ? newline + 1 : end;
     // Fast path: nearly all lines are in the native format and end with the number list.
-    if (this.begins(bytes, at) && buffer.lastIndexOf(closeBracket, lineEnd - 1) > lineEnd - lineSuffixBytesMax) {
-      const frame = this.#readLine(buffer, at, at, lineEnd);
-      if (typeof frame === 'object') return { kind: 'frame', bytes: lineEnd - at, frame };
+    if (
+      this.isRecordStart(bytes, offset) &&
+      buffer.lastIndexOf(closeBracket, lineEnd - 1) > lineEnd - lineSuffixBytesMax
+    ) {
+      const frame = this.#readLine(buffer, offset, offset, lineEnd);
+      if (typeof frame === 'object') return { kind: 'frame', bytes: lineEnd - offset, frame };
     }
-    const text = buffer.toString('latin1', at, Math.min(lineEnd, at + lineBytesMax));
+    const text = buffer.toString('latin1', offset, Math.min(lineEnd, offset + lineBytesMax));
     const from = text.indexOf(marker);
     if (from > 0 && text.includes('[', from) && isPreviousLineRemainder(text.slice(0, from))) return otherRecord(from);
     // If the end of a line was lost, the next line begins within it.
     const next = from < 0 ? -1 : text.indexOf(marker, from + marker.length);
-    const recordBytes = next < 0 ? lineEnd - at : next;
+    const recordBytes = next < 0 ? lineEnd - offset : next;
     if (recordBytes > lineBytesMax)
       return from < 0 ? lostSync('line is too long') : damagedRecord(recordBytes, 'line is too long');
-    const found = from < 0 ? undefined : this.#readLine(buffer, at, at + from, at + recordBytes);
-    if (typeof found === 'object') return { kind: 'frame', bytes: recordBytes, frame: found };
-    return this.#readSlowPath(bytes, at, recordBytes, found);
+    const fastResult = from < 0 ? undefined : this.#readLine(buffer, offset, offset + from, offset + recordBytes);
+    if (typeof fastResult === 'object') return { kind: 'frame', bytes: recordBytes, frame: fastResult };
+    return this.#readSlowPath(bytes, offset, recordBytes, fastResult);
   }
 
   /**
    * The slow path for lines that are not in the native format.
-   * @param fault why the fast path rejected the line
+   * @param fastPathProblem why the fast path rejected the line
    */
-  #readSlowPath(bytes: CaptureBytes, at: number, recordBytes: number, fault: string | undefined): FoundRecord {
-    const totalBytes = lengthWithContinuation(bytes, at, recordBytes);
-    if (totalBytes === undefined) return needMore(bytes.end - at + 1);
-    const text = bytes.buffer.toString('utf8', at, at + totalBytes);
+  #readSlowPath(
+    bytes: CaptureBytes,
+    offset: number,
+    recordBytes: number,
+    fastPathProblem: string | undefined,
+  ): ParsedRecord {
+    const totalBytes = lengthWithContinuation(bytes, offset, recordBytes);
+    if (totalBytes === undefined) return needMore(bytes.end - offset + 1);
+    const text = bytes.buffer.toString('utf8', offset, offset + totalBytes);
     if (text.trim() === '') return headerRecord(totalBytes);
-    const found = this.#readText(text);
-    if (typeof found === 'object') return { kind: 'frame', bytes: totalBytes, frame: found };
-    if (found === 'header') return { ...otherRecord(recordBytes), headerPart: 'first' };
-    const isFound = fault === columnsMissingReason || found === amplitudesOnlyReason || found === listTruncatedReason;
-    const reason = isFound ? found : (fault ?? found);
+    const slowResult = this.#readText(text);
+    if (typeof slowResult === 'object') return { kind: 'frame', bytes: totalBytes, frame: slowResult };
+    if (slowResult === 'header') return { ...otherRecord(recordBytes), headerPart: 'first' };
+    const prefersSlowReason =
+      fastPathProblem === columnsMissingReason ||
+      slowResult === amplitudesOnlyReason ||
+      slowResult === listTruncatedReason;
+    const reason = prefersSlowReason ? slowResult : (fastPathProblem ?? slowResult);
     return reason === undefined ? otherRecord(recordBytes) : damagedRecord(recordBytes, reason);
   }
 
@@ -254,44 +270,44 @@ class Esp32Reader implements CaptureRecordReader {
     const isMarked = markerPattern.test(text);
     if (!isMarked && !this.#columnFinder.hasHeader && !/mac|rssi/i.test(text)) return undefined;
     const parsedRow = splitRow(text);
-    const spread =
-      parsedRow.list < 0 && parsedRow.mark >= 0
-        ? this.#columnFinder.spread(parsedRow.cells, parsedRow.mark)
+    const numberCells =
+      parsedRow.listIndex < 0 && parsedRow.markerIndex >= 0
+        ? this.#columnFinder.findNumberCells(parsedRow.cells, parsedRow.markerIndex)
         : undefined;
-    const row = spread === undefined ? parsedRow : joinNumberCells(parsedRow, spread);
-    if (row.list < 0) {
+    const row = numberCells === undefined ? parsedRow : joinNumberCells(parsedRow, numberCells);
+    if (row.listIndex < 0) {
       if (this.#columnFinder.readHeader(row.cells)) return 'header';
       if (!isMarked) return undefined;
       return areAmplitudes(parseFractionalCells(row.cells)) ? amplitudesOnlyReason : 'numbers are missing';
     }
-    const mapped = this.#columnFinder.find(row.cells, row.mark, row.list);
-    if (mapped === undefined) return isMarked ? columnsMissingReason : undefined;
-    const numbers = parseNumberList(row.cells[row.list] ?? '');
+    const layout = this.#columnFinder.find(row.cells, row.markerIndex, row.listIndex);
+    if (layout === undefined) return isMarked ? columnsMissingReason : undefined;
+    const numbers = parseNumberList(row.cells[row.listIndex] ?? '');
     if (numbers === undefined)
-      return row.cells[row.list]?.includes('...') ? listTruncatedReason : 'numbers are damaged';
-    return areAmplitudes(numbers) ? amplitudesOnlyReason : frameOf(parseRow(row, mapped, numbers));
+      return row.cells[row.listIndex]?.includes('...') ? listTruncatedReason : 'numbers are damaged';
+    return areAmplitudes(numbers) ? amplitudesOnlyReason : toFrame(parseRow(row, layout, numbers));
   }
 
   /**
    * Parses a native-format line whose marker starts at `from`. Returns a frame, or the reason why the line is invalid.
    */
   #readLine(buffer: Buffer, lineStart: number, from: number, to: number): CsiFrame | string {
-    const list = buffer.indexOf(openBracket, from);
-    if (list < 0 || list >= to) return 'numbers are missing';
-    const columns = this.#findColumns(buffer, from, list);
+    const listOffset = buffer.indexOf(openBracket, from);
+    if (listOffset < 0 || listOffset >= to) return 'numbers are missing';
+    const columns = this.#findColumns(buffer, from, listOffset);
     if (columns === undefined) return columnsMissingReason;
-    const end = this.#readNumbers(buffer, list + 1, to);
-    if (end === undefined) return 'numbers are damaged';
-    const mac = (this.#commaOffsets[columns.mac - 1] ?? 0) + 1;
-    return frameOf({
+    const listEnd = this.#readNumbers(buffer, listOffset + 1, to);
+    if (listEnd === undefined) return 'numbers are damaged';
+    const macOffset = (this.#commaOffsets[columns.mac - 1] ?? 0) + 1;
+    return toFrame({
       columns,
-      csi: this.#numbers.slice(0, end.count),
+      csi: this.#numbers.slice(0, listEnd.count),
       sender:
-        buffer[mac + macBytes] === comma
-          ? this.#parseSender(buffer.toString('latin1', mac, mac + macBytes))
+        buffer[macOffset + macBytes] === comma
+          ? this.#parseSender(buffer.toString('latin1', macOffset, macOffset + macBytes))
           : undefined,
-      pcTime: findPcTimestamp(buffer, lineStart, from, end.at, to) ?? this.#pcTimeAt(buffer, columns.pcTime),
-      number: (column) => this.#integerAt(buffer, from, column),
+      pcTime: findPcTimestamp(buffer, lineStart, from, listEnd.offset, to) ?? this.#pcTimeAt(buffer, columns.pcTime),
+      integerAt: (column) => this.#integerAt(buffer, from, column),
     });
   }
 
@@ -302,10 +318,10 @@ class Esp32Reader implements CaptureRecordReader {
 
   #findColumns(buffer: Buffer, from: number, to: number): Columns | undefined {
     let count = 0;
-    for (let at = from; at < to; at++) {
-      if (buffer[at] !== comma) continue;
+    for (let offset = from; offset < to; offset++) {
+      if (buffer[offset] !== comma) continue;
       if (count === columnsMax) return undefined;
-      this.#commaOffsets[count++] = at;
+      this.#commaOffsets[count++] = offset;
     }
     return this.#columnFinder.nativeLayout(count);
   }
@@ -317,7 +333,8 @@ class Esp32Reader implements CaptureRecordReader {
   }
 
   #pcTimeAt(buffer: Buffer, column: number): string | undefined {
-    const [from, to] = [(this.#commaOffsets[column - 1] ?? 0) + 1, this.#commaOffsets[column] ?? 0];
+    const from = (this.#commaOffsets[column - 1] ?? 0) + 1;
+    const to = this.#commaOffsets[column] ?? 0;
     return column < 1 || to - from < pcTimeBytesMin ? undefined : leadingPcTime(buffer.toString('latin1', from, to));
   }
 
@@ -325,19 +342,23 @@ class Esp32Reader implements CaptureRecordReader {
    * Parses numbers up to the closing bracket. Returns their count and the bracket's offset, or `undefined` on a syntax
    * error.
    */
-  #readNumbers(buffer: Buffer, from: number, to: number): { readonly count: number; readonly at: number } | undefined {
+  #readNumbers(
+    buffer: Buffer,
+    from: number,
+    to: number,
+  ): { readonly count: number; readonly offset: number } | undefined {
     const numbers = this.#numbers;
     let count = 0;
-    let at = from;
-    while (at < to) {
-      let byte = buffer[at++] as number;
+    let offset = from;
+    while (offset < to) {
+      let byte = buffer[offset++] as number;
       if (byte === space || byte === comma) continue;
-      if (byte === closeBracket) return { count, at: at - 1 };
+      if (byte === closeBracket) return { count, offset: offset - 1 };
       const isNegative = byte === minus;
-      if (isNegative) byte = buffer[at++] as number;
+      if (isNegative) byte = buffer[offset++] as number;
       let value = byte - zero;
       if (value < 0 || value > 9) return undefined;
-      for (byte = buffer[at] as number; byte >= zero && byte <= nine; byte = buffer[++at] as number)
+      for (byte = buffer[offset] as number; byte >= zero && byte <= nine; byte = buffer[++offset] as number)
         value = value * 10 + byte - zero;
       // Values have 8 or 12 bits, and are multiplied by the gain if the firmware compensates for it.
       if (
@@ -346,7 +367,7 @@ class Esp32Reader implements CaptureRecordReader {
         (byte !== space && byte !== comma && byte !== closeBracket)
       )
         return undefined;
-      // The imaginary part comes first.
+      // The ESP32 prints the imaginary part first, so `^ 1` swaps each pair.
       numbers[count++ ^ 1] = isNegative ? -value : value;
     }
     return undefined;
@@ -379,19 +400,19 @@ const isListByte = (byte: number): boolean =>
  */
 const lengthWithContinuation = (
   { buffer, end, isAtEnd: isFinal }: CaptureBytes,
-  at: number,
+  offset: number,
   recordBytes: number,
 ): number | undefined => {
-  const line = buffer.subarray(at, at + recordBytes);
-  const list = line.lastIndexOf(openBracket);
-  if (list < 0 || line.includes(closeBracket, list) || line.at(-1) !== 0x0a) return recordBytes;
-  let next = at + recordBytes;
-  while (next < end && next - at < lineBytesMax && isListByte(buffer[next] ?? 0)) next++;
+  const line = buffer.subarray(offset, offset + recordBytes);
+  const listOffset = line.lastIndexOf(openBracket);
+  if (listOffset < 0 || line.includes(closeBracket, listOffset) || line.at(-1) !== 0x0a) return recordBytes;
+  let next = offset + recordBytes;
+  while (next < end && next - offset < lineBytesMax && isListByte(buffer[next] ?? 0)) next++;
   if (next === end && !isFinal) return undefined;
   if (buffer[next] !== closeBracket) return recordBytes;
   const lineEnd = buffer.indexOf(0x0a, next);
-  if (lineEnd >= 0 && lineEnd < end) return lineEnd + 1 - at;
-  return isFinal ? end - at : undefined;
+  if (lineEnd >= 0 && lineEnd < end) return lineEnd + 1 - offset;
+  return isFinal ? end - offset : undefined;
 };
 
 /** Matches `CSI_DATA` with its first columns, but not the same word in JSON, in prose or in binary data. */
@@ -405,8 +426,8 @@ const titleLinesMax = 10;
 export const esp32: CaptureFormat = {
   format: 'esp32',
   name: 'ESP32 (ESP32-CSI-Tool, esp-csi)',
-  open({ buffer, end }, at) {
-    const text = buffer.toString('latin1', at, end);
+  open({ buffer, end }, offset) {
+    const text = buffer.toString('latin1', offset, end);
     const lines = text.slice(0, lineBytesMax).split('\n', titleLinesMax);
     const [title = ''] = lines;
     const isHeader = (line: string): boolean => new ColumnFinder().readHeader(splitRow(line).cells);

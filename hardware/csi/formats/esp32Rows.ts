@@ -11,9 +11,9 @@ export const markerPattern = /csi_data/i;
 export interface Esp32Row {
   readonly cells: readonly string[];
   /** Index of the cell with `CSI_DATA`; −1 if there is none. */
-  readonly mark: number;
+  readonly markerIndex: number;
   /** Index of the list; −1 if there is none. */
-  readonly list: number;
+  readonly listIndex: number;
 }
 
 const separators = [',', ';', '\t', '|'];
@@ -21,7 +21,7 @@ const separators = [',', ';', '\t', '|'];
 /** Returns the most frequent separator outside the number list. */
 const detectSeparator = (text: string): string => {
   const columns = text.replace(/\[[^\]]*\]?/, '');
-  const counts = separators.map((one) => columns.split(one).length);
+  const counts = separators.map((separator) => columns.split(separator).length);
   return separators[counts.indexOf(Math.max(...counts))] ?? ',';
 };
 
@@ -30,8 +30,14 @@ const splitCells = (text: string): readonly string[] => {
   const cells = data.flat().map((cell) => cell.replace(/^[\s\uFEFF]+|\s+$/g, ''));
   // A spreadsheet may have put a whole line into one cell.
   const isSingleCell = cells.length === 1 && cells[0] !== text.trim();
-  const whole = isSingleCell ? 0 : cells.findIndex((cell) => /csi_data\W?[,;\t|]/i.test(cell));
-  return whole < 0 ? cells : [...cells.slice(0, whole), ...splitCells(cells[whole] ?? ''), ...cells.slice(whole + 1)];
+  const nestedLineIndex = isSingleCell ? 0 : cells.findIndex((cell) => /csi_data\W?[,;\t|]/i.test(cell));
+  return nestedLineIndex < 0
+    ? cells
+    : [
+        ...cells.slice(0, nestedLineIndex),
+        ...splitCells(cells[nestedLineIndex] ?? ''),
+        ...cells.slice(nestedLineIndex + 1),
+      ];
 };
 
 const base64Pattern = /^[A-Za-z0-9+/]{64,}={0,2}$/;
@@ -62,22 +68,30 @@ const normaliseList = (text: string): string =>
 
 export const splitRow = (text: string): Esp32Row => {
   const cells = splitCells(normaliseList(text));
-  const list = cells.findIndex(isList);
+  const listIndex = cells.findIndex(isList);
   // In an unquoted list, each number has become a separate cell.
-  const end = cells[list]?.startsWith('[') ? cells.findIndex((cell, at) => at >= list && cell.includes(']')) : -1;
+  const end = cells[listIndex]?.startsWith('[')
+    ? cells.findIndex((cell, index) => index >= listIndex && cell.includes(']'))
+    : -1;
   const joined =
-    end < 0 ? cells : [...cells.slice(0, list), cells.slice(list, end + 1).join(' '), ...cells.slice(end + 1)];
-  return { cells: joined, mark: joined.findIndex((cell) => /^csi_data$/i.test(cell)), list };
+    end < 0
+      ? cells
+      : [...cells.slice(0, listIndex), cells.slice(listIndex, end + 1).join(' '), ...cells.slice(end + 1)];
+  return { cells: joined, markerIndex: joined.findIndex((cell) => /^csi_data$/i.test(cell)), listIndex };
 };
 
 /** Joins numbers that are spread over separate cells into one list cell. */
 export const joinNumberCells = (
-  { cells, mark }: Esp32Row,
-  { list, length }: { readonly list: number; readonly length: number },
+  { cells, markerIndex }: Esp32Row,
+  { list: listIndex, length }: { readonly list: number; readonly length: number },
 ): Esp32Row => ({
-  cells: [...cells.slice(0, list), `[${cells.slice(list, list + length).join(' ')}]`, ...cells.slice(list + length)],
-  mark,
-  list,
+  cells: [
+    ...cells.slice(0, listIndex),
+    `[${cells.slice(listIndex, listIndex + length).join(' ')}]`,
+    ...cells.slice(listIndex + length),
+  ],
+  markerIndex,
+  listIndex,
 });
 
 /** Matches thousands separators: `1.000.000`, `1,000,000`, spaces and apostrophes. */
@@ -105,8 +119,8 @@ export const parseNumberList = (list: string): Float64Array | undefined => {
   if (hexPattern.test(list)) return Float64Array.from(new Int8Array(Buffer.from(list, 'hex')));
   if (base64Pattern.test(list)) return Float64Array.from(new Int8Array(Buffer.from(list, 'base64')));
   if (list.startsWith('[') !== list.includes(']')) return undefined;
-  const numbers = (list.replace(/^\[+/, '').split(']', 1)[0] ?? '').split(/[\s,;|]+/).filter((one) => one !== '');
-  const values = numbers.map((one) => parseLocaleNumber(one, true) ?? Number.NaN);
+  const numbers = (list.replace(/^\[+/, '').split(']', 1)[0] ?? '').split(/[\s,;|]+/).filter((text) => text !== '');
+  const values = numbers.map((text) => parseLocaleNumber(text, true) ?? Number.NaN);
   return values.some(Number.isNaN) ? undefined : Float64Array.from(values);
 };
 
@@ -130,9 +144,9 @@ export const pcTimeInClockColumn = (cell: string | undefined): string | undefine
 
 /** Returns the first PC timestamp in the text, verbatim. */
 export const findPcTime = (text: string): string | undefined => {
-  for (const time of timePatterns) {
-    const [found] = time.exec(text) ?? [];
-    if (found !== undefined) return found;
+  for (const pattern of timePatterns) {
+    const [timestamp] = pattern.exec(text) ?? [];
+    if (timestamp !== undefined) return timestamp;
   }
   return undefined;
 };
@@ -142,8 +156,8 @@ export const findPcTime = (text: string): string | undefined => {
  * Unix time in 2014.
  */
 export const leadingPcTime = (cell = ''): string | undefined => {
-  const found = findPcTime(cell);
-  return found !== undefined && cell.trimStart().startsWith(found) ? found : undefined;
+  const timestamp = findPcTime(cell);
+  return timestamp !== undefined && cell.trimStart().startsWith(timestamp) ? timestamp : undefined;
 };
 
 // ── Columns ──────────────────────────────────────────────────────────────────
@@ -182,12 +196,12 @@ export interface Columns {
    */
   readonly pcTime: number;
   /** Numeric columns for display. */
-  readonly details: readonly (readonly [column: number, name: string])[];
+  readonly details: readonly { readonly column: number; readonly name: string }[];
 }
 
 const detailColumns = ['rate', 'sig_mode', 'mcs', 'stbc', 'ant', 'agc_gain', 'fft_gain', 'first_word', 'len'];
 
-const columnsOf = (names: readonly string[]): Columns => ({
+const indexColumns = (names: readonly string[]): Columns => ({
   mac: names.indexOf('mac'),
   rssi: names.indexOf('rssi'),
   noise: names.indexOf('noise_floor'),
@@ -198,10 +212,10 @@ const columnsOf = (names: readonly string[]): Columns => ({
   time: names.indexOf('local_timestamp'),
   length: names.indexOf('len'),
   pcTime: Math.max(names.indexOf('timestamp'), names.indexOf('real_timestamp')),
-  details: names.flatMap((name, column) => (detailColumns.includes(name) ? [[column, name] as const] : [])),
+  details: names.flatMap((name, column) => (detailColumns.includes(name) ? [{ column, name }] : [])),
 });
 
-const layoutsByLength = new Map(layouts.map((names) => [names.length, { names, columns: columnsOf(names) }]));
+const layoutsByLength = new Map(layouts.map((names) => [names.length, { names, columns: indexColumns(names) }]));
 const knownColumnNames = new Set(layouts.flat());
 
 /** Aliases that tools and users give to the standard columns. */
@@ -278,22 +292,22 @@ export class ColumnFinder {
   /** Returns whether these cells are a header, and if so remembers its columns. */
   readHeader(cells: readonly string[]): boolean {
     const names = cells.map(normaliseTitle);
-    const list = names.findLastIndex((name) => csiColumnNames.includes(name));
-    if (list < 0 || names.filter((name) => knownColumnNames.has(name)).length < 2) return false;
-    const first = Math.max(0, names.indexOf('type'));
-    const standardLayout = layoutsByLength.get(list - first);
-    const headerNames = names.slice(first);
+    const listIndex = names.findLastIndex((name) => csiColumnNames.includes(name));
+    if (listIndex < 0 || names.filter((name) => knownColumnNames.has(name)).length < 2) return false;
+    const firstColumn = Math.max(0, names.indexOf('type'));
+    const standardLayout = layoutsByLength.get(listIndex - firstColumn);
+    const headerNames = names.slice(firstColumn);
     // A header with other names for the columns, or one meant for another chip, does not change the layout.
     const isStandard =
       standardLayout?.names.every(
-        (name, at) => headerNames[at] === name || !standardLayout.names.includes(headerNames[at] ?? ''),
+        (name, index) => headerNames[index] === name || !standardLayout.names.includes(headerNames[index] ?? ''),
       ) === true;
     const hasEssentialColumn = essentialColumns.some((name) => names.includes(name));
-    this.#customColumnCount = isStandard || !hasEssentialColumn ? undefined : list - first;
+    this.#customColumnCount = isStandard || !hasEssentialColumn ? undefined : listIndex - firstColumn;
     const standardPlacement =
-      isStandard && standardLayout !== undefined ? { columns: standardLayout.columns, start: first } : undefined;
-    const layout = standardPlacement ?? (hasEssentialColumn ? { columns: columnsOf(names), start: 0 } : undefined);
-    this.#header = layout && { ...layout, length: names.length, list };
+      isStandard && standardLayout !== undefined ? { columns: standardLayout.columns, start: firstColumn } : undefined;
+    const layout = standardPlacement ?? (hasEssentialColumn ? { columns: indexColumns(names), start: 0 } : undefined);
+    this.#header = layout && { ...layout, length: names.length, list: listIndex };
     return true;
   }
 
@@ -304,21 +318,25 @@ export class ColumnFinder {
 
   /**
    * Returns the column layout of a row, or undefined if it is unknown.
-   * @param mark index of the cell with `CSI_DATA`, or −1 if there is none
+   * @param markerIndex index of the cell with `CSI_DATA`, or −1 if there is none
    */
-  find({ length }: readonly string[], mark: number, list: number): ColumnLayout | undefined {
-    if (this.#header?.length === length && this.#header.list === list) return this.#header;
-    const columns = mark < 0 ? undefined : layoutsByLength.get(list - mark)?.columns;
-    return columns && { columns, start: mark };
+  find({ length }: readonly string[], markerIndex: number, listIndex: number): ColumnLayout | undefined {
+    if (this.#header?.length === length && this.#header.list === listIndex) return this.#header;
+    const columns = markerIndex < 0 ? undefined : layoutsByLength.get(listIndex - markerIndex)?.columns;
+    return columns && { columns, start: markerIndex };
   }
 
   /**
    * Locates the numbers in a line that has one cell per number. The `len` column gives their count.
-   * @param mark index of the cell with `CSI_DATA`
+   * @param markerIndex index of the cell with `CSI_DATA`
    */
-  spread(cells: readonly string[], mark: number): { readonly list: number; readonly length: number } | undefined {
+  findNumberCells(
+    cells: readonly string[],
+    markerIndex: number,
+  ): { readonly list: number; readonly length: number } | undefined {
     for (const [count, { columns }] of layoutsByLength) {
-      const [list, length] = [mark + count, Number(cells[mark + columns.length])];
+      const list = markerIndex + count;
+      const length = Number(cells[markerIndex + columns.length]);
       if (length > 0 && cells.slice(list, list + length).filter((cell) => /^-?\d/.test(cell)).length === length)
         return { list, length };
     }

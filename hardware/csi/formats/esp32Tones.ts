@@ -5,24 +5,24 @@
  */
 import { fftOrder, toneRanges, usedTonesForCount } from '../tones.ts';
 
-type Range = readonly [from: number, to: number, step?: number];
+type ToneRange = readonly [from: number, to: number, step?: number];
 type TonesByCount = ReadonlyMap<number, Int16Array>;
 
 /** Values of `secondary_channel`. */
 const secondaryAbove = 1;
 const secondaryBelow = 2;
 
-const indexByToneCount = (all: readonly Int16Array[]): TonesByCount =>
-  new Map(all.map((tones) => [tones.length, tones]));
+const indexByToneCount = (layouts: readonly Int16Array[]): TonesByCount =>
+  new Map(layouts.map((tones) => [tones.length, tones]));
 const concatTones = (...fields: readonly Int16Array[]): Int16Array =>
   Int16Array.from(fields.flatMap((field) => [...field]));
 
 // ── Chips up to Wi-Fi 4 ─────────────────────────────────────────────────────
 
-const upperTones: Range = [0, 63];
-const lowerTones: Range = [-64, -1];
-const fullRanges: readonly Range[] = [upperTones, lowerTones];
-const stbcRanges: readonly Range[] = [
+const upperTones: ToneRange = [0, 63];
+const lowerTones: ToneRange = [-64, -1];
+const fullRanges: readonly ToneRange[] = [upperTones, lowerTones];
+const stbcRanges: readonly ToneRange[] = [
   [0, 60],
   [-60, -1],
 ];
@@ -31,28 +31,28 @@ const stbcRanges: readonly Range[] = [
  * Layouts of esp-csi's radar tool, which omits null tones from the legacy field and from the two fields that may follow
  * at 20 MHz.
  */
-const layoutsWithoutNullTones = (legacy: Int16Array, high: Int16Array): readonly Int16Array[] => [
+const layoutsWithoutNullTones = (legacy: Int16Array, highThroughput: Int16Array): readonly Int16Array[] => [
   legacy,
-  concatTones(legacy, high),
-  concatTones(legacy, high, high),
+  concatTones(legacy, highThroughput),
+  concatTones(legacy, highThroughput, highThroughput),
 ];
 const wideUsedTones = toneRanges([2, 29], [31, 58], [-58, -31], [-29, -2]);
 const wideUsedToneCount = 164;
 
 /** All fields in a 40 MHz channel, by the total number of tones. */
-const wideLayouts = (legacy: Range, stbc: Range): TonesByCount => {
+const wideLayouts = (legacy: ToneRange, stbc: ToneRange): TonesByCount => {
   const [from] = legacy;
-  const legacySent = toneRanges([from + 6, from + 31], [from + 33, from + 58]);
+  const usedLegacyTones = toneRanges([from + 6, from + 31], [from + 33, from + 58]);
   return indexByToneCount([
-    ...layoutsWithoutNullTones(legacySent, toneRanges([from + 2, from + 29], [from + 31, from + 58])),
-    concatTones(legacySent, wideUsedTones, wideUsedTones),
+    ...layoutsWithoutNullTones(usedLegacyTones, toneRanges([from + 2, from + 29], [from + 31, from + 58])),
+    concatTones(usedLegacyTones, wideUsedTones, wideUsedTones),
     ...[
       [legacy],
       [legacy, legacy],
       [legacy, stbc, stbc],
       [legacy, ...fullRanges],
       [legacy, ...stbcRanges, ...stbcRanges],
-    ].map((all) => toneRanges(...all)),
+    ].map((ranges) => toneRanges(...ranges)),
   ]);
 };
 
@@ -95,9 +95,9 @@ const areZero = (csi: Float64Array, indices: readonly number[]): boolean =>
 /**
  * Indices that are zero if the list holds two fields: around each field's carrier, and at the boundary between them.
  */
-const twoFieldLayouts: ReadonlyMap<number, readonly [places: readonly number[], tones: Int16Array]> = new Map([
-  [128, [[32, 61, 62, 66, 67, 96], narrowTwoFieldTones]],
-  [256, [[63, 64, 65, 191, 192, 193], wideTwoFieldTones]],
+const twoFieldLayouts = new Map([
+  [128, { zeroIndices: [32, 61, 62, 66, 67, 96], tones: narrowTwoFieldTones }],
+  [256, { zeroIndices: [63, 64, 65, 191, 192, 193], tones: wideTwoFieldTones }],
 ]);
 
 /**
@@ -138,12 +138,13 @@ const areWordsIntact = (csi: Float64Array): boolean =>
  * Whether neighbouring values are similar, as they are in a channel response. The raw bytes of 16-bit words are not.
  */
 const isSmooth = (csi: Float64Array): boolean => {
-  let [steps, power] = [0, 0];
+  let differencePower = 0;
+  let power = 0;
   for (let i = 2; i < csi.length; i++) {
-    steps += ((csi[i] ?? 0) - (csi[i - 2] ?? 0)) ** 2;
+    differencePower += ((csi[i] ?? 0) - (csi[i - 2] ?? 0)) ** 2;
     power += (csi[i] ?? 0) ** 2;
   }
-  return steps < power / 2;
+  return differencePower < power / 2;
 };
 
 /** Decodes one word. Its high byte is stored as the real part and its low byte as the imaginary part. */
@@ -156,11 +157,11 @@ const decode16BitWords = (csi: Float64Array): Float64Array =>
 // ── All chips
 
 export interface ReceptionInfo {
-  /** Undefined if the chip does not report it, as on the ESP32-C5 and -C6. */
+  /** The position of the secondary channel, or undefined if the chip does not report it, as on the ESP32-C5 and -C6. */
   readonly secondary: number | undefined;
   readonly isWide: boolean;
   /** Whether it is a chip up to Wi-Fi 4. */
-  readonly isOld: boolean;
+  readonly isPreWifi6: boolean;
 }
 
 export interface MappedTones {
@@ -183,30 +184,27 @@ const mapAscendingTones = (csi: Float64Array): MappedTones | string => {
   if (has16BitWords(csi) && !isSmooth(csi)) return 'numbers are damaged';
   const count = csi.length / 2;
   if (beginsWithCarrier(csi)) return withTones(csi, narrowLayouts.get(count));
-  const [indices, twoFieldTones] = twoFieldLayouts.get(count) ?? [];
-  if (indices !== undefined && areZero(csi, indices))
-    return withTones(csi, twoFieldTones, twoFieldTones === wideTwoFieldTones);
+  const layout = twoFieldLayouts.get(count);
+  if (layout !== undefined && areZero(csi, layout.zeroIndices))
+    return withTones(csi, layout.tones, layout.tones === wideTwoFieldTones);
   return withTones(csi, ascendingLayouts.get(count), wideToneCounts.includes(count));
 };
 
 /** Maps the values to tones. Returns the reason as a string if the layout is unknown. */
-export const mapEsp32Tones = (csi: Float64Array, { secondary, isWide, isOld }: ReceptionInfo): MappedTones | string => {
+export const mapEsp32Tones = (
+  csi: Float64Array,
+  { secondary, isWide, isPreWifi6 }: ReceptionInfo,
+): MappedTones | string => {
   const count = csi.length / 2;
   if (secondary === undefined) {
     // On older chips, multiple fields can be distinguished only if the secondary channel is known.
-    const isKnown = !isOld || count === 64 || beginsWithCarrier(csi) || count === 52;
+    const isKnown = !isPreWifi6 || count === 64 || beginsWithCarrier(csi) || count === 52;
     return isKnown ? mapAscendingTones(csi) : 'the secondary channel is missing';
   }
   if (isWide && secondary !== 0 && count === wideSingleFieldTones.length) return withTones(csi, wideSingleFieldTones);
   if (isWide && secondary !== 0 && count === wideUsedToneCount)
     return withTones(csi, secondary === secondaryBelow ? wideUsedTonesSecondaryBelow : wideUsedTonesSecondaryAbove);
-  return withTones(
-    csi,
-    (secondary === secondaryBelow
-      ? wideLayoutsSecondaryBelow
-      : secondary === secondaryAbove
-        ? wideLayoutsSecondaryAbove
-        : narrowLayouts
-    ).get(count),
-  );
+  if (secondary === secondaryBelow) return withTones(csi, wideLayoutsSecondaryBelow.get(count));
+  if (secondary === secondaryAbove) return withTones(csi, wideLayoutsSecondaryAbove.get(count));
+  return withTones(csi, narrowLayouts.get(count));
 };

@@ -8,11 +8,11 @@ import {
   type CaptureBytes,
   type CaptureFormat,
   type CaptureRecordReader,
-  type FoundRecord,
   lostSync,
   macAt,
   needMore,
-  pcTimeOf,
+  type ParsedRecord,
+  pcTimeDetail,
   readUint64,
 } from '../records.ts';
 import { usedTonesForCount } from '../tones.ts';
@@ -35,9 +35,9 @@ const bandwidthOf = (rate: number): number => 20 << ((rate >> 11) & 7);
  * Returns the first and last invalid tone. Some firmware leaves invalid values in the middle of a 160 MHz channel (see
  * Csi::fixCsiBug).
  */
-const invalidToneRange = (modulation: string, tones: number): readonly [number, number] | undefined => {
-  if (modulation === 'VHT' && tones === 498) return [242, 255];
-  return modulation === 'HE' && tones === 2020 ? [996, 1023] : undefined;
+const invalidToneRange = (modulation: string, tones: number): { from: number; to: number } | undefined => {
+  if (modulation === 'VHT' && tones === 498) return { from: 242, to: 255 };
+  return modulation === 'HE' && tones === 2020 ? { from: 996, to: 1023 } : undefined;
 };
 
 export interface Matrix {
@@ -47,47 +47,51 @@ export interface Matrix {
   readonly isImaginaryFirst?: boolean;
 }
 
-/** Reads int16 pairs at `at`, without the invalid tones. */
-export const readInt16Pairs = (buffer: Buffer, at: number, matrix: Matrix): Float64Array => {
+/** Reads int16 pairs at `offset`, without the invalid tones. */
+export const readInt16Pairs = (buffer: Buffer, offset: number, matrix: Matrix): Float64Array => {
   const { tones, pairs, modulation, isImaginaryFirst = false } = matrix;
-  const all = new Float64Array(2 * pairs * tones);
-  readInt16(buffer, at, all, isImaginaryFirst);
-  const [from, to] = invalidToneRange(modulation, tones) ?? [tones, tones - 1];
-  if (from === tones) return all;
+  const values = new Float64Array(2 * pairs * tones);
+  readInt16(buffer, offset, values, isImaginaryFirst);
+  const invalidRange = invalidToneRange(modulation, tones);
+  if (invalidRange === undefined) return values;
+  const { from, to } = invalidRange;
   const validTones = tones - (to - from + 1);
   const csi = new Float64Array(2 * pairs * validTones);
   for (let pair = 0; pair < pairs; pair++) {
-    const [start, offset] = [2 * pair * tones, 2 * pair * validTones];
-    csi.set(all.subarray(start, start + 2 * from), offset);
-    csi.set(all.subarray(start + 2 * (to + 1), start + 2 * tones), offset + 2 * from);
+    const sourceStart = 2 * pair * tones;
+    const targetStart = 2 * pair * validTones;
+    csi.set(values.subarray(sourceStart, sourceStart + 2 * from), targetStart);
+    csi.set(values.subarray(sourceStart + 2 * (to + 1), sourceStart + 2 * tones), targetStart + 2 * from);
   }
   return csi;
 };
 
-const readDoubles = (view: DataView, at: number, numbers: number): Float64Array =>
-  Float64Array.from({ length: numbers }, (_, i) => view.getFloat64(at + 8 * i, true));
+const readDoubles = (view: DataView, offset: number, count: number): Float64Array =>
+  Float64Array.from({ length: count }, (_, i) => view.getFloat64(offset + 8 * i, true));
 
 /**
  * Returns the RSSI of the stronger antenna in dBm. The chip reports each level in dB below 1 mW, with 0 for no signal.
  */
 const strongestRssi = (a: number, b: number): number | undefined => {
-  const levels = [a, b].filter((one) => one > 0 && one < 128);
+  const levels = [a, b].filter((level) => level > 0 && level < 128);
   return levels.length === 0 ? undefined : -Math.min(...levels);
 };
 
-const readFrame = ({ buffer, view }: CaptureBytes, at: number): CsiFrame => {
-  const word = (offset: number): number => view.getUint32(at + offset, true);
-  const [receivers, transmitters, rate] = [view.getUint8(at + 46), view.getUint8(at + 47), word(92)];
-  const matrix = { tones: word(52), pairs: receivers * transmitters, modulation: modulationOf(rate) };
-  const isRaw = word(0) === rawValueBytes * matrix.tones * matrix.pairs;
+const readFrame = ({ buffer, view }: CaptureBytes, offset: number): CsiFrame => {
+  const readWord = (fieldOffset: number): number => view.getUint32(offset + fieldOffset, true);
+  const receivers = view.getUint8(offset + 46);
+  const transmitters = view.getUint8(offset + 47);
+  const rate = readWord(92);
+  const matrix = { tones: readWord(52), pairs: receivers * transmitters, modulation: modulationOf(rate) };
+  const isRaw = readWord(0) === rawValueBytes * matrix.tones * matrix.pairs;
   const csi = isRaw
-    ? readInt16Pairs(buffer, at + headerBytes, matrix)
-    : readDoubles(view, at + headerBytes, 2 * matrix.tones * matrix.pairs);
+    ? readInt16Pairs(buffer, offset + headerBytes, matrix)
+    : readDoubles(view, offset + headerBytes, 2 * matrix.tones * matrix.pairs);
   return csiFrame({
     format: 'feitcsi',
-    timeUs: word(88),
-    sender: macAt(buffer, at + 68),
-    rssiDbm: strongestRssi(word(60), word(64)),
+    timeUs: readWord(88),
+    sender: macAt(buffer, offset + 68),
+    rssiDbm: strongestRssi(readWord(60), readWord(64)),
     bandwidthMhz: bandwidthOf(rate),
     receivers,
     transmitters,
@@ -96,37 +100,38 @@ const readFrame = ({ buffer, view }: CaptureBytes, at: number): CsiFrame => {
     details: {
       modulation: matrix.modulation,
       rate,
-      rssi1: word(60),
-      rssi2: word(64),
-      ftmClock: word(8),
-      ...pcTimeOf(readUint64(view, at + 12, true)),
+      rssi1: readWord(60),
+      rssi2: readWord(64),
+      ftmClock: readWord(8),
+      ...pcTimeDetail(readUint64(view, offset + 12, true)),
     },
   });
 };
 
 class FeitReader implements CaptureRecordReader {
-  readonly headBytes = headerBytes;
+  readonly headerBytes = headerBytes;
 
-  remarkOn(): string {
+  warningFor(): string {
     return 'FeitCSI phases have the opposite sign to those of PicoScenes and Nexmon: swap the real and imaginary parts to compare them';
   }
 
-  begins({ view }: CaptureBytes, at: number): boolean {
-    const [receivers, transmitters] = [view.getUint8(at + 46), view.getUint8(at + 47)];
-    const tones = view.getUint32(at + 52, true);
+  isRecordStart({ view }: CaptureBytes, offset: number): boolean {
+    const receivers = view.getUint8(offset + 46);
+    const transmitters = view.getUint8(offset + 47);
+    const tones = view.getUint32(offset + 52, true);
     if (receivers < 1 || receivers > chainsMax || transmitters < 1 || transmitters > chainsMax) return false;
     if (tones < tonesMin || tones > tonesMax) return false;
-    const numbers = view.getUint32(at, true) / (receivers * transmitters * tones);
-    return numbers === rawValueBytes || numbers === processedValueBytes;
+    const bytesPerValue = view.getUint32(offset, true) / (receivers * transmitters * tones);
+    return bytesPerValue === rawValueBytes || bytesPerValue === processedValueBytes;
   }
 
-  read(bytes: CaptureBytes, at: number): FoundRecord {
-    if (bytes.end - at < headerBytes) return needMore(headerBytes);
-    if (!this.begins(bytes, at)) return lostSync('no record');
-    const recordBytes = headerBytes + bytes.view.getUint32(at, true);
-    return bytes.end - at < recordBytes
+  read(bytes: CaptureBytes, offset: number): ParsedRecord {
+    if (bytes.end - offset < headerBytes) return needMore(headerBytes);
+    if (!this.isRecordStart(bytes, offset)) return lostSync('no record');
+    const recordBytes = headerBytes + bytes.view.getUint32(offset, true);
+    return bytes.end - offset < recordBytes
       ? needMore(recordBytes)
-      : { kind: 'frame', bytes: recordBytes, frame: readFrame(bytes, at) };
+      : { kind: 'frame', bytes: recordBytes, frame: readFrame(bytes, offset) };
   }
 }
 
@@ -136,7 +141,7 @@ const reader = new FeitReader();
 export const feitcsi: CaptureFormat = {
   format: 'feitcsi',
   name: 'FeitCSI (Intel AX200, AX210)',
-  open(bytes, at) {
-    return bytes.end - at >= headerBytes && reader.begins(bytes, at) ? reader : undefined;
+  open(bytes, offset) {
+    return bytes.end - offset >= headerBytes && reader.isRecordStart(bytes, offset) ? reader : undefined;
   },
 };

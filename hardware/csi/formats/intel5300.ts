@@ -10,13 +10,13 @@ import {
   type CaptureFormat,
   type CaptureRecordReader,
   damagedRecord,
-  type FoundRecord,
   lostSync,
   macAt,
   measuredDbm,
   needMore,
   otherRecord,
-  pcTimeOf,
+  type ParsedRecord,
+  pcTimeDetail,
   readSenderMac,
 } from '../records.ts';
 import { intelTones20Mhz, intelTones40Mhz } from '../tones.ts';
@@ -47,28 +47,36 @@ export const intelCsiBytes = (pairs: number): number => (toneGroupCount * (pairs
 const sortChains = (selection: number, receivers: number): readonly number[] => {
   const antennas = Array.from({ length: receivers }, (_, chain) => (selection >> (2 * chain)) & 3);
   if (new Set(antennas).size < receivers) return antennas.map((_, chain) => chain);
-  return antennas.map((antenna) => antennas.filter((one) => one < antenna).length);
+  return antennas.map((antenna) => antennas.filter((candidate) => candidate < antenna).length);
 };
 
 /** Precomputed chain orders for each receiver count and each 6-bit antenna selection. */
-const chainOrders = [0, 1, 2, 3].map((receivers) => Array.from({ length: 64 }, (_, all) => sortChains(all, receivers)));
+const chainOrders = [0, 1, 2, 3].map((receivers) =>
+  Array.from({ length: 64 }, (_, selection) => sortChains(selection, receivers)),
+);
 
 const chainOrderOf = (selection: number, receivers: number): readonly number[] =>
   chainOrders[receivers]?.[selection & 63] ?? [];
 
-/** Reads the packed CSI values at `at`. They are ordered by group, then receiver, then transmitter. */
-export const readGroups = (view: DataView, at: number, receivers: number, transmitters: number, selection: number) => {
+/** Reads the packed CSI values at `offset`. They are ordered by group, then receiver, then transmitter. */
+export const readGroups = (
+  view: DataView,
+  offset: number,
+  receivers: number,
+  transmitters: number,
+  selection: number,
+) => {
   const pairs = receivers * transmitters;
   const csi = new Float64Array(2 * toneGroupCount * pairs);
   const chains = chainOrderOf(selection, receivers);
   for (let pair = 0; pair < pairs; pair++) {
     const chain = Math.floor(pair / transmitters);
-    let to = 2 * toneGroupCount * ((chains[chain] as number) * transmitters + (pair - chain * transmitters));
+    let outputIndex = 2 * toneGroupCount * ((chains[chain] as number) * transmitters + (pair - chain * transmitters));
     let bit = 3 + 16 * pair;
     for (let group = 0; group < toneGroupCount; group++, bit += 3 + 16 * pairs) {
-      const word = view.getUint32(at + (bit >> 3), true) >>> (bit & 7);
-      csi[to++] = (word << 24) >> 24;
-      csi[to++] = (word << 16) >> 24;
+      const word = view.getUint32(offset + (bit >> 3), true) >>> (bit & 7);
+      csi[outputIndex++] = (word << 24) >> 24;
+      csi[outputIndex++] = (word << 16) >> 24;
     }
   }
   return csi;
@@ -82,47 +90,51 @@ export const totalRssiDbm = (a: number, b: number, c: number, agc: number): numb
   return power === 0 ? undefined : 10 * Math.log10(power) - rssiOffsetDb - agc;
 };
 
-const readWsr = ({ buffer, view }: CaptureBytes, at: number) => ({
-  sender: macAt(buffer, at + 8),
+const readWsr = ({ buffer, view }: CaptureBytes, offset: number) => ({
+  sender: macAt(buffer, offset + 8),
   details: {
-    sequence: view.getUint32(at + 14, true),
-    ...pcTimeOf(1e6 * view.getUint32(at, true) + view.getUint32(at + 4, true)),
+    sequence: view.getUint32(offset + 14, true),
+    ...pcTimeDetail(1e6 * view.getUint32(offset, true) + view.getUint32(offset + 4, true)),
   },
 });
 
 /**
- * @param extra number of bytes between header and values
+ * @param extraBytes number of bytes between header and values
  * @param sender the sender in the preceding packet record
  */
-const readFrame = (bytes: CaptureBytes, at: number, extra: number, sender: string | undefined): CsiFrame => {
+const readFrame = (bytes: CaptureBytes, offset: number, extraBytes: number, sender: string | undefined): CsiFrame => {
   const { view } = bytes;
-  const wsr = extra === wsrBytes ? readWsr(bytes, at + bodyBytes) : undefined;
-  const [receivers, transmitters, selection] = [view.getUint8(at + 8), view.getUint8(at + 9), view.getUint8(at + 15)];
-  const [rssiA, rssiB, rssiC] = [view.getUint8(at + 10), view.getUint8(at + 11), view.getUint8(at + 12)];
-  const agc = view.getUint8(at + 14);
-  const rate = view.getUint16(at + 18, true);
+  const wsr = extraBytes === wsrBytes ? readWsr(bytes, offset + bodyBytes) : undefined;
+  const receivers = view.getUint8(offset + 8);
+  const transmitters = view.getUint8(offset + 9);
+  const selection = view.getUint8(offset + 15);
+  const rssiA = view.getUint8(offset + 10);
+  const rssiB = view.getUint8(offset + 11);
+  const rssiC = view.getUint8(offset + 12);
+  const agc = view.getUint8(offset + 14);
+  const rate = view.getUint16(offset + 18, true);
   const isWide = (rate & wideFlag) !== 0;
   const details = {
-    count: view.getUint16(at + 4, true),
+    count: view.getUint16(offset + 4, true),
     rssiA,
     rssiB,
     rssiC,
-    noise: view.getInt8(at + 13),
+    noise: view.getInt8(offset + 13),
     agc,
     antennas: selection,
     rate,
   };
   return csiFrame({
     format: 'intel5300',
-    timeUs: view.getUint32(at, true),
+    timeUs: view.getUint32(offset, true),
     sender: wsr?.sender ?? sender,
     rssiDbm: totalRssiDbm(rssiA, rssiB, rssiC, agc),
-    noiseDbm: measuredDbm(view.getInt8(at + 13)),
+    noiseDbm: measuredDbm(view.getInt8(offset + 13)),
     bandwidthMhz: isWide ? 40 : 20,
     receivers,
     transmitters,
     tones: isWide ? intelTones40Mhz : intelTones20Mhz,
-    csi: readGroups(view, at + bodyBytes + extra, receivers, transmitters, selection),
+    csi: readGroups(view, offset + bodyBytes + extraBytes, receivers, transmitters, selection),
     details: wsr === undefined ? details : { ...details, ...wsr.details },
   });
 };
@@ -130,85 +142,91 @@ const readFrame = (bytes: CaptureBytes, at: number, extra: number, sender: strin
 const isOneToMax = (value: number, max: number): boolean => value >= 1 && value <= max;
 
 class IntelReader implements CaptureRecordReader {
-  readonly headBytes = headerBytes + bodyBytes;
+  readonly headerBytes = headerBytes + bodyBytes;
   /** The sender in the preceding packet record. */
   #lastSender: string | undefined;
 
-  begins({ view }: CaptureBytes, at: number): boolean {
-    if (view.getUint8(at + 2) !== csiCode) return false;
-    const body = at + headerBytes;
-    const [receivers, transmitters] = [view.getUint8(body + 8), view.getUint8(body + 9)];
-    const expected = intelCsiBytes(receivers * transmitters);
+  isRecordStart({ view }: CaptureBytes, offset: number): boolean {
+    if (view.getUint8(offset + 2) !== csiCode) return false;
+    const bodyOffset = offset + headerBytes;
+    const receivers = view.getUint8(bodyOffset + 8);
+    const transmitters = view.getUint8(bodyOffset + 9);
+    const expectedBytes = intelCsiBytes(receivers * transmitters);
     return (
       isOneToMax(receivers, chainsMax) &&
       isOneToMax(transmitters, chainsMax) &&
-      view.getUint16(body + 16, true) === expected &&
-      [0, wsrBytes].includes(view.getUint16(at) - 1 - bodyBytes - expected)
+      view.getUint16(bodyOffset + 16, true) === expectedBytes &&
+      [0, wsrBytes].includes(view.getUint16(offset) - 1 - bodyBytes - expectedBytes)
     );
   }
 
-  read(bytes: CaptureBytes, at: number): FoundRecord {
+  read(bytes: CaptureBytes, offset: number): ParsedRecord {
     const { view, end } = bytes;
-    if (end - at < headerBytes) return needMore(headerBytes);
-    const recordBytes = 2 + view.getUint16(at);
-    const code = view.getUint8(at + 2);
+    if (end - offset < headerBytes) return needMore(headerBytes);
+    const recordBytes = 2 + view.getUint16(offset);
+    const code = view.getUint8(offset + 2);
     if (code !== csiCode) {
       return otherCodes.includes(code) && recordBytes >= headerBytes
-        ? this.#skip(bytes, at, recordBytes)
+        ? this.#skip(bytes, offset, recordBytes)
         : lostSync('no record');
     }
-    if (end - at < this.headBytes) return needMore(this.headBytes);
-    if (!this.begins(bytes, at)) return this.#handleLengthMismatch(bytes, at, recordBytes);
-    if (end - at < recordBytes) return needMore(recordBytes);
-    const extra = recordBytes - this.headBytes - view.getUint16(at + headerBytes + 16, true);
-    const frame = readFrame(bytes, at + headerBytes, extra, this.#lastSender);
+    if (end - offset < this.headerBytes) return needMore(this.headerBytes);
+    if (!this.isRecordStart(bytes, offset)) return this.#handleLengthMismatch(bytes, offset, recordBytes);
+    if (end - offset < recordBytes) return needMore(recordBytes);
+    const extraBytes = recordBytes - this.headerBytes - view.getUint16(offset + headerBytes + 16, true);
+    const frame = readFrame(bytes, offset + headerBytes, extraBytes, this.#lastSender);
     this.#lastSender = undefined;
     return { kind: 'frame', bytes: recordBytes, frame };
   }
 
   /** Skips a record without CSI. It has no checksum, so its length is trusted only if another record follows. */
-  #skip({ buffer, view, end, isAtEnd: isFinal }: CaptureBytes, at: number, recordBytes: number): FoundRecord {
-    const next = at + recordBytes;
-    if (end < next || (end < next + headerBytes && !isFinal)) return needMore(recordBytes + headerBytes);
-    const code = end < next + headerBytes ? csiCode : view.getUint8(next + 2);
+  #skip({ buffer, view, end, isAtEnd: isFinal }: CaptureBytes, offset: number, recordBytes: number): ParsedRecord {
+    const nextOffset = offset + recordBytes;
+    if (end < nextOffset || (end < nextOffset + headerBytes && !isFinal)) return needMore(recordBytes + headerBytes);
+    const code = end < nextOffset + headerBytes ? csiCode : view.getUint8(nextOffset + 2);
     if (code !== csiCode && !otherCodes.includes(code)) return lostSync('no record');
-    if (view.getUint8(at + 2) === packetCode) this.#lastSender = readSenderMac(buffer, at + headerBytes, next);
+    if (view.getUint8(offset + 2) === packetCode)
+      this.#lastSender = readSenderMac(buffer, offset + headerBytes, nextOffset);
     return otherRecord(recordBytes);
   }
 
   /** Handles a record whose lengths disagree. The outer length is trusted if another record follows at that offset. */
-  #handleLengthMismatch(bytes: CaptureBytes, at: number, recordBytes: number): FoundRecord {
-    const next = at + recordBytes;
-    if (bytes.end - next < this.headBytes) return lostSync('lengths differ');
-    return this.begins(bytes, next) ? damagedRecord(recordBytes, 'lengths differ') : lostSync('lengths differ');
+  #handleLengthMismatch(bytes: CaptureBytes, offset: number, recordBytes: number): ParsedRecord {
+    const nextOffset = offset + recordBytes;
+    if (bytes.end - nextOffset < this.headerBytes) return lostSync('lengths differ');
+    return this.isRecordStart(bytes, nextOffset)
+      ? damagedRecord(recordBytes, 'lengths differ')
+      : lostSync('lengths differ');
   }
 }
 
 /** Used only to recognise the format. */
 const detectionReader = new IntelReader();
 
-/** Whether the first record would be valid if its length were big-endian. Some custom loggers write the host's order. */
+/**
+ * Whether the first record would be valid if its length were big-endian. Some custom loggers write the host's order.
+ */
 export const hasLittleEndianLength = (head: Buffer): boolean => {
-  const end = detectionReader.headBytes;
+  const end = detectionReader.headerBytes;
   if (head.length < end) return false;
   const buffer = Buffer.from(head.subarray(0, end));
   buffer.writeUInt16BE(head.readUInt16LE());
   const view = new DataView(buffer.buffer, buffer.byteOffset, end);
-  return detectionReader.begins({ buffer, view, end, isAtEnd: false }, 0);
+  return detectionReader.isRecordStart({ buffer, view, end, isAtEnd: false }, 0);
 };
 
 export const intel5300: CaptureFormat = {
   format: 'intel5300',
   name: 'Intel 5300 (Linux 802.11n CSI Tool)',
-  open(bytes, at) {
+  open(bytes, offset) {
     const { view, end } = bytes;
-    if (end - at < detectionReader.headBytes) return undefined;
+    if (end - offset < detectionReader.headerBytes) return undefined;
     // The log may begin with packets.
-    let next = at;
-    while (next + detectionReader.headBytes <= end && otherCodes.includes(view.getUint8(next + 2))) {
-      next += 2 + view.getUint16(next);
+    let nextOffset = offset;
+    while (nextOffset + detectionReader.headerBytes <= end && otherCodes.includes(view.getUint8(nextOffset + 2))) {
+      nextOffset += 2 + view.getUint16(nextOffset);
     }
-    return next + detectionReader.headBytes <= end && detectionReader.begins(bytes, next)
+    return nextOffset + detectionReader.headerBytes <= end && detectionReader.isRecordStart(bytes, nextOffset)
       ? new IntelReader()
       : undefined;
   },

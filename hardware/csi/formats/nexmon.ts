@@ -22,11 +22,16 @@ const int16: NumberFormat = { mantissaBits: 16, exponentBits: 0 };
 const float9: NumberFormat = { mantissaBits: 9, exponentBits: 5 };
 const float12: NumberFormat = { mantissaBits: 12, exponentBits: 6 };
 
-const chips: ReadonlyMap<number, readonly [name: string, numbers: NumberFormat]> = new Map([
-  [0x0001, ['4339', int16]],
-  [0x0065, ['43455c0', int16]],
-  [0x0003, ['4358', float9]],
-  [0x006a, ['4366c0', float12]],
+interface Chip {
+  readonly name: string;
+  readonly numberFormat: NumberFormat;
+}
+
+const chips: ReadonlyMap<number, Chip> = new Map([
+  [0x0001, { name: '4339', numberFormat: int16 }],
+  [0x0065, { name: '43455c0', numberFormat: int16 }],
+  [0x0003, { name: '4358', numberFormat: float9 }],
+  [0x006a, { name: '4366c0', numberFormat: float12 }],
 ]);
 
 /** Number of words that firmware since June 2020 overwrites with receiver state. */
@@ -38,12 +43,13 @@ const receiverStateIndex = (chanspec: number): number => (bandwidthCodeOf(chansp
  * Counts the words that are invalid in each number format. An int16 value uses 14 bits and repeats its sign bit, and
  * the smaller float format leaves nine bits zero.
  */
-const countInvalidWords = (view: DataView, at: number, tones: number) => {
+const countInvalidWords = (view: DataView, offset: number, tones: number) => {
   let notInt16 = 0;
   let notFloat9 = 0;
   for (let i = 0; i < tones; i++) {
-    const word = view.getUint32(at + 4 * i, true);
-    const [low, high] = [(word << 16) >> 29, word >> 29];
+    const word = view.getUint32(offset + 4 * i, true);
+    const low = (word << 16) >> 29;
+    const high = word >> 29;
     if ((low !== 0 && low !== -1) || (high !== 0 && high !== -1)) notInt16++;
     if (word >>> 23 !== 0) notFloat9++;
   }
@@ -51,53 +57,63 @@ const countInvalidWords = (view: DataView, at: number, tones: number) => {
 };
 
 /** Guesses the number format of an unknown chip. */
-const guessNumberFormat = (view: DataView, at: number, tones: number): NumberFormat => {
-  const { notInt16, notFloat9 } = countInvalidWords(view, at, tones);
+const guessNumberFormat = (view: DataView, offset: number, tones: number): NumberFormat => {
+  const { notInt16, notFloat9 } = countInvalidWords(view, offset, tones);
   if (notInt16 <= receiverStateWords) return int16;
   return notFloat9 <= receiverStateWords ? float9 : float12;
 };
 
 /** Whether most words are impossible in this format. Any word is a valid `float12`. */
-const contradictsFormat = (numbers: NumberFormat, view: DataView, at: number, tones: number): boolean => {
-  const { notInt16, notFloat9 } = countInvalidWords(view, at, tones);
-  return 2 * (numbers === int16 ? notInt16 : numbers === float9 ? notFloat9 : 0) > tones;
+const contradictsFormat = (numberFormat: NumberFormat, view: DataView, offset: number, tones: number): boolean => {
+  const { notInt16, notFloat9 } = countInvalidWords(view, offset, tones);
+  if (numberFormat === int16) return 2 * notInt16 > tones;
+  return numberFormat === float9 && 2 * notFloat9 > tones;
 };
 
-const guessChip = (view: DataView, at: number, tones: number, chip: number): readonly [string, NumberFormat] => {
-  const numbers = guessNumberFormat(view, at, tones);
-  return [chip === placeholderChipId && numbers === float9 ? '4358' : `0x${chip.toString(16)}`, numbers];
+const guessChip = (view: DataView, offset: number, tones: number, chip: number): Chip => {
+  const numberFormat = guessNumberFormat(view, offset, tones);
+  const name = chip === placeholderChipId && numberFormat === float9 ? '4358' : `0x${chip.toString(16)}`;
+  return { name, numberFormat };
 };
 
 /** Bits of the largest value after scaling, as in the scripts of the Nexmon project. */
 const scaledBits = 10;
 
 const scaleMantissa = (mantissa: number, isNegative: boolean, shift: number): number => {
-  const value = shift >= 0 ? mantissa << shift : shift < -31 ? 0 : mantissa >> -shift;
+  // JavaScript takes shift counts modulo 32, so larger ones are clamped.
+  const value = shift >= 0 ? mantissa << shift : mantissa >> Math.min(31, -shift);
   return isNegative ? -value : value;
 };
 
 /**
  * Reads floating-point values. The chip's exponents are arbitrary, so each frame is scaled relative to its largest
  * value.
- * @param state index of the first receiver-state word, or `undefined` if there is none. State words are read as 0.
+ * @param stateIndex index of the first receiver-state word, or `undefined` if there is none. State words are read as 0.
  */
-const readFloats = (view: DataView, at: number, csi: Float64Array, numbers: NumberFormat, state?: number): void => {
-  const { mantissaBits, exponentBits } = numbers;
-  const isStateWord = (i: number): boolean => state !== undefined && i >= state && i < state + receiverStateWords;
+const readFloats = (
+  view: DataView,
+  offset: number,
+  csi: Float64Array,
+  numberFormat: NumberFormat,
+  stateIndex?: number,
+): void => {
+  const { mantissaBits, exponentBits } = numberFormat;
+  const isStateWord = (i: number): boolean =>
+    stateIndex !== undefined && i >= stateIndex && i < stateIndex + receiverStateWords;
   const mask = 2 ** (mantissaBits - 1) - 1;
   const exponentOf = (word: number): number => (word << (32 - exponentBits)) >> (32 - exponentBits);
-  let largest = -(2 ** (exponentBits - 1));
+  let largestExponent = -(2 ** (exponentBits - 1));
   for (let i = 0; i < csi.length / 2; i++) {
     if (isStateWord(i)) continue;
-    const word = view.getUint32(at + 4 * i, true);
+    const word = view.getUint32(offset + 4 * i, true);
     const bits = ((word >>> (exponentBits + mantissaBits)) | (word >>> exponentBits)) & mask;
-    if (bits !== 0) largest = Math.max(largest, exponentOf(word) + 31 - Math.clz32(bits));
+    if (bits !== 0) largestExponent = Math.max(largestExponent, exponentOf(word) + 31 - Math.clz32(bits));
   }
   const sign = 2 ** (mantissaBits - 1);
   for (let i = 0; i < csi.length / 2; i++) {
     if (isStateWord(i)) continue;
-    const word = view.getUint32(at + 4 * i, true);
-    const shift = exponentOf(word) + scaledBits - largest;
+    const word = view.getUint32(offset + 4 * i, true);
+    const shift = exponentOf(word) + scaledBits - largestExponent;
     const real = word >>> (exponentBits + mantissaBits);
     const imaginary = word >>> exponentBits;
     csi[2 * i] = scaleMantissa(real & mask, (real & sign) !== 0, shift);
@@ -105,9 +121,10 @@ const readFloats = (view: DataView, at: number, csi: Float64Array, numbers: Numb
   }
 };
 
-const tonesByCount: ReadonlyMap<number, Int16Array> = new Map([64, 128, 256].map((count) => [count, fftOrder(count)]));
+const fftSizes = [64, 128, 256];
+const tonesByCount: ReadonlyMap<number, Int16Array> = new Map(fftSizes.map((count) => [count, fftOrder(count)]));
 
-/** 20, 40 and 80 MHz; 0 if the firmware does not report it. */
+/** The valid bandwidth codes in a chanspec: 0 if the firmware does not report it, then 20, 40 and 80 MHz. */
 const bandwidthCodes: readonly number[] = [0, 2, 3, 4];
 const [, narrowestWidth] = bandwidthCodes;
 const bandwidthCodeOf = (chanspec: number): number => (chanspec >> 11) & 7;
@@ -119,7 +136,7 @@ const bandwidthCodeOf = (chanspec: number): number => (chanspec >> 11) & 7;
 const countTones = (chanspec: number, words: number): number => {
   const width = bandwidthCodeOf(chanspec);
   const expected = width === 0 ? 64 : 16 << width;
-  const availableTones = words >= 256 ? 256 : words >= 128 ? 128 : words >= 64 ? 64 : 0;
+  const availableTones = fftSizes.findLast((size) => size <= words) ?? 0;
   return availableTones >= expected ? availableTones : 0;
 };
 
@@ -131,16 +148,16 @@ interface HeaderLayout {
    * Offset of the sender address. The last three header fields are always the core and stream, the channel, and the
    * chip ID.
    */
-  readonly sender: number;
-  readonly sequence: number;
+  readonly senderOffset: number;
+  readonly sequenceOffset: number;
   readonly isImaginaryFirst: boolean;
 }
 
-const currentHeader: HeaderLayout = { bytes: 18, sender: 4, sequence: 10, isImaginaryFirst: false };
+const currentHeader: HeaderLayout = { bytes: 18, senderOffset: 4, sequenceOffset: 10, isImaginaryFirst: false };
 /** The header used until June 2020. */
 const legacyHeader: HeaderLayout = { ...currentHeader, isImaginaryFirst: true };
 /** The "-plus" firmware for the Raspberry Pi: three addresses, frame control, sequence, RSSI, ten reserved bytes. */
-const plusFirmwareHeader: HeaderLayout = { bytes: 44, sender: 10, sequence: 24, isImaginaryFirst: false };
+const plusFirmwareHeader: HeaderLayout = { bytes: 44, senderOffset: 10, sequenceOffset: 24, isImaginaryFirst: false };
 const plusRssiOffset = 26;
 
 /** The header of the first Nexus 5 firmware (2018): sender and rate, followed by 255 tones for 80 MHz. */
@@ -168,14 +185,16 @@ export class ChipIdValidator {
   readonly #accepted = new Set<number>();
   readonly #invalid = new Set<number>();
 
-  /** Returns the reason why the frame whose values start at `at` cannot come from this chip, or undefined if it can. */
-  faultOf(chip: number, view: DataView, at: number, tones: number): string | undefined {
+  /**
+   * Returns the reason why the frame whose values start at `offset` cannot come from this chip, or undefined if it can.
+   */
+  validate(chip: number, view: DataView, offset: number, tones: number): string | undefined {
     if (this.#accepted.has(chip)) return undefined;
     if (this.#invalid.size >= invalidIdsMax) return chipChangedReason;
-    const numbers = chips.get(chip)?.[1];
+    const numberFormat = chips.get(chip)?.numberFormat;
     const isFirst = this.#accepted.size + this.#invalid.size === 0;
-    const isMismatch = numbers !== undefined && contradictsFormat(numbers, view, at, tones);
-    const isKnown = chip === placeholderChipId || numbers === guessNumberFormat(view, at, tones);
+    const isMismatch = numberFormat !== undefined && contradictsFormat(numberFormat, view, offset, tones);
+    const isKnown = chip === placeholderChipId || numberFormat === guessNumberFormat(view, offset, tones);
     if (isMismatch || !(isFirst || isKnown)) {
       this.#invalid.add(chip);
       return isMismatch ? chipMismatchReason : chipChangedReason;
@@ -185,75 +204,78 @@ export class ChipIdValidator {
   }
 }
 
-const matchesHeader = (view: DataView, at: number, bytes: number, header: HeaderLayout): boolean => {
+const matchesHeader = (view: DataView, offset: number, bytes: number, header: HeaderLayout): boolean => {
   if (bytes < header.bytes) return false;
-  const [chanspec, chip] = [view.getUint16(at + header.bytes - 4, true), view.getUint16(at + header.bytes - 2, true)];
+  const chanspec = view.getUint16(offset + header.bytes - 4, true);
+  const chip = view.getUint16(offset + header.bytes - 2, true);
   return (chips.has(chip) || chip === placeholderChipId) && bandwidthCodes.includes(bandwidthCodeOf(chanspec));
 };
 
-const headerLayoutOf = (view: DataView, at: number, bytes: number): HeaderLayout | undefined => {
-  if (view.getUint32(at, true) !== longMagic) return currentHeader;
-  return [legacyHeader, plusFirmwareHeader].find((header) => matchesHeader(view, at, bytes, header));
+const headerLayoutOf = (view: DataView, offset: number, bytes: number): HeaderLayout | undefined => {
+  if (view.getUint32(offset, true) !== longMagic) return currentHeader;
+  return [legacyHeader, plusFirmwareHeader].find((header) => matchesHeader(view, offset, bytes, header));
 };
 
 /** Whether a datagram starts with the Nexmon magic number. */
-export const isNexmon = (view: DataView, at: number, bytes: number): boolean =>
-  bytes >= currentHeader.bytes && view.getUint16(at, true) === magic;
+export const isNexmon = (view: DataView, offset: number, bytes: number): boolean =>
+  bytes >= currentHeader.bytes && view.getUint16(offset, true) === magic;
 
-const readNexus5Frame = (buffer: Buffer, view: DataView, at: number, timeUs: number | undefined): CsiFrame => {
+const readNexus5Frame = (buffer: Buffer, view: DataView, offset: number, timeUs: number | undefined): CsiFrame => {
   const csi = new Float64Array(2 * nexus5Header.tones.length);
-  readInt16(buffer, at + nexus5Header.bytes, csi, true);
+  readInt16(buffer, offset + nexus5Header.bytes, csi, true);
   return csiFrame({
     format: 'nexmon',
     timeUs,
-    sender: macAt(buffer, at + nexus5Header.sender),
+    sender: macAt(buffer, offset + nexus5Header.sender),
     bandwidthMhz: 80,
     tones: nexus5Header.tones,
     csi,
-    details: { chip: '4339', rate: view.getUint32(at + 10, true) },
+    details: { chip: '4339', rate: view.getUint32(offset + 10, true) },
   });
 };
 
-const readRssi = (view: DataView, at: number, header: HeaderLayout): number | undefined => {
-  if (header === plusFirmwareHeader) return view.getInt16(at + plusRssiOffset, true);
-  return header === currentHeader ? view.getInt8(at + 2) : undefined;
+const readRssi = (view: DataView, offset: number, header: HeaderLayout): number | undefined => {
+  if (header === plusFirmwareHeader) return view.getInt16(offset + plusRssiOffset, true);
+  return header === currentHeader ? view.getInt8(offset + 2) : undefined;
 };
 
-/** Reads the datagram of `bytes` bytes at `at`. Returns a frame, or the reason why it is invalid. */
+/** Reads the datagram of `bytes` bytes at `offset`. Returns a frame, or the reason why it is invalid. */
 export const readNexmon = (
   { buffer, view }: CaptureBytes,
-  at: number,
+  offset: number,
   bytes: number,
   timeUs: number | undefined,
-  ids: ChipIdValidator,
+  chipIds: ChipIdValidator,
 ) => {
-  const header = headerLayoutOf(view, at, bytes);
+  const header = headerLayoutOf(view, offset, bytes);
   if (header === undefined)
     return bytes === nexus5Header.bytes + 4 * nexus5Header.tones.length
-      ? readNexus5Frame(buffer, view, at, timeUs)
+      ? readNexus5Frame(buffer, view, offset, timeUs)
       : unknownHeaderReason;
-  const [start, fields] = [at + header.bytes, at + header.bytes - 6];
-  const chanspec = view.getUint16(fields + 2, true);
+  const start = offset + header.bytes;
+  const fieldsOffset = offset + header.bytes - 6;
+  const chanspec = view.getUint16(fieldsOffset + 2, true);
   // Modified firmware may send other fields.
   if (!bandwidthCodes.includes(bandwidthCodeOf(chanspec))) return 'unknown channel width';
   const tones = tonesByCount.get(countTones(chanspec, (bytes - header.bytes) >> 2));
   if (tones === undefined) return 'tones are missing';
-  const chip = view.getUint16(fields + 4, true);
-  const fault = ids.faultOf(chip, view, start, tones.length);
-  if (fault !== undefined) return fault;
-  // Router firmware swaps these two bytes.
-  const csiconf = view.getUint8(fields) | view.getUint8(fields + 1);
-  const [core, stream] = [csiconf & 7, (csiconf >> 3) & 7];
+  const chip = view.getUint16(fieldsOffset + 4, true);
+  const problem = chipIds.validate(chip, view, start, tones.length);
+  if (problem !== undefined) return problem;
+  // Only one of these two bytes is used. Router firmware swaps them, so they are combined.
+  const csiconf = view.getUint8(fieldsOffset) | view.getUint8(fieldsOffset + 1);
+  const core = csiconf & 7;
+  const stream = (csiconf >> 3) & 7;
   if (core >= chainsMax || stream >= chainsMax) return unknownCoreReason;
-  const [name, numbers] = chips.get(chip) ?? guessChip(view, start, tones.length, chip);
+  const { name, numberFormat } = chips.get(chip) ?? guessChip(view, start, tones.length, chip);
   const csi = new Float64Array(2 * tones.length);
-  if (numbers === int16) readInt16(buffer, start, csi, header.isImaginaryFirst);
-  else readFloats(view, start, csi, numbers, header === currentHeader ? receiverStateIndex(chanspec) : undefined);
+  if (numberFormat === int16) readInt16(buffer, start, csi, header.isImaginaryFirst);
+  else readFloats(view, start, csi, numberFormat, header === currentHeader ? receiverStateIndex(chanspec) : undefined);
   return csiFrame({
     format: 'nexmon',
     timeUs,
-    sender: macAt(buffer, at + header.sender),
-    rssiDbm: readRssi(view, at, header),
+    sender: macAt(buffer, offset + header.senderOffset),
+    rssiDbm: readRssi(view, offset, header),
     channel: chanspec & 0xff,
     bandwidthMhz: (tones.length / 64) * 20,
     tones,
@@ -262,9 +284,9 @@ export const readNexmon = (
       chip: name,
       core,
       stream,
-      sequence: view.getUint16(at + header.sequence, true),
+      sequence: view.getUint16(offset + header.sequenceOffset, true),
       chanspec,
-      ...(header === currentHeader ? { frameControl: view.getUint8(at + 3) } : {}),
+      ...(header === currentHeader ? { frameControl: view.getUint8(offset + 3) } : {}),
     },
   });
 };

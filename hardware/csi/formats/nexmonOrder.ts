@@ -30,19 +30,24 @@ const subbandTones = 64;
  */
 const timingOffsetOf = ({ csi, tones }: CsiFrame): number => {
   const isWide = tones.length > subbandTones;
-  let [real, imaginary] = [0, 0];
+  let real = 0;
+  let imaginary = 0;
   for (let i = 1; i < tones.length; i++) {
     const tone = tones[i] ?? 0;
     if (!isAlwaysUsedTone(tone, isWide) || !isAlwaysUsedTone(tone - 1, isWide)) continue;
-    const [a = 0, b = 0, c = 0, d = 0] = csi.subarray(2 * i - 2, 2 * i + 2);
-    real += a * c + b * d;
-    imaginary += a * d - b * c;
+    const [previousRe = 0, previousIm = 0, re = 0, im = 0] = csi.subarray(2 * i - 2, 2 * i + 2);
+    real += previousRe * re + previousIm * im;
+    imaginary += previousRe * im - previousIm * re;
   }
   return (-Math.atan2(imaginary, real) * subbandTones) / (2 * Math.PI);
 };
 
 const swapRealAndImaginary = ({ csi }: CsiFrame): void => {
-  for (let i = 0; i < csi.length; i += 2) [csi[i], csi[i + 1]] = [csi[i + 1] ?? 0, csi[i] ?? 0];
+  for (let i = 0; i < csi.length; i += 2) {
+    const real = csi[i] ?? 0;
+    csi[i] = csi[i + 1] ?? 0;
+    csi[i + 1] = real;
+  }
 };
 
 /**
@@ -53,19 +58,19 @@ const isAmbiguous = ({ details, rssiDbm, channel }: CsiFrame): boolean =>
   rssiDbm === undefined && channel !== undefined && (details.chip === '43455c0' || details.chip === '4339');
 
 /** `assumed`: the packets were inconclusive, so the order of the older firmware is used. */
-type Order = 'unknown' | 'assumed' | 'imaginaryFirst' | 'realFirst';
+type IqOrder = 'unknown' | 'assumed' | 'imaginaryFirst' | 'realFirst';
 
 export class IqOrderDetector {
   #bufferedFrames: CsiFrame[] = [];
   /** Number of early packets minus number of late packets, assuming that the imaginary part comes first. */
   #earlyVoteMargin = 0;
-  #order: Order = 'unknown';
+  #order: IqOrder = 'unknown';
 
   /**
    * Returns the frames whose order is known.
    * @param isFinal whether these are the last frames of the capture
    */
-  settle(frames: readonly CsiFrame[], isFinal: boolean): readonly CsiFrame[] {
+  releaseFrames(frames: readonly CsiFrame[], isFinal: boolean): readonly CsiFrame[] {
     if (this.#order === 'unknown') return this.#decide(frames, isFinal);
     if (this.#order === 'realFirst') for (const frame of frames) if (isAmbiguous(frame)) swapRealAndImaginary(frame);
     return frames;
@@ -83,11 +88,11 @@ export class IqOrderDetector {
       this.#order = this.#earlyVoteMargin > 0 ? 'imaginaryFirst' : 'realFirst';
     else if (isFinal || bufferedFrames.length >= bufferedFramesMax) this.#order = 'assumed';
     else this.#bufferedFrames = bufferedFrames;
-    return this.#order === 'unknown' ? [] : this.settle(bufferedFrames, isFinal);
+    return this.#order === 'unknown' ? [] : this.releaseFrames(bufferedFrames, isFinal);
   }
 
   /** Returns a warning if the order had to be assumed. It is called with the first returned frame. */
-  remarkOn(frame: CsiFrame): string | undefined {
+  warningFor(frame: CsiFrame): string | undefined {
     return this.#order === 'assumed' && isAmbiguous(frame)
       ? 'phases may be inverted: this firmware can write either the real or the imaginary part first, and the order cannot be determined from these packets'
       : undefined;

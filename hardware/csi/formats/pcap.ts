@@ -8,11 +8,11 @@ import {
   type CaptureFormat,
   type CaptureRecordReader,
   damagedRecord,
-  type FoundRecord,
   headerRecord,
   lostSync,
   needMore,
   otherRecord,
+  type ParsedRecord,
 } from '../records.ts';
 import { ChipIdValidator, isNexmon, readNexmon } from './nexmon.ts';
 import { IqOrderDetector } from './nexmonOrder.ts';
@@ -42,22 +42,27 @@ const vlanTypes: readonly number[] = [0x8100, 0x88a8, 0x9100];
 
 /** Returns the offset of the IP header. */
 const ipHeaderOffset = (view: DataView, packet: number, end: number, linkType: number): number => {
-  let ip = packet + (headerBytesByLinkType.get(linkType) ?? packetBytesMax);
-  while (linkType === ethernetLinkType && ip + vlanBytes < end && vlanTypes.includes(view.getUint16(ip - 2)))
-    ip += vlanBytes;
-  return ip;
+  let ipOffset = packet + (headerBytesByLinkType.get(linkType) ?? packetBytesMax);
+  while (
+    linkType === ethernetLinkType &&
+    ipOffset + vlanBytes < end &&
+    vlanTypes.includes(view.getUint16(ipOffset - 2))
+  )
+    ipOffset += vlanBytes;
+  return ipOffset;
 };
 
 /** Returns the payload offset of a UDP datagram sent to the Nexmon port, or `undefined` for any other packet. */
 const csiPayloadOffset = (view: DataView, packet: number, end: number, linkType: number): number | undefined => {
-  const ip = ipHeaderOffset(view, packet, end, linkType);
-  if (ip + 28 > end || view.getUint8(ip) >> 4 !== 4 || view.getUint8(ip + 9) !== udpProtocol) return undefined;
-  const datagram = ip + 4 * (view.getUint8(ip) & 15);
+  const ipOffset = ipHeaderOffset(view, packet, end, linkType);
+  if (ipOffset + 28 > end || view.getUint8(ipOffset) >> 4 !== 4 || view.getUint8(ipOffset + 9) !== udpProtocol)
+    return undefined;
+  const datagram = ipOffset + 4 * (view.getUint8(ipOffset) & 15);
   return datagram + 8 <= end && view.getUint16(datagram + 2) === csiPort ? datagram + 8 : undefined;
 };
 
 interface Packet {
-  readonly at: number;
+  readonly offset: number;
   readonly bytes: number;
   readonly linkType: number;
   readonly timeUs: number | undefined;
@@ -73,24 +78,24 @@ abstract class PacketReader {
   /** @param recordLength length of the record that contains the packet */
   protected readPacket(
     capture: CaptureBytes,
-    { at, bytes, linkType, timeUs }: Packet,
+    { offset, bytes, linkType, timeUs }: Packet,
     recordLength: number,
-  ): FoundRecord {
+  ): ParsedRecord {
     const { view } = capture;
-    const payload = csiPayloadOffset(view, at, at + bytes, linkType);
-    if (payload === undefined || !isNexmon(view, payload, at + bytes - payload)) return otherRecord(recordLength);
-    const frame = readNexmon(capture, payload, at + bytes - payload, timeUs, this.#chipIds);
+    const payload = csiPayloadOffset(view, offset, offset + bytes, linkType);
+    if (payload === undefined || !isNexmon(view, payload, offset + bytes - payload)) return otherRecord(recordLength);
+    const frame = readNexmon(capture, payload, offset + bytes - payload, timeUs, this.#chipIds);
     return typeof frame === 'string'
       ? damagedRecord(recordLength, frame)
       : { kind: 'frame', bytes: recordLength, frame };
   }
 
-  settle(frames: readonly CsiFrame[], isFinal: boolean): readonly CsiFrame[] {
-    return this.#iqOrderDetector.settle(frames, isFinal);
+  releaseFrames(frames: readonly CsiFrame[], isFinal: boolean): readonly CsiFrame[] {
+    return this.#iqOrderDetector.releaseFrames(frames, isFinal);
   }
 
-  remarkOn(frame: CsiFrame): string | undefined {
-    return this.#iqOrderDetector.remarkOn(frame);
+  warningFor(frame: CsiFrame): string | undefined {
+    return this.#iqOrderDetector.warningFor(frame);
   }
 }
 
@@ -100,15 +105,15 @@ const fileHeaderBytes = 24;
 const recordHeaderBytes = 16;
 
 /** Byte order and ticks per microsecond, by the first four bytes (big-endian). */
-const magics: ReadonlyMap<number, readonly [isLittle: boolean, ticksAMicrosecond: number]> = new Map([
-  [0xa1b2c3d4, [false, 1]],
-  [0xd4c3b2a1, [true, 1]],
-  [0xa1b23c4d, [false, 1000]],
-  [0x4d3cb2a1, [true, 1000]],
+const magics = new Map([
+  [0xa1b2c3d4, { isLittleEndian: false, ticksPerMicrosecond: 1 }],
+  [0xd4c3b2a1, { isLittleEndian: true, ticksPerMicrosecond: 1 }],
+  [0xa1b23c4d, { isLittleEndian: false, ticksPerMicrosecond: 1000 }],
+  [0x4d3cb2a1, { isLittleEndian: true, ticksPerMicrosecond: 1000 }],
 ]);
 
 class PcapReader extends PacketReader implements CaptureRecordReader {
-  readonly headBytes = recordHeaderBytes;
+  readonly headerBytes = recordHeaderBytes;
   #isLittleEndian = true;
   #ticksPerMicrosecond = 1;
   #linkType = 0;
@@ -119,66 +124,68 @@ class PcapReader extends PacketReader implements CaptureRecordReader {
    * Resynchronisation may hit data that only looks like a record. Its timestamp must therefore be close to that of the
    * last frame or, before the first frame, to that of the next record.
    */
-  begins({ view, end }: CaptureBytes, at: number): boolean {
-    if (magics.has(view.getUint32(at))) return true;
-    if (!this.#isRecordHeader(view, at)) return false;
-    const seconds = view.getUint32(at, this.#isLittleEndian);
-    const next = at + recordHeaderBytes + view.getUint32(at + 8, this.#isLittleEndian);
+  isRecordStart({ view, end }: CaptureBytes, offset: number): boolean {
+    if (magics.has(view.getUint32(offset))) return true;
+    if (!this.#isRecordHeader(view, offset)) return false;
+    const seconds = view.getUint32(offset, this.#isLittleEndian);
+    const nextOffset = offset + recordHeaderBytes + view.getUint32(offset + 8, this.#isLittleEndian);
     if (this.#lastSeconds !== undefined) return Math.abs(seconds - this.#lastSeconds) <= secondsPerDay;
-    if (next === end) return true;
+    if (nextOffset === end) return true;
     return (
-      next + recordHeaderBytes <= end &&
-      next > at + recordHeaderBytes &&
-      this.#isRecordHeader(view, next) &&
-      Math.abs(seconds - view.getUint32(next, this.#isLittleEndian)) <= secondsPerDay
+      nextOffset + recordHeaderBytes <= end &&
+      nextOffset > offset + recordHeaderBytes &&
+      this.#isRecordHeader(view, nextOffset) &&
+      Math.abs(seconds - view.getUint32(nextOffset, this.#isLittleEndian)) <= secondsPerDay
     );
   }
 
-  #isRecordHeader(view: DataView, at: number): boolean {
-    const captured = view.getUint32(at + 8, this.#isLittleEndian);
+  #isRecordHeader(view: DataView, offset: number): boolean {
+    const capturedBytes = view.getUint32(offset + 8, this.#isLittleEndian);
     return (
-      captured <= packetBytesMax &&
-      captured <= view.getUint32(at + 12, this.#isLittleEndian) &&
-      view.getUint32(at + 4, this.#isLittleEndian) < 1e6 * this.#ticksPerMicrosecond
+      capturedBytes <= packetBytesMax &&
+      capturedBytes <= view.getUint32(offset + 12, this.#isLittleEndian) &&
+      view.getUint32(offset + 4, this.#isLittleEndian) < 1e6 * this.#ticksPerMicrosecond
     );
   }
 
   /** Reads a file header. Concatenated captures have several. */
-  #readFileHeader({ view, end }: CaptureBytes, at: number): FoundRecord | undefined {
-    const magic = magics.get(view.getUint32(at));
+  #readFileHeader({ view, end }: CaptureBytes, offset: number): ParsedRecord | undefined {
+    const magic = magics.get(view.getUint32(offset));
     if (magic === undefined) return undefined;
-    if (end - at < fileHeaderBytes) return needMore(fileHeaderBytes);
-    [this.#isLittleEndian, this.#ticksPerMicrosecond] = magic;
-    this.#linkType = view.getUint32(at + 20, this.#isLittleEndian) & 0xffff;
+    if (end - offset < fileHeaderBytes) return needMore(fileHeaderBytes);
+    this.#isLittleEndian = magic.isLittleEndian;
+    this.#ticksPerMicrosecond = magic.ticksPerMicrosecond;
+    this.#linkType = view.getUint32(offset + 20, this.#isLittleEndian) & 0xffff;
     this.#lastSeconds = undefined;
     return { ...headerRecord(fileHeaderBytes), headerPart: 'first' };
   }
 
-  read(bytes: CaptureBytes, at: number): FoundRecord {
-    if (bytes.end - at < recordHeaderBytes) return needMore(recordHeaderBytes);
-    return this.#readFileHeader(bytes, at) ?? this.#readRecord(bytes, at);
+  read(bytes: CaptureBytes, offset: number): ParsedRecord {
+    if (bytes.end - offset < recordHeaderBytes) return needMore(recordHeaderBytes);
+    return this.#readFileHeader(bytes, offset) ?? this.#readRecord(bytes, offset);
   }
 
-  #readRecord(bytes: CaptureBytes, at: number): FoundRecord {
+  #readRecord(bytes: CaptureBytes, offset: number): ParsedRecord {
     const { view } = bytes;
-    if (!this.#isRecordHeader(view, at)) return lostSync('no packet');
-    const captured = view.getUint32(at + 8, this.#isLittleEndian);
-    const recordLength = recordHeaderBytes + captured;
-    if (bytes.end - at < recordLength) return needMore(recordLength);
-    const seconds = view.getUint32(at, this.#isLittleEndian);
-    const timeUs = seconds * 1e6 + Math.floor(view.getUint32(at + 4, this.#isLittleEndian) / this.#ticksPerMicrosecond);
-    const packet = { at: at + recordHeaderBytes, bytes: captured, linkType: this.#linkType, timeUs };
-    const found = this.readPacket(bytes, packet, recordLength);
-    if (found.kind === 'frame') this.#lastSeconds = seconds;
-    return found;
+    if (!this.#isRecordHeader(view, offset)) return lostSync('no packet');
+    const capturedBytes = view.getUint32(offset + 8, this.#isLittleEndian);
+    const recordLength = recordHeaderBytes + capturedBytes;
+    if (bytes.end - offset < recordLength) return needMore(recordLength);
+    const seconds = view.getUint32(offset, this.#isLittleEndian);
+    const timeUs =
+      seconds * 1e6 + Math.floor(view.getUint32(offset + 4, this.#isLittleEndian) / this.#ticksPerMicrosecond);
+    const packet = { offset: offset + recordHeaderBytes, bytes: capturedBytes, linkType: this.#linkType, timeUs };
+    const record = this.readPacket(bytes, packet, recordLength);
+    if (record.kind === 'frame') this.#lastSeconds = seconds;
+    return record;
   }
 }
 
 export const pcap: CaptureFormat = {
   format: 'nexmon',
   name: 'Nexmon (pcap)',
-  open({ view, end }, at) {
-    return end - at >= fileHeaderBytes && magics.has(view.getUint32(at)) ? new PcapReader() : undefined;
+  open({ view, end }, offset) {
+    return end - offset >= fileHeaderBytes && magics.has(view.getUint32(offset)) ? new PcapReader() : undefined;
   },
 };
 
@@ -199,12 +206,12 @@ const interfacesMax = 256;
 
 interface CaptureInterface {
   readonly linkType: number;
-  readonly ticksAMicrosecond: number;
+  readonly ticksPerMicrosecond: number;
   readonly offsetSeconds: number;
 }
 
 class PcapngReader extends PacketReader implements CaptureRecordReader {
-  readonly headBytes = blockOverheadBytes;
+  readonly headerBytes = blockOverheadBytes;
   #isLittleEndian: boolean;
   #interfaces: CaptureInterface[] = [];
 
@@ -214,81 +221,89 @@ class PcapngReader extends PacketReader implements CaptureRecordReader {
   }
 
   /** Accepts only known block types, because a search after damage may find data that looks like a block. */
-  begins({ view }: CaptureBytes, at: number): boolean {
-    const type = view.getUint32(at, this.#isLittleEndian);
+  isRecordStart({ view }: CaptureBytes, offset: number): boolean {
+    const type = view.getUint32(offset, this.#isLittleEndian);
     const isKnown = type === sectionBlock || (type > 0 && type <= 10);
-    return isKnown && this.#isValidLength(view.getUint32(at + 4, this.#isLittleEndian), packetBytesMax + 1024);
+    return isKnown && this.#isValidLength(view.getUint32(offset + 4, this.#isLittleEndian), packetBytesMax + 1024);
   }
 
   #isValidLength(length: number, max: number): boolean {
     return length >= blockOverheadBytes && length % 4 === 0 && length <= max;
   }
 
-  read(bytes: CaptureBytes, at: number): FoundRecord {
-    if (bytes.end - at < blockOverheadBytes) return needMore(blockOverheadBytes);
+  read(bytes: CaptureBytes, offset: number): ParsedRecord {
+    if (bytes.end - offset < blockOverheadBytes) return needMore(blockOverheadBytes);
     const { view } = bytes;
-    if (view.getUint32(at) === sectionBlock) {
-      this.#isLittleEndian = view.getUint8(at + 8) === 0x4d;
+    if (view.getUint32(offset) === sectionBlock) {
+      this.#isLittleEndian = view.getUint8(offset + 8) === 0x4d;
       this.#interfaces = [];
     }
-    const recordLength = view.getUint32(at + 4, this.#isLittleEndian);
+    const recordLength = view.getUint32(offset + 4, this.#isLittleEndian);
     if (!this.#isValidLength(recordLength, otherBlockBytesMax)) return lostSync('no block');
-    if (bytes.end - at < recordLength) return needMore(recordLength);
-    if (view.getUint32(at + recordLength - 4, this.#isLittleEndian) !== recordLength) return lostSync('no block');
-    const type = view.getUint32(at, this.#isLittleEndian);
-    if (type === interfaceBlock && recordLength >= 20) this.#addInterface(view, at, recordLength);
+    if (bytes.end - offset < recordLength) return needMore(recordLength);
+    if (view.getUint32(offset + recordLength - 4, this.#isLittleEndian) !== recordLength) return lostSync('no block');
+    const type = view.getUint32(offset, this.#isLittleEndian);
+    if (type === interfaceBlock && recordLength >= 20) this.#addInterface(view, offset, recordLength);
     if (type === sectionBlock || type === interfaceBlock)
       return { ...headerRecord(recordLength), headerPart: type === sectionBlock ? 'first' : 'next' };
-    if (type === simplePacketBlock && recordLength >= 16) return this.#readSimplePacket(bytes, at, recordLength);
+    if (type === simplePacketBlock && recordLength >= 16) return this.#readSimplePacket(bytes, offset, recordLength);
     const isPacket = (type === packetBlock || type === oldPacketBlock) && recordLength >= 32;
-    return isPacket ? this.#readBlock(bytes, at, recordLength, type === oldPacketBlock) : headerRecord(recordLength);
+    return isPacket
+      ? this.#readBlock(bytes, offset, recordLength, type === oldPacketBlock)
+      : headerRecord(recordLength);
   }
 
-  #addInterface(view: DataView, at: number, recordLength: number): void {
+  #addInterface(view: DataView, offset: number, recordLength: number): void {
     let ticksPerMicrosecond = 1;
     let offsetSeconds = 0;
-    for (let option = at + 16; option + 8 <= at + recordLength - 4; ) {
-      const [code, length] = [
-        view.getUint16(option, this.#isLittleEndian),
-        view.getUint16(option + 2, this.#isLittleEndian),
-      ];
+    for (let option = offset + 16; option + 8 <= offset + recordLength - 4; ) {
+      const code = view.getUint16(option, this.#isLittleEndian);
+      const length = view.getUint16(option + 2, this.#isLittleEndian);
       // if_tsresol: an exponent of 10, or of 2 if the highest bit is set.
       if (code === 9) {
         const power = view.getUint8(option + 4);
         ticksPerMicrosecond = (power & 0x80 ? 2 ** (power & 0x7f) : 10 ** power) / 1e6;
       }
       // if_tsoffset: seconds to add.
-      if (code === 14 && length === 8 && option + 12 <= at + recordLength)
+      if (code === 14 && length === 8 && option + 12 <= offset + recordLength)
         offsetSeconds = Number(view.getBigInt64(option + 4, this.#isLittleEndian));
       option += 4 + 4 * Math.ceil(length / 4);
     }
-    const linkType = view.getUint16(at + 8, this.#isLittleEndian);
+    const linkType = view.getUint16(offset + 8, this.#isLittleEndian);
     if (this.#interfaces.length < interfacesMax)
-      this.#interfaces.push({ linkType, ticksAMicrosecond: ticksPerMicrosecond, offsetSeconds });
+      this.#interfaces.push({ linkType, ticksPerMicrosecond, offsetSeconds });
   }
 
-  #readBlock(bytes: CaptureBytes, at: number, recordLength: number, isOld: boolean): FoundRecord {
+  #readBlock(bytes: CaptureBytes, offset: number, recordLength: number, isObsoleteBlock: boolean): ParsedRecord {
     const { view } = bytes;
-    const from = isOld ? view.getUint16(at + 8, this.#isLittleEndian) : view.getUint32(at + 8, this.#isLittleEndian);
-    const captured = view.getUint32(at + 20, this.#isLittleEndian);
-    const captureInterface = this.#interfaces[from];
-    if (captureInterface === undefined || captured > recordLength - 32) return damagedRecord(recordLength, 'no packet');
+    const interfaceId = isObsoleteBlock
+      ? view.getUint16(offset + 8, this.#isLittleEndian)
+      : view.getUint32(offset + 8, this.#isLittleEndian);
+    const capturedBytes = view.getUint32(offset + 20, this.#isLittleEndian);
+    const captureInterface = this.#interfaces[interfaceId];
+    if (captureInterface === undefined || capturedBytes > recordLength - 32)
+      return damagedRecord(recordLength, 'no packet');
     const ticks =
-      view.getUint32(at + 12, this.#isLittleEndian) * 2 ** 32 + view.getUint32(at + 16, this.#isLittleEndian);
-    const timeUs = Math.floor(ticks / captureInterface.ticksAMicrosecond) + 1e6 * captureInterface.offsetSeconds;
+      view.getUint32(offset + 12, this.#isLittleEndian) * 2 ** 32 + view.getUint32(offset + 16, this.#isLittleEndian);
+    const timeUs = Math.floor(ticks / captureInterface.ticksPerMicrosecond) + 1e6 * captureInterface.offsetSeconds;
     return this.readPacket(
       bytes,
-      { at: at + 28, bytes: captured, linkType: captureInterface.linkType, timeUs },
+      { offset: offset + 28, bytes: capturedBytes, linkType: captureInterface.linkType, timeUs },
       recordLength,
     );
   }
 
   /** Reads a simple packet block. It stores only the original packet length, so fewer bytes may have been captured. */
-  #readSimplePacket(bytes: CaptureBytes, at: number, recordLength: number): FoundRecord {
+  #readSimplePacket(bytes: CaptureBytes, offset: number, recordLength: number): ParsedRecord {
     const [captureInterface] = this.#interfaces;
     if (captureInterface === undefined) return damagedRecord(recordLength, 'no packet');
-    const captured = Math.min(bytes.view.getUint32(at + 8, this.#isLittleEndian), recordLength - 16);
-    const packet = { at: at + 12, bytes: captured, linkType: captureInterface.linkType, timeUs: undefined };
+    const capturedBytes = Math.min(bytes.view.getUint32(offset + 8, this.#isLittleEndian), recordLength - 16);
+    const packet = {
+      offset: offset + 12,
+      bytes: capturedBytes,
+      linkType: captureInterface.linkType,
+      timeUs: undefined,
+    };
     return this.readPacket(bytes, packet, recordLength);
   }
 }
@@ -296,8 +311,8 @@ class PcapngReader extends PacketReader implements CaptureRecordReader {
 export const pcapng: CaptureFormat = {
   format: 'nexmon',
   name: 'Nexmon (pcapng)',
-  open({ view, end }, at) {
-    const isPcapng = end - at >= blockOverheadBytes && view.getUint32(at) === sectionBlock;
-    return isPcapng ? new PcapngReader(view.getUint8(at + 8) === 0x4d) : undefined;
+  open({ view, end }, offset) {
+    const isPcapng = end - offset >= blockOverheadBytes && view.getUint32(offset) === sectionBlock;
+    return isPcapng ? new PcapngReader(view.getUint8(offset + 8) === 0x4d) : undefined;
   },
 };

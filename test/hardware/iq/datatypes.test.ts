@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { parseFileName } from '../../../hardware/iq/datatypes.ts';
+import { parseFileName } from '../../../hardware/iq/fileName.ts';
 import { openCsi } from '../../../hardware/open.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { pack } from '../../support/hardware/pack.ts';

@@ -2,14 +2,8 @@ import { createServer, type Socket } from 'node:net';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { openSamples } from '../../../hardware/iq/open.ts';
-import {
-  parseHeader,
-  queueBlockBytes,
-  SampleQueue,
-  setFrequency,
-  setGain,
-  setRate,
-} from '../../../hardware/iq/rtlTcp.ts';
+import { parseHeader, setFrequency, setGain, setRate } from '../../../hardware/iq/rtlTcpProtocol.ts';
+import { queueBlockBytes, SampleQueue } from '../../../hardware/iq/sampleQueue.ts';
 import { type SampleBlock, SourceError } from '../../../hardware/ports.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';

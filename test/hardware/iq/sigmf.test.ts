@@ -5,7 +5,7 @@ import { PassThrough, Readable } from 'node:stream';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Noise } from '../../../hardware/channel.ts';
-import { datatypeOf } from '../../../hardware/iq/datatypes.ts';
+import { parseDatatypeName } from '../../../hardware/iq/datatypes.ts';
 import { iqCsi } from '../../../hardware/iq/iqCsi.ts';
 import { openSamples } from '../../../hardware/iq/open.ts';
 import { PipedSource } from '../../../hardware/iq/recording.ts';
@@ -77,20 +77,20 @@ describe('datatypes', () => {
     // Use an unaligned offset, as after a header.
     write(view, 1, 0.5, little);
     write(view, 1 + size, -0.25, little);
-    const iq = datatypeOf(name)!.decode(new Uint8Array(view.buffer, 1, 2 * size));
+    const iq = parseDatatypeName(name)!.decode(new Uint8Array(view.buffer, 1, 2 * size));
     const expected = name.startsWith('c') ? [0.5, -0.25] : [0.5, 0, -0.25, 0];
     expect(iq).toHaveLength(expected.length);
     for (const [i, value] of iq.entries()) expect(value).toBeCloseTo(expected[i]!, 2);
   });
 
   it('are recognised by common aliases, and unknown names are rejected', () => {
-    expect(['cs16', 'sc16', 'fc32', 'cu8'].map((name) => datatypeOf(name)?.name)).toEqual([
+    expect(['cs16', 'sc16', 'fc32', 'cu8'].map((name) => parseDatatypeName(name)?.name)).toEqual([
       'ci16_le',
       'ci16_le',
       'cf32_le',
       'cu8',
     ]);
-    for (const name of ['ci12', 'ci16_xe', 'constructor', '', 'f32']) expect(datatypeOf(name)).toBeUndefined();
+    for (const name of ['ci12', 'ci16_xe', 'constructor', '', 'f32']) expect(parseDatatypeName(name)).toBeUndefined();
   });
 });
 
@@ -265,7 +265,7 @@ describe('a raw file', () => {
 });
 
 describe('a pipe', () => {
-  const datatype = datatypeOf('ci16_be')!;
+  const datatype = parseDatatypeName('ci16_be')!;
   const piped = (input: Readable) => new PipedSource({ input, datatype, rateHz: 1e6, centerHz: 0 });
 
   it('yields whole samples regardless of write sizes, and ends with its writer', async () => {
