@@ -1,6 +1,7 @@
 /** The `folder` and `replication` statecharts of a replica. Its third is `machines/conflictResolver.ts`. */
 import { assign, setup } from 'xstate';
 import { action, activity, task } from '../runtime/core/placeholder.ts';
+import { backoffMs } from '../timing/backoff.ts';
 
 type Failure = { readonly error: unknown };
 const reportFailure = {
@@ -171,7 +172,7 @@ const replicationSetup = setup({
   },
   delays: {
     retryDelay: ({ context: { failures, retryMinMs, retryMaxMs } }) =>
-      Math.min(retryMaxMs, retryMinMs * 2 ** Math.min(failures, 20)),
+      backoffMs(failures, { minMs: retryMinMs, maxMs: retryMaxMs }),
     pollDelay: ({ context }) => context.pollIntervalMs,
     /** Timeout for the conflict resolver, longer than any resolution takes. */
     resolveTimeout: 10_000,

@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { utf8 } from '../../protocol/bytes.ts';
-import { hashOf } from '../../replication/messages/change.ts';
+import { hashOf } from '../../replication/messages/content.ts';
 import type { ScannedFile } from '../../replication/replica/comparing.ts';
 import { delay } from '../../timing/waiting.ts';
 import { bar, figure, findPeers, median, type Part } from '../report.ts';

@@ -31,9 +31,9 @@ export const queue = async ({ say, share }: Load): Promise<Part> => {
     const againMs = clock.elapsed();
     tables = open();
     const { records } = openReplica('eu', tables.open, clock);
-    const first = records.next(clock.now(), batchSize, false);
+    const first = records.queue.ready(clock.now(), batchSize, false);
     const restartMs = clock.elapsed() - againMs;
-    if (records.queueSize !== count || first.length !== batchSize) throw new Error('changes are missing');
+    if (records.queue.size !== count || first.length !== batchSize) throw new Error('changes are missing');
     const memory = process.memoryUsage().rss / mb;
     return {
       figures: {

@@ -9,7 +9,7 @@ import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import { replicationTree } from '../../replication/replica/actors.ts';
 import { openReplica } from '../../replication/replica/replica.ts';
 import { createReplicaContext, type ReplicaContext } from '../../replication/replica/site.ts';
-import { natsCoordinator } from '../../replication/server/coordinator.ts';
+import { natsCoordinator } from '../../replication/server/natsCoordinator.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
 import { createWorld } from '../../runtime/world/libraryWorld.ts';
@@ -106,7 +106,7 @@ export const openRegion = async ({ root, url }: Testbed, region: string, share: 
   const folder = join(root, share, region);
   mkdirSync(folder, { recursive: true });
   const tables = new NodeTables((name) => join(folder, `${name}.sqlite`), clock);
-  const coordinator = natsCoordinator({ replicas: 1, open: () => connectTo(url, region) }, share);
+  const coordinator = natsCoordinator({ replicas: 1, open: () => connectTo(url, region) }, share, { clock, random });
   const replica = openReplica(region, tables.open, clock, false);
   const site = createReplicaContext({ replica, coordinator, strategy: 'lww', share });
   const bus = new MemoryHub({ clock }).connect({ cluster: share, node: region, role: 'validator', clock, random });

@@ -17,7 +17,7 @@ import {
 } from 'node:fs';
 import { systemCodeOf } from '../../cluster/errors.ts';
 import { copyFile } from '../../cluster/files/move.ts';
-import { acquirePiece, pieceBytes } from '../messages/change.ts';
+import { acquirePiece, pieceBytes } from '../messages/content.ts';
 import type { TargetFile } from '../replica/disk.ts';
 
 /** Hard-links a file so that its original path never disappears. Falls back to a copy if hard links are unsupported. */
@@ -47,13 +47,13 @@ export const readPart = (path: string, offset: number, length: number): Uint8Arr
   try {
     const size = Math.min(length, Math.max(0, fstatSync(file).size - offset));
     const bytes = size === pieceBytes ? acquirePiece() : new Uint8Array(size);
-    let at = 0;
-    while (at < bytes.length) {
-      const count = readSync(file, bytes, at, bytes.length - at, offset + at);
-      if (count === 0) break;
-      at += count;
+    let filledBytes = 0;
+    while (filledBytes < bytes.length) {
+      const bytesRead = readSync(file, bytes, filledBytes, bytes.length - filledBytes, offset + filledBytes);
+      if (bytesRead === 0) break;
+      filledBytes += bytesRead;
     }
-    return bytes.subarray(0, at);
+    return bytes.subarray(0, filledBytes);
   } finally {
     closeSync(file);
   }

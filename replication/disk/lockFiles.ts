@@ -18,22 +18,22 @@ export class DiskLockFiles implements LockFiles {
   readonly #names = new Map<string, Set<string>>();
 
   /**
-   * @param at maps a replicated path to its absolute path
-   * @param startsMs returns the start times of the running LibreOffice processes
+   * @param absolutePath maps a replicated path to its absolute path
+   * @param readStartTimesMs returns the start times of the running LibreOffice processes
    */
-  constructor(at: (path: string) => string, startsMs = officeStartTimesMs) {
-    this.#absolutePath = at;
-    this.#officeStartTimesMs = startsMs;
+  constructor(absolutePath: (path: string) => string, readStartTimesMs = officeStartTimesMs) {
+    this.#absolutePath = absolutePath;
+    this.#officeStartTimesMs = readStartTimesMs;
   }
 
   /** Records the lock files in a directory listing. */
-  listed(folder: string, names: Iterable<string>): void {
+  recordListing(folder: string, names: Iterable<string>): void {
     const locks = new Set([...names].filter(isLockFile));
     if (locks.size > 0) this.#names.set(folder, locks);
     else this.#names.delete(folder);
   }
 
-  noteTouched(path: string): boolean {
+  trackIfLockFile(path: string): boolean {
     const name = basename(path);
     if (!isLockFile(name)) return false;
     const folder = parentOf(path);
@@ -41,29 +41,29 @@ export class DiskLockFiles implements LockFiles {
     return true;
   }
 
-  all(nowMs: number): readonly LockFile[] {
+  list(nowMs: number): readonly LockFile[] {
     const bootMs = nowMs - uptime() * msPerSecond;
-    const found = [...this.#names.keys()].flatMap((folder) => this.#locksIn(folder, bootMs));
+    const locks = [...this.#names.keys()].flatMap((folder) => this.#readLocks(folder, bootMs));
     // If one lock on a document is stale, all are. LibreOffice writes both kinds of lock file for a Word document, but
     // only its own format includes the host name.
-    const stale = new Set(found.filter((one) => one.isLeft).map(({ document }) => document));
-    return found.map((one) => (stale.has(one.document) ? { ...one, isLeft: true } : one));
+    const staleDocuments = new Set(locks.filter((lock) => lock.isStale).map(({ document }) => document));
+    return locks.map((lock) => (staleDocuments.has(lock.document) ? { ...lock, isStale: true } : lock));
   }
 
-  #locksIn(folder: string, bootMs: number): readonly LockFile[] {
+  #readLocks(folder: string, bootMs: number): readonly LockFile[] {
     const names = this.#names.get(folder) ?? new Set();
-    const documents = names.size === 0 ? [] : this.#documentsIn(folder);
+    const documents = names.size === 0 ? [] : this.#listDocuments(folder);
     return [...names].flatMap((name) => {
-      const found = this.#read(joinPath(folder, name));
-      const document = documents.find((one) => isLockOf(name, one));
-      if (found === undefined) names.delete(name);
-      if (found === undefined || document === undefined) return [];
-      const isLeft = this.#isStale(name, found, bootMs);
-      return [{ ...found, name, document: joinPath(folder, document), isLeft }];
+      const lock = this.#read(joinPath(folder, name));
+      const document = documents.find((candidate) => isLockOf(name, candidate));
+      if (lock === undefined) names.delete(name);
+      if (lock === undefined || document === undefined) return [];
+      const isStale = this.#isStale(name, lock, bootMs);
+      return [{ ...lock, name, document: joinPath(folder, document), isStale }];
     });
   }
 
-  #documentsIn(folder: string): readonly string[] {
+  #listDocuments(folder: string): readonly string[] {
     try {
       return readdirSync(this.#absolutePath(folder)).map((name) => name.normalize('NFC'));
     } catch {
@@ -72,10 +72,10 @@ export class DiskLockFiles implements LockFiles {
   }
 
   #read(path: string): Pick<LockFile, 'data' | 'sinceMs'> | undefined {
-    const found = tryLstat(this.#absolutePath(path));
-    if (found?.isFile() !== true || found.size > lockBytesMax) return undefined;
+    const stats = tryLstat(this.#absolutePath(path));
+    if (stats?.isFile() !== true || stats.size > lockBytesMax) return undefined;
     try {
-      return { data: readPart(this.#absolutePath(path), 0, lockBytesMax), sinceMs: Number(found.mtimeMs) };
+      return { data: readPart(this.#absolutePath(path), 0, lockBytesMax), sinceMs: Number(stats.mtimeMs) };
     } catch {
       return undefined;
     }
@@ -100,7 +100,7 @@ export class DiskLockFiles implements LockFiles {
   put(path: string, data: Uint8Array): void {
     try {
       writeFileSync(this.#absolutePath(path), data, { flag: 'wx' });
-      this.noteTouched(path);
+      this.trackIfLockFile(path);
     } catch {
       // Either the directory is read-only, so the document cannot be saved here anyway, or an application created the
       // lock first.
@@ -123,12 +123,12 @@ const officeStartTimesMs = (bootMs: number): readonly number[] | undefined => {
   if (process.platform !== 'linux') return undefined;
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
-    .flatMap((id) => {
+    .flatMap((pid) => {
       try {
         // Split after the command name, which may itself contain spaces and parentheses.
-        const [, name = '', rest = ''] = /^\d+ \((.*)\) (.*)/s.exec(readFileSync(`/proc/${id}/stat`, 'utf8')) ?? [];
+        const [, name = '', fields = ''] = /^\d+ \((.*)\) (.*)/s.exec(readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? [];
         if (!/^(?:soffice|libreoffice)/i.test(name)) return [];
-        return [bootMs + (Number(rest.split(' ')[startTimeColumn]) / ticksPerSecond) * msPerSecond];
+        return [bootMs + (Number(fields.split(' ')[startTimeColumn]) / ticksPerSecond) * msPerSecond];
       } catch {
         // The process has exited in the meantime.
         return [];

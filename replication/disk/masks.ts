@@ -17,8 +17,8 @@ const mountPointColumn = 4;
 export const readMountPoints = (): readonly string[] => {
   try {
     const lines = readFileSync(mountTable, 'utf8').split('\n');
-    const points = lines.map((line) => line.split(' ')[mountPointColumn] ?? '');
-    return points.map((point) =>
+    const mountPoints = lines.map((line) => line.split(' ')[mountPointColumn] ?? '');
+    return mountPoints.map((point) =>
       point.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8))),
     );
   } catch {
@@ -38,63 +38,63 @@ export class MaskTracker {
   readonly #confirmedLinks = new Map<string, string>();
   /** IDs of the disks that belong to the folder, by mount point. */
   disks: ReadonlyMap<string, string> = new Map();
-  all: readonly Mask[] = [];
+  masks: readonly Mask[] = [];
 
-  /** @param at maps a replicated path to its absolute path */
-  constructor(root: string, at: (path: string) => string, points: () => readonly string[]) {
+  /** @param absolutePath maps a replicated path to its absolute path */
+  constructor(root: string, absolutePath: (path: string) => string, listMountPoints: () => readonly string[]) {
     this.#root = existsSync(root) ? realpathSync(root) : root;
-    this.#absolutePath = at;
-    this.#readMountPoints = points;
+    this.#absolutePath = absolutePath;
+    this.#readMountPoints = listMountPoints;
   }
 
   /** Recomputes the masks. Returns whether they have changed. */
-  check(): boolean {
-    const before = JSON.stringify(this.all);
+  refresh(): boolean {
+    const previousJson = JSON.stringify(this.masks);
     const mounted = this.#findMountedDisks();
     const unmounted = [...this.disks.keys()].filter((path) => !mounted.has(path));
     const otherDisks = [...mounted].filter(([path, disk]) => this.disks.get(path) !== disk);
     for (const [path, target] of this.#links) if (this.#readLinkTarget(path) !== target) this.#links.delete(path);
-    this.all = [
-      ...unmounted.map((path) => ({ path, by: 'disk away' as const })),
-      ...otherDisks.map(([path]) => ({ path, by: 'other disk' as const })),
-      ...[...this.#links.keys()].map((path) => ({ path, by: 'link' as const })),
+    this.masks = [
+      ...unmounted.map((path) => ({ path, cause: 'unmounted' as const })),
+      ...otherDisks.map(([path]) => ({ path, cause: 'otherDisk' as const })),
+      ...[...this.#links.keys()].map((path) => ({ path, cause: 'link' as const })),
     ];
-    return JSON.stringify(this.all) !== before;
+    return JSON.stringify(this.masks) !== previousJson;
   }
 
   has(path: string): boolean {
-    return this.all.some((mask) => isWithin(path, mask.path));
+    return this.masks.some((mask) => isWithin(path, mask.path));
   }
 
   /** Records a directory that a scan found on a different device from the folder root. */
-  noteOtherDisk(path: string): void {
+  trackOtherDisk(path: string): void {
     if (!this.#otherDeviceDirs.has(path) && !this.has(path) && this.#isOtherDisk(path)) {
       this.#otherDeviceDirs.add(path);
-      this.check();
+      this.refresh();
     }
   }
 
   /** Accepts the disk mounted at this path as part of the folder. */
   accept(path: string): void {
     this.disks = new Map([...this.disks, [path, this.#diskIdAt(path)]]);
-    this.check();
+    this.refresh();
   }
 
   /** Treats everything that is currently masked as deleted, after the user has confirmed it. */
   acceptAll(): void {
-    const unmounted = new Set(this.all.flatMap(({ by, path }) => (by === 'disk away' ? [path] : [])));
+    const unmounted = new Set(this.masks.flatMap(({ cause, path }) => (cause === 'unmounted' ? [path] : [])));
     this.disks = new Map([...this.disks].filter(([path]) => !unmounted.has(path)));
-    for (const { by, path } of this.all) if (by === 'other disk') this.accept(path);
+    for (const { cause, path } of this.masks) if (cause === 'otherDisk') this.accept(path);
     for (const [path, target] of this.#links) this.#confirmedLinks.set(path, target);
     this.#links.clear();
-    this.check();
+    this.refresh();
   }
 
   /** Records a symlink that has replaced a file or directory. Returns false if it masks nothing. */
-  noteLink(path: string): boolean {
+  trackLink(path: string): boolean {
     if (!this.isHidingLink(path)) return false;
     this.#links.set(path, this.#readLinkTarget(path) ?? '');
-    this.check();
+    this.refresh();
     return true;
   }
 
@@ -102,37 +102,41 @@ export class MaskTracker {
   isHidingLink(path: string): boolean {
     const target = this.#readLinkTarget(path);
     if (target === undefined || this.#confirmedLinks.get(path) === target) return false;
-    const at = this.#absolutePath(path);
-    const end = existsSync(at) ? realpathSync(at) : resolve(realpathSync(dirname(at)), target);
-    return end !== this.#root && !end.startsWith(`${this.#root}${sep}`);
+    const absolutePath = this.#absolutePath(path);
+    const resolvedTarget = existsSync(absolutePath)
+      ? realpathSync(absolutePath)
+      : resolve(realpathSync(dirname(absolutePath)), target);
+    return resolvedTarget !== this.#root && !resolvedTarget.startsWith(`${this.#root}${sep}`);
   }
 
   #readLinkTarget(path: string): string | undefined {
-    const at = this.#absolutePath(path);
-    return lstatSync(at, { throwIfNoEntry: false })?.isSymbolicLink() === true ? readlinkSync(at) : undefined;
+    const absolutePath = this.#absolutePath(path);
+    return lstatSync(absolutePath, { throwIfNoEntry: false })?.isSymbolicLink() === true
+      ? readlinkSync(absolutePath)
+      : undefined;
   }
 
   /** Returns the ID of every disk mounted inside the folder, by path. */
   #findMountedDisks(): ReadonlyMap<string, string> {
-    const points = this.#readMountPoints().flatMap((point) => {
+    const mountPoints = this.#readMountPoints().flatMap((point) => {
       const path = relative(this.#root, point).split(sep).join('/').normalize('NFC');
       return path === '' || path.startsWith('..') ? [] : [path];
     });
     const otherDisks = [...this.#otherDeviceDirs, ...this.disks.keys()].filter((path) => this.#isOtherDisk(path));
-    return new Map([...new Set([...points, ...otherDisks])].map((path) => [path, this.#diskIdAt(path)]));
+    return new Map([...new Set([...mountPoints, ...otherDisks])].map((path) => [path, this.#diskIdAt(path)]));
   }
 
   #isOtherDisk(path: string): boolean {
-    const at = this.#absolutePath(path);
-    const found = tryLstat(at);
-    return found !== undefined && found.dev !== tryLstat(dirname(at))?.dev;
+    const absolutePath = this.#absolutePath(path);
+    const stats = tryLstat(absolutePath);
+    return stats !== undefined && stats.dev !== tryLstat(dirname(absolutePath))?.dev;
   }
 
   /** Identifies a disk by its creation time where available, which is stable across reboots. */
   #diskIdAt(path: string): string {
-    const found = tryLstat(this.#absolutePath(path));
-    if (found === undefined) return 'unreadable';
-    const { birthtimeNs, ctimeNs, dev, ino } = found;
+    const stats = tryLstat(this.#absolutePath(path));
+    if (stats === undefined) return 'unreadable';
+    const { birthtimeNs, ctimeNs, dev, ino } = stats;
     return `${ino}:${birthtimeNs === 0n || birthtimeNs === ctimeNs ? `on ${dev}` : birthtimeNs}`;
   }
 }

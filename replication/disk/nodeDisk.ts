@@ -32,16 +32,17 @@ import { messageOf, systemCodeOf } from '../../cluster/errors.ts';
 import { readDiskSpace } from '../../cluster/files/diskSpace.ts';
 import { moveFile, moveIfAbsent, partialFileName } from '../../cluster/files/move.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { pieceBytes } from '../messages/change.ts';
+import { pieceBytes } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { isWithin, joinPath, parentOf, pathProblem, privateDirName } from '../messages/paths.ts';
 import type { Disk, DiskEntry, Mask, TargetFile } from '../replica/disk.ts';
 import type { VersionHistory } from '../replica/history/history.ts';
-import { StagingArea, VersionArchive } from './archiveAndStaging.ts';
+import { VersionArchive } from './archive.ts';
 import { isMissing, readPart, removeFolder, setMode, setTimes, tryLstat } from './fileOperations.ts';
 import { EffectiveRules } from './ignore.ts';
 import { DiskLockFiles } from './lockFiles.ts';
 import { MaskTracker, readMountPoints } from './masks.ts';
+import { StagingArea } from './staging.ts';
 
 const ownerExecuteBit = 0o100;
 const executeBits = 0o111;
@@ -59,7 +60,7 @@ export interface DiskOptions {
   /** The clock for the grace period of changed ignore rules. Without a clock, changes apply immediately. */
   readonly clock?: Pick<Clock, 'elapsed'>;
   /** Returns the mount points of this machine. */
-  readonly points?: () => readonly string[];
+  readonly listMountPoints?: () => readonly string[];
   /** Flushes a file descriptor to disk (fsync). */
   readonly sync?: (file: number) => Promise<void>;
 }
@@ -76,7 +77,7 @@ export class NodeDisk implements Disk {
   readonly #defaultMode: number;
   readonly #ignore: EffectiveRules;
   readonly #device: bigint | undefined;
-  rules = 0;
+  rulesRevision = 0;
   readonly #masks: MaskTracker;
   /** For each directory, the on-disk names that are not in Unicode NFC, by normalised path. */
   readonly #onDiskNames = new Map<string, Map<string, string>>();
@@ -87,13 +88,16 @@ export class NodeDisk implements Disk {
 
   readonly #sync: (file: number) => Promise<void>;
   /** Called before a directory is listed, with its absolute path. */
-  onList: ((folder: string, at: string) => void) | undefined;
+  onList: ((folder: string, absolutePath: string) => void) | undefined;
 
   /** Unless the disk is read-only, `root` must already contain `.isochron/`. */
-  constructor(root: string, { clock, history, isReadOnly = false, points, sync = promisify(fsync) }: DiskOptions = {}) {
+  constructor(
+    root: string,
+    { clock, history, isReadOnly = false, listMountPoints, sync = promisify(fsync) }: DiskOptions = {},
+  ) {
     this.#root = root;
     this.locks = new DiskLockFiles((path) => this.#absolutePath(path));
-    this.#masks = new MaskTracker(root, (path) => this.#absolutePath(path), points ?? readMountPoints);
+    this.#masks = new MaskTracker(root, (path) => this.#absolutePath(path), listMountPoints ?? readMountPoints);
     this.isReadOnly = isReadOnly;
     this.#sync = sync;
     this.#privateDir = join(root, privateDirName);
@@ -113,10 +117,10 @@ export class NodeDisk implements Disk {
   }
 
   check(): void {
-    if (!existsSync(this.isReadOnly ? this.#root : this.#staging.at('')))
+    if (!existsSync(this.isReadOnly ? this.#root : this.#staging.absolutePath('')))
       throw new ReplicationError('FOLDER_AWAY', `${this.#root} does not exist, or its disk is not mounted`);
-    const haveRulesChanged = this.#ignore.check();
-    if (this.#masks.check() || haveRulesChanged) this.rules++;
+    const haveRulesChanged = this.#ignore.reload();
+    if (this.#masks.refresh() || haveRulesChanged) this.rulesRevision++;
   }
 
   get rulesWaitMs(): number {
@@ -132,7 +136,7 @@ export class NodeDisk implements Disk {
   }
 
   get masks(): readonly Mask[] {
-    return this.#masks.all;
+    return this.#masks.masks;
   }
 
   isMasked(path: string): boolean {
@@ -141,7 +145,7 @@ export class NodeDisk implements Disk {
 
   acceptDisk(path: string): void {
     this.#masks.accept(path);
-    this.rules++;
+    this.rulesRevision++;
   }
 
   acceptMasks(): void {
@@ -149,30 +153,30 @@ export class NodeDisk implements Disk {
   }
 
   maskByLink(path: string): boolean {
-    return this.#masks.noteLink(path);
+    return this.#masks.trackLink(path);
   }
 
   list(folder: string, report: (path: string, reason: string) => void): readonly string[] {
     this.onList?.(folder, this.#absolutePath(folder));
-    if (folder === '') for (const { path, reason } of this.#ignore.faults) report(path, reason);
+    if (folder === '') for (const { path, reason } of this.#ignore.problems) report(path, reason);
     const names = new Set<string>();
     const entries = this.#readEntries(folder, report);
     const rawNames = new Set(entries.map(({ name }) => name));
-    this.locks.listed(folder, rawNames);
+    this.locks.recordListing(folder, rawNames);
     const onDiskNames = new Map<string, string>();
     for (const entry of entries) {
       const { name } = entry;
-      const normal = name.normalize('NFC');
-      const path = joinPath(folder, normal);
+      const normalisedName = name.normalize('NFC');
+      const path = joinPath(folder, normalisedName);
       if (this.isIgnored(path, entry.isDirectory())) continue;
-      const fault = name.includes('\ufffd') ? 'is not valid UTF-8' : pathProblem(path);
-      const known = this.#onDiskNameOf(path);
-      if (fault !== undefined) report(path, `its name ${fault}`);
-      else if (names.has(normal) || (name !== known && rawNames.has(known)))
+      const problem = name.includes('\ufffd') ? 'is not valid UTF-8' : pathProblem(path);
+      const onDiskName = this.#onDiskNameOf(path);
+      if (problem !== undefined) report(path, `its name ${problem}`);
+      else if (names.has(normalisedName) || (name !== onDiskName && rawNames.has(onDiskName)))
         report(path, 'two files differ only in the Unicode form of their names');
       else {
-        names.add(normal);
-        if (normal !== name) onDiskNames.set(path, name);
+        names.add(normalisedName);
+        if (normalisedName !== name) onDiskNames.set(path, name);
       }
     }
     this.#onDiskNames.delete(folder);
@@ -210,25 +214,30 @@ export class NodeDisk implements Disk {
   }
 
   stat(path: string): DiskEntry | undefined {
-    const found =
+    const stats =
       tryLstat(this.#absolutePath(path)) ??
       (this.#findUnicodeVariant(path) ? tryLstat(this.#absolutePath(path)) : undefined);
-    const at = this.#absolutePath(path);
-    if (found === undefined || !isSyncableType(found) || !this.#hasRealAncestors(path) || this.#hasCaseMismatch(at))
+    const absolutePath = this.#absolutePath(path);
+    if (
+      stats === undefined ||
+      !isSyncableType(stats) ||
+      !this.#hasRealAncestors(path) ||
+      this.#hasCaseMismatch(absolutePath)
+    )
       return undefined;
-    const kind = found.isFile() ? 'file' : found.isDirectory() ? 'folder' : 'link';
+    const kind = entryKind(stats);
     const isFile = kind === 'file';
-    const isPrivate = kind !== 'link' && (Number(found.mode) & groupAndOtherReadBits) === 0;
-    if (kind === 'folder' && found.dev !== this.#device) this.#masks.noteOtherDisk(path);
+    const isPrivate = kind !== 'link' && (Number(stats.mode) & groupAndOtherReadBits) === 0;
+    if (kind === 'folder' && stats.dev !== this.#device) this.#masks.trackOtherDisk(path);
     return {
       kind,
-      size: isFile ? Number(found.size) : 0,
-      modifiedMs: isFile ? Number(found.mtimeMs) : 0,
-      isExecutable: isFile && (Number(found.mode) & ownerExecuteBit) !== 0,
+      size: isFile ? Number(stats.size) : 0,
+      modifiedMs: isFile ? Number(stats.mtimeMs) : 0,
+      isExecutable: isFile && (Number(stats.mode) & ownerExecuteBit) !== 0,
       isPrivate,
-      target: kind === 'link' ? readlinkSync(at) : '',
+      target: kind === 'link' ? readlinkSync(absolutePath) : '',
       stamp:
-        kind === 'folder' ? folderStamp(isPrivate) : `${found.ino}:${found.size}:${found.mtimeNs}:${found.ctimeNs}`,
+        kind === 'folder' ? folderStamp(isPrivate) : `${stats.ino}:${stats.size}:${stats.mtimeNs}:${stats.ctimeNs}`,
     };
   }
 
@@ -243,7 +252,7 @@ export class NodeDisk implements Disk {
   // ── Staged downloads
 
   stagedBytes(hash: string): number {
-    return this.#staging.arrived(hash);
+    return this.#staging.stagedBytes(hash);
   }
 
   stage(hash: string, offset: number, bytes: Uint8Array): Promise<void> {
@@ -251,7 +260,7 @@ export class NodeDisk implements Disk {
   }
 
   flushStaged(hash: string): Promise<void> {
-    return this.#staging.settle(hash);
+    return this.#staging.flush(hash);
   }
 
   renameStaged(from: string, to: string): Promise<void> {
@@ -259,7 +268,7 @@ export class NodeDisk implements Disk {
   }
 
   readStaged(hash: string, offset: number, length: number): Uint8Array {
-    return readPart(this.#staging.at(hash), offset, length);
+    return readPart(this.#staging.absolutePath(hash), offset, length);
   }
 
   dropStaged(hash: string): void {
@@ -269,15 +278,15 @@ export class NodeDisk implements Disk {
   // ── Archived versions
 
   readArchived(name: string, offset: number, length: number): Uint8Array {
-    return readPart(this.archive.at(name), offset, length);
+    return readPart(this.archive.absolutePath(name), offset, length);
   }
 
   stageFromArchive(hash: string, size: number): boolean {
-    return this.archive.recall(hash, size, this.#staging.at(hash));
+    return this.archive.moveOut(hash, size, this.#staging.absolutePath(hash));
   }
 
   unarchive(name: string, path: string): boolean {
-    if (!moveIfAbsent(this.archive.at(name), this.#absolutePath(path))) return false;
+    if (!moveIfAbsent(this.archive.absolutePath(name), this.#absolutePath(path))) return false;
     this.archive.drop(name);
     return true;
   }
@@ -285,13 +294,13 @@ export class NodeDisk implements Disk {
   // ── Changes ───────────────────────────────────────────────────────────────
 
   checkWritable(path: string): void {
-    const at = this.#absolutePath(path);
-    const found = tryLstat(at);
-    if (found !== undefined && !isSyncableType(found))
+    const absolutePath = this.#absolutePath(path);
+    const stats = tryLstat(absolutePath);
+    if (stats !== undefined && !isSyncableType(stats))
       throw new ReplicationError('PATH_INVALID', `${path}: a pipe, socket or device exists at this path`);
-    if (existsSync(dirname(at))) accessSync(dirname(at), constants.W_OK | constants.X_OK);
+    if (existsSync(dirname(absolutePath))) accessSync(dirname(absolutePath), constants.W_OK | constants.X_OK);
     try {
-      accessSync(at, constants.W_OK);
+      accessSync(absolutePath, constants.W_OK);
     } catch (error) {
       // A read-only file can still be replaced, unless it is immutable or on a read-only file system.
       if (['EPERM', 'EROFS'].includes(systemCodeOf(error))) throw error;
@@ -299,24 +308,27 @@ export class NodeDisk implements Disk {
   }
 
   checkFreeSpace(bytes: number): void {
-    const { all, free } = readDiskSpace(this.#privateDir);
-    if (free - (bytes < pieceBytes ? 0 : all * reservedFraction) < bytes)
+    const { all: totalBytes, free } = readDiskSpace(this.#privateDir);
+    if (free - (bytes < pieceBytes ? 0 : totalBytes * reservedFraction) < bytes)
       throw Object.assign(new Error('ENOSPC: no space left on device'), { code: 'ENOSPC' });
   }
 
-  install(wanted: TargetFile, stagedName: string, oldHash: string | undefined): DiskEntry | undefined {
-    const from = this.#staging.at(stagedName);
-    const to = this.#absolutePath(wanted.path);
-    const { path, stamp } = wanted;
-    if (!this.#isUnchanged(wanted)) return undefined;
+  install(targetFile: TargetFile, stagedName: string, oldHash: string | undefined): DiskEntry | undefined {
+    const from = this.#staging.absolutePath(stagedName);
+    const to = this.#absolutePath(targetFile.path);
+    const { path, stamp } = targetFile;
+    if (!this.#isUnchanged(targetFile)) return undefined;
     // The new version inherits the old one's read permissions, unless it specifies its own.
-    setMode(from, this.#modeFor(stamp === undefined ? this.#defaultMode & ~executeBits : statSync(to).mode, wanted));
-    setTimes(from, wanted);
+    setMode(
+      from,
+      this.#modeFor(stamp === undefined ? this.#defaultMode & ~executeBits : statSync(to).mode, targetFile),
+    );
+    setTimes(from, targetFile);
     if (stamp === undefined) {
       this.#checkCase(path);
       if (!moveIfAbsent(from, to)) return undefined;
     } else {
-      const undoArchive = oldHash === undefined ? undefined : this.archive.keep(to, { path, stamp, hash: oldHash });
+      const undoArchive = oldHash === undefined ? undefined : this.archive.addCopy(to, { path, stamp, hash: oldHash });
       try {
         moveFile(from, to);
       } catch (error) {
@@ -349,20 +361,20 @@ export class NodeDisk implements Disk {
     }
   }
 
-  adjust(wanted: TargetFile): DiskEntry | undefined {
-    if (!this.#isUnchanged(wanted)) return undefined;
-    const at = this.#absolutePath(wanted.path);
-    setMode(at, this.#modeFor(statSync(at).mode, wanted));
-    setTimes(at, wanted);
-    return this.stat(wanted.path);
+  updateMetadata(targetFile: TargetFile): DiskEntry | undefined {
+    if (!this.#isUnchanged(targetFile)) return undefined;
+    const absolutePath = this.#absolutePath(targetFile.path);
+    setMode(absolutePath, this.#modeFor(statSync(absolutePath).mode, targetFile));
+    setTimes(absolutePath, targetFile);
+    return this.stat(targetFile.path);
   }
 
   makeFolder(path: string, isPrivate?: boolean): DiskEntry | undefined {
     this.#checkCase(path);
-    const at = this.#absolutePath(path);
-    mkdirSync(at, { recursive: true, mode: isPrivate === true ? 0o700 : 0o777 });
-    setMode(at, this.#withReadPermissions(statSync(at).mode, isPrivate));
-    this.#dirtyDirectories.add(dirname(at));
+    const absolutePath = this.#absolutePath(path);
+    mkdirSync(absolutePath, { recursive: true, mode: isPrivate === true ? 0o700 : 0o777 });
+    setMode(absolutePath, this.#withReadPermissions(statSync(absolutePath).mode, isPrivate));
+    this.#dirtyDirectories.add(dirname(absolutePath));
     return this.stat(path);
   }
 
@@ -379,34 +391,35 @@ export class NodeDisk implements Disk {
       : mode;
   }
 
-  makeLink(wanted: TargetFile, target: string): DiskEntry | undefined {
-    if (!this.#isUnchanged(wanted)) return undefined;
-    const to = this.#absolutePath(wanted.path);
+  makeLink(targetFile: TargetFile, target: string): DiskEntry | undefined {
+    if (!this.#isUnchanged(targetFile)) return undefined;
+    const to = this.#absolutePath(targetFile.path);
     const tempLink = join(dirname(to), partialFileName);
     rmSync(tempLink, { force: true });
     symlinkSync(target, tempLink);
     renameSync(tempLink, to);
     this.#dirtyDirectories.add(dirname(to));
-    return this.stat(wanted.path);
+    return this.stat(targetFile.path);
   }
 
   remove(path: string, stamp: string, oldHash: string | undefined): boolean {
-    const seen = this.stat(path);
-    if (seen === undefined) return true;
-    if (seen.stamp !== stamp) return false;
-    const at = this.#absolutePath(path);
-    this.#dirtyDirectories.add(dirname(at));
-    if (seen.kind === 'folder') return removeFolder(at);
-    if (oldHash === undefined) unlinkSync(at);
-    else this.archive.take(at, { path, stamp, hash: oldHash });
+    const entry = this.stat(path);
+    if (entry === undefined) return true;
+    if (entry.stamp !== stamp) return false;
+    const absolutePath = this.#absolutePath(path);
+    this.#dirtyDirectories.add(dirname(absolutePath));
+    if (entry.kind === 'folder') return removeFolder(absolutePath);
+    if (oldHash === undefined) unlinkSync(absolutePath);
+    else this.archive.moveIn(absolutePath, { path, stamp, hash: oldHash });
     return true;
   }
 
   /** Whether the entry on disk has the same name in a different letter case. */
-  #hasCaseMismatch(at: string): boolean {
-    if (!this.#isCaseInsensitive || !existsSync(at)) return false;
-    const [real, own] = [realpathSync.native(at), at].map((one) => basename(one).normalize('NFC')) as [string, string];
-    return real !== own && real.toLowerCase() === own.toLowerCase();
+  #hasCaseMismatch(absolutePath: string): boolean {
+    if (!this.#isCaseInsensitive || !existsSync(absolutePath)) return false;
+    const actualName = basename(realpathSync.native(absolutePath)).normalize('NFC');
+    const requestedName = basename(absolutePath).normalize('NFC');
+    return actualName !== requestedName && actualName.toLowerCase() === requestedName.toLowerCase();
   }
 
   /** @throws ReplicationError `PATH_INVALID` */
@@ -442,12 +455,12 @@ export class NodeDisk implements Disk {
     if (parent !== '' && tryLstat(this.#absolutePath(parent)) === undefined && !this.#findUnicodeVariant(parent))
       return false;
     const name = path.slice(path.lastIndexOf('/') + 1);
-    const form = [name, name.normalize('NFD')].find(
-      (one) => tryLstat(join(this.#absolutePath(parent), one)) !== undefined,
+    const variant = [name, name.normalize('NFD')].find(
+      (spelling) => tryLstat(join(this.#absolutePath(parent), spelling)) !== undefined,
     );
-    if (form === undefined) return false;
+    if (variant === undefined) return false;
     const names = this.#onDiskNames.get(parent) ?? new Map<string, string>();
-    this.#onDiskNames.set(parent, names.set(path, form));
+    this.#onDiskNames.set(parent, names.set(path, variant));
     return true;
   }
 
@@ -463,6 +476,11 @@ export class NodeDisk implements Disk {
 }
 
 /** Sockets, pipes and devices are meaningless on other machines, so they are not synced. */
-const isSyncableType = (found: BigIntStats): boolean => found.isFile() || found.isDirectory() || found.isSymbolicLink();
+const isSyncableType = (stats: BigIntStats): boolean => stats.isFile() || stats.isDirectory() || stats.isSymbolicLink();
+
+const entryKind = (stats: BigIntStats): DiskEntry['kind'] => {
+  if (stats.isFile()) return 'file';
+  return stats.isDirectory() ? 'folder' : 'link';
+};
 
 const folderStamp = (isPrivate: boolean): string => (isPrivate ? 'private folder' : 'folder');

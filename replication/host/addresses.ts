@@ -15,10 +15,10 @@ type Interfaces = Readonly<
  * name comes last and stays valid when the addresses change.
  */
 export const ownAddresses = (interfaces: Interfaces = networkInterfaces(), name = hostname()): readonly string[] => {
-  const found = Object.entries(interfaces).flatMap(([interfaceName, addresses = []]) =>
+  const physicalAddresses = Object.entries(interfaces).flatMap(([interfaceName, addresses = []]) =>
     virtualInterface.test(interfaceName) ? [] : addresses,
   );
-  const external = found.filter(
+  const external = physicalAddresses.filter(
     ({ address, family, internal }) => family === 'IPv4' && !internal && !linkLocal.test(address),
   );
   // A host without a domain is reachable as `name.local` through mDNS (RFC 6762).
@@ -31,8 +31,10 @@ export const ownAddresses = (interfaces: Interfaces = networkInterfaces(), name 
 
 /** Adds the loopback address if the server is on this machine, so that it stays reachable when its address changes. */
 export const withLoopbackIfLocal = (addresses: readonly string[], interfaces: Interfaces = networkInterfaces()) => {
-  const own = new Set(Object.values(interfaces).flatMap((found = []) => found.map(({ address }) => address)));
-  const local = addresses.find((address) => own.has(address.replace(/:\d+$/, '')));
+  const localAddresses = new Set(
+    Object.values(interfaces).flatMap((entries = []) => entries.map(({ address }) => address)),
+  );
+  const local = addresses.find((address) => localAddresses.has(address.replace(/:\d+$/, '')));
   return local === undefined ? addresses : [...new Set([local.replace(/^.*:/, '127.0.0.1:'), ...addresses])];
 };
 
@@ -46,4 +48,4 @@ export const withPort = (address: string, port: number): string => {
  * over IPv6.
  */
 export const listeningAddress = (interfaces: Interfaces = networkInterfaces()): string =>
-  Object.values(interfaces).some((found = []) => found.some(({ family }) => family === 'IPv6')) ? '::' : '0.0.0.0';
+  Object.values(interfaces).some((entries = []) => entries.some(({ family }) => family === 'IPv6')) ? '::' : '0.0.0.0';

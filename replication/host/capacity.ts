@@ -36,10 +36,10 @@ export const measureCapacity = async (dir: string, configuredMb?: number): Promi
 
 /** Computes the capacity for a known usage, which takes only one system call. */
 export const estimateCapacity = (usedBytes: number, dir: string, configuredMb = Number.POSITIVE_INFINITY): Capacity => {
-  const { all, free } = readDiskSpace(dir);
-  const reserved = Math.min(all * reservedFraction, reservedBytesMax);
-  const capacityBytes = Math.max(bytesPerMb, Math.min(configuredMb * bytesPerMb, usedBytes + free - reserved));
-  return { usedBytes, capacityBytes, isDiskLow: free < reserved / 2, isDiskFull: free < diskFullThresholdBytes };
+  const { all: totalBytes, free } = readDiskSpace(dir);
+  const reservedBytes = Math.min(totalBytes * reservedFraction, reservedBytesMax);
+  const capacityBytes = Math.max(bytesPerMb, Math.min(configuredMb * bytesPerMb, usedBytes + free - reservedBytes));
+  return { usedBytes, capacityBytes, isDiskLow: free < reservedBytes / 2, isDiskFull: free < diskFullThresholdBytes };
 };
 
 /** The largest limit that nats-server accepts. It applies when a disk does not report its size. */
@@ -53,9 +53,10 @@ export const limitMbOf = ({ capacityBytes }: Capacity): number =>
  */
 export const needsNewLimit = (limitMb: number, capacity: Capacity): boolean => {
   const { isDiskLow, usedBytes } = capacity;
-  const [limit, next] = [limitMb * bytesPerMb, limitMbOf(capacity) * bytesPerMb];
-  if (isDiskLow) return usedBytes < limit && next < limit;
-  return next - usedBytes > Math.max(0, limit - usedBytes) * growthFactor + bytesPerMb;
+  const limitBytes = limitMb * bytesPerMb;
+  const newLimitBytes = limitMbOf(capacity) * bytesPerMb;
+  if (isDiskLow) return usedBytes < limitBytes && newLimitBytes < limitBytes;
+  return newLimitBytes - usedBytes > Math.max(0, limitBytes - usedBytes) * growthFactor + bytesPerMb;
 };
 
 export const freeSpaceOf = (limitMb: number, { isDiskFull, isDiskLow, capacityBytes, usedBytes }: Capacity) => {
@@ -74,8 +75,8 @@ const measureDirectoryBytes = async (dir: string): Promise<number> => {
 /** Returns 0 for a file that the server has removed in the meantime. */
 const readFileSize = async (file: string): Promise<number> => {
   try {
-    const found = await stat(file);
-    return found.isFile() ? found.size : 0;
+    const stats = await stat(file);
+    return stats.isFile() ? stats.size : 0;
   } catch (error) {
     if (systemCodeOf(error) === 'ENOENT') return 0;
     throw error;

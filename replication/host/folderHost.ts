@@ -47,16 +47,16 @@ export interface FolderHostOptions {
   /** Returns the current `host:port` addresses at which other machines can reach the server. */
   readonly addresses: () => readonly string[];
   /** Reports a status change or problem to the operator. */
-  readonly tell: (text: string, isTrouble: boolean) => void;
+  readonly tell: (text: string, isProblem: boolean) => void;
   /** Interval between free-space checks, in ms. */
-  readonly lookMs?: number;
+  readonly capacityCheckIntervalMs?: number;
 }
 
 export class FolderHost implements Host {
   readonly addresses: () => readonly string[];
   readonly clock: Clock;
   readonly #options: FolderHostOptions;
-  readonly #stopped = new AbortController();
+  readonly #stopController = new AbortController();
   readonly #listenAddress = listeningAddress();
   #file: HostFile;
   #capacity: Capacity;
@@ -93,7 +93,7 @@ export class FolderHost implements Host {
     host.#connection = await host.#connect();
     host.#probeConnection = await connectHost(options.dir);
     void host.#probeStreams(host.#probeConnection);
-    void host.#monitorCapacity(options.lookMs ?? capacityCheckIntervalMs);
+    void host.#monitorCapacity(options.capacityCheckIntervalMs ?? capacityCheckIntervalMs);
     return host;
   }
 
@@ -110,14 +110,14 @@ export class FolderHost implements Host {
   }
 
   /** Applies a new configuration immediately. The remaining members keep their connections. */
-  change(next: HostFile): void {
-    writeHostFile(this.#options.dir, next);
-    this.#file = next;
+  change(file: HostFile): void {
+    writeHostFile(this.#options.dir, file);
+    this.#file = file;
     this.#server?.reload(this.#config());
   }
 
   async stop(): Promise<void> {
-    this.#stopped.abort();
+    this.#stopController.abort();
     await Promise.all([this.#connection?.close(), this.#probeConnection?.close()]);
     await this.#server?.stop();
   }
@@ -144,7 +144,7 @@ export class FolderHost implements Host {
 
   /** Restarts nats-server on the same port whenever it exits. Replicas reconnect automatically. */
   async #supervise(): Promise<void> {
-    const { signal } = this.#stopped;
+    const { signal } = this.#stopController;
     let lastReported = '';
     while (!signal.aborted)
       try {
@@ -170,8 +170,8 @@ export class FolderHost implements Host {
     };
     connection.subscribe('asked.*.*', {
       callback: respondWith(({ data, subject }) => {
-        const [, share = '', may] = subject.split('.');
-        return handleMemberRequest(this, share, may === 'write' ? 'write' : 'read', JSON.parse(fromUtf8(data)));
+        const [, share = '', accessLevel] = subject.split('.');
+        return handleMemberRequest(this, share, accessLevel === 'write' ? 'write' : 'read', JSON.parse(fromUtf8(data)));
       }),
     });
     connection.subscribe(`${joinSubject}*`, {
@@ -188,45 +188,45 @@ export class FolderHost implements Host {
    * may no longer be full at the next free-space check.
    */
   async #probeStreams(connection: NatsConnection): Promise<void> {
-    const { signal } = this.#stopped;
+    const { signal } = this.#stopController;
     const timesOut = (subject: string): Promise<boolean> =>
       connection.request(subject, undefined, { timeout: probeMs }).then(
         () => false,
         (error: unknown) => error instanceof TimeoutError,
       );
-    for (let missed = 0; !signal.aborted; ) {
-      if (missed === 0) await sleepUnlessAborted(this.clock, probeMs, signal);
+    for (let missedProbes = 0; !signal.aborted; ) {
+      if (missedProbes === 0) await sleepUnlessAborted(this.clock, probeMs, signal);
       const server = this.#server;
       const results = await Promise.all(Object.keys(this.#file.shares).flatMap(probeSubjectsOf).map(timesOut));
-      missed = results.includes(true) && server !== undefined && server === this.#server ? missed + 1 : 0;
-      if (missed >= probesMissedMax) this.#mayBeBlocked = true;
+      missedProbes = results.includes(true) && server !== undefined && server === this.#server ? missedProbes + 1 : 0;
+      if (missedProbes >= probesMissedMax) this.#mayBeBlocked = true;
     }
   }
 
   async #monitorCapacity(everyMs: number): Promise<void> {
-    const { signal } = this.#stopped;
+    const { signal } = this.#stopController;
     for (let check = 1, lastRestartCheck = -checksBetweenRestartsMin; ; check++) {
       await sleepUnlessAborted(this.clock, everyMs, signal);
       if (signal.aborted) return;
-      const before = this.left;
+      const previousSpace = this.left;
       await this.#measure(check % checksPerFullScan === 0);
       if (check >= lastRestartCheck + checksBetweenRestartsMin && (await this.#restartIfNeeded()))
         lastRestartCheck = check;
       const { left } = this;
-      if (left.isNearlyFull !== before.isNearlyFull || left.isDiskFull !== before.isDiskFull)
+      if (left.isNearlyFull !== previousSpace.isNearlyFull || left.isDiskFull !== previousSpace.isDiskFull)
         this.#options.tell(capacityText(left, this.dir), left.isNearlyFull);
     }
   }
 
   async #measure(isCountScheduled: boolean): Promise<void> {
     const { dir, tell } = this.#options;
-    const before = this.#capacity;
+    const previousCapacity = this.#capacity;
     try {
-      const estimate = estimateCapacity(before.usedBytes, dir, this.#file.roomMb);
+      const estimate = estimateCapacity(previousCapacity.usedBytes, dir, this.#file.roomMb);
       if (estimate.isDiskFull) {
         this.#mayBeBlocked = true;
         this.#capacity = estimate;
-      } else if (isCountScheduled || before.isDiskFull || needsNewLimit(this.#limitMb, estimate))
+      } else if (isCountScheduled || previousCapacity.isDiskFull || needsNewLimit(this.#limitMb, estimate))
         this.#capacity = await measureCapacity(dir, this.#file.roomMb);
     } catch (error) {
       if (isCountScheduled) tell(`cannot determine the free disk space: ${errorText(error)}`, true);
@@ -257,20 +257,20 @@ export const connectHost = (dir: string): Promise<NatsConnection> => {
 
 /** Returns the current `host:port` addresses of the server. */
 export const addressesOf = ({ addresses, port }: HostFile): readonly string[] =>
-  (addresses.length > 0 ? addresses : ownAddresses()).map((one) => withPort(one, port));
+  (addresses.length > 0 ? addresses : ownAddresses()).map((address) => withPort(address, port));
 
 const bytesPerMb = 1_048_576;
 const bytesPerGb = 1_073_741_824;
 const diskFullText = (dir: string): string =>
   `the disk containing ${dir} is full, so nothing can be stored: free some space, and the server resumes automatically`;
 
-const capacityText = ({ freeBytes, isDiskFull, isNearlyFull }: FolderHost['left'], dir: string): string => {
+const capacityText = ({ freeBytes, isDiskFull, isNearlyFull }: ReturnType<typeof freeSpaceOf>, dir: string): string => {
   if (isDiskFull) return diskFullText(dir);
-  const left =
+  const sizeText =
     freeBytes < bytesPerGb ? `${Math.floor(freeBytes / bytesPerMb)} MB` : `${(freeBytes / bytesPerGb).toFixed(1)} GB`;
   return isNearlyFull
-    ? `the server can store only ${left} more: free some space on the disk containing ${dir}, or raise the limit with --room`
-    : `the server has free space again: ${left}`;
+    ? `the server can store only ${sizeText} more: free some space on the disk containing ${dir}, or raise the limit with --room`
+    : `the server has free space again: ${sizeText}`;
 };
 
 const runAsReply = (work: () => unknown): unknown => {

@@ -20,32 +20,32 @@ export interface Host {
   readonly addresses: () => readonly string[];
   readonly left: Pick<HostState, 'freeBytes' | 'isDiskFull' | 'isNearlyFull'>;
   /** Persists the new configuration and reloads nats-server. */
-  change(next: HostFile): void;
+  change(file: HostFile): void;
 }
 
 const emptyShare: ServedShare = { people: {}, invitations: [] };
 
 const updateShare = (host: Host, share: string, changes: Partial<ServedShare>): void => {
   const { file } = host;
-  const before = file.shares[share] ?? emptyShare;
-  host.change({ ...file, shares: { ...file.shares, [share]: { ...before, ...changes } } });
+  const currentShare = file.shares[share] ?? emptyShare;
+  host.change({ ...file, shares: { ...file.shares, [share]: { ...currentShare, ...changes } } });
 };
 
 // ── Members ─────────────────────────────────────────────────────────────────
 
 /**
  * Handles a request from a share member.
- * @param may the caller's access level, derived from its credentials
+ * @param accessLevel the caller's access level, derived from its credentials
  */
 export const handleMemberRequest = (
   host: Host,
   share: string,
-  may: AccessLevel,
+  accessLevel: AccessLevel,
   payload: unknown,
 ): HostReply<HostRequest['ask']> => {
   const request = hostRequestSchema.parse(payload);
-  if (request.ask === 'state') return hostStateOf(host, share, may);
-  if (may === 'read')
+  if (request.ask === 'state') return buildHostState(host, share, accessLevel);
+  if (accessLevel === 'read')
     throw new ReplicationError(
       'NOT_ALLOWED',
       `this folder has read-only access to '${share}': ask a member with write access`,
@@ -55,11 +55,11 @@ export const handleMemberRequest = (
     : handleRemove(host, share, request.region);
 };
 
-const hostStateOf = (host: Host, share: string, may: AccessLevel): HostReply<'state'> => ({
-  may,
+const buildHostState = (host: Host, share: string, accessLevel: AccessLevel): HostReply<'state'> => ({
+  may: accessLevel,
   addresses: [...host.addresses()],
-  people: Object.entries(host.file.shares[share]?.people ?? {}).flatMap(([region, one]) =>
-    one.isRemoved ? [] : [{ region, may: one.may, key: one.key }],
+  people: Object.entries(host.file.shares[share]?.people ?? {}).flatMap(([region, member]) =>
+    member.isRemoved ? [] : [{ region, may: member.may, key: member.key }],
   ),
   ...host.left,
 });
@@ -79,7 +79,7 @@ export const handleInvite = (
   if (region !== undefined && people[region] !== undefined) throw regionTakenError(share, region);
   const nowMs = host.clock.now();
   const untilMs = nowMs + invitationLifetimeMs;
-  const unexpired = invitations.filter((one) => one.untilMs > nowMs);
+  const unexpired = invitations.filter((candidate) => candidate.untilMs > nowMs);
   updateShare(host, share, { ...settings, invitations: [...unexpired, { ...invitation, untilMs }] });
   return { untilMs };
 };
@@ -97,10 +97,10 @@ const handleRemove = (host: Host, share: string, region: string): HostReply<'rem
   return {};
 };
 
-const unknownRegionError = (share: string, region: string, known: readonly string[]): ReplicationError =>
+const unknownRegionError = (share: string, region: string, regions: readonly string[]): ReplicationError =>
   new ReplicationError(
     'REGION_UNKNOWN',
-    `'${share}' has no replica named '${region}'; its replicas are: ${known.join(', ') || 'none'}`,
+    `'${share}' has no replica named '${region}'; its replicas are: ${regions.join(', ') || 'none'}`,
   );
 
 // ── Join requests
@@ -119,18 +119,18 @@ export const handleJoin = (host: Host, invitationKey: string, payload: unknown):
   const { isChosen, key, region: requestedName } = joinSchema.parse(payload);
   const nowMs = host.clock.now();
   for (const [share, { invitations, people }] of Object.entries(host.file.shares)) {
-    const invitation = invitations.find((one) => one.key === invitationKey && one.untilMs > nowMs);
+    const invitation = invitations.find((candidate) => candidate.key === invitationKey && candidate.untilMs > nowMs);
     if (invitation === undefined) continue;
     const { isForAll = false, shareKey, usedBy } = invitation;
     if (usedBy !== undefined && usedBy !== key) break;
     const region = assignMemberName(share, people, key, requestedName, isChosen);
     // The caller does not prove that it owns `key`, so joining must never reduce a member's access.
     const member = people[region];
-    const may = member?.may === 'write' && !member.isRemoved ? 'write' : invitation.may;
-    const next = { ...invitation, ...(isForAll ? {} : { usedBy: key }) };
+    const accessLevel = member?.may === 'write' && !member.isRemoved ? 'write' : invitation.may;
+    const redeemedInvitation = { ...invitation, ...(isForAll ? {} : { usedBy: key }) };
     updateShare(host, share, {
-      people: { ...people, [region]: { key, may, sinceMs: nowMs } },
-      invitations: invitations.map((one) => (one === invitation ? next : one)),
+      people: { ...people, [region]: { key, may: accessLevel, sinceMs: nowMs } },
+      invitations: invitations.map((candidate) => (candidate === invitation ? redeemedInvitation : candidate)),
     });
     return { region, share, ...(shareKey === undefined ? {} : { shareKey }) };
   }
@@ -150,8 +150,8 @@ const assignMemberName = (
   requestedName: string,
   isChosen: boolean,
 ): string => {
-  const before = Object.entries(people).find(([, one]) => one.key === key)?.[0];
-  if (before !== undefined) return before;
+  const existingName = Object.entries(people).find(([, member]) => member.key === key)?.[0];
+  if (existingName !== undefined) return existingName;
   if (people[requestedName] === undefined) return requestedName;
   if (isChosen) throw regionTakenError(share, requestedName);
   for (let number = 2; ; number++) {

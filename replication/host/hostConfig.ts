@@ -17,19 +17,19 @@ const hostAccount = 'host';
 /** The account for clients that hold only an invitation. */
 const invitedAccount = 'door';
 /** The subject on which the host receives a share's requests. The caller's account determines which one is used. */
-export const hostRequestSubject = (share: string, may: AccessLevel): string => `asked.${share}.${may}`;
+export const hostRequestSubject = (share: string, accessLevel: AccessLevel): string => `asked.${share}.${accessLevel}`;
 
 const serviceExport = (subject: string): AccountExport => ({ kind: 'service', subject });
 const streamExport = (subject: string): AccountExport => ({ kind: 'stream', subject });
 
-const accountOf = (share: string): string => `share-${share}`;
+const shareAccountName = (share: string): string => `share-${share}`;
 
-const streamsOf = (share: string): readonly string[] =>
+const shareStreamNames = (share: string): readonly string[] =>
   ['', 'KV_', 'OBJ_'].map((kind) => `${kind}replication-${share}`);
 
 /** Returns the subjects that the host requests to check whether a share's streams still respond. */
 export const probeSubjectsOf = (share: string): readonly string[] =>
-  streamsOf(share).map((name) => `$JS.API.STREAM.INFO.${name}`);
+  shareStreamNames(share).map((name) => `$JS.API.STREAM.INFO.${name}`);
 
 /**
  * Returns the exports that a read-only replica needs to read the share's three streams and subscribe to its changes and
@@ -37,7 +37,7 @@ export const probeSubjectsOf = (share: string): readonly string[] =>
  */
 const readOnlyExports = (share: string): readonly AccountExport[] => [
   serviceExport('$JS.API.INFO'),
-  ...streamsOf(share).flatMap((name) => {
+  ...shareStreamNames(share).flatMap((name) => {
     const apiCalls = [`STREAM.INFO.${name}`, `STREAM.MSG.GET.${name}`, `DIRECT.GET.${name}`, `DIRECT.GET.${name}.>`];
     return apiCalls.map((subject) => serviceExport(`$JS.API.${subject}`));
   }),
@@ -55,27 +55,27 @@ const importedReplySubject = '_R_.>';
 
 /** The subjects on which a replica publishes its own state, in plain and encrypted shares. */
 const stateServiceExports = (share: string, region: string): readonly AccountExport[] =>
-  ['', 'encrypted.'].flatMap((start) =>
-    ['state', 'clock'].map((about) => serviceExport(`$KV.replication-${share}.${start}${about}.${region}`)),
+  ['', 'encrypted.'].flatMap((prefix) =>
+    ['state', 'clock'].map((entryKind) => serviceExport(`$KV.replication-${share}.${prefix}${entryKind}.${region}`)),
   );
 
-const accountsOf = ([share, { people }]: readonly [string, ServedShare]): readonly ServerAccount[] => {
-  const usersWithAccess = (wanted: AccessLevel) =>
+const buildShareAccounts = ([share, { people }]: readonly [string, ServedShare]): readonly ServerAccount[] => {
+  const usersWithAccess = (accessLevel: AccessLevel) =>
     Object.entries(people).flatMap(([name, { isRemoved, key, may }]) =>
-      may === wanted && !isRemoved ? [{ name, natsKey: key }] : [],
+      may === accessLevel && !isRemoved ? [{ name, natsKey: key }] : [],
     );
   const readers = usersWithAccess('read');
   const readerExports = readOnlyExports(share);
   const services = [...readerExports.filter(({ kind }) => kind === 'service'), peerServiceExport(share, '*')];
-  const readersAccount = `${accountOf(share)}-readers`;
-  const hostServiceImport = (may: AccessLevel) => ({
-    ...serviceExport(hostRequestSubject(share, may)),
+  const readersAccount = `${shareAccountName(share)}-readers`;
+  const hostServiceImport = (accessLevel: AccessLevel) => ({
+    ...serviceExport(hostRequestSubject(share, accessLevel)),
     account: hostAccount,
     as: hostSubject,
   });
   return [
     {
-      name: accountOf(share),
+      name: shareAccountName(share),
       hasJetStream: true,
       users: usersWithAccess('write'),
       exports: [...readerExports, ...stateServiceExports(share, '*'), peerServiceExport(share, '*')],
@@ -104,7 +104,7 @@ const accountsOf = ([share, { people }]: readonly [string, ServedShare]): readon
           ...readers.flatMap((user) => stateServiceExports(share, user.name)),
         ].map((readerExport) => ({
           ...readerExport,
-          account: accountOf(share),
+          account: shareAccountName(share),
         })),
       ],
     },
@@ -134,7 +134,7 @@ export const hostConfig = (dir: string, host: HostFile, staticSettings: StaticSe
         users: [{ name: 'host', natsKey: nkeyOf(decodeNkeySeed(host.login)).publicKey }],
         exports: [joinService, serviceExport('asked.>')],
         imports: shares.flatMap(([share]) =>
-          probeSubjectsOf(share).map((one) => ({ ...serviceExport(one), account: accountOf(share) })),
+          probeSubjectsOf(share).map((subject) => ({ ...serviceExport(subject), account: shareAccountName(share) })),
         ),
       },
       {
@@ -142,7 +142,7 @@ export const hostConfig = (dir: string, host: HostFile, staticSettings: StaticSe
         users: allInvitations.map(({ key }) => ({ name: 'invited', natsKey: key, publish: [`${joinSubject}${key}`] })),
         imports: [{ ...joinService, account: hostAccount }],
       },
-      ...shares.flatMap(accountsOf),
+      ...shares.flatMap(buildShareAccounts),
     ],
   };
 };

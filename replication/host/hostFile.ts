@@ -16,18 +16,20 @@ import type { Random } from '../../runtime/world/world.ts';
 import { regionPattern } from '../messages/change.ts';
 import { caName, certificateHostName, invitationSchema } from '../messages/hosting.ts';
 
-const name = z.string().regex(regionPattern);
+const nameSchema = z.string().regex(regionPattern);
 
 const memberSchema = z.object({
   /** The replica's public nkey. */
   key: z.string(),
+  /** The member's access level. */
   may: invitationSchema.shape.may,
   sinceMs: z.number(),
   /** A removed member's name is never reused, because its past changes are signed with its key. */
   isRemoved: z.boolean().optional(),
 });
 const shareSchema = z.object({
-  people: z.record(name, memberSchema),
+  /** The members, by region name. */
+  people: z.record(nameSchema, memberSchema),
   /** `usedBy` is the public key of the replica that redeemed the invitation, which makes joining idempotent. */
   invitations: z.array(invitationSchema.extend({ usedBy: z.string().optional() })),
   /**
@@ -47,7 +49,7 @@ const hostSchema = z.object({
   roomMb: z.number().optional(),
   /** The nkey seed with which the host process authenticates. */
   login: z.string(),
-  shares: z.record(name, shareSchema),
+  shares: z.record(nameSchema, shareSchema),
 });
 export type HostFile = z.infer<typeof hostSchema>;
 

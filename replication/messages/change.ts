@@ -1,15 +1,15 @@
 /**
- * File changes as replicas store and exchange them, and the content addressing that they use.
+ * File changes as replicas store and exchange them.
  *
  * Changes are batched into messages, with small files inlined. One message per file, or one key-value entry per path,
  * would cost a hundred times as much for small files. Key-value entries hold only the members, their keys and their
  * progress.
  */
+
 import { z } from 'zod';
-import { fromHex, toHex } from '../../protocol/bytes.ts';
-import { sha256 } from '../../protocol/crypto.ts';
 import { signedBytes } from '../../protocol/wire.ts';
 import type { HybridTime, VectorClock } from './clocks.ts';
+import { hashOf, inlineBytesMax } from './content.ts';
 import { ReplicationError } from './errors.ts';
 import { pathProblem } from './paths.ts';
 
@@ -62,8 +62,8 @@ export interface ChangeEvent {
   /** For a change to permissions or mtime only: the clock of the version that introduced the content. */
   readonly contentClock?: VectorClock;
   /**
-   * IDs of versions that this change does not replace, even though `clock` dominates them. They remain in conflict with
-   * the change.
+   * IDs of the versions that this change spares: it does not replace them, even though `clock` dominates them. They
+   * remain in conflict with the change.
    */
   readonly spares?: readonly string[];
 }
@@ -79,22 +79,22 @@ export const detectedAtMs = ({ clock, region }: Pick<ChangeEvent, 'region' | 'cl
 
 /** Whether two versions have the same content. */
 export const isSameContent = (
-  one: Pick<FileMetadata, 'kind' | 'hash' | 'size'>,
-  other: Pick<FileMetadata, 'kind' | 'hash' | 'size'>,
-): boolean => one.kind === other.kind && one.hash === other.hash && one.size === other.size;
+  left: Pick<FileMetadata, 'kind' | 'hash' | 'size'>,
+  right: Pick<FileMetadata, 'kind' | 'hash' | 'size'>,
+): boolean => left.kind === right.kind && left.hash === right.hash && left.size === right.size;
 
 /** Whether two versions describe the same file, ignoring the modification time. */
-export const isSameFile = (one: FileMetadata, other: FileMetadata): boolean =>
-  isSameContent(one, other) &&
-  one.isExecutable === other.isExecutable &&
-  (one.isPrivate ?? other.isPrivate) === (other.isPrivate ?? one.isPrivate);
+export const isSameFile = (left: FileMetadata, right: FileMetadata): boolean =>
+  isSameContent(left, right) &&
+  left.isExecutable === right.isExecutable &&
+  (left.isPrivate ?? right.isPrivate) === (right.isPrivate ?? left.isPrivate);
 
 // ── Wire format
 
 /** Valid region and share names. They are used in subjects and stream names. */
 export const regionPattern = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 
-const targetCharsMax = 4_096;
+const linkTargetCharsMax = 4_096;
 const countSchema = z.int().min(0);
 const vectorClockSchema = z.record(z.string().regex(regionPattern), countSchema);
 const indexSchema = (list: readonly unknown[]) =>
@@ -113,22 +113,30 @@ const changeSchema = z.tuple([
   z.string(),
   indexSchema(fileKinds),
   countSchema,
-  z.string().max(targetCharsMax),
+  z.string().max(linkTargetCharsMax),
   z.custom<Uint8Array | null>((value) => value === null || value instanceof Uint8Array),
   z.number(),
   z.boolean(),
-  /** The IDs in `spares`, plus markers for permissions and `contentClock`. Older releases ignore the markers. */
+  /**
+   * The IDs in `spares`, plus markers for permissions (since version 0.3) and `contentClock` (since 0.4). A version
+   * that does not know a marker takes it for an ID that matches nothing.
+   */
   z.array(z.string()),
 ]);
 export type WireChange = z.infer<typeof changeSchema>;
 
+/** Positions in a `WireChange` of the fields that are needed even if the change fails validation. */
+export const wireFieldIndex = { path: 5, size: 7, hash: 8 } as const;
+
 /** Permission markers. They cannot collide with a version ID. */
 const permissionMarkers = { private: '#private', everybody: '#everybody' } as const;
 
-const permissionMarkersOf = ({ isPrivate }: FileMetadata): readonly string[] =>
-  isPrivate === undefined ? [] : [isPrivate ? permissionMarkers.private : permissionMarkers.everybody];
+const encodePermissionMarkers = ({ isPrivate }: FileMetadata): readonly string[] => {
+  if (isPrivate === undefined) return [];
+  return [isPrivate ? permissionMarkers.private : permissionMarkers.everybody];
+};
 
-const permissionsIn = (markers: readonly string[]): Pick<FileMetadata, 'isPrivate'> => {
+const parsePermissionMarkers = (markers: readonly string[]): Pick<FileMetadata, 'isPrivate'> => {
   if (markers.includes(permissionMarkers.private)) return { isPrivate: true };
   return markers.includes(permissionMarkers.everybody) ? { isPrivate: false } : {};
 };
@@ -136,18 +144,20 @@ const permissionsIn = (markers: readonly string[]): Pick<FileMetadata, 'isPrivat
 /** Matches a `contentClock` marker, such as `#content eu=1700000000000 us=1700000000001`. */
 const contentClockMarkerPattern = /^#content(?: [a-z\d-]+=\d+)+$/;
 
-const contentClockMarkersOf = ({ contentClock }: ChangeEvent): readonly string[] =>
+const encodeContentClockMarkers = ({ contentClock }: ChangeEvent): readonly string[] =>
   contentClock === undefined
     ? []
     : [['#content', ...Object.entries(contentClock).map(([region, count]) => `${region}=${count}`)].join(' ')];
 
-const contentClockIn = (markers: readonly string[]): Pick<ChangeEvent, 'contentClock'> => {
-  const mark = markers.find((one) => contentClockMarkerPattern.test(one));
-  if (mark === undefined) return {};
-  const entries = mark.split(' ').slice(1);
-  return {
-    contentClock: Object.fromEntries(entries.map((one) => one.split('=')).map(([r = '', n]) => [r, Number(n)])),
-  };
+const parseContentClockMarker = (markers: readonly string[]): Pick<ChangeEvent, 'contentClock'> => {
+  const marker = markers.find((candidate) => contentClockMarkerPattern.test(candidate));
+  if (marker === undefined) return {};
+  const [, ...assignments] = marker.split(' ');
+  const entries = assignments.map((assignment) => {
+    const [region = '', counter] = assignment.split('=');
+    return [region, Number(counter)] as const;
+  });
+  return { contentClock: Object.fromEntries(entries) };
 };
 
 export const toWire = (change: ChangeEvent): WireChange => {
@@ -165,14 +175,14 @@ export const toWire = (change: ChangeEvent): WireChange => {
     file.data ?? null,
     file.modifiedMs,
     file.isExecutable,
-    [...spares, ...permissionMarkersOf(file), ...contentClockMarkersOf(change)],
+    [...spares, ...encodePermissionMarkers(file), ...encodeContentClockMarkers(change)],
   ];
 };
 
 /** Decodes a change that has already been validated. */
 export const fromWire = (wire: WireChange): ChangeEvent => {
   const [type, region, clock, ms, count, path, kind, size, hash, data, modifiedMs, isExecutable, extras] = wire;
-  const spares = extras.filter((one) => !one.startsWith('#'));
+  const spares = extras.filter((extra) => !extra.startsWith('#'));
   return {
     type: changeTypes[type] as ChangeType,
     region,
@@ -186,9 +196,9 @@ export const fromWire = (wire: WireChange): ChangeEvent => {
       modifiedMs,
       isExecutable,
       ...(data === null ? {} : { data }),
-      ...permissionsIn(extras),
+      ...parsePermissionMarkers(extras),
     },
-    ...contentClockIn(extras),
+    ...parseContentClockMarker(extras),
     ...(spares.length === 0 ? {} : { spares }),
   };
 };
@@ -200,16 +210,16 @@ const hashPattern = /^[0-9a-f]{64}$/;
  * @throws ReplicationError if the change is invalid
  */
 export const parseChange = (wire: unknown): ChangeEvent => {
-  const { success, data: found, error } = changeSchema.safeParse(wire);
+  const { success, data: fields, error } = changeSchema.safeParse(wire);
   if (!success) {
     const [issue] = error.issues;
     throw new ReplicationError('CHANGE_INVALID', `malformed change: ${issue?.message} at ${issue?.path.join('.')}`);
   }
-  const change = fromWire(found);
+  const change = fromWire(fields);
   const { file, region } = change;
-  const fault = pathProblem(file.path);
-  if (fault !== undefined)
-    throw new ReplicationError('PATH_INVALID', `the path ${fault}: ${JSON.stringify(file.path.slice(0, 200))}`);
+  const problem = pathProblem(file.path);
+  if (problem !== undefined)
+    throw new ReplicationError('PATH_INVALID', `the path ${problem}: ${JSON.stringify(file.path.slice(0, 200))}`);
   if (change.clock[region] === undefined)
     throw new ReplicationError('CHANGE_INVALID', `${file.path}: its vector clock has no entry for its own region`);
   if (file.kind === 'file') checkContent(change);
@@ -259,70 +269,4 @@ export const verifyBody = (
   const body = message.subarray(signatureBytes);
   if (message.length < signatureBytes) return undefined;
   return verify(bytesToSign(share, region, body), message.subarray(0, signatureBytes)) ? body : undefined;
-};
-
-// ── Content addressing
-
-/**
- * Content that fits in one piece is addressed by its SHA-256 hash. Larger content is addressed by the hash of its piece
- * list. Addresses therefore have a fixed length, identical content is sent once, and a transfer can resume after the
- * last complete piece.
- */
-
-/** Piece size (4 MB): large enough for efficient disk I/O, and small enough to resend. */
-export const pieceBytes = 4_194_304;
-/** Pieces are transferred in parts of this size, and only the parts that the receiver lacks are sent. */
-export const partBytes = 131_072;
-/** Maximum size of a piece, including encryption overhead. */
-export const blobBytesMax = pieceBytes + partBytes;
-/** Content up to this size is inlined in its change. */
-export const inlineBytesMax = 4_096;
-/** Maximum content size of one batch, which a slow link can transfer in a few seconds. */
-const batchBytesMax = 524_288;
-const digestBytes = 32;
-
-/** A pool of piece buffers. Allocating a buffer takes longer than hashing it. */
-const bufferPool: Uint8Array[] = [];
-const bufferPoolMax = 16;
-
-export const acquirePiece = (): Uint8Array => bufferPool.pop() ?? new Uint8Array(pieceBytes);
-
-/** Returns a piece buffer to the pool. The caller must not use it afterwards. */
-export const releasePiece = ({ buffer }: Uint8Array): void => {
-  if (buffer instanceof ArrayBuffer && buffer.byteLength === pieceBytes && bufferPool.length < bufferPoolMax)
-    bufferPool.push(new Uint8Array(buffer));
-};
-
-export const hashOf = (bytes: Uint8Array): string => toHex(sha256(bytes));
-
-/** Encodes the piece list of a large file, which is itself stored as a blob. */
-export const encodePieceList = (hashes: readonly string[]): Uint8Array => {
-  const list = new Uint8Array(hashes.length * digestBytes);
-  for (const [i, hash] of hashes.entries()) list.set(fromHex(hash), i * digestBytes);
-  return list;
-};
-
-export const decodePieceList = (list: Uint8Array): readonly string[] =>
-  Array.from({ length: Math.floor(list.length / digestBytes) }, (_, i) =>
-    toHex(list.subarray(i * digestBytes, (i + 1) * digestBytes)),
-  );
-
-/** Computes the content hash from the piece hashes. */
-export const contentHash = (hashes: readonly string[]): string => {
-  const [only = ''] = hashes;
-  return hashes.length === 1 ? only : hashOf(encodePieceList(hashes));
-};
-
-/** Whether a file is too large to batch. It is transferred on its own, interleaved with other work. */
-export const isLarge = ({ size }: { readonly size: number }): boolean => size > batchBytesMax;
-
-/** Returns the leading items whose contents fit in one batch. The first item is always included. */
-export const takeBatch = <T>(all: readonly T[], fileOf: (one: T) => { readonly size: number }): readonly T[] => {
-  let bytes = 0;
-  const end = all.findIndex((one, at) => {
-    const { size } = fileOf(one);
-    bytes += size > inlineBytesMax ? size : 0;
-    return at > 0 && bytes > batchBytesMax;
-  });
-  return end === -1 ? all : all.slice(0, end);
 };

@@ -18,21 +18,21 @@ export const incrementClock = (clock: VectorClock, region: string, atLeast = 0):
 });
 
 /** Returns the pointwise maximum of two clocks. */
-export const mergeClocks = (one: VectorClock, other: VectorClock): VectorClock => {
-  const merged: Record<string, number> = { ...one };
-  for (const [region, count] of Object.entries(other)) merged[region] = Math.max(merged[region] ?? 0, count);
+export const mergeClocks = (left: VectorClock, right: VectorClock): VectorClock => {
+  const merged: Record<string, number> = { ...left };
+  for (const [region, count] of Object.entries(right)) merged[region] = Math.max(merged[region] ?? 0, count);
   return merged;
 };
 
-/** Whether `one` dominates or equals `other`. */
-export const dominatesOrEquals = (one: VectorClock, other: VectorClock): boolean => {
-  for (const region in other) if ((one[region] ?? 0) < (other[region] ?? 0)) return false;
+/** Whether `left` dominates or equals `right`. */
+export const dominatesOrEquals = (left: VectorClock, right: VectorClock): boolean => {
+  for (const region in right) if ((left[region] ?? 0) < (right[region] ?? 0)) return false;
   return true;
 };
 
-export const compareClocks = (one: VectorClock, other: VectorClock): CausalOrder => {
-  const isAfter = dominatesOrEquals(one, other);
-  const isBefore = dominatesOrEquals(other, one);
+export const compareClocks = (left: VectorClock, right: VectorClock): CausalOrder => {
+  const isAfter = dominatesOrEquals(left, right);
+  const isBefore = dominatesOrEquals(right, left);
   if (isAfter) return isBefore ? 'equal' : 'after';
   return isBefore ? 'before' : 'concurrent';
 };
@@ -54,21 +54,22 @@ export interface HybridTime {
 }
 
 /**
- * Returns a negative number if `one` is earlier. The order is total, so the result is 0 only for identical timestamps.
+ * Returns a negative number if `left` is earlier. The order is total, so the result is 0 only for identical timestamps.
  */
-export const compareTimes = (one: HybridTime, other: HybridTime): number => {
-  if (one.ms !== other.ms) return one.ms - other.ms;
-  if (one.count !== other.count) return one.count - other.count;
-  return one.region < other.region ? -1 : one.region === other.region ? 0 : 1;
+export const compareTimes = (left: HybridTime, right: HybridTime): number => {
+  if (left.ms !== right.ms) return left.ms - right.ms;
+  if (left.count !== right.count) return left.count - right.count;
+  if (left.region === right.region) return 0;
+  return left.region < right.region ? -1 : 1;
 };
 
-/** Returns the timestamp for a change in `region` that follows `last`. */
-export const nextTime = (last: HybridTime | undefined, region: string, nowMs: number): HybridTime => {
+/** Returns the timestamp for a change in `region` that follows `previous`. */
+export const nextTime = (previous: HybridTime | undefined, region: string, nowMs: number): HybridTime => {
   const ms = Math.floor(nowMs);
-  if (last === undefined || ms > last.ms) return { ms, count: 0, region };
-  return { ms: last.ms, count: last.count + 1, region };
+  if (previous === undefined || ms > previous.ms) return { ms, count: 0, region };
+  return { ms: previous.ms, count: previous.count + 1, region };
 };
 
 /** Returns the later of two timestamps. */
-export const laterTime = (one: HybridTime | undefined, other: HybridTime): HybridTime =>
-  one === undefined || compareTimes(one, other) < 0 ? other : one;
+export const laterTime = (left: HybridTime | undefined, right: HybridTime): HybridTime =>
+  left === undefined || compareTimes(left, right) < 0 ? right : left;

@@ -82,7 +82,7 @@ export const simplifyErrorText = (text: string): string =>
       'the server is not responding; local changes will be sent when it is back',
     )
     .replace(/\bNATS server\b/g, 'server')
-    .replace(/\b(E[A-Z]{2,}): .*/s, (all, code: string) => descriptions[code] ?? all);
+    .replace(/\b(E[A-Z]{2,}): .*/s, (match, code: string) => descriptions[code] ?? match);
 
 /** Explains in plain language why a file could not be synced. */
 export const explainSyncFailure = ({

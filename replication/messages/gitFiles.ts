@@ -33,7 +33,7 @@ const packedRefsFilePattern = repositoryFilePattern('packed-refs');
 const disposablePackedRefPattern = /^#|^\w+ refs\/(?:heads|remotes)\//;
 
 /** Returns the non-empty lines of an inlined file, or undefined if its content is not inlined. */
-export const linesOf = ({ data }: FileMetadata): readonly string[] | undefined =>
+export const inlineLines = ({ data }: FileMetadata): readonly string[] | undefined =>
   data &&
   new TextDecoder()
     .decode(data)
@@ -48,13 +48,14 @@ export const isDisposable = (file: FileMetadata, winner: FileMetadata): boolean 
   const { kind, path, size } = file;
   if (!isGitInternal(path)) return false;
   if (kind !== 'file' || size === 0 || scratchFilePattern.test(path)) return true;
-  const lines = linesOf(file);
+  const lines = inlineLines(file);
   if (lines === undefined) return false;
   // A detached HEAD may be the only reference to its commit.
   if (headFilePattern.test(path)) return lines[0]?.startsWith('ref: ') === true;
-  const kept = new Set(linesOf(winner));
+  const winnerLines = new Set(inlineLines(winner));
   return (
-    packedRefsFilePattern.test(path) && lines.every((line) => disposablePackedRefPattern.test(line) || kept.has(line))
+    packedRefsFilePattern.test(path) &&
+    lines.every((line) => disposablePackedRefPattern.test(line) || winnerLines.has(line))
   );
 };
 

@@ -25,7 +25,8 @@ export const certificateHostName = 'isochron-replicate';
 /** The name of every folder server's CA. The CAs differ only in their keys. */
 export const caName = 'folders';
 
-export const toTlsUrls = (addresses: readonly string[]): string => addresses.map((one) => `tls://${one}`).join(',');
+export const toTlsUrls = (addresses: readonly string[]): string =>
+  addresses.map((address) => `tls://${address}`).join(',');
 
 /** How long an invitation is valid. */
 export const invitationLifetimeMs = 86_400_000;
@@ -36,15 +37,16 @@ const accessLevelSchema = z.enum(['write', 'read']);
 /** A replica's access level in a share. */
 export type AccessLevel = z.infer<typeof accessLevelSchema>;
 
-const name = z.string().regex(regionPattern);
-const publicNkey = z.string().regex(/^U[A-Z2-7]{55}$/);
+const nameSchema = z.string().regex(regionPattern);
+const publicNkeySchema = z.string().regex(/^U[A-Z2-7]{55}$/);
 
 /** An invitation as the server stores it. The server knows only the public key derived from the secret. */
 export const invitationSchema = z.object({
-  key: publicNkey,
+  key: publicNkeySchema,
+  /** The access level that the invitation grants. */
   may: accessLevelSchema,
   /** The suggested name for the new replica. */
-  region: name.optional(),
+  region: nameSchema.optional(),
   untilMs: z.number(),
   /** Whether more than one folder may use the invitation. */
   isForAll: z.boolean().optional(),
@@ -56,30 +58,32 @@ export type HostInvitation = z.infer<typeof invitationSchema>;
 export const hostRequestSchema = z.discriminatedUnion('ask', [
   z.object({ ask: z.literal('state') }),
   z.object({ ask: z.literal('invite'), invitation: invitationSchema.omit({ untilMs: true }) }),
-  z.object({ ask: z.literal('remove'), region: name }),
+  z.object({ ask: z.literal('remove'), region: nameSchema }),
 ]);
 export type HostRequest = z.infer<typeof hostRequestSchema>;
 
 export const joinSchema = z.object({
-  region: name,
+  region: nameSchema,
   /** Whether the user chose the name. If not, the server may append a number. */
   isChosen: z.boolean(),
   /** The replica's public key, used both for signing changes and for authentication. */
-  key: publicNkey,
+  key: publicNkeySchema,
 });
 export type RegionJoinRequest = z.infer<typeof joinSchema>;
 
-const joinReplySchema = z.object({ region: name, share: name, shareKey: z.string().optional() });
+const joinReplySchema = z.object({ region: nameSchema, share: nameSchema, shareKey: z.string().optional() });
 
 const hostStateSchema = z.object({
+  /** The caller's access level. */
   may: accessLevelSchema,
   /** The server's current `host:port` addresses. */
   addresses: z.array(z.string().regex(/^[!-~]+$/)),
-  people: z.array(z.object({ region: name, may: accessLevelSchema, key: publicNkey })),
+  /** The members of the share, each with its access level and public key. */
+  people: z.array(z.object({ region: nameSchema, may: accessLevelSchema, key: publicNkeySchema })),
   /** Remaining storage capacity in bytes. */
   freeBytes: z.number(),
   isNearlyFull: z.boolean(),
-  /** Whether the server's disk is completely full. Older releases omit this field. */
+  /** Whether the server's disk is completely full. Versions before 0.5 omit this field. */
   isDiskFull: z.boolean().optional(),
 });
 export type HostState = z.infer<typeof hostStateSchema>;
@@ -91,7 +95,7 @@ const replySchemas = {
   join: joinReplySchema,
 };
 type RequestKind = keyof typeof replySchemas;
-export type HostReply<Ask extends RequestKind> = z.infer<(typeof replySchemas)[Ask]>;
+export type HostReply<Kind extends RequestKind> = z.infer<(typeof replySchemas)[Kind]>;
 
 const failureSchema = z.object({ error: z.object({ code: z.string(), status: z.number(), message: z.string() }) });
 
@@ -99,10 +103,10 @@ const failureSchema = z.object({ error: z.object({ code: z.string(), status: z.n
  * Parses a reply from the host.
  * @throws IsochronError if the reply is an error
  */
-export const parseHostReply = <Ask extends RequestKind>(kind: Ask, text: string): HostReply<Ask> => {
+export const parseHostReply = <Kind extends RequestKind>(kind: Kind, text: string): HostReply<Kind> => {
   const payload: unknown = JSON.parse(text);
   const failure = failureSchema.safeParse(payload);
-  if (!failure.success) return replySchemas[kind].parse(payload) as HostReply<Ask>;
+  if (!failure.success) return replySchemas[kind].parse(payload) as HostReply<Kind>;
   const { code, message, status } = failure.data.error;
   throw new IsochronError(code, status, message);
 };

@@ -18,8 +18,8 @@ export const isLockFile = (name: string): boolean => /^(?:\.~lock\..+#|~\$.+)$/s
 
 /** Returns the name of the lock file that Word creates for a document. */
 const wordLockFileName = (document: string): string => {
-  const [, stem = '', end = ''] = /^(.*)(\.(?:docx?|docm|dotx?|rtf|odt))$/is.exec(document) ?? [];
-  return `~$${stem.slice(Math.max(0, Math.min(2, stem.length - 6)))}${end}`;
+  const [, stem = '', extension = ''] = /^(.*)(\.(?:docx?|docm|dotx?|rtf|odt))$/is.exec(document) ?? [];
+  return `~$${stem.slice(Math.max(0, Math.min(2, stem.length - 6)))}${extension}`;
 };
 
 /** Whether a lock file name can belong to this document name. */
@@ -28,22 +28,22 @@ export const isLockOf = (lock: string, document: string): boolean =>
 
 export interface LockOwner {
   /** The user name configured in the application, or empty if the file has none. */
-  readonly by: string;
+  readonly userName: string;
   /** The host name. Microsoft Office does not record it. */
   readonly host?: string;
 }
 
 export const parseLockOwner = (lock: string, data: Uint8Array): LockOwner =>
-  lock.startsWith('~$') ? { by: parseMicrosoftOwnerName(data) } : parseLibreOfficeOwner(data);
+  lock.startsWith('~$') ? { userName: parseMicrosoftOwnerName(data) } : parseLibreOfficeOwner(data);
 
 const parseLibreOfficeOwner = (data: Uint8Array): LockOwner => {
-  const fields = lockText(data).match(/(?:\\.|[^\\,;])*[,;]/gs) ?? [];
-  const [name = '', login = '', host = ''] = fields.map((one) => one.slice(0, -1).replace(/\\(.)/gs, '$1').trim());
-  return { by: name || login, host };
+  const fields = decodeLockText(data).match(/(?:\\.|[^\\,;])*[,;]/gs) ?? [];
+  const [name = '', login = '', host = ''] = fields.map((field) => field.slice(0, -1).replace(/\\(.)/gs, '$1').trim());
+  return { userName: name || login, host };
 };
 
 /** Decodes a lock file, or returns an empty string if it is corrupt. */
-const lockText = (data: Uint8Array): string => {
+const decodeLockText = (data: Uint8Array): string => {
   try {
     return fromUtf8(data);
   } catch {
@@ -56,11 +56,11 @@ const nameCharsMax = 52;
 const space = 0x20;
 
 const parseMicrosoftOwnerName = (data: Uint8Array): string => {
-  const first = data[wordNameOffset] ?? 0;
-  // Excel and PowerPoint pad the first name with spaces, and Word with zeros.
-  const isWord = first !== space || (data[wordNameOffset - 1] === 0 && data[wordNameOffset - 2] === 0);
-  const at = isWord ? wordNameOffset : wordNameOffset + 1;
-  const length = data[at] ?? 0;
+  const firstByte = data[wordNameOffset] ?? 0;
+  // The name is stored twice. Excel and PowerPoint pad its first copy with spaces, and Word with zeros.
+  const isWord = firstByte !== space || (data[wordNameOffset - 1] === 0 && data[wordNameOffset - 2] === 0);
+  const lengthOffset = isWord ? wordNameOffset : wordNameOffset + 1;
+  const length = data[lengthOffset] ?? 0;
   if (length === 0 || length > nameCharsMax) return '';
-  return new TextDecoder('utf-16le').decode(data.subarray(at + 2, at + 2 + 2 * length)).trim();
+  return new TextDecoder('utf-16le').decode(data.subarray(lengthOffset + 2, lengthOffset + 2 + 2 * length)).trim();
 };

@@ -38,7 +38,7 @@ export const pathProblem = (path: string): string | undefined => {
   if (exceedsBytes(path, pathBytesMax)) return `is longer than ${pathBytesMax} bytes`;
   const names = path.split('/');
   if (names[0]?.toLowerCase() === privateDirName) return `is in ${privateDirName}, which is private to each replica`;
-  return names.map(nameProblem).find((fault) => fault !== undefined);
+  return names.map(nameProblem).find((problem) => problem !== undefined);
 };
 
 // ── Git ─────────────────────────────────────────────────────────────────────

@@ -10,9 +10,11 @@ const openDocumentSchema = z
   .object({
     /** Path of the document. */
     path: z.string().refine((path) => pathProblem(path) === undefined),
+    /** The name of the lock file, whose content is in `data`. */
     lock: z.string(),
     data: z.base64().max(2 * lockBytesMax),
     sinceMs: z.number(),
+    /** Whether the lock is stale, because its application exited without removing it. */
     isLeft: z.boolean().optional(),
   })
   .refine(({ lock, path }) => isLockOf(lock, baseNameOf(path)));
@@ -29,6 +31,7 @@ const regionStateSchema = z.object({
   /** Number of remote changes not yet written to disk. */
   due: z.number(),
   conflicts: z.number(),
+  /** Number of changes and files that were rejected. */
   refused: z.number(),
   /** Number of files in the share that this replica skips because of an ignore rule or `--only`. */
   ignored: z.number().optional(),
@@ -49,8 +52,8 @@ const regionStateSchema = z.object({
    */
   seen: z.record(z.string(), z.number()).optional(),
   /**
-   * Whether the replica supports parts that are shared between blobs. An older replica would delete a shared part along
-   * with the first unused blob, so its garbage collection plans are never acknowledged.
+   * Whether the replica supports parts that are shared between blobs. Version 0.2 would delete a shared part along with
+   * the first unused blob, so its garbage collection plans are never acknowledged.
    */
   keepsShared: z.boolean().optional(),
   /** Sizes of the blobs that this replica needs but the server has lost, by hash. */

@@ -10,7 +10,7 @@ import { aesGcmOpen, aesGcmSeal, equalBytes, hmacSha256 } from '../../protocol/c
 import { DecryptionError } from '../../protocol/cryptoTypes.ts';
 import type { RandomBytes } from '../../protocol/identity/identity.ts';
 import { signedBytes } from '../../protocol/wire.ts';
-import { acquirePiece, partBytes, pieceBytes } from './change.ts';
+import { acquirePiece, partBytes, pieceBytes } from './content.ts';
 
 export const shareKeyBytes = 32;
 const nonceBytes = 12;
@@ -32,8 +32,8 @@ export class Sealer {
   }
 
   /** Encrypts data and returns the nonce, ciphertext and tag, concatenated. */
-  seal(purpose: string, text: Uint8Array): Uint8Array {
-    return this.#seal(purpose, this.#random(nonceBytes), text);
+  seal(purpose: string, plaintext: Uint8Array): Uint8Array {
+    return this.#seal(purpose, this.#random(nonceBytes), plaintext);
   }
 
   /** @throws DecryptionError if the data was modified, or sealed with another key or purpose */
@@ -48,18 +48,18 @@ export class Sealer {
   }
 
   /** Returns a keyed fingerprint (HMAC) that only replicas can compute. */
-  mark(purpose: string, text: Uint8Array): Uint8Array {
-    return hmacSha256(this.#deriveKey(purpose), text);
+  fingerprint(purpose: string, data: Uint8Array): Uint8Array {
+    return hmacSha256(this.#deriveKey(purpose), data);
   }
 
   /** Returns the encrypted name of a blob on the server. It is deterministic, so each blob is stored once. */
-  nameOf(hash: string): string {
+  encryptName(hash: string): string {
     const bytes = fromHex(hash);
-    return toHex(this.#seal('names', this.mark('nonces of names', bytes).subarray(0, nonceBytes), bytes));
+    return toHex(this.#seal('names', this.fingerprint('nonces of names', bytes).subarray(0, nonceBytes), bytes));
   }
 
   /** Decrypts a blob name to its content hash. Returns undefined if no replica created the name. */
-  hashOf(name: string): string | undefined {
+  decryptName(name: string): string | undefined {
     if (!namePattern.test(name)) return undefined;
     try {
       return toHex(this.open('names', fromHex(name)));
@@ -76,42 +76,46 @@ export class Sealer {
    * need not be resent. The nonces and tags are appended, followed by a MAC that binds them to the content hash.
    */
   sealContent(hash: string, content: Uint8Array): Uint8Array {
-    const count = Math.ceil(content.length / partBytes);
-    const sealed = new Uint8Array(content.length + count * partOverheadBytes + macBytes);
-    const [key, nonceKey] = [this.#deriveKey('parts'), this.#deriveKey('nonces of parts')];
-    for (let i = 0; i < count; i++) {
+    const partCount = Math.ceil(content.length / partBytes);
+    const sealed = new Uint8Array(content.length + partCount * partOverheadBytes + macBytes);
+    const key = this.#deriveKey('parts');
+    const nonceKey = this.#deriveKey('nonces of parts');
+    for (let i = 0; i < partCount; i++) {
       const part = content.subarray(i * partBytes, (i + 1) * partBytes);
       const nonce = hmacSha256(nonceKey, part).subarray(0, nonceBytes);
-      const text = aesGcmSeal(key, nonce, part, emptyBytes);
-      const sealAt = content.length + i * partOverheadBytes;
-      sealed.set(text.subarray(0, part.length), i * partBytes);
-      sealed.set(nonce, sealAt);
-      sealed.set(text.subarray(part.length), sealAt + nonceBytes);
+      const ciphertext = aesGcmSeal(key, nonce, part, emptyBytes);
+      const trailerOffset = content.length + i * partOverheadBytes;
+      sealed.set(ciphertext.subarray(0, part.length), i * partBytes);
+      sealed.set(nonce, trailerOffset);
+      sealed.set(ciphertext.subarray(part.length), trailerOffset + nonceBytes);
     }
-    sealed.set(this.mark(`content ${hash}`, sealed.subarray(content.length, -macBytes)), sealed.length - macBytes);
+    sealed.set(
+      this.fingerprint(`content ${hash}`, sealed.subarray(content.length, -macBytes)),
+      sealed.length - macBytes,
+    );
     return sealed;
   }
 
   /** @throws DecryptionError if the data was modified or does not belong to this hash */
   openContent(hash: string, sealed: Uint8Array): Uint8Array {
-    const count = Math.ceil((sealed.length - macBytes) / (partBytes + partOverheadBytes));
-    const length = sealed.length - macBytes - count * partOverheadBytes;
-    const seals = sealed.subarray(Math.max(0, length), -macBytes);
-    if (length < 0 || !equalBytes(this.mark(`content ${hash}`, seals), sealed.subarray(-macBytes)))
+    const partCount = Math.ceil((sealed.length - macBytes) / (partBytes + partOverheadBytes));
+    const length = sealed.length - macBytes - partCount * partOverheadBytes;
+    const trailers = sealed.subarray(Math.max(0, length), -macBytes);
+    if (length < 0 || !equalBytes(this.fingerprint(`content ${hash}`, trailers), sealed.subarray(-macBytes)))
       throw new DecryptionError();
     const content = length === pieceBytes ? acquirePiece() : new Uint8Array(length);
     const key = this.#deriveKey('parts');
-    for (let i = 0; i < count; i++) {
-      const seal = seals.subarray(i * partOverheadBytes, (i + 1) * partOverheadBytes);
+    for (let i = 0; i < partCount; i++) {
+      const trailer = trailers.subarray(i * partOverheadBytes, (i + 1) * partOverheadBytes);
       const part = sealed.subarray(i * partBytes, Math.min(length, (i + 1) * partBytes));
-      const text = concatBytes(part, seal.subarray(nonceBytes));
-      content.set(aesGcmOpen(key, seal.subarray(0, nonceBytes), text, emptyBytes), i * partBytes);
+      const ciphertext = concatBytes(part, trailer.subarray(nonceBytes));
+      content.set(aesGcmOpen(key, trailer.subarray(0, nonceBytes), ciphertext, emptyBytes), i * partBytes);
     }
     return content;
   }
 
-  #seal(purpose: string, nonce: Uint8Array, text: Uint8Array): Uint8Array {
-    return concatBytes(nonce, aesGcmSeal(this.#deriveKey(purpose), nonce, text, emptyBytes));
+  #seal(purpose: string, nonce: Uint8Array, plaintext: Uint8Array): Uint8Array {
+    return concatBytes(nonce, aesGcmSeal(this.#deriveKey(purpose), nonce, plaintext, emptyBytes));
   }
 
   #deriveKey(purpose: string): Uint8Array {

@@ -18,39 +18,40 @@ import {
   changeIdOf,
   contentlessMetadata,
   type FileMetadata,
-  hashOf,
   isSameContent,
   isSameFile,
 } from './change.ts';
 import { compareClocks, compareTimes, dominatesOrEquals, mergeClocks, type VectorClock } from './clocks.ts';
+import { hashOf } from './content.ts';
 import { repositoryOf, withSuffix } from './paths.ts';
 
 /** The concurrent versions of a path, newest first. */
 export type Versions = readonly [ChangeEvent, ...ChangeEvent[]];
 
-/** Whether `one` causally follows and replaces `other`. */
-export const supersedes = (one: ChangeEvent, other: ChangeEvent): boolean =>
-  dominatesOrEquals(one.clock, other.clock) &&
-  compareTimes(one.updatedAt, other.updatedAt) > 0 &&
-  one.spares?.includes(changeIdOf(other)) !== true;
+/** Whether `successor` causally follows and replaces `predecessor`. */
+export const supersedes = (successor: ChangeEvent, predecessor: ChangeEvent): boolean =>
+  dominatesOrEquals(successor.clock, predecessor.clock) &&
+  compareTimes(successor.updatedAt, predecessor.updatedAt) > 0 &&
+  successor.spares?.includes(changeIdOf(predecessor)) !== true;
 
-const isSameVersion = (one: ChangeEvent, other: ChangeEvent): boolean =>
-  compareTimes(one.updatedAt, other.updatedAt) === 0 && compareClocks(one.clock, other.clock) === 'equal';
+const isSameVersion = (left: ChangeEvent, right: ChangeEvent): boolean =>
+  compareTimes(left.updatedAt, right.updatedAt) === 0 && compareClocks(left.clock, right.clock) === 'equal';
 
-/** Adds a version to the set. Returns `known` itself if the version is already known or superseded. */
-export const addVersion = (known: Versions | undefined, added: ChangeEvent): Versions => {
-  if (known === undefined) return [added];
-  if (known.some((one) => isSameVersion(one, added) || supersedes(one, added))) return known;
-  const remaining = known.filter((one) => !supersedes(added, one));
-  return latestFirst([...remaining, added]);
+/** Adds a version to the set. Returns `versions` itself if the version is already known or superseded. */
+export const addVersion = (versions: Versions | undefined, newVersion: ChangeEvent): Versions => {
+  if (versions === undefined) return [newVersion];
+  if (versions.some((version) => isSameVersion(version, newVersion) || supersedes(version, newVersion)))
+    return versions;
+  const concurrentVersions = versions.filter((version) => !supersedes(newVersion, version));
+  return latestFirst([...concurrentVersions, newVersion]);
 };
 
 export const latestFirst = (versions: readonly ChangeEvent[]): Versions =>
   versions.toSorted((a, b) => compareTimes(b.updatedAt, a.updatedAt)) as unknown as Versions;
 
 /** Returns the losing versions that differ from the winner. */
-export const losersOf = ([winner, ...others]: Versions): readonly ChangeEvent[] =>
-  others.filter((one) => !isSameFile(one.file, winner.file));
+export const losersOf = ([winner, ...olderVersions]: Versions): readonly ChangeEvent[] =>
+  olderVersions.filter((version) => !isSameFile(version.file, winner.file));
 
 /** Marks a change as having the content of `source`, so that it loses to an edit of that content. */
 export const withContentOf = (source: ChangeEvent, change: ChangeEvent): ChangeEvent => ({
@@ -59,8 +60,9 @@ export const withContentOf = (source: ChangeEvent, change: ChangeEvent): ChangeE
 });
 
 /** Marks a local change that affects only the mtime or permissions. */
-export const markIfMetadataOnly = (change: ChangeEvent, known: Versions | undefined): ChangeEvent => {
-  const source = change.type === 'METADATA' ? known?.find(({ file }) => isSameContent(file, change.file)) : undefined;
+export const markIfMetadataOnly = (change: ChangeEvent, knownVersions: Versions | undefined): ChangeEvent => {
+  const source =
+    change.type === 'METADATA' ? knownVersions?.find(({ file }) => isSameContent(file, change.file)) : undefined;
   return source === undefined ? change : withContentOf(source, change);
 };
 
@@ -69,19 +71,24 @@ const isSupersededByEdit = ({ contentClock, file }: ChangeEvent, versions: Versi
   contentClock !== undefined &&
   file.kind === 'file' &&
   versions.some(
-    (one) => one.file.kind === 'file' && !isSameContent(one.file, file) && dominatesOrEquals(one.clock, contentClock),
+    (version) =>
+      version.file.kind === 'file' &&
+      !isSameContent(version.file, file) &&
+      dominatesOrEquals(version.clock, contentClock),
   );
 
 /** Returns the versions that actually conflict, excluding metadata-only changes to outdated content. */
 export const conflictingVersionsOf = (versions: Versions): readonly ChangeEvent[] =>
-  versions.filter((one) => !isSupersededByEdit(one, versions));
+  versions.filter((version) => !isSupersededByEdit(version, versions));
 
 /**
  * Returns the winning file with merged permissions. It is executable or private if either the edit or a concurrent
  * metadata-only change sets that flag.
  */
-export const withPermissionsOf = (versions: Versions, { file }: ChangeEvent): FileMetadata => {
-  const metadataChanges = versions.filter((one) => isSupersededByEdit(one, versions)).map((one) => one.file);
+export const withMergedPermissions = (versions: Versions, { file }: ChangeEvent): FileMetadata => {
+  const metadataChanges = versions
+    .filter((version) => isSupersededByEdit(version, versions))
+    .map((version) => version.file);
   return {
     ...file,
     isExecutable: file.isExecutable || metadataChanges.some(({ isExecutable }) => isExecutable),
@@ -98,7 +105,7 @@ const conflictInfix = '.conflict-';
 export const forkCopyPath = (path: string, region: string): string => withSuffix(path, `${conflictInfix}${region}`);
 
 /** Matches a file extension, including one such as `.db-wal`. */
-const extension = /(?<=[^/])\.[\w-]{1,16}$/;
+const extensionPattern = /(?<=[^/])\.[\w-]{1,16}$/;
 
 /**
  * Returns the path of a losing version's conflict copy, such as `report.conflict-eu-20261222-045501.txt`. The time is
@@ -107,13 +114,13 @@ const extension = /(?<=[^/])\.[\w-]{1,16}$/;
  */
 export const conflictCopyPath = (path: string, { region, updatedAt }: ChangeEvent, suffix = ''): string => {
   const original = originalPathOf(path);
-  const end = repositoryOf(path) === undefined ? (extension.exec(original)?.[0] ?? '') : '';
+  const extension = repositoryOf(path) === undefined ? (extensionPattern.exec(original)?.[0] ?? '') : '';
   const [day = '', time = ''] = new Date(updatedAt.ms)
     .toISOString()
     .replace(/[-:]|\.\d+Z/g, '')
     .split('T');
-  const name = original.slice(0, original.length - end.length);
-  return withSuffix(name, `${conflictInfix}${region}-${day}-${time}${suffix}${end}`);
+  const name = original.slice(0, original.length - extension.length);
+  return withSuffix(name, `${conflictInfix}${region}-${day}-${time}${suffix}${extension}`);
 };
 
 const conflictCopyPattern = /\.conflict-[a-z\d-]+-\d{8}-\d{6}(?:-[\da-f]{6})?(\.[\w-]{1,16})?$/;
@@ -121,8 +128,8 @@ const conflictCopyPattern = /\.conflict-[a-z\d-]+-\d{8}-\d{6}(?:-[\da-f]{6})?(\.
 /** Returns the original path of a conflict copy, or the path itself if it is not one. */
 export const originalPathOf = (path: string): string => {
   if (conflictCopyPattern.test(path)) return path.replace(conflictCopyPattern, '$1');
-  const at = path.indexOf(conflictInfix, path.lastIndexOf('/') + 1);
-  return at < 0 ? path : path.slice(0, at);
+  const infixIndex = path.indexOf(conflictInfix, path.lastIndexOf('/') + 1);
+  return infixIndex < 0 ? path : path.slice(0, infixIndex);
 };
 
 /** Chooses the path for a copy, without overwriting a different version that has the same name. */
@@ -141,18 +148,18 @@ export const forkChanges = (
 ): readonly ChangeEvent[] => {
   const [winner] = versions;
   const { path } = winner.file;
-  const live = versions.filter(({ file }) => file.kind !== 'deleted');
-  if (losersOf(versions).length === 0 || live.length === 0) return [];
+  const liveVersions = versions.filter(({ file }) => file.kind !== 'deleted');
+  if (losersOf(versions).length === 0 || liveVersions.length === 0) return [];
   // In a conflict between a file and a deletion, the file keeps its path only if it is the later version.
-  if (live.length === 1 && live[0] === winner) return [];
+  if (liveVersions.length === 1 && liveVersions[0] === winner) return [];
   const isCopy = originalPathOf(path) !== path;
-  const moved = isCopy ? losersOf(versions).filter(({ file }) => file.kind !== 'deleted') : live;
-  const copies = moved.map((one) => {
-    const forkPath = forkCopyPath(originalPathOf(path), one.region);
-    return copyOfVersion(one, region, choosePath(forkPath, one));
+  const versionsToCopy = isCopy ? losersOf(versions).filter(({ file }) => file.kind !== 'deleted') : liveVersions;
+  const copies = versionsToCopy.map((version) => {
+    const forkPath = forkCopyPath(originalPathOf(path), version.region);
+    return copyOfVersion(version, region, choosePath(forkPath, version));
   });
-  const remaining = isCopy ? winner.file : contentlessMetadata(path, 'deleted', winner.file.modifiedMs);
-  return [...copies, resolutionChange(versions, region, remaining)];
+  const remainingFile = isCopy ? winner.file : contentlessMetadata(path, 'deleted', winner.file.modifiedMs);
+  return [...copies, resolutionChange(versions, region, remainingFile)];
 };
 
 /** Ensures that the clock has an entry for the sender, as every change requires. A missing entry is added as 0. */
@@ -181,9 +188,9 @@ export const copyOfVersion = (
   version: ChangeEvent,
   region: string,
   path: string,
-  name = `${changeIdOf(version)} ${version.file.path}`,
+  uniqueKey = `${changeIdOf(version)} ${version.file.path}`,
 ): ChangeEvent => {
-  const copyId = hashOf(utf8(name)).slice(0, copyIdChars);
+  const copyId = hashOf(utf8(uniqueKey)).slice(0, copyIdChars);
   return {
     type: 'CREATE',
     region,
@@ -203,7 +210,7 @@ export const resolutionChange = (versions: Versions, region: string, file: Chang
     // Use UPDATE even for a deletion, because a DELETE would be sent before the copies.
     type: 'UPDATE',
     region,
-    clock: withSenderEntry(region, versions.map((one) => one.clock).reduce(mergeClocks)),
+    clock: withSenderEntry(region, versions.map((version) => version.clock).reduce(mergeClocks)),
     updatedAt: { ms, count: count + 1, region },
     file,
   };

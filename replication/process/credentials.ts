@@ -21,9 +21,10 @@ import {
   type JetStreamOptions,
 } from '../../storage/jetstream/connection.ts';
 import { caName, certificateHostName } from '../messages/hosting.ts';
-import { type Coordinator, natsCoordinator } from '../server/coordinator.ts';
+import type { Coordinator } from '../server/coordinator.ts';
 import { encryptedCoordinator } from '../server/coordinatorEncrypted.ts';
 import { type KeyOwner, ShareKeyring } from '../server/keyring.ts';
+import { natsCoordinator } from '../server/natsCoordinator.ts';
 import { type RegionFile, resolveHostedServers } from './regionFile.ts';
 
 export const natsUrlDefault = 'nats://127.0.0.1:4222';
@@ -34,17 +35,17 @@ type CallerSettings = Pick<Caller, 'cwd' | 'env' | 'globals'>;
  * Chooses the server URLs. URLs from the environment are used if they refer to the folder's servers, because they may
  * include credentials. Otherwise the URLs stored in the folder take precedence.
  */
-const chooseServerUrls = (fromEnv: string | undefined, known: string | undefined): string => {
-  if (fromEnv === undefined || fromEnv === '') return known ?? natsUrlDefault;
-  if (known === undefined) return fromEnv;
+const chooseServerUrls = (fromEnv: string | undefined, storedUrls: string | undefined): string => {
+  if (fromEnv === undefined || fromEnv === '') return storedUrls ?? natsUrlDefault;
+  if (storedUrls === undefined) return fromEnv;
   const hostsOf = (servers: string) => checkServers({ servers, insecure: true }).servers;
-  const hosts = hostsOf(known);
-  return hostsOf(fromEnv).some((host) => hosts.includes(host)) ? fromEnv : known;
+  const hosts = hostsOf(storedUrls);
+  return hostsOf(fromEnv).some((host) => hosts.includes(host)) ? fromEnv : storedUrls;
 };
 
 /** Returns TLS options that trust the server with this CA key, at any address. */
-export const pinnedTls = (authority: Uint8Array): BusTls => ({
-  ca: buildTrustAnchor(caName, authority),
+export const pinnedTls = (caKey: Uint8Array): BusTls => ({
+  ca: buildTrustAnchor(caName, caKey),
   name: certificateHostName,
 });
 
@@ -56,15 +57,15 @@ const resolveConnectionOptions = (
   caller: CallerSettings,
   regionFile: ServerSettings,
 ): JetStreamOptions & { readonly domain?: string } => {
-  const { authority, key, nats: known, region } = regionFile;
+  const { authority, key, nats: storedUrls, region } = regionFile;
   const { env, globals } = caller;
   if (globals.nats !== undefined && withoutCredentials(globals.nats) !== globals.nats)
     throw new UsageError(
       '--nats: other users of this machine can see credentials on the command line; put the URL in NATS_URL instead',
     );
   if (globals.dir === undefined) {
-    const fromEnv = globals.nats && resolveHostedServers(globals.nats, regionFile);
-    const servers = fromEnv || chooseServerUrls(env.ISOCHRON_NATS || env.NATS_URL, known);
+    const fromFlag = globals.nats && resolveHostedServers(globals.nats, regionFile);
+    const servers = fromFlag || chooseServerUrls(env.ISOCHRON_NATS || env.NATS_URL, storedUrls);
     if (authority !== undefined)
       return { servers, node: region, seed: nkeyOf(fromHex(key)).seed, tls: pinnedTls(fromHex(authority)) };
     return { ...resolveServerLogin(caller, servers), node: region };
@@ -78,16 +79,21 @@ const resolveConnectionOptions = (
 
 /**
  * Creates the coordinator for a share.
- * @throws what `accessOf` throws
+ * @throws what `createJetStreamAccess` throws
  */
 export const createShareCoordinator = (
-  caller: CallerSettings & Pick<Caller, 'random'>,
+  caller: CallerSettings & Pick<Caller, 'clock' | 'random'>,
   regionFile: RegionFile,
   onKeys?: KeyOwner['onKeys'],
   sync?: SyncSettings,
 ): Coordinator => {
   const { authority, share } = regionFile;
-  const coordinator = natsCoordinator(createJetStreamAccess(caller, regionFile, sync), share, authority !== undefined);
+  const coordinator = natsCoordinator(
+    createJetStreamAccess(caller, regionFile, sync),
+    share,
+    caller,
+    authority !== undefined,
+  );
   return withEncryption(coordinator, regionFile, caller.random, onKeys);
 };
 
@@ -107,7 +113,7 @@ export const withEncryption = (
 export const formatServerAddresses = (nats = ''): string => {
   const { servers } = checkServers({ servers: nats });
   // Drop the loopback address that a replica on the server's own machine uses.
-  return servers.filter((one) => servers.length === 1 || !one.startsWith('127.0.0.1:')).join(',');
+  return servers.filter((server) => servers.length === 1 || !server.startsWith('127.0.0.1:')).join(',');
 };
 
 /** Returns the replica's server URLs without credentials. */

@@ -10,11 +10,12 @@ import { NodeDisk } from '../disk/nodeDisk.ts';
 import type { ChangeEvent, ChangeType } from '../messages/change.ts';
 import { losersOf } from '../messages/versions.ts';
 import { resolveAllConflicts } from '../replica/conflicts.ts';
+import { noLimit } from '../replica/pagination.ts';
 import { openReplica } from '../replica/replica.ts';
 import { scanAll } from '../replica/scanning.ts';
 import { createReplicaContext, type ReplicaContext } from '../replica/site.ts';
 import { checkJoinable, fetchMessages, mergeFetchedChanges } from '../replica/transfer/receiving.ts';
-import { copyDatabaseToTemp } from './controlApi.ts';
+import { copyDatabaseToTemp } from './databaseCopy.ts';
 import { databasePathIn } from './regionFile.ts';
 
 export interface PlannedAction {
@@ -44,9 +45,9 @@ export const planDryRun = async (options: DryRunOptions): Promise<readonly Plann
   const { clock, coordinator, region, share, signal, strategy } = options;
   const folder = resolve(options.folder);
   const tempDir = copyDatabaseToTemp(folder);
-  const copies = new NodeTables(databasePathIn(tempDir), clock);
+  const tables = new NodeTables(databasePathIn(tempDir), clock);
   try {
-    const replica = openReplica(region, copies.open, clock);
+    const replica = openReplica(region, tables.open, clock);
     const context = {
       ...createReplicaContext({ replica, coordinator, strategy, share }),
       disk: new NodeDisk(folder, { isReadOnly: true }),
@@ -63,14 +64,14 @@ export const planDryRun = async (options: DryRunOptions): Promise<readonly Plann
     await resolveAllConflicts(world, context);
     const { records } = replica;
     return [
-      ...records.next(clock.now(), -1, true).map(({ change }) => toPlannedAction('send', change)),
-      ...records.due('', -1).map(({ versions }) => toPlannedAction('write', versions[0])),
+      ...records.queue.ready(clock.now(), noLimit, true).map(({ change }) => toPlannedAction('send', change)),
+      ...records.pendingWrites('', noLimit).map(({ versions }) => toPlannedAction('write', versions[0])),
       ...records
-        .conflicts(-1)
-        .flatMap(({ versions }) => losersOf(versions).map((one) => toPlannedAction('conflict', one))),
+        .conflicts(noLimit)
+        .flatMap(({ versions }) => losersOf(versions).map((loser) => toPlannedAction('conflict', loser))),
     ];
   } finally {
-    copies.close();
+    tables.close();
     rmSync(tempDir, { recursive: true, force: true });
   }
 };

@@ -7,7 +7,7 @@ import { clusterNameOf } from '../../cluster/files/makeCluster.ts';
 import { fromHex } from '../../protocol/bytes.ts';
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { sleepUnlessAborted } from '../../timing/waiting.ts';
+import { pollUntil } from '../../timing/waiting.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { type HostReply, invitationCredentials, invitationExpiredText } from '../messages/hosting.ts';
 import type { Coordinator } from '../server/coordinator.ts';
@@ -21,7 +21,7 @@ const admissionTimeoutMs = 15_000;
 
 interface JoinParameters {
   /** The replica's name, key, servers and pinned CA. */
-  readonly about: RegionFile;
+  readonly regionFile: RegionFile;
   /** Whether the user chose the name. */
   readonly isChosen: boolean;
   readonly secret: Uint8Array;
@@ -35,10 +35,10 @@ export const defaultRegionName = (): string => clusterNameOf(hostname().split('.
  * @throws ReplicationError `INVITATION_OVER`, `REGION_TAKEN`; BusUnavailableError
  */
 export const joinHost = async (
-  { about, isChosen, secret }: JoinParameters,
+  { regionFile, isChosen, secret }: JoinParameters,
   clock: Clock,
 ): Promise<HostReply<'join'>> => {
-  const { authority = '', key, nats = '', region } = about;
+  const { authority = '', key, nats = '', region } = regionFile;
   const credentials = invitationCredentials(secret);
   const open = createConnector(
     { servers: nats, seed: credentials.seed, tls: pinnedTls(fromHex(authority)), node: region, echo: false },
@@ -60,16 +60,16 @@ export const joinHost = async (
 
 /** Waits until the server has reloaded, so that it accepts the new credentials and JetStream responds again. */
 export const waitUntilAdmitted = async (coordinator: Coordinator, clock: Clock): Promise<void> => {
-  const endMs = clock.elapsed() + admissionTimeoutMs;
-  for (;;)
+  const isAdmitted = async (): Promise<boolean> => {
     try {
       await coordinator.askHost?.({ ask: 'state' });
-      return;
+      return true;
     } catch (error) {
-      // Any other error means that the server has accepted the connection.
       const isReloading =
         error instanceof BusUnavailableError || (error instanceof ReplicationError && error.code === 'LOGIN_OVER');
-      if (!isReloading || clock.elapsed() > endMs) return;
-      await sleepUnlessAborted(clock, retryMs, new AbortController().signal);
+      // Any other error means that the server has accepted the connection.
+      return !isReloading;
     }
+  };
+  await pollUntil(clock, isAdmitted, { intervalMs: retryMs, timeoutMs: admissionTimeoutMs });
 };

@@ -3,7 +3,7 @@
  * region, servers and a checksum in base32, then `1`. For an encrypted share, the server holds the share key encrypted
  * with that secret until the invitation is used.
  *
- * The `isochron2` format adds a CA key after the secret, and is used for features that older releases lack. If the CA
+ * The `isochron2` format adds a CA key after the secret, and is used for features added in version 0.4. If the CA
  * key is present, the server is run by `isochron replicate serve`, which accepts credentials derived from the secret.
  */
 
@@ -61,9 +61,9 @@ const retryHint = 'copy the whole line again, or create a new one with: isochron
 // ── Encoding
 
 export const encodeInvitation = ({ authority, nats, region = '', secret = emptyBytes, share }: Invitation): string => {
-  const about = utf8([share, region, nats].join(' '));
-  const known = authority === undefined ? emptyBytes : withLengthPrefix(authority);
-  const body = concatBytes(withLengthPrefix(secret), known, about);
+  const fields = utf8([share, region, nats].join(' '));
+  const caKeyField = authority === undefined ? emptyBytes : withLengthPrefix(authority);
+  const body = concatBytes(withLengthPrefix(secret), caKeyField, fields);
   const version = authority === undefined ? 1 : 2;
   return `isochron${version}${toBase32(concatBytes(body, sha256(body).subarray(0, checksumBytes))).toLowerCase()}1`;
 };
@@ -71,7 +71,7 @@ export const encodeInvitation = ({ authority, nats, region = '', secret = emptyB
 const withLengthPrefix = (bytes: Uint8Array): Uint8Array => concatBytes(Uint8Array.of(bytes.length), bytes);
 const readLengthPrefixed = (bytes: Uint8Array) => {
   const end = 1 + (bytes[0] ?? 0);
-  return { first: bytes.slice(1, end), rest: bytes.subarray(end) };
+  return { field: bytes.slice(1, end), rest: bytes.subarray(end) };
 };
 
 /**
@@ -79,11 +79,11 @@ const readLengthPrefixed = (bytes: Uint8Array) => {
  * @throws UsageError if it is incomplete or corrupt
  */
 export const parseInvitation = (text: string): Invitation => {
-  const [, version, line = '', end] = /isochron([1-9])([a-z2-7]*)(1?)/.exec(alphanumericsOf(text)) ?? [];
+  const [, version, line = '', terminator] = /isochron([1-9])([a-z2-7]*)(1?)/.exec(alphanumericsOf(text)) ?? [];
   if (version === undefined) throw new UsageError(notAnInvitationMessage);
   if (Number(version) > 2)
     throw new UsageError('this invitation is from a newer version of isochron: upgrade this machine first');
-  if (end === '') throw new UsageError(`the invitation line is truncated: ${retryHint}`);
+  if (terminator === '') throw new UsageError(`the invitation line is truncated: ${retryHint}`);
   const bytes = fromBase32(line.toUpperCase()) ?? emptyBytes;
   const body = bytes.subarray(0, -checksumBytes);
   if (
@@ -91,9 +91,9 @@ export const parseInvitation = (text: string): Invitation => {
     !equalBytes(sha256(body).subarray(0, checksumBytes), bytes.subarray(-checksumBytes))
   )
     throw new UsageError(`a character in the invitation is missing or wrong: ${retryHint}`);
-  const { first: secret, rest } = readLengthPrefixed(body);
-  const { first: authority, rest: about } = version === '1' ? { first: emptyBytes, rest } : readLengthPrefixed(rest);
-  const [share = '', region = '', nats = ''] = fromUtf8(about).split(' ');
+  const { field: secret, rest } = readLengthPrefixed(body);
+  const { field: authority, rest: fields } = version === '1' ? { field: emptyBytes, rest } : readLengthPrefixed(rest);
+  const [share = '', region = '', nats = ''] = fromUtf8(fields).split(' ');
   // Both values are untrusted input and appear in messages.
   if (!regionPattern.test(share) || !/^[!-~]+$/.test(nats)) throw new UsageError(notAnInvitationMessage);
   const nonEmpty = (bytes: Uint8Array) => (bytes.length === 0 ? undefined : bytes);
@@ -116,7 +116,7 @@ type ShareKeys = Pick<RegionFile, 'shareKey' | 'oldKeys'>;
 const createInvitationSealer = (secret: Uint8Array, share: string, random: Random): Sealer =>
   new Sealer(secret, share, (length) => random.bytes(length));
 const invitationEntryKey = (sealer: Sealer): string =>
-  `${invitationPrefix}${toHex(sealer.mark('invitation', emptyBytes)).slice(0, 2 * secretBytes)}`;
+  `${invitationPrefix}${toHex(sealer.fingerprint('invitation', emptyBytes)).slice(0, 2 * secretBytes)}`;
 
 /** Encrypts the share's keys. Returns undefined for an unencrypted share. */
 const sealKeys = (sealer: Sealer, { oldKeys = [], shareKey }: ShareKeys): string | undefined =>
@@ -147,16 +147,14 @@ export interface IssuedInvitation {
 /** Creates an invitation for the servers that this folder uses, along with the join command. */
 export const issueInvitation = async (
   coordinator: Coordinator,
-  localRegion: RegionFile,
+  regionFile: RegionFile,
   options: Omit<InviteOptions, 'nats'>,
   random: Random,
 ): Promise<IssuedInvitation> => {
   const nats =
-    localRegion.authority === undefined
-      ? (localRegion.nats ?? natsUrlDefault)
-      : formatServerAddresses(localRegion.nats);
-  const created = await createInvitation(coordinator, localRegion, { ...options, nats }, random);
-  return { ...created, command: joinCommand(localRegion.share, created.line) };
+    regionFile.authority === undefined ? (regionFile.nats ?? natsUrlDefault) : formatServerAddresses(regionFile.nats);
+  const invitation = await createInvitation(coordinator, regionFile, { ...options, nats }, random);
+  return { ...invitation, command: joinCommand(regionFile.share, invitation.line) };
 };
 
 export const joinCommand = (share: string, line: string): string => `isochron replicate join ~/${share} ${line}`;
@@ -167,46 +165,51 @@ export const joinCommand = (share: string, line: string): string => `isochron re
  */
 export const createInvitation = async (
   coordinator: Coordinator,
-  localRegion: RegionFile,
-  { may = 'write', ...about }: InviteOptions,
+  regionFile: RegionFile,
+  { may = 'write', ...target }: InviteOptions,
   random: Random,
 ): Promise<{ readonly line: string; readonly untilMs?: number }> => {
-  const { oldKeys, share, shareKey } = localRegion;
+  const { oldKeys, share, shareKey } = regionFile;
   if (coordinator.askHost !== undefined)
-    return inviteHosted(coordinator.askHost, localRegion, { ...about, may }, random);
+    return inviteHosted(coordinator.askHost, regionFile, { ...target, may }, random);
   const secret = random.bytes(secretBytes);
   const sealer = createInvitationSealer(secret, share, random);
   if (may === 'read')
     throw new ReplicationError(
       'NOT_ALLOWED',
-      `isochron does not manage the credentials at ${about.nats}, so only its owner can grant read-only access. Read-only invitations need a server run by isochron replicate serve`,
+      `isochron does not manage the credentials at ${target.nats}, so only its owner can grant read-only access. Read-only invitations need a server run by isochron replicate serve`,
     );
-  if ((await coordinator.entry(regionEntryKey(localRegion.region))) === undefined)
+  if ((await coordinator.entry(regionEntryKey(regionFile.region))) === undefined)
     throw new ReplicationError(
       'SHARE_MISSING',
-      `'${localRegion.region}' has not joined '${share}' at ${about.nats} yet: replicate the folder first, or specify its server with --nats`,
+      `'${regionFile.region}' has not joined '${share}' at ${target.nats} yet: replicate the folder first, or specify its server with --nats`,
     );
-  if (about.region !== undefined) await checkNameAvailable(coordinator, share, about.region);
-  if (shareKey === undefined) return { line: encodeInvitation({ ...about, share }) };
+  if (target.region !== undefined) await checkNameAvailable(coordinator, share, target.region);
+  if (shareKey === undefined) return { line: encodeInvitation({ ...target, share }) };
   const key = invitationEntryKey(sealer);
-  await coordinator.setEntry(key, sealKeys(sealer, localRegion) ?? '', 0);
+  await coordinator.setEntry(key, sealKeys(sealer, regionFile) ?? '', 0);
   const nowMs = (await coordinator.entry(key))?.storedMs ?? 0;
   await removeOldInvitations(coordinator, nowMs);
-  // Older releases support only one key, so a rotated share needs the `isochron2` format.
-  const line = encodeInvitation({ ...about, share, secret, authority: oldKeys === undefined ? undefined : emptyBytes });
+  // Version 0.3 supports only one key, so a rotated share needs the `isochron2` format.
+  const line = encodeInvitation({
+    ...target,
+    share,
+    secret,
+    authority: oldKeys === undefined ? undefined : emptyBytes,
+  });
   return { line, untilMs: nowMs + invitationLifetimeMs };
 };
 
 /** Creates an invitation on a server run by `isochron replicate serve`. */
 export const inviteHosted = async (
   askHost: RequestHost,
-  localRegion: ShareKeys & Pick<RegionFile, 'authority' | 'share'>,
+  regionFile: ShareKeys & Pick<RegionFile, 'authority' | 'share'>,
   { may = 'write', nats, region }: InviteOptions,
   random: Random,
 ): Promise<{ readonly line: string; readonly untilMs: number }> => {
-  const { authority = '', share } = localRegion;
+  const { authority = '', share } = regionFile;
   const secret = random.bytes(secretBytes);
-  const shareKey = sealKeys(createInvitationSealer(secret, share, random), localRegion);
+  const shareKey = sealKeys(createInvitationSealer(secret, share, random), regionFile);
   const invitation = { key: invitationCredentials(secret).publicKey, may, ...(region && { region }) };
   const { untilMs } = await askHost({
     ask: 'invite',
@@ -217,16 +220,16 @@ export const inviteHosted = async (
 
 /**
  * Checks that a region name is unused.
- * @param localRegion the replica's public key, if it already has one
+ * @param publicKey the replica's public key, if it already has one
  */
 const checkNameAvailable = async (
   coordinator: Coordinator,
   share: string,
   region: string,
-  localRegion?: string,
+  publicKey?: string,
 ): Promise<void> => {
   const entry = await coordinator.entry(regionEntryKey(region));
-  if (entry !== undefined && entry.text !== localRegion)
+  if (entry !== undefined && entry.text !== publicKey)
     throw new ReplicationError(
       'REGION_TAKEN',
       `'${share}' already has a replica named '${region}': choose another --region`,
@@ -243,7 +246,7 @@ interface JoinOptions extends Pick<ReplicaContext, 'strategy'> {
   readonly nats: string | undefined;
   readonly clock: Clock;
   readonly random: Random;
-  readonly coordinator: (about: RegionFile) => Coordinator;
+  readonly coordinator: (regionFile: RegionFile) => Coordinator;
 }
 
 export interface PreparedJoin {
@@ -264,25 +267,28 @@ export interface PreparedJoin {
 export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> => {
   const { folder, invitation, random, strategy } = options;
   const { share } = invitation;
-  const known = isReplicated(folder) ? readRegionFile(folder) : undefined;
+  const existingFile = isReplicated(folder) ? readRegionFile(folder) : undefined;
   const { authority } = invitation;
   const invitedServer = { authority: authority && toHex(authority), nats: serverUrlsOf(invitation) };
   const nats = options.nats === undefined ? invitedServer.nats : resolveHostedServers(options.nats, invitedServer);
-  const chosenRegion = options.region ?? (known === undefined ? invitation.region : undefined);
-  const region = chosenRegion ?? (known === undefined && authority !== undefined ? defaultRegionName() : undefined);
-  const about = { ...readOrBuildRegionFile(folder, { region, share }, random), nats };
-  if (known !== undefined && hasSynced(options, known)) {
+  const chosenRegion = options.region ?? (existingFile === undefined ? invitation.region : undefined);
+  const region =
+    chosenRegion ?? (existingFile === undefined && authority !== undefined ? defaultRegionName() : undefined);
+  const regionFile = { ...readOrBuildRegionFile(folder, { region, share }, random), nats };
+  if (existingFile !== undefined && hasSynced(options, existingFile)) {
     // The folder may have been removed from the share and invited again.
-    if (isSameHostedShare(known, invitation)) return prepareHostedJoin(options, { ...known, nats }, true, true);
-    if (authority === undefined && known.nats === nats) return { about: known, join: async () => undefined };
+    if (isSameHostedShare(existingFile, invitation))
+      return prepareHostedJoin(options, { ...existingFile, nats }, true, true);
+    if (authority === undefined && existingFile.nats === nats)
+      return { about: existingFile, join: async () => undefined };
     throw new UsageError(`${folder} is already replicated: to leave its sync group, move .isochron/ out of it`);
   }
   if (authority !== undefined)
-    return prepareHostedJoin(options, { ...about, authority: toHex(authority) }, chosenRegion !== undefined);
-  const plainCoordinator = options.coordinator({ ...about, shareKey: undefined });
+    return prepareHostedJoin(options, { ...regionFile, authority: toHex(authority) }, chosenRegion !== undefined);
+  const plainCoordinator = options.coordinator({ ...regionFile, shareKey: undefined });
   const acceptance =
-    invitation.secret === undefined ? undefined : await prepareAcceptance(plainCoordinator, options, known);
-  const joinedRegionFile = { ...about, ...acceptance?.keys };
+    invitation.secret === undefined ? undefined : await prepareAcceptance(plainCoordinator, options, existingFile);
+  const joinedRegionFile = { ...regionFile, ...acceptance?.keys };
   const coordinator = withEncryption(plainCoordinator, joinedRegionFile, random);
   await checkJoinable({ coordinator, share, strategy });
   await checkNameAvailable(
@@ -303,8 +309,8 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
 const serverUrlsOf = ({ authority, nats }: Invitation): string =>
   authority === undefined ? nats : toTlsUrls(withLoopbackIfLocal(nats.split(',')));
 
-const isSameHostedShare = (known: RegionFile, { authority, share }: Invitation): boolean =>
-  authority !== undefined && known.share === share && known.authority === toHex(authority);
+const isSameHostedShare = (existingFile: RegionFile, { authority, share }: Invitation): boolean =>
+  authority !== undefined && existingFile.share === share && existingFile.authority === toHex(authority);
 
 /**
  * Joins through the host, which issues credentials and the keys of an encrypted share.
@@ -312,32 +318,32 @@ const isSameHostedShare = (known: RegionFile, { authority, share }: Invitation):
  */
 const prepareHostedJoin = (
   options: JoinOptions,
-  about: RegionFile,
+  regionFile: RegionFile,
   isChosen: boolean,
   wasMember = false,
 ): PreparedJoin => {
   const { clock, coordinator, folder, invitation, random } = options;
   const { secret = emptyBytes, share } = invitation;
-  const isKnown = isReplicated(folder);
+  const wasReplicated = isReplicated(folder);
   const join = async (): Promise<void> => {
     // Persist the key first, so that the command can be retried if the reply is lost.
-    if (!wasMember) writeRegionFile(folder, about);
-    const reply = await joinHost({ about, isChosen, secret }, clock).catch((error: unknown) => {
+    if (!wasMember) writeRegionFile(folder, regionFile);
+    const reply = await joinHost({ regionFile, isChosen, secret }, clock).catch((error: unknown) => {
       // A former member continues with its existing credentials.
       if (wasMember) return undefined;
-      if (!isKnown && error instanceof IsochronError && error.status < 500) removeRegionFile(folder);
+      if (!wasReplicated && error instanceof IsochronError && error.status < 500) removeRegionFile(folder);
       throw error;
     });
     if (reply === undefined) return;
     const keys =
       reply.shareKey === undefined ? {} : unsealKeys(createInvitationSealer(secret, share, random), reply.shareKey);
-    const joinedRegionFile = { ...about, region: reply.region, ...keys };
+    const joinedRegionFile = { ...regionFile, region: reply.region, ...keys };
     writeRegionFile(folder, joinedRegionFile);
-    const link = coordinator(joinedRegionFile);
-    await waitUntilAdmitted(link, clock);
-    await link.close();
+    const joinedCoordinator = coordinator(joinedRegionFile);
+    await waitUntilAdmitted(joinedCoordinator, clock);
+    await joinedCoordinator.close();
   };
-  return { about, join };
+  return { about: regionFile, join };
 };
 
 /** Whether the folder has ever synced. Returns false for a folder that was rejected because it lacked the share key. */
@@ -354,7 +360,7 @@ const hasSynced = ({ clock, folder }: JoinOptions, { region }: RegionFile): bool
 const prepareAcceptance = async (
   plainCoordinator: Coordinator,
   options: JoinOptions,
-  known: RegionFile | undefined,
+  existingFile: RegionFile | undefined,
 ) => {
   const { clock, invitation, random } = options;
   const { secret = emptyBytes, share } = invitation;
@@ -364,15 +370,15 @@ const prepareAcceptance = async (
     'INVITATION_OVER',
     `this invitation is no longer valid at ${options.nats ?? invitation.nats}: it was used, or is more than a day old. Create a new one with: isochron replicate invite`,
   );
-  const found = await plainCoordinator.entry(key);
-  if (found !== undefined && found.storedMs >= clock.now() - invitationLifetimeMs) {
+  const entry = await plainCoordinator.entry(key);
+  if (entry !== undefined && entry.storedMs >= clock.now() - invitationLifetimeMs) {
     const use = async (): Promise<void> => {
-      if (!(await plainCoordinator.removeEntry(key, found.revision))) throw expiredError;
+      if (!(await plainCoordinator.removeEntry(key, entry.revision))) throw expiredError;
     };
-    return { keys: unsealKeys(sealer, found.text), use };
+    return { keys: unsealKeys(sealer, entry.text), use };
   }
   // This folder may have already redeemed the invitation but not synced yet.
-  if (known?.shareKey === undefined) throw expiredError;
-  const { oldKeys, shareKey } = known;
+  if (existingFile?.shareKey === undefined) throw expiredError;
+  const { oldKeys, shareKey } = existingFile;
   return { keys: { shareKey, ...(oldKeys && { oldKeys }) }, use: async () => undefined };
 };

@@ -3,11 +3,12 @@ import { encodeCborArray } from '../../bus/codec.ts';
 import { fromHex } from '../../protocol/bytes.ts';
 import { ed25519Sign } from '../../protocol/crypto.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { hashOf, signBody } from '../messages/change.ts';
+import { signBody } from '../messages/change.ts';
+import { hashOf } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';
 import { isOnline, parseRegionState } from '../messages/regionState.ts';
-import { stateKeyPrefix } from '../replica/status.ts';
+import { stateKeyPrefix } from '../replica/stateExchange.ts';
 import { inactiveAfterMsDefault } from '../replica/transfer/garbageCollection.ts';
 import { regionEntryKey } from '../replica/transfer/receiving.ts';
 import type { Coordinator } from '../server/coordinator.ts';
@@ -15,6 +16,7 @@ import type { RegionFile } from './regionFile.ts';
 
 interface Member {
   readonly region: string;
+  /** The member's access level. */
   readonly may: AccessLevel;
   readonly isSelf: boolean;
   readonly isRunning: boolean;
@@ -42,9 +44,9 @@ export interface RemovalResult {
 type LocalIdentity = Pick<RegionFile, 'key' | 'nats' | 'region' | 'share'>;
 
 const listMemberNames = async (coordinator: Coordinator): Promise<readonly string[]> => {
-  const start = regionEntryKey('');
+  const prefix = regionEntryKey('');
   return coordinator.members === undefined
-    ? (await coordinator.keys(start)).map((key) => key.slice(start.length))
+    ? (await coordinator.keys(prefix)).map((key) => key.slice(prefix.length))
     : [...(await coordinator.members()).keys()];
 };
 
@@ -54,10 +56,10 @@ export const fetchMembers = async (
   clock: Pick<Clock, 'now'>,
 ): Promise<ShareMembers> => {
   const host = await coordinator.askHost?.({ ask: 'state' });
-  const known =
+  const accessList =
     host?.people ?? (await listMemberNames(coordinator)).map((region) => ({ region, may: 'write' as const }));
   const people: Member[] = [];
-  for (const { may, region } of known) {
+  for (const { may, region } of accessList) {
     const entry = await coordinator.entry(`${stateKeyPrefix}${region}`);
     const atMs = entry?.storedMs;
     const isRunning = atMs !== undefined && isOnline({ ...parseRegionState(entry?.text), atMs }, clock.now());
@@ -97,11 +99,11 @@ export const removeRegion = async (
       'NOT_ALLOWED',
       `'${region}' is this folder's own replica: to leave the sync group, stop syncing and move .isochron/ out of the folder`,
     );
-  if (!people.some((one) => one.region === region)) {
-    const others = people.flatMap((one) => (one.isSelf ? [] : [one.region]));
+  if (!people.some((member) => member.region === region)) {
+    const otherNames = people.flatMap((member) => (member.isSelf ? [] : [member.region]));
     throw new ReplicationError(
       'REGION_UNKNOWN',
-      `'${share}' has no member '${region}'; other members: ${others.join(', ') || 'none'}`,
+      `'${share}' has no member '${region}'; other members: ${otherNames.join(', ') || 'none'}`,
     );
   }
   const isEncrypted = coordinator.rotateKey !== undefined;
@@ -137,22 +139,23 @@ const removalNotes = (region: string, isOwnServer: boolean, nats = 'the server')
 const rotateKey = async (
   coordinator: Coordinator,
   localRegion: LocalIdentity,
-  removed: string,
+  removedRegion: string,
   nowMs: number,
 ): Promise<boolean> => {
   const host = await coordinator.askHost?.({ ask: 'state' });
-  const known = host?.people.map(({ key, region }) => [region, key] as const) ?? (await coordinator.members?.()) ?? [];
-  const members = new Map([...known].filter(([region]) => region !== removed));
-  const outdated: string[] = [];
+  const publicKeys =
+    host?.people.map(({ key, region }) => [region, key] as const) ?? (await coordinator.members?.()) ?? [];
+  const members = new Map([...publicKeys].filter(([region]) => region !== removedRegion));
+  const outdatedRegions: string[] = [];
   for (const region of members.keys()) {
     const entry = await coordinator.entry(`${stateKeyPrefix}${region}`);
     const isInactive = entry === undefined || entry.storedMs < nowMs - inactiveAfterMsDefault;
-    if (!isInactive && parseRegionState(entry.text)?.learnsKeys !== true) outdated.push(region);
+    if (!isInactive && parseRegionState(entry.text)?.learnsKeys !== true) outdatedRegions.push(region);
   }
-  if (outdated.length > 0)
+  if (outdatedRegions.length > 0)
     throw new ReplicationError(
       'REGIONS_OUTDATED',
-      `update isochron on ${outdated.join(', ')} first, and run it there once: the installed version cannot read data encrypted with a new key. Nothing has been changed`,
+      `update isochron on ${outdatedRegions.join(', ')} first, and run it there once: the installed version cannot read data encrypted with a new key. Nothing has been changed`,
     );
   if ((await coordinator.rotateKey?.(members)) === false) return false;
   await announceNewKey(coordinator, localRegion);

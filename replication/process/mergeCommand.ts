@@ -32,13 +32,13 @@ export const recoverCommand = (folder: string, { directory, others }: ReftableCo
   if (others.length === 0) return undefined;
   const steps = others.flatMap(({ name }) => {
     const prefix = name.slice(name.indexOf('conflict-'));
-    const list = shellQuote(`reftable/${name}`);
+    const listPath = shellQuote(`reftable/${name}`);
     return [
-      `cp ${list} "$copy/reftable/tables.list"`,
+      `cp ${listPath} "$copy/reftable/tables.list"`,
       `git fetch "$copy" ${shellQuote(`refs/heads/*:refs/heads/${prefix}/*`)}`,
-      `rm ${list}`,
+      `rm ${listPath}`,
     ];
   });
-  const start = [`cd ${shellQuote(join(folder, directory))}`, 'copy=$(mktemp -d)', 'cp -R . "$copy"'];
-  return `(${[...start, ...steps, 'rm -rf "$copy"'].join(' && ')})`;
+  const setupSteps = [`cd ${shellQuote(join(folder, directory))}`, 'copy=$(mktemp -d)', 'cp -R . "$copy"'];
+  return `(${[...setupSteps, ...steps, 'rm -rf "$copy"'].join(' && ')})`;
 };

@@ -11,7 +11,7 @@ import { createActorRef } from '../../runtime/system/ref.ts';
 import type { System } from '../../runtime/system/system.ts';
 import type { World } from '../../runtime/world/world.ts';
 import { connectJetStream, type JetStreamAccess } from '../../storage/jetstream/connection.ts';
-import { natsCoordinator } from '../server/coordinator.ts';
+import { natsCoordinator } from '../server/natsCoordinator.ts';
 import { type RegionSystem, type RunningRegion, startRegion } from './region.ts';
 
 export interface NodeFolderOptions {
@@ -46,7 +46,7 @@ export const startNodeFolder = (options: NodeFolderOptions): Promise<RunningRegi
     clock: world.clock,
     random: world.random,
     log: world.log,
-    coordinator: ({ share }) => natsCoordinator(createNodeJetStreamAccess(options), share, false),
+    coordinator: ({ share }) => natsCoordinator(createNodeJetStreamAccess(options), share, world),
     supervise: (tree, folderWorld): RegionSystem => {
       system.supervisor(name).add(supervisor(withFolderIdentity(tree, folderWorld), { backoff: folderBackoff }));
       return {

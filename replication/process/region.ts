@@ -1,15 +1,9 @@
-/**
- * Starts one replica: its folder, database, file watcher and actors.
- *
- * Directories are watched rather than files. `fs.watch` needs one watch per directory on Linux, and a single recursive
- * one on macOS and Windows. A scan of the reported paths then finds what changed. chokidar also watches and tracks
- * every file, which took 800 MB for 100,000 files. Trade-off: changes that the operating system does not report are
- * found only by the next full scan.
- */
-import { existsSync, type FSWatcher, statSync, watch } from 'node:fs';
-import { basename, resolve, sep } from 'node:path';
+/** Starts one replica: its folder, database, file watcher and actors. */
+
+import { existsSync, statSync } from 'node:fs';
+import { basename, resolve } from 'node:path';
 import { MemoryHub } from '../../bus/memory.ts';
-import { FileError, systemCodeOf } from '../../cluster/errors.ts';
+import { FileError } from '../../cluster/errors.ts';
 import { readText } from '../../cluster/files/read.ts';
 import { importFile } from '../../cluster/machineFile.ts';
 import { fromHex, utf8 } from '../../protocol/bytes.ts';
@@ -32,9 +26,9 @@ import { restrictToSubfolders } from '../disk/ignore.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
 import { withLoopbackIfLocal } from '../host/addresses.ts';
 import { isHostDirectory } from '../host/hostFile.ts';
-import { hashOf } from '../messages/change.ts';
+import { hashOf } from '../messages/content.ts';
 import type { HostState } from '../messages/hosting.ts';
-import { replicationTree, type WatchDisk } from '../replica/actors.ts';
+import { replicationTree } from '../replica/actors.ts';
 import { retentionKey } from '../replica/history/retention.ts';
 import { mirrorLocks } from '../replica/openDocuments.ts';
 import { openReplica } from '../replica/replica.ts';
@@ -45,7 +39,8 @@ import {
   type ReplicaContext,
   type TransferProgress,
 } from '../replica/site.ts';
-import { publishStopped, replicationLagSeconds, replicationMetrics, trackProgress } from '../replica/status.ts';
+import { publishStopped } from '../replica/stateExchange.ts';
+import { replicationLagSeconds, replicationMetrics, trackProgress } from '../replica/status.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { serveControlApi } from './controlApi.ts';
 import {
@@ -56,12 +51,20 @@ import {
   type RegionSettings,
   saveAddresses,
 } from './regionFile.ts';
+import { watchFolder } from './watcher.ts';
 
 interface RegionOptions
   extends RegionSettings,
     Pick<
       ReplicaContext,
-      'allowsManyDeletions' | 'awayMs' | 'collectMs' | 'isOnce' | 'onProgress' | 'onRound' | 'onFailure' | 'onDataLost'
+      | 'allowsManyDeletions'
+      | 'inactiveAfterMs'
+      | 'collectIntervalMs'
+      | 'isOnce'
+      | 'onProgress'
+      | 'onRound'
+      | 'onFailure'
+      | 'onDataLost'
     > {
   readonly folder: string;
   readonly strategy: ConflictStrategy;
@@ -108,7 +111,7 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
   const tables = new NodeTables(databasePathIn(folder), clock, options.log);
   const replica = openExclusive(folder, () => openReplica(region, tables.open, clock));
   const { keepMs } = options;
-  if (keepMs !== undefined) await replica.tables.write(() => replica.records.setValue(retentionKey, keepMs));
+  if (keepMs !== undefined) await replica.tables.write(() => replica.records.setMetadata(retentionKey, keepMs));
   if (options.only?.length) restrictToSubfolders(folder, options.only);
   const disk = new NodeDisk(folder, { clock, history: replica.history });
   const coordinator = await options.coordinator(regionFile);
@@ -151,18 +154,18 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
     system.actor('folder').send({ type: 'operator.rescan' });
     return context.deletionGuard.heldCount;
   };
-  const stopped = new AbortController();
+  const stopController = new AbortController();
   const triggerSync = (): void => {
     system.actor('folder').send({ type: 'disk.changed' });
     system.actor('replication').send({ type: 'changes.queued' });
   };
-  const controlApi = serveControlApi(folder, context, { clock, onChanged: triggerSync, signal: stopped.signal });
+  const controlApi = serveControlApi(folder, context, { clock, onChanged: triggerSync, signal: stopController.signal });
   await controlApi.catch((error) => world.log.warn('questions_unanswered', { error: errorText(error) }));
   const health = await startHealthServer(options, context, system);
   const stop = async (): Promise<void> => {
-    stopped.abort();
+    stopController.abort();
     await health?.close();
-    const isOnline = !context.failures.has('link_failed') && context.published.urgent !== '';
+    const isOnline = !context.failures.has('link_failed') && context.lastPublished.urgentJson !== '';
     await system.stop();
     if (isOnline) await announceStop(world, context);
     await mirrorLocks({ disk, replica }, []);
@@ -197,9 +200,9 @@ const announceStop = async (
 
 /** @throws FileError */
 export const checkFolder = (folder: string): void => {
-  const found = statSync(folder, { throwIfNoEntry: false });
-  if (found === undefined) throw new FileError(folder, '', 'expected a folder, but the path does not exist');
-  if (!found.isDirectory()) throw new FileError(folder, '', 'expected a folder, found a file');
+  const stats = statSync(folder, { throwIfNoEntry: false });
+  if (stats === undefined) throw new FileError(folder, '', 'expected a folder, but the path does not exist');
+  if (!stats.isDirectory()) throw new FileError(folder, '', 'expected a folder, found a file');
   if (isHostDirectory(folder))
     throw new FileError(folder, '', 'contains the keys of a folder server: choose another folder for the files');
 };
@@ -225,83 +228,13 @@ const startHealthServer = async (
   for (const strategy of strategies) metrics.counter('conflicts_total', { region, strategy });
   metrics.counter('sync_failures_total', { region });
   metrics.beforeRead(() => {
-    metrics.gauge('sync_queue_size', replica.records.queueSize, { region });
+    metrics.gauge('sync_queue_size', replica.records.queue.size, { region });
     metrics.gauge('sync_lag_seconds', replicationLagSeconds(context, clock.now()), { region });
   });
   if (port === undefined) return undefined;
   const checks = () => [checkTree(system.tree())];
   return serveHealth({ port, clock, metrics, checks, about: { cluster: share, node: region, version } });
 };
-
-// ── File watching
-
-/** These platforms support native recursive watches. */
-const isRecursiveWatch = ['darwin', 'win32'].includes(process.platform);
-
-/** A node in the tree of watched directories. */
-class WatchNode {
-  watcher: FSWatcher | undefined;
-  readonly #children = new Map<string, WatchNode>();
-
-  at(names: readonly string[]): WatchNode {
-    const [name, ...rest] = names;
-    if (name === undefined) return this;
-    const next = this.#children.get(name) ?? new WatchNode();
-    this.#children.set(name, next);
-    return next.at(rest);
-  }
-
-  /** Stops watching a renamed child, because another directory may now have its name. */
-  forget(name: string): void {
-    this.#children.get(name)?.close();
-    this.#children.delete(name);
-  }
-
-  close(): void {
-    this.watcher?.close();
-    for (const one of this.#children.values()) one.close();
-  }
-}
-
-/**
- * Watches each directory before it is listed, so that no change is missed. `onFailure` is called if the system runs out
- * of watches, after which only full scans detect changes.
- */
-export const watchFolder =
-  (disk: NodeDisk, onFailure: (error: unknown) => void): WatchDisk =>
-  (touched, signal) => {
-    const rootNode = new WatchNode();
-    let canWatch = true;
-    const fail = (error: unknown): void => {
-      if (canWatch) onFailure(error);
-      canWatch = false;
-    };
-    const start = (folder: string, at: string, watchNode: WatchNode): FSWatcher =>
-      watch(at, { recursive: isRecursiveWatch }, (event, found) => {
-        const name = (found ?? '').split(sep).join('/');
-        if (event === 'rename') watchNode.forget(name);
-        // For a name that is not valid NFC, rescan the directory to learn its on-disk spelling.
-        const isPlain = name !== '' && name === name.normalize('NFC') && !name.includes('\ufffd');
-        const path = [folder, isPlain ? name : ''].filter(Boolean).join('/');
-        if (disk.locks.noteTouched(path) || !disk.isIgnored(path)) touched(path);
-      }).on('error', fail);
-    disk.onList = (folder, at) => {
-      if (isRecursiveWatch && folder !== '') return;
-      const watchNode = rootNode.at(folder.split('/').filter(Boolean));
-      if (watchNode.watcher !== undefined || !canWatch) return;
-      try {
-        watchNode.watcher = start(folder, at, watchNode);
-      } catch (error) {
-        // A directory that has already been deleted is not an error.
-        if (!['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error))) fail(error);
-      }
-    };
-    const stop = (): void => {
-      disk.onList = undefined;
-      rootNode.close();
-    };
-    signal.addEventListener('abort', stop, { once: true });
-  };
 
 // ── Custom conflict strategies
 
@@ -312,8 +245,8 @@ const hashChars = 8;
  * @throws FileError
  */
 export const loadConflictStrategy = async (text: string, cwd: string): Promise<ConflictStrategy> => {
-  const word = text.toLowerCase();
-  if (word === 'lww' || word === 'fork') return word;
+  const keyword = text.toLowerCase();
+  if (keyword === 'lww' || keyword === 'fork') return keyword;
   const file = resolve(cwd, text);
   if (!existsSync(file))
     throw new FileError(file, '', 'no such file; the strategy must be lww, fork, or a module that exports choose');

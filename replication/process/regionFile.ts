@@ -30,8 +30,8 @@ const regionFileSchema = z.object({
   /** The server URLs, without credentials. Absent if the folder was set up without a key or an invitation. */
   nats: z.string().optional(),
   /**
-   * The pinned CA key (`compressedPublicKeyOf`) of an `isochron replicate serve` server, in hex. The replica authenticates there
-   * with its own key.
+   * The pinned CA key (`compressedPublicKeyOf`) of an `isochron replicate serve` server, in hex. The replica
+   * authenticates there with its own key.
    */
   authority: z
     .string()
@@ -98,9 +98,9 @@ export interface RegionSettings {
 /** Resolves `--nats` for a hosted server. A new address without a port keeps the previous port. */
 export const resolveHostedServers = (
   nats: string,
-  { authority, nats: known }: Pick<RegionFile, 'authority' | 'nats'>,
+  { authority, nats: storedUrls }: Pick<RegionFile, 'authority' | 'nats'>,
 ): string => {
-  const port = /:(\d+)(?:,|$)/.exec(known ?? '')?.[1];
+  const port = /:(\d+)(?:,|$)/.exec(storedUrls ?? '')?.[1];
   if (authority === undefined || port === undefined) return nats;
   return toTlsUrls(splitServerUrls(nats).map((url) => withPort(url.replace(/^\w+:\/\//, ''), Number(port))));
 };
@@ -112,18 +112,18 @@ export const resolveHostedServers = (
 export const readOrBuildRegionFile = (folder: string, settings: RegionSettings, random: Random): RegionFile => {
   const { isEncrypted = false, nats, region, share } = settings;
   if (isReplicated(folder)) {
-    const known = readRegionFile(folder);
-    if (region !== undefined && region !== known.region)
-      throw new UsageError(`--region: this folder is already named '${known.region}', not '${region}'`);
-    if (share !== undefined && share !== known.share)
-      throw new UsageError(`--share: this folder already belongs to '${known.share}', not to '${share}'`);
-    if (isEncrypted && known.shareKey === undefined)
+    const existingFile = readRegionFile(folder);
+    if (region !== undefined && region !== existingFile.region)
+      throw new UsageError(`--region: this folder is already named '${existingFile.region}', not '${region}'`);
+    if (share !== undefined && share !== existingFile.share)
+      throw new UsageError(`--share: this folder already belongs to '${existingFile.share}', not to '${share}'`);
+    if (isEncrypted && existingFile.shareKey === undefined)
       throw new UsageError(
-        `--encrypt: '${known.share}' was created without encryption; for a new sync group, move .isochron/ out of this folder and choose another --share`,
+        `--encrypt: '${existingFile.share}' was created without encryption; for a new sync group, move .isochron/ out of this folder and choose another --share`,
       );
-    return known.nats === undefined || nats === undefined
-      ? known
-      : { ...known, nats: resolveHostedServers(nats, known) };
+    return existingFile.nats === undefined || nats === undefined
+      ? existingFile
+      : { ...existingFile, nats: resolveHostedServers(nats, existingFile) };
   }
   if (region === undefined) throw new UsageError('--region: give this folder a name, for example --region eu');
   const regionFile = {
@@ -157,10 +157,10 @@ const addressesMax = 6;
 
 export const saveAddresses = (folder: string, addresses: readonly string[]): void => {
   const regionFile = readRegionFile(folder);
-  const before = (regionFile.nats ?? '').split(',');
-  const current = toTlsUrls(addresses).split(',');
-  const nats = [...new Set([...current, ...before])].slice(0, addressesMax).join(',');
-  if (current.some((one) => !before.includes(one))) writeRegionFile(folder, { ...regionFile, nats });
+  const storedUrls = (regionFile.nats ?? '').split(',');
+  const currentUrls = toTlsUrls(addresses).split(',');
+  const nats = [...new Set([...currentUrls, ...storedUrls])].slice(0, addressesMax).join(',');
+  if (currentUrls.some((url) => !storedUrls.includes(url))) writeRegionFile(folder, { ...regionFile, nats });
 };
 
 /** Saves the keys of an encrypted share, current key first. */

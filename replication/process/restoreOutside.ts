@@ -9,9 +9,10 @@ import { moveIfAbsent } from '../../cluster/files/move.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { delay } from '../../timing/waiting.ts';
 import { readPart, setTimes } from '../disk/fileOperations.ts';
-import { decodePieceList, type FileMetadata, hashOf, pieceBytes } from '../messages/change.ts';
+import type { FileMetadata } from '../messages/change.ts';
+import { decodePieceList, hashOf, pieceBytes } from '../messages/content.ts';
 import { ReplicationError, simplifyErrorText } from '../messages/errors.ts';
-import { readAndHash, Yielder } from '../replica/disk.ts';
+import { readAndHash } from '../replica/disk.ts';
 import { explainNoVersion, peerUploadTimeoutMs, type RestoreResult } from '../replica/history/restoring.ts';
 import {
   destinationPathOf,
@@ -22,6 +23,7 @@ import {
   type TaskContext,
   viewAtTime,
 } from '../replica/history/rewinding.ts';
+import { Yielder } from '../replica/yielder.ts';
 
 const retryMs = 1_000;
 
@@ -37,7 +39,7 @@ export const restoreOutside = async (
   const yielder = new Yielder(context.clock, context.signal);
   const { files } = await viewAtTime(restoreContext, request, yielder);
   if (files.length === 0) throw new ReplicationError('VERSION_UNKNOWN', explainNoVersion(restoreContext, request.path));
-  const done = { restored: [] as string[], same: 0, failed: [] as { path: string; reason: string }[] };
+  const result = { restored: [] as string[], same: 0, failed: [] as { path: string; reason: string }[] };
   // Request all missing content up front. Other replicas can then upload it while the first files are being written,
   // and the timeout applies only once.
   const missing = files.filter((file) => findLocalReaders(restoreContext, file).length === 0);
@@ -50,23 +52,23 @@ export const restoreOutside = async (
         const existing = await compareExisting(path, file, yielder);
         if (existing === 'other')
           throw new Error('another file exists there, and files outside the synced folder are never overwritten');
-        if (existing === 'same') done.same++;
+        if (existing === 'same') result.same++;
         else {
           await createFileAtomically(path, file, (writePiece) =>
             readContent(restoreContext, file, writePiece, yielder, { ...context, deadline }),
           );
-          done.restored.push(path);
+          result.restored.push(path);
         }
       } catch (error) {
         context.signal.throwIfAborted();
-        done.failed.push({ path, reason: simplifyErrorText(errorText(error)) });
+        result.failed.push({ path, reason: simplifyErrorText(errorText(error)) });
       }
     }
   } finally {
     for (const { hash } of files) restoreContext.downloads?.missing.delete(hash);
   }
   const isNewer = files.some((file) => file.path === request.path && file.modifiedMs > request.atMs);
-  return { ...done, coming: [], newer: [], removed: [], isNewer };
+  return { ...result, coming: [], newer: [], removed: [], isNewer };
 };
 
 export const previewOutside = async (
@@ -75,16 +77,16 @@ export const previewOutside = async (
   context: TaskContext,
 ): Promise<RestorePreview> => {
   const yielder = new Yielder(context.clock, context.signal);
-  const found = { missing: [] as string[], same: 0, elsewhere: 0 };
+  const preview = { missing: [] as string[], same: 0, elsewhere: 0 };
   for (const file of (await viewAtTime(restoreContext, request, yielder)).files) {
     const path = destinationPathOf(request, file);
     const existing = await compareExisting(path, file, yielder);
-    if (existing === 'same') found.same++;
+    if (existing === 'same') preview.same++;
     if (existing !== 'nothing') continue;
-    found.missing.push(path);
-    if (findLocalReaders(restoreContext, file).length === 0) found.elsewhere++;
+    preview.missing.push(path);
+    if (findLocalReaders(restoreContext, file).length === 0) preview.elsewhere++;
   }
-  return { ...found, changed: [], later: [], repositories: [] };
+  return { ...preview, changed: [], later: [], repositories: [] };
 };
 
 const compareExisting = async (
@@ -92,14 +94,14 @@ const compareExisting = async (
   file: FileMetadata,
   yielder: Yielder,
 ): Promise<'nothing' | 'same' | 'other'> => {
-  const found = lstatSync(path, { throwIfNoEntry: false });
-  if (found === undefined) return 'nothing';
-  if (!found.isFile() || found.size !== file.size) return 'other';
-  const hash = await readAndHash(file.size, (at, length) => readPart(path, at, length), yielder);
+  const stats = lstatSync(path, { throwIfNoEntry: false });
+  if (stats === undefined) return 'nothing';
+  if (!stats.isFile() || stats.size !== file.size) return 'other';
+  const hash = await readAndHash(file.size, (offset, length) => readPart(path, offset, length), yielder);
   return hash === file.hash ? 'same' : 'other';
 };
 
-type WritePiece = (at: number, piece: Uint8Array) => Promise<void>;
+type WritePiece = (offset: number, piece: Uint8Array) => Promise<void>;
 
 /** Creates the file atomically. */
 const createFileAtomically = async (
@@ -112,9 +114,10 @@ const createFileAtomically = async (
   const tempFile = join(tempDir, 'draft');
   try {
     const handle = await open(tempFile, 'wx', (file.isExecutable ? 0o777 : 0o666) & (file.isPrivate ? 0o700 : 0o777));
-    const writePiece: WritePiece = async (at, piece) => {
-      for (let done = 0; done < piece.length; )
-        done += (await handle.write(piece, done, piece.length - done, at + done)).bytesWritten;
+    const writePiece: WritePiece = async (offset, piece) => {
+      for (let writtenBytes = 0; writtenBytes < piece.length; )
+        writtenBytes += (await handle.write(piece, writtenBytes, piece.length - writtenBytes, offset + writtenBytes))
+          .bytesWritten;
     };
     await fill(writePiece).finally(() => handle.close());
     setTimes(tempFile, file);
@@ -137,14 +140,14 @@ const readContent = async (
   const { hash, size } = file;
   for (const read of findLocalReaders(restoreContext, file))
     if ((await readAndHash(size, read, yielder, writePiece)) === hash) return;
-  const first = await loadWhenAvailable(restoreContext, file, hash, context);
-  if (size <= pieceBytes) return writePiece(0, first);
-  for (const [at, name] of decodePieceList(first).entries())
-    await writePiece(at * pieceBytes, await loadWhenAvailable(restoreContext, file, name, context));
+  const blob = await loadWhenAvailable(restoreContext, file, hash, context);
+  if (size <= pieceBytes) return writePiece(0, blob);
+  for (const [index, name] of decodePieceList(blob).entries())
+    await writePiece(index * pieceBytes, await loadWhenAvailable(restoreContext, file, name, context));
 };
 
 const loadWhenAvailable = async (
-  { coordinator, downloads, others, publishRequests }: RestoreContext,
+  { coordinator, downloads, peers, publishRequests }: RestoreContext,
   file: FileMetadata,
   name: string,
   { clock, deadline, signal }: DownloadContext,
@@ -157,7 +160,7 @@ const loadWhenAvailable = async (
       deadline.endMs = clock.elapsed() + peerUploadTimeoutMs;
       return content;
     }
-    if (!others?.size || clock.elapsed() > deadline.endMs)
+    if (!peers?.size || clock.elapsed() > deadline.endMs)
       throw new Error('its content is not on this disk, and no other computer has sent it');
     downloads?.missing.set(file.hash, file.size);
     publishRequests?.();

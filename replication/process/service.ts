@@ -84,13 +84,13 @@ export const runAsService = async (name: string, service: Service): Promise<stri
   mkdirSync(dirname(file), { recursive: true });
   // Only the owner may read the unit file, because a server URL may contain a password.
   writeFileAtomic(secretFile(file, renderUnitFile(service)));
-  const call = promisify(execFile);
+  const run = promisify(execFile);
   try {
-    await call('systemctl', ['--user', 'daemon-reload']);
-    await call('systemctl', ['--user', 'enable', unit]);
-    await call('systemctl', ['--user', 'restart', unit]);
+    await run('systemctl', ['--user', 'daemon-reload']);
+    await run('systemctl', ['--user', 'enable', unit]);
+    await run('systemctl', ['--user', 'restart', unit]);
     // Without lingering, the service would stop when the user logs out.
-    await call('loginctl', ['enable-linger']);
+    await run('loginctl', ['enable-linger']);
   } catch (cause) {
     throw new UsageError(
       `--systemd: ${file} was written, but systemd rejected it: ${messageOf(cause).trim().replaceAll('\n', ': ')}`,

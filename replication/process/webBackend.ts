@@ -52,7 +52,7 @@ const bodyBytesMax = 8_388_608;
 /** `folder` is an index into the list of folders. */
 const requestSchema = z.object({ folder: z.number().int().min(0), question: controlRequestSchema });
 
-class KeyError extends IsochronError {
+class AccessKeyError extends IsochronError {
   constructor(message: string) {
     super('KEY_DENIED', 403, message);
   }
@@ -60,6 +60,7 @@ class KeyError extends IsochronError {
 
 /** @throws FileError if one of the folders is not replicated */
 export const createFolderHub = ({ as, clock, folders: paths, random }: FolderOptions): FolderHub => {
+  // The search starts at the parent of its argument, so a dummy child makes it include the path itself.
   const folders = [...new Set(paths.map((path) => findReplicatedFolder(join(path, 'x')) ?? path))];
   for (const folder of folders) readRegionFile(folder);
   const key = toHex(random.bytes(accessKeyBytes));
@@ -67,29 +68,31 @@ export const createFolderHub = ({ as, clock, folders: paths, random }: FolderOpt
     const { headers, method } = request;
     if (!isSameOrigin(headers)) throw new OriginError('Origin', "expected a request from this server's web UI");
     if (!equalBytes(utf8(headers.authorization ?? ''), utf8(`Bearer ${key}`)))
-      throw new KeyError('The server has been restarted: open the address that isochron viz printed most recently.');
+      throw new AccessKeyError(
+        'The server has been restarted: open the address that isochron viz printed most recently.',
+      );
     if (method === 'GET')
       return { as, folders: folders.map((path) => ({ name: basename(path), path, word: shellQuote(path) })) };
     if (method !== 'POST') throw new HttpMethodError('/folders', 'GET or POST');
     const body = await readBody(request, bodyBytesMax);
     if (body === undefined) throw new BodyTooLargeError(bodyBytesMax);
-    const { folder, question } = parseValidatedJson(requestSchema, body);
-    if (as === 'viewer' && !readOnlyRequests.includes(question.ask))
-      throw new KeyError('This URL grants read-only access.');
-    if ('to' in question && isAbsolute(question.to ?? ''))
-      throw new KeyError(
+    const { folder, question: controlRequest } = parseValidatedJson(requestSchema, body);
+    if (as === 'viewer' && !readOnlyRequests.includes(controlRequest.ask))
+      throw new AccessKeyError('This URL grants read-only access.');
+    if ('to' in controlRequest && isAbsolute(controlRequest.to ?? ''))
+      throw new AccessKeyError(
         'The web UI restores only into the shared folder. Use isochron replicate restore --to instead.',
       );
     const path = folders[folder];
     if (path === undefined) throw new IsochronError('NOT_FOUND', 404, 'this web UI does not serve that folder');
-    const found = await callReplica(path, question, { clock });
-    return question.ask === 'conflicts' ? withGitCommands(path, found as ControlReplies['conflicts']) : found;
+    const reply = await callReplica(path, controlRequest, { clock });
+    return controlRequest.ask === 'conflicts' ? withGitCommands(path, reply as ControlReplies['conflicts']) : reply;
   };
   return {
     login: `${as}=${key}`,
     handle: async (request, response) => {
       if ((request.url ?? '').split('?', 1)[0] !== '/folders') return false;
-      const result = await handleRequest(request).then((found) => jsonResponse(200, found as object), errorResponse);
+      const result = await handleRequest(request).then((reply) => jsonResponse(200, reply as object), errorResponse);
       writeResponse(request, response, result);
       return true;
     },

@@ -9,14 +9,15 @@ import { type ActorWorld, defineActor } from '../../runtime/core/define.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../runtime/supervisor/tree.ts';
 import { folderMachine, replicationMachine } from '../machines.ts';
-import { pieceBytes } from '../messages/change.ts';
+import { pieceBytes } from '../messages/content.ts';
 import { conflictResolverInput, createConflictEffects } from './conflicts.ts';
-import { isDiskFull, Yielder } from './disk.ts';
+import { isDiskFull } from './disk.ts';
 import { evictionCandidates, evictVersions } from './history/retention.ts';
 import { mirrorRemoteLocks } from './openDocuments.ts';
 import { scanAll, scanChanged } from './scanning.ts';
 import { type FolderContext, hasDisk, type ReplicaContext } from './site.ts';
-import { exchangeState, isReadOnlyReplica } from './status.ts';
+import { exchangeState } from './stateExchange.ts';
+import { isReadOnlyReplica } from './status.ts';
 import { collectGarbage } from './transfer/garbageCollection.ts';
 import { createPeerSource } from './transfer/peerTransfer.ts';
 import { fetchMessages, joinShare, mergeFetchedChanges } from './transfer/receiving.ts';
@@ -26,6 +27,7 @@ import { serveMissing } from './transfer/serving.ts';
 import { handleAnnouncement, prefetch } from './transfer/streamingDownload.ts';
 import { processPendingUploads } from './transfer/uploading.ts';
 import { applyPendingWrites } from './writing.ts';
+import { Yielder } from './yielder.ts';
 
 const retryMinMs = 250;
 const retryMaxMs = 30_000;
@@ -38,16 +40,16 @@ const timeSliceMs = 2_000;
 /** Retry delay for a file that could not be written. */
 const writeRetryMs = 5_000;
 
-/** Watches the folder and calls `touched` with each path that may have changed. */
-export type WatchDisk = (touched: (path: string) => void, signal: AbortSignal) => void;
+/** Watches the folder and calls `onChange` with each path that may have changed. */
+export type WatchDisk = (onChange: (path: string) => void, signal: AbortSignal) => void;
 
 const failureReporter =
-  (world: ActorWorld, context: ReplicaContext, action: string) =>
+  (world: ActorWorld, context: ReplicaContext, failureKey: string) =>
   ({ error }: { readonly error: unknown }): void => {
     const { log, metrics } = world;
     metrics.count('sync_failures_total', { region: context.replica.region });
-    context.failures.set(action, errorText(error));
-    log.warn(action, { error: errorText(error), code: (error as { readonly code?: string }).code });
+    context.failures.set(failureKey, errorText(error));
+    log.warn(failureKey, { error: errorText(error), code: (error as { readonly code?: string }).code });
     context.onFailure?.(error);
     if (isDiskFull(error) && hasDisk(context)) void freeDiskSpace(world, context);
   };
@@ -102,16 +104,20 @@ const defineReplicationActor = (context: ReplicaContext) =>
     effects: (world) => ({
       watchConnection: (_input, signal, send) => {
         const notifyIfNew = (isNew: boolean): void => void (isNew && send({ type: 'remote.changed' }));
-        const stop = context.coordinator.watch(
+        const stopWatching = context.coordinator.watch(
           (event) => {
-            if (event === 'message') context.downloads.hasNews = true;
+            if (event === 'message') context.downloads.hasNewChanges = true;
             if (event === 'away') send({ type: 'connection.lost' });
             else send({ type: 'remote.changed' });
           },
           (announcement) => void handleAnnouncement(world, context, announcement).then(notifyIfNew, () => undefined),
         );
         const stopServing = context.coordinator.serve?.(context.replica.region, createPeerSource(world, context));
-        signal.addEventListener('abort', () => [stop(), stopServing?.()], { once: true });
+        const stopAll = (): void => {
+          stopWatching();
+          stopServing?.();
+        };
+        signal.addEventListener('abort', stopAll, { once: true });
       },
       connect: () => joinShare(world, context),
       fetch: () => fetchMessages(world, context),
@@ -119,13 +125,13 @@ const defineReplicationActor = (context: ReplicaContext) =>
       apply: async (_input, signal) => {
         // Catch up with the stream first, so that only the latest state is written rather than every intermediate
         // version.
-        if (context.link.behindMs !== undefined) return { isMore: true };
+        if (context.link.backlogSinceMs !== undefined) return { isMore: true };
         const isMore = hasDisk(context) && (await applyPendingWrites(world, context, timeSliceMs, signal));
         // Writing files also rechecks the mounts. If they have changed, trigger a scan, because the watcher does not
         // report changes on a disk that has not been accepted yet.
-        if (hasDisk(context) && context.rules !== context.disk.rules)
+        if (hasDisk(context) && context.scannedRulesRevision !== context.disk.rulesRevision)
           world.actor('folder').send({ type: 'disk.changed' });
-        const isStuck = !isMore && context.replica.records.due('', 1).length > 0;
+        const isStuck = !isMore && context.replica.records.pendingWrites('', 1).length > 0;
         if (isStuck) world.clock.after(writeRetryMs, () => void world.self.send({ type: 'changes.queued' }));
         return { isMore: isMore || (hasDisk(context) && (await prefetch(world, context, timeSliceMs, signal))) };
       },
@@ -162,13 +168,13 @@ const defineFolderActor = (context: FolderContext, watchDisk: WatchDisk) =>
     input: () => ({ rescanMinMs: context.rescanMinMs ?? rescanMinMsDefault, rescanMaxMs, debounceMs }),
     effects: (world) => {
       const notifyQueued = (): void => {
-        context.downloads.hasNews = true;
+        context.downloads.hasNewChanges = true;
         world.actor('replication').send({ type: 'changes.queued' });
       };
       return {
         watchDisk: (_input, signal, send) =>
           watchDisk((path) => {
-            context.touched.add(path);
+            context.dirtyPaths.add(path);
             send({ type: 'disk.changed' });
           }, signal),
         scan: async (_input, signal) => {

@@ -9,21 +9,26 @@ type InsertStatements = readonly string[];
 
 /**
  * Builds the INSERT statements for a table.
- * @param key the conflict column, if existing rows should be replaced
+ * @param conflictColumn the conflict column, if existing rows should be replaced
  */
-export const buildInsertStatements = (table: string, columns: readonly string[], key?: string): InsertStatements => {
+export const buildInsertStatements = (
+  table: string,
+  columns: readonly string[],
+  conflictColumn?: string,
+): InsertStatements => {
   const row = `(${columns.map(() => '?').join(', ')})`;
-  const updated = columns.map((name) => `${name} = excluded.${name}`).join(', ');
-  const end = key === undefined ? '' : ` ON CONFLICT (${key}) DO UPDATE SET ${updated}`;
-  const sqlOf = (rows: number): string =>
-    `INSERT INTO ${table} (${columns.join(', ')}) VALUES ${Array(rows).fill(row).join(', ')}${end}`;
-  return Array.from({ length: batchRowsMax }, (_, i) => sqlOf(i + 1));
+  const assignments = columns.map((name) => `${name} = excluded.${name}`).join(', ');
+  const upsertClause =
+    conflictColumn === undefined ? '' : ` ON CONFLICT (${conflictColumn}) DO UPDATE SET ${assignments}`;
+  const buildStatement = (rowCount: number): string =>
+    `INSERT INTO ${table} (${columns.join(', ')}) VALUES ${Array(rowCount).fill(row).join(', ')}${upsertClause}`;
+  return Array.from({ length: batchRowsMax }, (_, i) => buildStatement(i + 1));
 };
 
 /** Rows buffered for insertion. */
 interface PendingRows {
-  readonly cells: SqlValue[];
-  rows: number;
+  readonly values: SqlValue[];
+  rowCount: number;
 }
 
 /** Wraps a database and batches consecutive inserts. Any other statement flushes the buffered rows first. */
@@ -36,22 +41,22 @@ export class BatchingTables {
     this.#tables = tables;
   }
 
-  rows(sql: string, ...cells: readonly SqlValue[]): readonly Row[] {
+  rows(sql: string, ...values: readonly SqlValue[]): readonly Row[] {
     this.#flush();
-    return this.#tables.rows(sql, ...cells);
+    return this.#tables.rows(sql, ...values);
   }
 
-  change(sql: string, ...cells: readonly SqlValue[]): void {
+  change(sql: string, ...values: readonly SqlValue[]): void {
     this.#flush();
-    this.#tables.change(sql, ...cells);
+    this.#tables.change(sql, ...values);
   }
 
-  insert(into: InsertStatements, ...cells: readonly SqlValue[]): void {
-    const pending = this.#pending.get(into) ?? { cells: [], rows: 0 };
-    this.#pending.set(into, pending);
-    pending.cells.push(...cells);
-    pending.rows++;
-    if (!this.#isBatching || pending.rows === batchRowsMax) this.#flush();
+  insert(statements: InsertStatements, ...values: readonly SqlValue[]): void {
+    const pending = this.#pending.get(statements) ?? { values: [], rowCount: 0 };
+    this.#pending.set(statements, pending);
+    pending.values.push(...values);
+    pending.rowCount++;
+    if (!this.#isBatching || pending.rowCount === batchRowsMax) this.#flush();
   }
 
   /** Runs `work` with batching enabled. */
@@ -69,8 +74,9 @@ export class BatchingTables {
 
   #flush(): void {
     if (this.#pending.size === 0) return;
-    const all = [...this.#pending];
+    const batches = [...this.#pending];
     this.#pending.clear();
-    for (const [into, { cells, rows }] of all) this.#tables.change(into[rows - 1] ?? '', ...cells);
+    for (const [statements, { values, rowCount }] of batches)
+      this.#tables.change(statements[rowCount - 1] ?? '', ...values);
   }
 }

@@ -13,10 +13,10 @@ export interface ScannedFile {
   /** A fingerprint of the file's stat data, which changes whenever the file is modified. */
   readonly stamp: string;
   /** Set for a deleted file whose directory has been replaced by a file. */
-  readonly isInTheWay?: boolean;
+  readonly isParentReplaced?: boolean;
 }
 
-export const diskRecordOf = ({ file, stamp }: ScannedFile, clock: VectorClock): DiskRecord | undefined => {
+export const toDiskRecord = ({ file, stamp }: ScannedFile, clock: VectorClock): DiskRecord | undefined => {
   const { hash, isExecutable, isPrivate, kind, modifiedMs, size } = file;
   if (kind === 'deleted') return undefined;
   const disk: DiskRecord = { kind, size, hash, modifiedMs, isExecutable, stamp, clock };
@@ -48,17 +48,17 @@ export const baseClockOf = ({ conflict, disk, versions, writing }: FileRecord): 
   const [winner] = versions;
   if (disk === undefined) return winner.file.kind === 'deleted' ? winner.clock : {};
   const closesConflict = conflict === 'decided' && writing === 'done';
-  const seen = versions.filter((one) => closesConflict || isOnDisk(one.file, disk));
-  return seen.reduce((clock, one) => mergeClocks(clock, one.clock), disk.clock);
+  const coveredVersions = versions.filter((version) => closesConflict || isOnDisk(version.file, disk));
+  return coveredVersions.reduce((clock, version) => mergeClocks(clock, version.clock), disk.clock);
 };
 
 /** Carries over the known permissions unless they changed on this disk, because some file systems cannot store them. */
-export const withPermissions = ({ isPrivate, ...file }: FileMetadata, known: FileRecord | undefined): FileMetadata => {
-  const before = known?.versions[0].file;
-  const disk = before?.kind === file.kind ? known?.disk : undefined;
+export const withPermissions = ({ isPrivate, ...file }: FileMetadata, record: FileRecord | undefined): FileMetadata => {
+  const previousFile = record?.versions[0].file;
+  const disk = previousFile?.kind === file.kind ? record?.disk : undefined;
   const isUnchanged = (isPrivate ?? false) === (disk?.isPrivate ?? false);
-  const effectiveIsPrivate = isUnchanged ? before?.isPrivate : isPrivate;
-  const isExecutable = file.isExecutable === disk?.isExecutable ? before?.isExecutable : file.isExecutable;
+  const effectiveIsPrivate = isUnchanged ? previousFile?.isPrivate : isPrivate;
+  const isExecutable = file.isExecutable === disk?.isExecutable ? previousFile?.isExecutable : file.isExecutable;
   return {
     ...file,
     isExecutable: isExecutable ?? file.isExecutable,
@@ -71,18 +71,18 @@ export const withPermissions = ({ isPrivate, ...file }: FileMetadata, known: Fil
  * not new changes. The file may be the previous version, possibly touched while a newer one is pending. Or it may be
  * the winning version, if the process died before recording the write.
  */
-export const reconcileIfUnchanged = (known: FileRecord, found: ScannedFile): FileRecord | undefined => {
-  const { disk: before, versions, writing } = known;
+export const reconcileIfUnchanged = (record: FileRecord, scannedFile: ScannedFile): FileRecord | undefined => {
+  const { disk: lastSeen, versions, writing } = record;
   const [winner] = versions;
-  const { file } = found;
+  const { file } = scannedFile;
   const isWinner = isSameContent(file, winner.file);
-  if (before !== undefined && isSameContent(file, before) && !(isWinner && writing !== 'done')) {
-    const isTouched = !isOnDisk({ ...file, isPrivate: file.isPrivate ?? false }, before);
-    return isTouched && writing === 'done' ? undefined : { ...known, disk: diskRecordOf(found, before.clock) };
+  if (lastSeen !== undefined && isSameContent(file, lastSeen) && !(isWinner && writing !== 'done')) {
+    const isTouched = !isOnDisk({ ...file, isPrivate: file.isPrivate ?? false }, lastSeen);
+    return isTouched && writing === 'done' ? undefined : { ...record, disk: toDiskRecord(scannedFile, lastSeen.clock) };
   }
   if (!isWinner) return undefined;
-  const disk = diskRecordOf(found, winner.clock);
-  return { ...known, disk, writing: isOnDisk(winner.file, disk) ? 'done' : 'due' };
+  const disk = toDiskRecord(scannedFile, winner.clock);
+  return { ...record, disk, writing: isOnDisk(winner.file, disk) ? 'done' : 'due' };
 };
 
 /**
@@ -90,27 +90,27 @@ export const reconcileIfUnchanged = (known: FileRecord, found: ScannedFile): Fil
  * the old text open. The user never saw the winning version, so it must be preserved.
  */
 export const isOverwritten = (
-  { conflict, path, versions: [winner, ...others] }: FileRecord,
+  { conflict, path, versions: [winner, ...olderVersions] }: FileRecord,
   change: ChangeEvent,
 ): boolean =>
   conflict === 'decided' &&
   change.type === 'UPDATE' &&
   repositoryOf(path) === undefined &&
   winner.region !== change.region &&
-  others.some(({ region }) => region === change.region);
+  olderVersions.some(({ region }) => region === change.region);
 
-export const changeTypeOf = (file: FileMetadata, known: FileRecord | undefined): ChangeEvent['type'] => {
+export const changeTypeOf = (file: FileMetadata, record: FileRecord | undefined): ChangeEvent['type'] => {
   if (file.kind === 'deleted') return 'DELETE';
-  if (known?.disk === undefined) return 'CREATE';
-  return file.hash === known.disk.hash && file.kind === known.disk.kind ? 'METADATA' : 'UPDATE';
+  if (record?.disk === undefined) return 'CREATE';
+  return file.hash === record.disk.hash && file.kind === record.disk.kind ? 'METADATA' : 'UPDATE';
 };
 
 /** Returns the conflict state. A conflict is undecided if it has a new losing version. */
-export const conflictStateOf = (known: FileRecord | undefined, versions: Versions): FileRecord['conflict'] => {
+export const conflictStateOf = (record: FileRecord | undefined, versions: Versions): FileRecord['conflict'] => {
   const losers = losersOf(versions);
   if (losers.length === 0) return 'none';
-  const before = new Set(known === undefined ? [] : losersOf(known.versions).map(changeIdOf));
-  return known?.conflict === 'undecided' || losers.some((one) => !before.has(changeIdOf(one)))
+  const previousLoserIds = new Set(record === undefined ? [] : losersOf(record.versions).map(changeIdOf));
+  return record?.conflict === 'undecided' || losers.some((version) => !previousLoserIds.has(changeIdOf(version)))
     ? 'undecided'
     : 'decided';
 };

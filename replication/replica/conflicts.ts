@@ -1,7 +1,8 @@
 /**
- * Effects of `machines/conflictResolver.ts`. The machine decides one conflict at a time, and its decisions are committed
- * in batches with optimistic concurrency control: a file that has changed in the meantime is decided again.
+ * Effects of `machines/conflictResolver.ts`. The machine decides one conflict at a time, and its decisions are
+ * committed in batches with optimistic concurrency control: a file that has changed in the meantime is decided again.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import {
   type ConflictResolverInput,
@@ -16,11 +17,10 @@ import type { ActorWorld } from '../../runtime/core/define.ts';
 import { createActor, fromPromise } from '../../runtime/core/xstate.ts';
 import { deferred } from '../../timing/promises.ts';
 import type { ChangeEvent } from '../messages/change.ts';
-import { isDisposable } from '../messages/gitFiles.ts';
 import { repositoryOf } from '../messages/paths.ts';
 import { conflictingVersionsOf, losersOf } from '../messages/versions.ts';
+import { closeDisposableGitConflicts } from './compat.ts';
 import type { FileRecord } from './records.ts';
-import type { Replica } from './replica.ts';
 import { type ConflictSide, type ReplicaContext, strategyName } from './site.ts';
 
 const conflictsPerTransaction = 200;
@@ -52,10 +52,13 @@ class ConflictQueue {
     return record;
   }
 
-  /** The database is read until it has no conflicts left, because conflict copies can cause further conflicts. */
+  /**
+   * Returns the next undecided conflict, or null if none is left. The database is queried again after each batch,
+   * because the conflict copies of one batch can cause further conflicts.
+   */
   async next(): Promise<FileConflict | null> {
     const { replica } = this.#context;
-    if (this.#decisions.length === 0) this.#batch = replica.records.undecided(conflictsPerTransaction);
+    if (this.#decisions.length === 0) this.#batch = replica.records.undecidedConflicts(conflictsPerTransaction);
     if (this.#batch.length > 0) return describeConflict(this.current);
     await closeDisposableGitConflicts(replica);
     return null;
@@ -67,14 +70,15 @@ class ConflictQueue {
     if (this.#decisions.length < this.#batch.length) return;
     const decisions = this.#decisions.splice(0);
     const { tables } = this.#context.replica;
-    const applied = await tables.write(() => decisions.filter((decision) => this.#applyIfCurrent(decision)));
-    for (const decision of applied) this.#report(decision);
+    const appliedDecisions = await tables.write(() => decisions.filter((decision) => this.#applyIfCurrent(decision)));
+    for (const decision of appliedDecisions) this.#report(decision);
   }
 
   #applyIfCurrent({ record, winnerIndex, apply }: Decision): boolean {
-    const stored = this.#context.replica.records.file(record.path);
-    if (stored?.conflict !== 'undecided' || !isDeepStrictEqual(stored.versions, record.versions)) return false;
-    apply(stored, versionAt(stored, winnerIndex));
+    const currentRecord = this.#context.replica.records.file(record.path);
+    if (currentRecord?.conflict !== 'undecided' || !isDeepStrictEqual(currentRecord.versions, record.versions))
+      return false;
+    apply(currentRecord, versionAt(currentRecord, winnerIndex));
     return true;
   }
 
@@ -89,7 +93,7 @@ class ConflictQueue {
 }
 
 const describeConflict = ({ path, versions }: FileRecord): FileConflict => {
-  const concurrent = conflictingVersionsOf(versions);
+  const conflictingVersions = conflictingVersionsOf(versions);
   return {
     path,
     isInGitRepository: repositoryOf(path) !== undefined,
@@ -97,24 +101,15 @@ const describeConflict = ({ path, versions }: FileRecord): FileConflict => {
       index,
       replica: version.region,
       vectorClock: version.clock,
-      content: contentOf(version),
-      isSuperseded: !concurrent.includes(version),
+      content: classifyContent(version),
+      isSuperseded: !conflictingVersions.includes(version),
     })),
   };
 };
 
-const contentOf = ({ file: { kind, size } }: ChangeEvent): FileVersion['content'] => {
+const classifyContent = ({ file: { kind, size } }: ChangeEvent): FileVersion['content'] => {
   if (kind === 'deleted') return 'deleted';
   return kind === 'file' && size === 0 ? 'empty' : 'present';
-};
-
-/** Closes the conflicts that older releases reported for disposable git files. */
-const closeDisposableGitConflicts = async (replica: Replica): Promise<void> => {
-  const isDisposableConflict = ({ conflict, versions }: FileRecord): boolean =>
-    conflict === 'decided' && losersOf(versions).every(({ file }) => isDisposable(file, versions[0].file));
-  const disposable = replica.records.conflicts(-1).filter(isDisposableConflict);
-  if (disposable.length > 0)
-    await replica.tables.write(() => disposable.forEach((record) => void replica.choose(record, record.versions[0])));
 };
 
 const toConflictSide = ({ file: { path: _path, ...file }, region, updatedAt }: ChangeEvent): ConflictSide => ({
@@ -132,18 +127,19 @@ export const createConflictEffects = (world: ActorWorld, context: ReplicaContext
   const queue = new ConflictQueue(world, context);
   return {
     compareNextFile: () => queue.next(),
-    keepWinner: ({ index }: VersionChoice) => queue.decide(index, (record, winner) => replica.choose(record, winner)),
+    keepWinner: ({ index }: VersionChoice) =>
+      queue.decide(index, (record, winner) => replica.resolveWithWinner(record, winner)),
     keepAllVersions: () => queue.decide(0, (record) => replica.fork(record)),
     callResolver: async (): Promise<VersionChoice> => {
       const { path, versions } = queue.current;
       const sides = versions.map(toConflictSide);
-      const chosen = typeof strategy === 'string' ? undefined : strategy.choose(path, [...sides]);
-      return { index: chosen === undefined ? -1 : sides.indexOf(chosen) };
+      const chosenSide = typeof strategy === 'string' ? undefined : strategy.choose(path, [...sides]);
+      return { index: chosenSide === undefined ? -1 : sides.indexOf(chosenSide) };
     },
     publishWinner: ({ index }: VersionChoice) =>
       queue.decide(index, ({ versions }, winner) => {
         replica.copyLosers(versions, winner);
-        replica.declare(winner.file);
+        replica.overrideVersions(winner.file);
       }),
     reportResolverFailure: ({ error }: FailureParams) =>
       world.log.warn('strategy_failed', { path: queue.current.path, error: errorText(error) }),

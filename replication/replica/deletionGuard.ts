@@ -21,20 +21,20 @@ const windowMs = 60_000;
  */
 interface DeletionWindow {
   readonly sinceMs: number;
-  readonly all: number;
-  readonly gone: number;
+  readonly peakFileCount: number;
+  readonly deletedCount: number;
 }
-const emptyWindow: DeletionWindow = { sinceMs: Number.NEGATIVE_INFINITY, all: 0, gone: 0 };
+const emptyWindow: DeletionWindow = { sinceMs: Number.NEGATIVE_INFINITY, peakFileCount: 0, deletedCount: 0 };
 
 /** The result of a scan. */
 interface ScanResult {
   /** Number of files that are missing. */
-  readonly gone: number;
+  readonly missingCount: number;
   /** Number of files known before the scan. New files found by the scan are not counted. */
-  readonly all: number;
+  readonly fileCount: number;
   readonly nowMs: number;
   /** Whether the scan covered the whole folder. */
-  readonly isWhole: boolean;
+  readonly isFullScan: boolean;
   /** Counts the missing files whose content exists nowhere else in the folder. The others were moved. */
   readonly countVanished: () => Promise<number>;
 }
@@ -57,32 +57,34 @@ export class DeletionGuard {
   }
 
   /** Returns the number of vanished files if the deletions must be held, or 0 if they may be propagated. */
-  async evaluate({ all, countVanished, gone, isWhole, nowMs }: ScanResult): Promise<number> {
-    const recent = this.#recentDeletions(all, nowMs);
-    const isMassDeletion = (count: number, total: number): boolean =>
+  async evaluate({ fileCount, countVanished, missingCount, isFullScan, nowMs }: ScanResult): Promise<number> {
+    const recentCount = this.#recentDeletions(fileCount, nowMs);
+    const isMassDeletion = (count: number, total: number): boolean => {
+      if (count < guardedDeletionsMin) return false;
       // While deletions are held, newly added files do not lift the hold.
-      count >= guardedDeletionsMin &&
-      (this.heldCount > 0 ||
-        count >= total ||
-        (count + recent >= majorityRuleThreshold && count + recent > (total + recent) / 2));
-    if (!isMassDeletion(gone, all)) {
-      if (isWhole) this.#isAllowed = false;
-      this.#window = { ...this.#window, gone: this.#window.gone + gone };
+      if (this.heldCount > 0 || count >= total) return true;
+      const countInWindow = count + recentCount;
+      return countInWindow >= majorityRuleThreshold && countInWindow > (total + recentCount) / 2;
+    };
+    if (!isMassDeletion(missingCount, fileCount)) {
+      if (isFullScan) this.#isAllowed = false;
+      this.#window = { ...this.#window, deletedCount: this.#window.deletedCount + missingCount };
       return 0;
     }
     const isConfirmed = this.#allowsAll || this.#isAllowed;
     this.#isAllowed = false;
-    const vanished = isConfirmed ? 0 : await countVanished();
-    if (isMassDeletion(vanished, all - (gone - vanished))) return vanished;
+    const vanishedCount = isConfirmed ? 0 : await countVanished();
+    if (isMassDeletion(vanishedCount, fileCount - (missingCount - vanishedCount))) return vanishedCount;
     // Reset the window, so that confirmed deletions and moves are not counted with later deletions.
     this.#window = emptyWindow;
     return 0;
   }
 
-  #recentDeletions(all: number, nowMs: number): number {
-    if (nowMs - this.#window.sinceMs > windowMs) this.#window = { sinceMs: nowMs, all, gone: 0 };
-    else if (all > this.#window.all) this.#window = { ...this.#window, all };
+  #recentDeletions(fileCount: number, nowMs: number): number {
+    if (nowMs - this.#window.sinceMs > windowMs)
+      this.#window = { sinceMs: nowMs, peakFileCount: fileCount, deletedCount: 0 };
+    else if (fileCount > this.#window.peakFileCount) this.#window = { ...this.#window, peakFileCount: fileCount };
     // Files that have been recreated, as after a build, do not count as deleted.
-    return Math.max(0, Math.min(this.#window.gone, this.#window.all - all));
+    return Math.max(0, Math.min(this.#window.deletedCount, this.#window.peakFileCount - fileCount));
   }
 }

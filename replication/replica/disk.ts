@@ -1,12 +1,7 @@
-/**
- * The file system interface that the replication actors use. Methods that return no promise are synchronous, so no
- * other actor can run between a check and the operation that depends on it.
- */
-
-import type { Clock } from '../../timing/clock.ts';
-import { delay } from '../../timing/waiting.ts';
-import { contentHash, type FileKind, type FileMetadata, hashOf, pieceBytes, releasePiece } from '../messages/change.ts';
+import type { FileKind, FileMetadata } from '../messages/change.ts';
+import { contentHash, hashOf, pieceBytes, releasePiece } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
+import type { Yielder } from './yielder.ts';
 
 /** The current state of a path on disk. */
 export interface DiskEntry {
@@ -46,7 +41,7 @@ export interface Archive {
   names(): Iterable<string>;
   stat(name: string): ArchivedFile | undefined;
   /** Returns the metadata that can be recovered from an archived file's name, for files that have no database row. */
-  originOf(name: string): { readonly path?: string; readonly hash?: string; readonly stamp?: string };
+  parseName(name: string): { readonly path?: string; readonly hash?: string; readonly stamp?: string };
   drop(name: string): void;
   /** Deletes the file to free space but keeps its history row, because another replica may still have the content. */
   evict(name: string): void;
@@ -66,13 +61,13 @@ export interface LockFile {
   /** When the lock was written, in Unix ms. */
   readonly sinceMs: number;
   /** Whether the lock is stale because its application exited without removing it. */
-  readonly isLeft: boolean;
+  readonly isStale: boolean;
 }
 
 export interface LockFiles {
-  all(nowMs: number): readonly LockFile[];
+  list(nowMs: number): readonly LockFile[];
   /** Records a changed path. Returns false if it is not a lock file. */
-  noteTouched(path: string): boolean;
+  trackIfLockFile(path: string): boolean;
   read(path: string): Uint8Array | undefined;
   /** Creates a lock file. Does nothing if it already exists or the directory is not writable. */
   put(path: string, data: Uint8Array): void;
@@ -82,7 +77,7 @@ export interface LockFiles {
 /** A mount or symlink that hides an existing file or directory. */
 export interface Mask {
   readonly path: string;
-  readonly by: 'disk away' | 'other disk' | 'link';
+  readonly cause: 'unmounted' | 'otherDisk' | 'link';
 }
 
 export interface Disk {
@@ -102,7 +97,7 @@ export interface Disk {
   /** Whether a path is ignored. Some patterns match only directories, so `isFolder` defaults to the type on disk. */
   isIgnored(path: string, isFolder?: boolean): boolean;
   /** A counter that increases whenever the set of ignored paths changes. */
-  readonly rules: number;
+  readonly rulesRevision: number;
   /** Milliseconds until looser ignore rules take effect, or 0 if none are pending. */
   readonly rulesWaitMs: number;
   /** IDs of the disks that belong to the folder, by mount point. */
@@ -161,11 +156,11 @@ export interface Disk {
    * Atomically moves a staged download into place and archives the previous file. Returns undefined, without changing
    * anything, if the file has been modified since it was last seen.
    */
-  install(wanted: TargetFile, arrived: string, oldHash: string | undefined): DiskEntry | undefined;
+  install(targetFile: TargetFile, stagedName: string, oldHash: string | undefined): DiskEntry | undefined;
   /** Updates the mtime and permissions of a file whose content is already correct. */
-  adjust(wanted: TargetFile): DiskEntry | undefined;
+  updateMetadata(targetFile: TargetFile): DiskEntry | undefined;
   makeFolder(path: string, isPrivate?: boolean): DiskEntry | undefined;
-  makeLink(wanted: TargetFile, target: string): DiskEntry | undefined;
+  makeLink(targetFile: TargetFile, target: string): DiskEntry | undefined;
   /** Removes a path. Returns false if it has been modified since it was last seen, or is a non-empty directory. */
   remove(path: string, stamp: string, oldHash: string | undefined): boolean;
   /** Makes all preceding changes durable. Until then, a power failure may undo them. */
@@ -187,22 +182,22 @@ export const tryRead = (read: () => Uint8Array): Uint8Array | undefined => {
   }
 };
 
-export type ReadPart = (at: number, length: number) => Uint8Array;
+export type ReadPart = (offset: number, length: number) => Uint8Array;
 
 /** Reads content piece by piece and returns its hash, or undefined if it became unreadable. */
 export const readAndHash = async (
   size: number,
   read: ReadPart,
   yielder: Yielder,
-  onPiece?: (at: number, piece: Uint8Array) => Promise<void>,
+  onPiece?: (offset: number, piece: Uint8Array) => Promise<void>,
 ): Promise<string | undefined> => {
   const hashes: string[] = [];
-  for (let at = 0; at === 0 || at < size; at += pieceBytes) {
+  for (let offset = 0; offset === 0 || offset < size; offset += pieceBytes) {
     await yielder.step();
-    const piece = tryRead(() => read(at, Math.min(pieceBytes, size - at)));
+    const piece = tryRead(() => read(offset, Math.min(pieceBytes, size - offset)));
     if (piece === undefined) return undefined;
     hashes.push(hashOf(piece));
-    await onPiece?.(at, piece);
+    await onPiece?.(offset, piece);
     releasePiece(piece);
   }
   return contentHash(hashes);
@@ -216,38 +211,8 @@ export const copyToStaging = async (
   read: ReadPart,
   yielder: Yielder,
 ): Promise<boolean> => {
-  const found = await readAndHash(size, read, yielder, (at, piece) => disk.stage(name, at, piece));
-  if (found === hash) await disk.flushStaged(name);
+  const actualHash = await readAndHash(size, read, yielder, (offset, piece) => disk.stage(name, offset, piece));
+  if (actualHash === hash) await disk.flushStaged(name);
   else disk.dropStaged(name);
-  return found === hash;
+  return actualHash === hash;
 };
-
-/** Default interval at which long loops yield to the event loop, in ms. */
-const yieldIntervalMs = 25;
-
-/** Cooperative yielding for long loops that must not block the event loop. */
-export class Yielder {
-  readonly #clock: Clock;
-  readonly #signal: AbortSignal;
-  readonly #everyMs: number;
-  #lastYieldMs: number;
-
-  /** @param everyMs maximum time between yields */
-  constructor(clock: Clock, signal: AbortSignal, everyMs = yieldIntervalMs) {
-    this.#clock = clock;
-    this.#signal = signal;
-    this.#everyMs = everyMs;
-    this.#lastYieldMs = clock.elapsed();
-  }
-
-  /**
-   * Yields if the interval has elapsed. Call it after each unit of work.
-   * @throws the signal's abort reason
-   */
-  async step(): Promise<void> {
-    this.#signal.throwIfAborted();
-    if (this.#clock.elapsed() - this.#lastYieldMs < this.#everyMs) return;
-    await delay(this.#clock, 0, this.#signal);
-    this.#lastYieldMs = this.#clock.elapsed();
-  }
-}

@@ -3,15 +3,16 @@
  * symlink.
  */
 
-import type { Mask, Yielder } from './disk.ts';
-import { paginate } from './records.ts';
+import type { Mask } from './disk.ts';
+import { paginate } from './pagination.ts';
 import type { FolderContext } from './site.ts';
+import type { Yielder } from './yielder.ts';
 
-/** The key under which masked paths are reported in `Site.failures`. */
+/** The key under which masked paths are reported in `ReplicaContext.failures`. */
 const maskedFailureKey = 'disk_away';
 /**
- * Metadata keys for the disks mounted inside the folder. The first holds their paths, for older releases, and the
- * second holds their IDs.
+ * Metadata keys for the disks mounted inside the folder. The first holds only their paths, as version 0.3 expects, and
+ * the second holds their IDs by path.
  */
 const diskPathsKey = 'disks';
 const disksKey = 'knownDisks';
@@ -25,17 +26,18 @@ export const heldDeletionsKey = 'doubted';
 export const refreshRules = async (context: FolderContext, yielder: Yielder): Promise<boolean> => {
   const { disk, replica } = context;
   const { records, tables } = replica;
-  if (context.rules < 0) {
-    const paths = (records.value(diskPathsKey) ?? []) as readonly string[];
-    disk.setKnownDisks(Object.entries((records.value(disksKey) ?? {}) as Readonly<Record<string, string>>));
+  // Before the first scan, load the state that the previous run stored.
+  if (context.scannedRulesRevision < 0) {
+    const paths = (records.metadata(diskPathsKey) ?? []) as readonly string[];
+    disk.setKnownDisks(Object.entries((records.metadata(disksKey) ?? {}) as Readonly<Record<string, string>>));
     for (const path of paths) if (!disk.disks.has(path)) disk.setKnownDisks([...disk.disks, [path, '']]);
-    context.deletionGuard.heldCount = (records.value(heldDeletionsKey) ?? 0) as number;
+    context.deletionGuard.heldCount = (records.metadata(heldDeletionsKey) ?? 0) as number;
   }
   disk.check();
-  if (context.rules === disk.rules) return false;
+  if (context.scannedRulesRevision === disk.rulesRevision) return false;
   await updateIgnoredFlags(context, yielder);
   await tables.write(() => records.releaseHeldBack());
-  context.rules = disk.rules;
+  context.scannedRulesRevision = disk.rulesRevision;
   return true;
 };
 
@@ -45,19 +47,21 @@ export const refreshRules = async (context: FolderContext, yielder: Yielder): Pr
  */
 const updateIgnoredFlags = async ({ disk, replica }: FolderContext, yielder: Yielder): Promise<void> => {
   const { records } = replica;
-  for (const page of paginate((after, limit) => records.disksBelow('', after, limit))) {
+  for (const page of paginate((after, limit) => records.diskRecordsBelow('', after, limit))) {
     const missingPaths: string[] = [];
-    const changed = { true: [] as string[], false: [] as string[] };
+    const newlyIgnored: string[] = [];
+    const noLongerIgnored: string[] = [];
     for (const { isIgnored: wasIgnored = false, kind, path } of page) {
       await yielder.step();
       if (disk.isMasked(path)) continue;
       const isIgnored = disk.isIgnored(path, kind === 'folder');
       if ((isIgnored || wasIgnored) && disk.isGone(path)) missingPaths.push(path);
-      else if (isIgnored !== wasIgnored) changed[`${isIgnored}`].push(path);
+      else if (isIgnored && !wasIgnored) newlyIgnored.push(path);
+      else if (wasIgnored && !isIgnored) noLongerIgnored.push(path);
     }
     if (missingPaths.length > 0) await replica.markMissing(missingPaths);
-    for (const isIgnored of [true, false])
-      if (changed[`${isIgnored}`].length > 0) await replica.noteIgnored(changed[`${isIgnored}`], isIgnored);
+    if (newlyIgnored.length > 0) await replica.setIgnored(newlyIgnored, true);
+    if (noLongerIgnored.length > 0) await replica.setIgnored(noLongerIgnored, false);
   }
 };
 
@@ -72,35 +76,35 @@ export const acceptMatchingDisks = async ({ disk, replica }: FolderContext, yiel
   const { records, tables } = replica;
   const isOnDisk = ({ path, size }: { readonly path: string; readonly size: number }): boolean =>
     disk.stat(path)?.size === size;
-  for (const { by, path } of disk.masks) {
-    const known = records.disksBelow(path, '', sampleFilesMax).filter(({ kind }) => kind === 'file');
-    if (by !== 'other disk' || known.filter(isOnDisk).length < known.length / 2) continue;
+  for (const { cause, path } of disk.masks) {
+    const sampleFiles = records.diskRecordsBelow(path, '', sampleFilesMax).filter(({ kind }) => kind === 'file');
+    if (cause !== 'otherDisk' || sampleFiles.filter(isOnDisk).length < sampleFiles.length / 2) continue;
     const missingPaths: string[] = [];
-    for (const page of paginate((after, limit) => records.onDiskBelow(path, after, limit)))
-      for (const one of page) {
+    for (const page of paginate((after, limit) => records.diskPathsBelow(path, after, limit)))
+      for (const record of page) {
         await yielder.step();
-        if (disk.isGone(one.path)) missingPaths.push(one.path);
+        if (disk.isGone(record.path)) missingPaths.push(record.path);
       }
     await replica.markMissing(missingPaths);
     disk.acceptDisk(path);
   }
   const disks = Object.fromEntries(disk.disks);
-  if (JSON.stringify(records.value(disksKey) ?? {}) === JSON.stringify(disks)) return;
+  if (JSON.stringify(records.metadata(disksKey) ?? {}) === JSON.stringify(disks)) return;
   await tables.write(() => {
-    records.setValue(diskPathsKey, Object.keys(disks));
-    records.setValue(disksKey, disks);
+    records.setMetadata(diskPathsKey, Object.keys(disks));
+    records.setMetadata(disksKey, disks);
   });
 };
 
-const maskTexts: Readonly<Record<Mask['by'], string>> = {
-  'disk away': 'the disk that was mounted there is missing',
-  'other disk': 'another disk is mounted there and hides its files',
+const maskTexts: Readonly<Record<Mask['cause'], string>> = {
+  unmounted: 'the disk that was mounted there is missing',
+  otherDisk: 'another disk is mounted there and hides its files',
   link: 'it was replaced by a link that points outside the folder',
 };
 
 /** Reports the masked paths to the user, with a suggested fix. */
 export const reportMasks = ({ disk, failures }: FolderContext): void => {
-  const texts = disk.masks.map(({ by, path }) => `${path}: ${maskTexts[by]}`);
+  const texts = disk.masks.map(({ cause, path }) => `${path}: ${maskTexts[cause]}`);
   if (texts.length === 0) failures.delete(maskedFailureKey);
   else
     failures.set(

@@ -10,7 +10,8 @@ import { encodeCbor } from '../../bus/codec.ts';
 import { fromBase64, toBase64 } from '../../protocol/bytes.ts';
 import type { ActorWorld } from '../../runtime/core/define.ts';
 import type { World } from '../../runtime/world/world.ts';
-import { hashOf, signBody } from '../messages/change.ts';
+import { signBody } from '../messages/change.ts';
+import { hashOf } from '../messages/content.ts';
 import { parseLockOwner } from '../messages/lockFiles.ts';
 import { joinPath, parentOf } from '../messages/paths.ts';
 import type { OpenDocumentLock, RegionState } from '../messages/regionState.ts';
@@ -44,21 +45,21 @@ type LockContext = Pick<ReplicaContext, 'replica' | 'disk'>;
 
 /** Returns the documents that are open on this machine. */
 export const localLocks = ({ disk, replica }: LockContext, nowMs: number): readonly OpenDocumentLock[] => {
-  const copies = (replica.records.value(lockCopiesKey) ?? {}) as LockCopyHashes;
-  return (disk?.locks.all(nowMs) ?? [])
+  const copies = (replica.records.metadata(lockCopiesKey) ?? {}) as LockCopyHashes;
+  return (disk?.locks.list(nowMs) ?? [])
     .filter(({ data, document, name }) => copies[joinPath(parentOf(document), name)] !== hashOf(data))
     .filter(({ document }) => disk?.isIgnored(document) === false)
     .slice(0, openDocumentsMax)
-    .map(({ data, document, isLeft, name, sinceMs }) => ({
+    .map(({ data, document, isStale, name, sinceMs }) => ({
       path: document,
       lock: name,
       data: toBase64(data),
       sinceMs,
-      ...(isLeft ? { isLeft } : {}),
+      ...(isStale ? { isLeft: isStale } : {}),
     }));
 };
 
-/** Prompts the other replicas to reload this replica's state. Older releases ignore the announcement. */
+/** Prompts the other replicas to reload this replica's state. Versions before 0.4 ignore the announcement. */
 export const announceStateChange = async (
   { identity }: Pick<World, 'identity'>,
   { coordinator, replica: { region }, share }: ReplicaContext,
@@ -71,51 +72,59 @@ const dayMs = 86_400_000;
 
 /** Mirrors the other replicas' lock files into this folder. */
 export const mirrorRemoteLocks = ({ clock }: ActorWorld, context: FolderContext): Promise<void> => {
-  const others = [...context.others.values()].filter(({ atMs }) => atMs > clock.now() - dayMs);
+  const activePeers = [...context.peers.values()].filter(({ atMs }) => atMs > clock.now() - dayMs);
   return mirrorLocks(
     context,
-    others.flatMap((one) => one.locks ?? []).filter(({ isLeft }) => isLeft !== true),
+    activePeers.flatMap((peer) => peer.locks ?? []).filter(({ isLeft }) => isLeft !== true),
   );
 };
 
-/** Creates and removes lock file copies so that they match `open`. Lock files of local applications are left alone. */
+/**
+ * Creates and removes lock file copies so that they match `remoteLocks`. Lock files of local applications are left
+ * alone.
+ */
 export const mirrorLocks = async (
   { disk, replica }: Pick<FolderContext, 'disk' | 'replica'>,
-  open: readonly OpenDocumentLock[],
+  remoteLocks: readonly OpenDocumentLock[],
 ): Promise<void> => {
   const { records, tables } = replica;
-  const before = (records.value(lockCopiesKey) ?? {}) as LockCopyHashes;
-  const wanted = new Map(
-    open
+  const previousHashes = (records.metadata(lockCopiesKey) ?? {}) as LockCopyHashes;
+  const lockCopies = new Map(
+    remoteLocks
       .filter(({ path }) => disk.stat(path)?.kind === 'file' && !disk.isIgnored(path))
       .map(({ data, lock, path }) => [joinPath(parentOf(path), lock), fromBase64(data)]),
   );
-  const after = Object.fromEntries([...wanted].map(([path, data]) => [path, hashOf(data)]));
-  for (const [path, hash] of Object.entries(before)) {
-    const existing = after[path] === hash ? undefined : disk.locks.read(path);
+  const currentHashes = Object.fromEntries([...lockCopies].map(([path, data]) => [path, hashOf(data)]));
+  for (const [path, hash] of Object.entries(previousHashes)) {
+    const existing = currentHashes[path] === hash ? undefined : disk.locks.read(path);
     if (existing !== undefined && hashOf(existing) === hash) disk.locks.remove(path);
   }
   // Record the copies before creating them, so that after a crash they are not mistaken for local locks.
-  if (JSON.stringify(before) !== JSON.stringify(after))
-    await tables.write(() => records.setValue(lockCopiesKey, after));
-  for (const [path, data] of wanted) if (disk.locks.read(path) === undefined) disk.locks.put(path, data);
+  if (JSON.stringify(previousHashes) !== JSON.stringify(currentHashes))
+    await tables.write(() => records.setMetadata(lockCopiesKey, currentHashes));
+  for (const [path, data] of lockCopies) if (disk.locks.read(path) === undefined) disk.locks.put(path, data);
 };
 
 export const listOpenDocuments = (
   context: LockContext,
-  others: readonly (RegionState & { readonly isRunning: boolean })[],
+  peers: readonly (RegionState & { readonly isRunning: boolean })[],
   nowMs: number,
 ): readonly OpenDocument[] => {
-  const all = [
-    ...localLocks(context, nowMs).map((one) => toOpenDocument(one, context.replica.region, true)),
-    ...others.flatMap(({ isRunning, locks = [], region }) =>
-      locks.map((one) => toOpenDocument(one, region, isRunning)),
+  const documents = [
+    ...localLocks(context, nowMs).map((lock) => toOpenDocument(lock, context.replica.region, true)),
+    ...peers.flatMap(({ isRunning, locks = [], region }) =>
+      locks.map((lock) => toOpenDocument(lock, region, isRunning)),
     ),
   ];
   // Some applications write two lock files for one document.
-  const isFirst = (one: OpenDocument, at: number): boolean =>
-    all.findIndex(({ path, region }) => path === one.path && region === one.region) === at;
-  return all.filter(isFirst);
+  const isFirst = (document: OpenDocument, index: number): boolean =>
+    documents.findIndex(({ path, region }) => path === document.path && region === document.region) === index;
+  return documents.filter(isFirst);
+};
+
+const documentState = (isStale: boolean, isRunning: boolean): OpenDocument['state'] => {
+  if (isStale) return 'left';
+  return isRunning ? 'open' : 'silent';
 };
 
 const toOpenDocument = (
@@ -126,6 +135,6 @@ const toOpenDocument = (
   path,
   region,
   sinceMs,
-  by: parseLockOwner(lock, fromBase64(data)).by,
-  state: isLeft === true ? 'left' : isRunning ? 'open' : 'silent',
+  by: parseLockOwner(lock, fromBase64(data)).userName,
+  state: documentState(isLeft === true, isRunning),
 });

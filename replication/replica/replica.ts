@@ -16,10 +16,10 @@ import {
   changeIdOf,
   contentlessMetadata,
   type FileMetadata,
-  hashOf,
   isSameContent,
   isSameFile,
   parseChange,
+  wireFieldIndex,
 } from '../messages/change.ts';
 import {
   compareTimes,
@@ -31,6 +31,7 @@ import {
   nextTime,
   type VectorClock,
 } from '../messages/clocks.ts';
+import { hashOf } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { isDisposable, isGitInternal } from '../messages/gitFiles.ts';
 import { withSuffix } from '../messages/paths.ts';
@@ -50,31 +51,25 @@ import {
   supersedes,
   type Versions,
   withContentOf,
-  withPermissionsOf,
+  withMergedPermissions,
 } from '../messages/versions.ts';
 import {
   baseClockOf,
   changeTimeOf,
   changeTypeOf,
   conflictStateOf,
-  diskRecordOf,
   isOnDisk,
   isOverwritten,
   reconcileIfUnchanged,
   type ScannedFile,
+  toDiskRecord,
   withPermissions,
 } from './comparing.ts';
 import { VersionHistory } from './history/history.ts';
-import {
-  type DiskRecord,
-  type FileRecord,
-  paginate,
-  type QueuedChange,
-  type RefusedChange,
-  RegionRecords,
-  regionDatabaseName,
-  regionSchema,
-} from './records.ts';
+import type { QueuedChange } from './outgoingQueue.ts';
+import { paginate } from './pagination.ts';
+import { type DiskRecord, type FileRecord, RegionRecords, regionDatabaseName, regionSchema } from './records.ts';
+import type { Rejection } from './rejections.ts';
 
 /** A replica's read position in the change stream. */
 export interface StreamPosition {
@@ -89,6 +84,12 @@ export interface ReceivedChanges {
   readonly changes: readonly unknown[];
   /** When the server stored the message, in Unix ms. */
   readonly storedMs: number;
+}
+
+/** A version that has been written to the folder, with the state that the disk reports for it. */
+export interface WrittenVersion {
+  readonly version: ChangeEvent;
+  readonly scannedFile: ScannedFile;
 }
 
 /** A clock this far ahead of the server's is considered wrong. It would otherwise win every conflict. */
@@ -122,123 +123,138 @@ export class Replica {
    * the changes that were actually new.
    */
   write(
-    found: readonly ScannedFile[],
-    isCurrent: (found: ScannedFile) => boolean = () => true,
+    scannedFiles: readonly ScannedFile[],
+    isCurrent: (scannedFile: ScannedFile) => boolean = () => true,
   ): Promise<readonly ChangeEvent[]> {
     return this.tables.write(() => {
-      const current = found.filter(isCurrent);
-      const paths = current.map(({ file }) => file.path);
-      const written = this.records.withFiles(paths, () => current.map((one) => this.#writeOne(one)));
-      const changes = written.filter((change) => change !== undefined);
+      const currentFiles = scannedFiles.filter(isCurrent);
+      const paths = currentFiles.map(({ file }) => file.path);
+      const results = this.records.withPrefetchedFiles(paths, () =>
+        currentFiles.map((scannedFile) => this.#recordLocalChange(scannedFile)),
+      );
+      const changes = results.filter((change) => change !== undefined);
       // These files are readable now, so clear their earlier errors.
-      if (this.records.hasRefused) for (const { file } of changes) this.records.clearRejection(file.path);
+      if (this.records.rejections.hasEntries) for (const { file } of changes) this.records.rejections.clear(file.path);
       return changes;
     });
   }
 
-  #writeOne(found: ScannedFile): ChangeEvent | undefined {
-    const known = this.records.file(found.file.path);
-    if (known === undefined && found.file.kind === 'deleted') return undefined;
-    const adopted = known === undefined ? undefined : reconcileIfUnchanged(known, found);
-    if (adopted !== undefined) {
-      this.records.put(adopted);
+  #recordLocalChange(scannedFile: ScannedFile): ChangeEvent | undefined {
+    const record = this.records.file(scannedFile.file.path);
+    if (record === undefined && scannedFile.file.kind === 'deleted') return undefined;
+    const reconciledRecord = record === undefined ? undefined : reconcileIfUnchanged(record, scannedFile);
+    if (reconciledRecord !== undefined) {
+      this.records.put(reconciledRecord);
       return undefined;
     }
-    const clock = this.#nextClock(known === undefined ? {} : baseClockOf(known), known);
+    const clock = this.#nextClock(record === undefined ? {} : baseClockOf(record), record);
     const localChange = markIfMetadataOnly(
-      this.#createChange(withPermissions(found.file, known), known, clock),
-      known?.versions,
+      this.#createChange(withPermissions(scannedFile.file, record), record, clock),
+      record?.versions,
     );
-    // A DELETE would wait for the file that replaces the directory, so send it as an UPDATE.
+    // A DELETE waits in the queue for its possible replacement. Here the replacement is a file that cannot be written
+    // until the directory is empty, so the deletion is sent as an UPDATE, which does not wait.
     const change = this.#keepConflictOpen(
-      found.isInTheWay === true ? { ...localChange, type: 'UPDATE' } : localChange,
-      known,
+      scannedFile.isParentReplaced === true ? { ...localChange, type: 'UPDATE' } : localChange,
+      record,
     );
-    if (known !== undefined) {
-      this.history.recordLocalChange(known, change);
-      if (isOverwritten(known, change)) this.#createConflictCopy(known.versions[0]);
+    if (record !== undefined) {
+      this.history.recordLocalChange(record, change);
+      if (isOverwritten(record, change)) this.#createConflictCopy(record.versions[0]);
     }
-    this.#storeAndEnqueue(known, change, diskRecordOf(found, clock));
+    this.#storeAndEnqueue(record, change, toDiskRecord(scannedFile, clock));
     if (change.type === 'DELETE') this.#closeConflictIfLastCopy(change.file.path);
     return change;
   }
 
   /** Keeps a conflict open when git rewrites one of its internal files, because the user has not reviewed it. */
-  #keepConflictOpen(change: ChangeEvent, known: FileRecord | undefined): ChangeEvent {
-    if (known?.disk === undefined || change.file.kind !== 'file' || !isGitInternal(known.path)) return change;
-    const { disk, versions } = known;
-    const spares = losersOf(versions).filter((one) => !isSameContent(one.file, disk) && this.hasConflictCopy(one));
+  #keepConflictOpen(change: ChangeEvent, record: FileRecord | undefined): ChangeEvent {
+    if (record?.disk === undefined || change.file.kind !== 'file' || !isGitInternal(record.path)) return change;
+    const { disk, versions } = record;
+    const spares = losersOf(versions).filter(
+      (version) => !isSameContent(version.file, disk) && this.hasConflictCopy(version),
+    );
     return spares.length === 0 ? change : { ...change, spares: spares.map(changeIdOf) };
   }
 
   /** Closes a conflict in a git-internal file when its last conflict copy is deleted. */
-  #closeConflictIfLastCopy(copy: string): void {
-    const path = originalPathOf(copy);
-    const record = path !== copy && isGitInternal(path) ? this.records.file(path) : undefined;
-    if (record?.conflict === 'decided' && !losersOf(record.versions).some((one) => this.hasConflictCopy(one)))
-      this.declare(record.versions[0].file);
+  #closeConflictIfLastCopy(copyPath: string): void {
+    const path = originalPathOf(copyPath);
+    const record = path !== copyPath && isGitInternal(path) ? this.records.file(path) : undefined;
+    if (record?.conflict === 'decided' && !losersOf(record.versions).some((version) => this.hasConflictCopy(version)))
+      this.overrideVersions(record.versions[0].file);
   }
 
   /** Sets the state of a file, superseding all known versions regardless of what is on disk. */
-  declare(file: FileMetadata): void {
-    const known = this.records.file(file.path);
-    const clock = this.#nextClock((known?.versions ?? []).map((one) => one.clock).reduce(mergeClocks, {}), known);
-    this.#storeAndEnqueue(known, this.#createChange(file, known, clock), known?.disk);
+  overrideVersions(file: FileMetadata): void {
+    const record = this.records.file(file.path);
+    const clock = this.#nextClock(
+      (record?.versions ?? []).map((version) => version.clock).reduce(mergeClocks, {}),
+      record,
+    );
+    this.#storeAndEnqueue(record, this.#createChange(file, record, clock), record?.disk);
   }
 
   /** Stores a local change and queues it, dropping any queued changes that it supersedes. */
-  #storeAndEnqueue(known: FileRecord | undefined, change: ChangeEvent, disk: DiskRecord | undefined): void {
-    const queued = known === undefined ? [] : this.records.queuedFor(change.file.path);
-    const replaced = queued.filter((one) => supersedes(change, one.change));
-    if (replaced.length > 0) this.records.dequeue(replaced);
-    this.#storeVersions(known, addVersion(known?.versions, change), disk);
-    this.records.enqueue(change, this.#clock.now());
+  #storeAndEnqueue(record: FileRecord | undefined, change: ChangeEvent, disk: DiskRecord | undefined): void {
+    const queued = record === undefined ? [] : this.records.queue.forPath(change.file.path);
+    const supersededEntries = queued.filter((entry) => supersedes(change, entry.change));
+    if (supersededEntries.length > 0) this.records.queue.remove(supersededEntries);
+    this.#storeVersions(record, addVersion(record?.versions, change), disk);
+    this.records.queue.add(change, this.#clock.now());
   }
 
-  #nextClock(base: VectorClock, known: FileRecord | undefined): VectorClock {
-    const lastCounter = Math.max(0, ...(known?.versions ?? []).map(({ clock }) => clock[this.region] ?? 0));
-    // Wall-clock time exceeds every counter used before, even if the database was lost or restored from a backup.
+  #nextClock(base: VectorClock, record: FileRecord | undefined): VectorClock {
+    const lastCounter = Math.max(0, ...(record?.versions ?? []).map(({ clock }) => clock[this.region] ?? 0));
+    // The counter is at least the wall-clock time, so that it exceeds all earlier counters even if the database was
+    // lost or restored from a backup.
     return incrementClock(base, this.region, Math.max(lastCounter + 1, Math.floor(this.#clock.now())));
   }
 
-  #createChange(file: FileMetadata, known: FileRecord | undefined, clock: VectorClock): ChangeEvent {
-    const type = changeTypeOf(file, known);
+  #createChange(file: FileMetadata, record: FileRecord | undefined, clock: VectorClock): ChangeEvent {
+    const type = changeTypeOf(file, record);
     const changedAtMs = changeTimeOf(file, type, this.#clock.now());
-    const replaced = (known?.versions ?? [])
-      .filter((one) => dominatesOrEquals(clock, one.clock))
-      .map((one) => one.updatedAt);
-    const updatedAt = nextTime(replaced.reduce<HybridTime | undefined>(laterTime, undefined), this.region, changedAtMs);
+    const predecessorTimes = (record?.versions ?? [])
+      .filter((version) => dominatesOrEquals(clock, version.clock))
+      .map((version) => version.updatedAt);
+    const updatedAt = nextTime(
+      predecessorTimes.reduce<HybridTime | undefined>(laterTime, undefined),
+      this.region,
+      changedAtMs,
+    );
     return { type, region: this.region, clock, updatedAt, file };
   }
 
   /** Stores a new version set, and updates its conflict and pending-write states. */
-  #storeVersions(known: FileRecord | undefined, versions: Versions, disk: DiskRecord | undefined): void {
+  #storeVersions(record: FileRecord | undefined, versions: Versions, disk: DiskRecord | undefined): void {
     const [{ file }] = versions;
     const writing = this.#hasDisk && !isOnDisk(file, disk) ? 'due' : 'done';
-    this.records.put({ path: file.path, versions, conflict: conflictStateOf(known, versions), writing, disk });
+    this.records.put({ path: file.path, versions, conflict: conflictStateOf(record, versions), writing, disk });
   }
 
   // ── Remote changes
 
   get position(): StreamPosition | undefined {
-    return this.records.value('position') as StreamPosition | undefined;
+    return this.records.metadata('position') as StreamPosition | undefined;
   }
 
   /** Merges received changes and advances the read position. Invalid changes are recorded for the user and skipped. */
   receive(received: readonly ReceivedChanges[], position: StreamPosition) {
     return this.tables.write(() => {
-      const checked = received.flatMap((message) => message.changes.map((wire) => this.#validate(wire, message)));
-      const valid = checked.filter((change) => change !== undefined);
-      const paths = valid.map(({ file }) => file.path);
-      const changes = this.records.withFiles(paths, () => valid.filter((change) => this.#receiveOne(change)));
-      this.records.setValue('position', position);
-      return { changes, refused: checked.length - valid.length };
+      const results = received.flatMap((message) => message.changes.map((wire) => this.#validate(wire, message)));
+      const validChanges = results.filter((change) => change !== undefined);
+      const paths = validChanges.map(({ file }) => file.path);
+      const changes = this.records.withPrefetchedFiles(paths, () =>
+        validChanges.filter((change) => this.#mergeChange(change)),
+      );
+      this.records.setMetadata('position', position);
+      return { changes, refused: results.length - validChanges.length };
     });
   }
 
   /** Records a problem with a path for the user. */
-  refuse(rejection: RefusedChange): Promise<void> {
-    return this.tables.write(() => this.records.refuse({ ...rejection, at: this.#clock.now() }));
+  recordRejection(rejection: Rejection): Promise<void> {
+    return this.tables.write(() => this.records.rejections.add({ ...rejection, at: this.#clock.now() }));
   }
 
   #validate(wire: unknown, received: ReceivedChanges): ChangeEvent | undefined {
@@ -246,20 +262,21 @@ export class Replica {
       return validateReceived(wire, received);
     } catch (error) {
       if (!(error instanceof ReplicationError)) throw error;
-      const path = Array.isArray(wire) && typeof wire[5] === 'string' ? wire[5].slice(0, pathCharsMax) : '';
+      const rawPath: unknown = Array.isArray(wire) ? wire[wireFieldIndex.path] : undefined;
+      const path = typeof rawPath === 'string' ? rawPath.slice(0, pathCharsMax) : '';
       const { region } = received;
-      this.records.refuse({ region, path, code: error.code, reason: error.message, at: this.#clock.now() });
+      this.records.rejections.add({ region, path, code: error.code, reason: error.message, at: this.#clock.now() });
       return undefined;
     }
   }
 
   /** Merges one change. Returns false if it was already known. */
-  #receiveOne(change: ChangeEvent): boolean {
-    const known = this.records.file(change.file.path);
-    const before = known === undefined ? undefined : this.#withoutUnsent(known, change);
-    const versions = addVersion(before, change);
-    if (versions === known?.versions) return false;
-    this.#storeVersions(known, versions, known?.disk);
+  #mergeChange(change: ChangeEvent): boolean {
+    const record = this.records.file(change.file.path);
+    const localVersions = record === undefined ? undefined : this.#withoutUnsent(record, change);
+    const versions = addVersion(localVersions, change);
+    if (versions === record?.versions) return false;
+    this.#storeVersions(record, versions, record?.disk);
     return true;
   }
 
@@ -269,8 +286,8 @@ export class Replica {
    * must learn of the replacement.
    */
   #withoutUnsent({ path, versions }: FileRecord, change: ChangeEvent): Versions | undefined {
-    const [localVersion, ...others] = versions;
-    if (others.length > 0 || localVersion.region !== this.region || !isSameFile(localVersion.file, change.file))
+    const [localVersion, ...olderVersions] = versions;
+    if (olderVersions.length > 0 || localVersion.region !== this.region || !isSameFile(localVersion.file, change.file))
       return versions;
     if (
       localVersion.file.kind === 'deleted' ||
@@ -280,9 +297,11 @@ export class Replica {
       return versions;
     if (dominatesOrEquals(change.clock, localVersion.clock) || dominatesOrEquals(localVersion.clock, change.clock))
       return versions;
-    const queued = this.records.queuedFor(path).find((one) => changeIdOf(one.change) === changeIdOf(localVersion));
+    const queued = this.records.queue
+      .forPath(path)
+      .find((entry) => changeIdOf(entry.change) === changeIdOf(localVersion));
     if (queued === undefined) return versions;
-    this.records.dequeue([queued]);
+    this.records.queue.remove([queued]);
     return undefined;
   }
 
@@ -292,17 +311,17 @@ export class Replica {
    * Resets the timestamps of changes that were made while the local clock was far ahead. Other replicas would otherwise
    * reject them.
    */
-  redate(queued: readonly QueuedChange[], nowMs: number): Promise<void> {
+  resetTimestamps(queued: readonly QueuedChange[], nowMs: number): Promise<void> {
     return this.tables.write(() => {
-      this.records.dequeue(queued);
+      this.records.queue.remove(queued);
       for (const { change } of queued) {
         const redatedChange = { ...change, updatedAt: { ms: Math.floor(nowMs), count: 0, region: this.region } };
-        const known = this.records.file(change.file.path);
-        const versions = known?.versions.map((one) =>
-          changeIdOf(one) === changeIdOf(change) ? redatedChange : one,
+        const record = this.records.file(change.file.path);
+        const versions = record?.versions.map((version) =>
+          changeIdOf(version) === changeIdOf(change) ? redatedChange : version,
         ) ?? [redatedChange];
-        this.#storeVersions(known, latestFirst(versions), known?.disk);
-        this.records.enqueue(redatedChange, this.#clock.now());
+        this.#storeVersions(record, latestFirst(versions), record?.disk);
+        this.records.queue.add(redatedChange, this.#clock.now());
       }
     });
   }
@@ -311,12 +330,12 @@ export class Replica {
   withdraw(queued: readonly QueuedChange[]): Promise<boolean> {
     return this.tables.write(() => {
       // After the server has lost its data, the queue also holds files that other replicas already know.
-      if (this.records.value(serverLostKey) !== undefined) return false;
+      if (this.records.metadata(serverLostKey) !== undefined) return false;
       const unsent = queued.filter(({ change }) => {
         const versions = this.records.file(change.file.path)?.versions ?? [];
         return change.type === 'CREATE' && Object.keys(change.clock).length === 1 && versions.length === 1;
       });
-      this.records.dequeue(unsent);
+      this.records.queue.remove(unsent);
       for (const { change } of unsent) this.records.remove(change.file.path);
       return unsent.length > 0;
     });
@@ -325,17 +344,17 @@ export class Replica {
   /** Records that the server has stored these changes at this sequence. */
   markSent(queued: readonly Pick<QueuedChange, 'number'>[], sequence: number): Promise<void> {
     return this.tables.write(() => {
-      this.records.dequeue(queued);
+      this.records.queue.remove(queued);
       const { position } = this;
       // No other message was stored in between, so this replica does not need to read its own message back.
       if (position !== undefined && sequence === position.sequence + 1)
-        this.records.setValue('position', { ...position, sequence });
+        this.records.setMetadata('position', { ...position, sequence });
     });
   }
 
   /** Requeues all versions authored here, after the server has lost them. */
-  async queueAll(): Promise<void> {
-    await this.tables.write(() => this.records.setValue(serverLostKey, this.#clock.now()));
+  async requeueOwnVersions(): Promise<void> {
+    await this.tables.write(() => this.records.setMetadata(serverLostKey, this.#clock.now()));
     for (const files of paginate((after, limit) => this.records.filesBelow('', after, limit)))
       await this.tables.write(() => {
         for (const { versions } of files)
@@ -344,60 +363,61 @@ export class Replica {
   }
 
   /** Queues other replicas' versions for republishing under this replica's name. */
-  async queueOthers(isWanted: (version: ChangeEvent) => boolean): Promise<void> {
+  async queueForRepublishing(shouldRepublish: (version: ChangeEvent) => boolean): Promise<void> {
     for (const files of paginate((after, limit) => this.records.filesBelow('', after, limit)))
       await this.tables.write(() => {
         for (const version of files.flatMap(({ versions }) => versions))
-          if (version.region !== this.region && isWanted(version)) this.#requeue(republishedAs(version, this.region));
+          if (version.region !== this.region && shouldRepublish(version))
+            this.#requeue(republishedAs(version, this.region));
       });
   }
 
   #requeue(version: ChangeEvent): void {
-    const isQueued = this.records
-      .queuedFor(version.file.path)
+    const isQueued = this.records.queue
+      .forPath(version.file.path)
       .some(({ change }) => changeIdOf(change) === changeIdOf(version));
-    if (!isQueued) this.records.enqueue(version, this.#clock.now());
+    if (!isQueued) this.records.queue.add(version, this.#clock.now());
   }
 
   // ── Pending writes
 
   /** Records that these versions have been written. The disk may store their timestamps with less precision. */
-  async markWritten(written: readonly (readonly [version: ChangeEvent, found: ScannedFile])[]): Promise<void> {
-    if (written.length === 0) return;
-    const paths = written.map(([{ file }]) => file.path);
-    const note = (): void => {
-      for (const one of written) this.#markWritten(...one);
+  async markWritten(writes: readonly WrittenVersion[]): Promise<void> {
+    if (writes.length === 0) return;
+    const paths = writes.map(({ version }) => version.file.path);
+    const markAll = (): void => {
+      for (const { version, scannedFile } of writes) this.#markWritten(version, scannedFile);
     };
-    await this.tables.write(() => this.records.withFiles(paths, note));
+    await this.tables.write(() => this.records.withPrefetchedFiles(paths, markAll));
   }
 
-  #markWritten(version: ChangeEvent, found: ScannedFile): void {
+  #markWritten(version: ChangeEvent, scannedFile: ScannedFile): void {
     const { path } = version.file;
-    const known = this.records.file(path);
-    if (known === undefined) return;
-    this.records.clearRejection(path);
-    const writing = compareTimes(known.versions[0].updatedAt, version.updatedAt) === 0 ? 'done' : 'due';
-    this.records.put({ ...known, disk: diskRecordOf(found, version.clock), writing });
+    const record = this.records.file(path);
+    if (record === undefined) return;
+    this.records.rejections.clear(path);
+    const writing = compareTimes(record.versions[0].updatedAt, version.updatedAt) === 0 ? 'done' : 'due';
+    this.records.put({ ...record, disk: toDiskRecord(scannedFile, version.clock), writing });
   }
 
   /** Marks files that are missing from the disk but were not deleted, so that they are downloaded again. */
   markMissing(paths: Iterable<string>): Promise<void> {
     return this.tables.write(() => {
       for (const path of paths) {
-        const known = this.records.file(path);
-        if (known === undefined) continue;
-        const writing = known.versions[0].file.kind === 'deleted' ? 'done' : 'due';
-        this.records.put({ ...known, disk: undefined, writing });
+        const record = this.records.file(path);
+        if (record === undefined) continue;
+        const writing = record.versions[0].file.kind === 'deleted' ? 'done' : 'due';
+        this.records.put({ ...record, disk: undefined, writing });
       }
     });
   }
 
   /** Updates the ignored flag of files on disk. */
-  noteIgnored(paths: Iterable<string>, isIgnored: boolean): Promise<void> {
+  setIgnored(paths: Iterable<string>, isIgnored: boolean): Promise<void> {
     return this.tables.write(() => {
       for (const path of paths) {
-        const known = this.records.file(path);
-        if (known?.disk !== undefined) this.records.put({ ...known, disk: { ...known.disk, isIgnored } });
+        const record = this.records.file(path);
+        if (record?.disk !== undefined) this.records.put({ ...record, disk: { ...record.disk, isIgnored } });
       }
     });
   }
@@ -409,9 +429,10 @@ export class Replica {
   keepDirectory(path: string): Promise<boolean> {
     return this.tables.write(() => {
       const winner = this.records.file(path)?.versions[0];
-      if (winner === undefined || winner.file.kind === 'folder' || !this.records.isLiveBelow(path)) return false;
-      if (winner.file.kind !== 'deleted') this.declare({ ...winner.file, path: forkCopyPath(path, winner.region) });
-      this.declare(contentlessMetadata(path, 'folder'));
+      if (winner === undefined || winner.file.kind === 'folder' || !this.records.hasLiveFilesBelow(path)) return false;
+      if (winner.file.kind !== 'deleted')
+        this.overrideVersions({ ...winner.file, path: forkCopyPath(path, winner.region) });
+      this.overrideVersions(contentlessMetadata(path, 'folder'));
       return true;
     });
   }
@@ -439,17 +460,18 @@ export class Replica {
     for (const change of changes) this.#applyIdempotent(change);
   }
 
-  /** Resolves a conflict in favour of `chosen`. It may be resolved again if more versions arrive. */
-  choose(record: FileRecord, chosen: ChangeEvent): void {
+  /** Resolves a conflict in favour of `winner`. It may be resolved again if more versions arrive. */
+  resolveWithWinner(record: FileRecord, winner: ChangeEvent): void {
     const { path, versions } = record;
-    this.copyLosers(versions, chosen);
+    this.copyLosers(versions, winner);
     const needsUserAttention =
-      !losersOf(versions).every((one) => isDisposable(one.file, chosen.file)) || !isGitInternal(path);
+      !losersOf(versions).every((version) => isDisposable(version.file, winner.file)) || !isGitInternal(path);
     const isConflict = conflictingVersionsOf(versions).length > 1;
-    const change = resolutionChange(versions, this.region, withPermissionsOf(versions, chosen));
-    // The user may have saved the file again in the meantime, and that edit must also win over this change.
-    if (!isConflict) this.#applyIdempotent(withContentOf(chosen, change));
-    else if (chosen === versions[0] && needsUserAttention) this.markResolved(record, versions);
+    const change = resolutionChange(versions, this.region, withMergedPermissions(versions, winner));
+    // Without a real conflict, the resolution only merges permissions. It is marked as metadata-only, so that it loses
+    // to any edit that the user has saved in the meantime.
+    if (!isConflict) this.#applyIdempotent(withContentOf(winner, change));
+    else if (winner === versions[0] && needsUserAttention) this.markResolved(record, versions);
     else this.#applyIdempotent(change);
   }
 
@@ -457,10 +479,10 @@ export class Replica {
    * Creates a conflict copy of every other version. The copies have the same names on all replicas and remain until a
    * user deletes them.
    */
-  copyLosers(versions: Versions, chosen: ChangeEvent): void {
-    for (const one of conflictingVersionsOf(versions))
-      if (one !== chosen && !isSameContent(one.file, chosen.file) && !isDisposable(one.file, chosen.file))
-        this.#createConflictCopy(one);
+  copyLosers(versions: Versions, winner: ChangeEvent): void {
+    for (const version of conflictingVersionsOf(versions))
+      if (version !== winner && !isSameContent(version.file, winner.file) && !isDisposable(version.file, winner.file))
+        this.#createConflictCopy(version);
   }
 
   /** Deletes the conflict copy of a version that has now become the winner. */
@@ -468,7 +490,7 @@ export class Replica {
     const conflictPath = conflictCopyPath(version.file.path, version);
     const existing = this.records.file(conflictPath)?.versions[0].file;
     if (existing !== undefined && isSameContent(existing, version.file))
-      this.declare(contentlessMetadata(conflictPath, 'deleted'));
+      this.overrideVersions(contentlessMetadata(conflictPath, 'deleted'));
   }
 
   /** Returns the path of a losing version's conflict copy. */
@@ -495,19 +517,21 @@ export class Replica {
     this.#applyIdempotent(copyOfVersion(version, this.region, conflictPath, `${conflictPath} ${file.hash}`));
     // If this is a SQLite journal, copy its database too. The journal holds the latest writes but is useless without
     // the database.
-    const database = journalSuffix.test(path)
+    const databaseVersions = journalSuffix.test(path)
       ? this.records.file(path.replace(journalSuffix, ''))?.versions
       : undefined;
-    const base = database?.find(({ region }) => region === version.region) ?? database?.[0];
+    const databaseVersion = databaseVersions?.find(({ region }) => region === version.region) ?? databaseVersions?.[0];
     const databaseCopy = conflictPath.replace(journalSuffix, '');
-    if (base?.file.kind === 'file')
-      this.#applyIdempotent(copyOfVersion(base, this.region, databaseCopy, `${databaseCopy} ${base.file.hash}`));
+    if (databaseVersion?.file.kind === 'file')
+      this.#applyIdempotent(
+        copyOfVersion(databaseVersion, this.region, databaseCopy, `${databaseCopy} ${databaseVersion.file.hash}`),
+      );
   }
 
   /** Applies a change idempotently, because other replicas may have made the same one. */
   #applyIdempotent(change: ChangeEvent): void {
-    const known = this.records.file(change.file.path);
-    if (addVersion(known?.versions, change) !== known?.versions) this.#storeAndEnqueue(known, change, known?.disk);
+    const record = this.records.file(change.file.path);
+    if (addVersion(record?.versions, change) !== record?.versions) this.#storeAndEnqueue(record, change, record?.disk);
   }
 }
 

@@ -11,27 +11,21 @@
  */
 import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/define.ts';
-import {
-  contentHash,
-  contentlessMetadata,
-  type FileMetadata,
-  hashOf,
-  inlineBytesMax,
-  pieceBytes,
-  releasePiece,
-} from '../messages/change.ts';
+import { contentlessMetadata, type FileMetadata } from '../messages/change.ts';
+import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePiece } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { gitOrder, isGitObject, isWithin, joinPath, repositoryOf } from '../messages/paths.ts';
 import type { ScannedFile } from './comparing.ts';
-import { type DiskEntry, readAndHash, Yielder } from './disk.ts';
+import { type DiskEntry, readAndHash } from './disk.ts';
 import { acceptMatchingDisks, heldDeletionsKey, refreshRules, reportMasks } from './exclusions.ts';
 import { packedRefsDirs, unpackBranches } from './git/repositories.ts';
 import { maintainArchive, recoverRecentLateWrites } from './history/retention.ts';
-import { paginate } from './records.ts';
+import { paginate } from './pagination.ts';
 import type { FolderContext, ReplicaContext } from './site.ts';
 import { peerTransferBytesMin } from './transfer/peerTransfer.ts';
 import { rememberDeltaBase } from './transfer/sending.ts';
 import { offerStreaming } from './transfer/streamingUpload.ts';
+import { Yielder } from './yielder.ts';
 
 /** Maximum number of files recorded per transaction. */
 const filesPerTransaction = 500;
@@ -40,7 +34,7 @@ const changedPathsMax = 4_000;
 const logSyncIntervalMs = 30_000;
 /** A file counts as a log if it grows by less than this fraction within that interval. */
 const logGrowthFractionMax = 0.01;
-/** The key under which held deletions are reported in `Site.failures`. */
+/** The key under which held deletions are reported in `ReplicaContext.failures`. */
 const heldDeletionsFailureKey = 'deletions_wait';
 
 /** The error code for a file that cannot be read or whose name cannot be synced. */
@@ -48,7 +42,7 @@ const unreadableCode = 'UNREADABLE';
 
 /** Schedules a rescan of a path. */
 export const scheduleRescan = (world: ActorWorld, context: ReplicaContext, path: string): void => {
-  context.touched.add(path);
+  context.dirtyPaths.add(path);
   world.actor('folder').send({ type: 'disk.changed' });
 };
 
@@ -67,19 +61,19 @@ const refreshIgnoreRules = async (world: ActorWorld, context: FolderContext, yie
  * @throws ReplicationError `FOLDER_AWAY`
  */
 export const scanAll = async (world: ActorWorld, context: FolderContext, signal: AbortSignal): Promise<void> => {
-  context.touched.clear();
+  context.dirtyPaths.clear();
   const yielder = new Yielder(world.clock, signal);
   await refreshIgnoreRules(world, context, yielder);
   await acceptMatchingDisks(context, yielder);
   const startMs = world.clock.now();
   const { records, tables } = context.replica;
   const scan = new Scan(world, context, signal);
-  await maintainArchive(world, context, scan.refuse, signal);
-  await scan.folder('');
-  await scan.missing('');
-  await scan.end(true);
+  await maintainArchive(world, context, scan.reportUnreadable, signal);
+  await scan.scanDirectory('');
+  await scan.collectMissing('');
+  await scan.finish(true);
   // Clear earlier read errors. A file that this scan did not reject again is now readable or has been deleted.
-  if (records.hasRefused) await tables.write(() => records.clearRejectionsBefore(unreadableCode, startMs));
+  if (records.rejections.hasEntries) await tables.write(() => records.rejections.clearBefore(unreadableCode, startMs));
 };
 
 /** Scans the changed paths and everything below them. */
@@ -87,18 +81,18 @@ export const scanChanged = async (world: ActorWorld, context: FolderContext, sig
   const haveRulesChanged = await refreshIgnoreRules(world, context, new Yielder(world.clock, signal));
   // Fall back to a full scan if the rules have changed, if files whose deletion is held may have reappeared, or if the
   // watcher may have dropped events.
-  if (haveRulesChanged || context.deletionGuard.heldCount > 0 || context.touched.size >= changedPathsMax)
+  if (haveRulesChanged || context.deletionGuard.heldCount > 0 || context.dirtyPaths.size >= changedPathsMax)
     return scanAll(world, context, signal);
-  const paths = [...context.touched];
-  context.touched.clear();
+  const paths = [...context.dirtyPaths];
+  context.dirtyPaths.clear();
   const scan = new Scan(world, context, signal);
-  await recoverRecentLateWrites(world, context, scan.refuse, signal);
+  await recoverRecentLateWrites(world, context, scan.reportUnreadable, signal);
   for (const path of paths) {
     if (path !== '' && context.disk.isIgnored(path)) continue;
-    await scan.path(path);
-    await scan.missing(path);
+    await scan.scanPath(path);
+    await scan.collectMissing(path);
   }
-  await scan.end(false);
+  await scan.finish(false);
 };
 
 class Scan {
@@ -129,51 +123,55 @@ class Scan {
     this.#signal = signal;
   }
 
-  async folder(path: string): Promise<void> {
-    for (const name of this.#context.disk.list(path, this.refuse)) await this.path(joinPath(path, name));
+  async scanDirectory(path: string): Promise<void> {
+    for (const name of this.#context.disk.list(path, this.reportUnreadable)) await this.scanPath(joinPath(path, name));
   }
 
-  async path(path: string): Promise<void> {
+  async scanPath(path: string): Promise<void> {
     await this.#yielder.step();
-    const { disk, placed: writtenStamps, replica } = this.#context;
+    const { disk, writtenStamps, replica } = this.#context;
     const entry = path === '' ? undefined : disk.stat(path);
     if (entry === undefined) this.#clearPathState(path);
     if (entry?.kind === 'link' && this.#isMaskingLink(path)) return;
     const writtenStamp = writtenStamps.get(path);
-    const known = this.#gitRefs.get(path)?.stamp ?? replica.records.stampOf(path);
+    const lastStamp = this.#gitRefs.get(path)?.stamp ?? replica.records.stampOf(path);
     // The file was modified after this replica wrote it but before the write was recorded. The next scan picks it up.
     if (writtenStamp !== undefined && writtenStamp !== (entry?.stamp ?? '')) this.#rescan(path);
-    else if (writtenStamp === undefined && entry !== undefined && known !== entry.stamp) {
+    else if (writtenStamp === undefined && entry !== undefined && lastStamp !== entry.stamp) {
       // If a file has replaced a directory, record the deletion of the directory's contents first.
       if (entry.kind !== 'folder' && replica.records.file(path)?.disk?.kind === 'folder') {
         const deletedChildren = new Set<string>();
-        await this.missing(path, deletedChildren);
-        for (const one of deletionsOf(deletedChildren)) await this.#recordFile({ ...one, isInTheWay: true });
+        await this.collectMissing(path, deletedChildren);
+        for (const deletion of toDeletions(deletedChildren))
+          await this.#recordFile({ ...deletion, isParentReplaced: true });
       }
       const file = await this.#read(path, entry);
       // The result is undefined if the file is unreadable, or is being written and will be rescanned.
       if (file !== undefined) await this.#recordFile({ file, stamp: entry.stamp });
-    } else if (entry === undefined && known === undefined && disk.isGone(path)) this.#markBusy(path);
-    if (path === '' || entry?.kind === 'folder') await this.folder(path);
+    } else if (entry === undefined && lastStamp === undefined && disk.isGone(path)) this.#markBusy(path);
+    if (path === '' || entry?.kind === 'folder') await this.scanDirectory(path);
   }
 
   #clearPathState(path: string): void {
-    this.#context.busy.delete(path);
-    this.#context.unread.delete(path);
+    this.#context.busyFiles.delete(path);
+    this.#context.unreadableStamps.delete(path);
   }
 
   /** Whether a symlink to an outside location has replaced a file or directory. */
   #isMaskingLink(path: string): boolean {
     const { disk, replica } = this.#context;
-    const before = replica.records.file(path)?.disk;
-    return (before?.kind === 'folder' || (before?.kind === 'file' && before.size > 0)) && disk.maskByLink(path);
+    const diskRecord = replica.records.file(path)?.disk;
+    return (
+      (diskRecord?.kind === 'folder' || (diskRecord?.kind === 'file' && diskRecord.size > 0)) && disk.maskByLink(path)
+    );
   }
 
-  #recordFile(found: ScannedFile): Promise<void> | void {
-    const { kind, path } = found.file;
+  #recordFile(scannedFile: ScannedFile): Promise<void> | void {
+    const { kind, path } = scannedFile.file;
     this.#markBusy(path);
-    if (kind === 'folder' || repositoryOf(path) === undefined || isGitObject(path)) return this.#addToBatch(found);
-    this.#gitRefs.set(path, found);
+    if (kind === 'folder' || repositoryOf(path) === undefined || isGitObject(path))
+      return this.#addToBatch(scannedFile);
+    this.#gitRefs.set(path, scannedFile);
   }
 
   /**
@@ -183,7 +181,7 @@ class Scan {
   async #recordRepositories(): Promise<boolean> {
     let areAllRecorded = true;
     for (const repository of repositoriesOf([...this.#missingPaths, ...this.#gitRefs.keys()])) {
-      await this.missing(repository);
+      await this.collectMissing(repository);
       await this.#scanRepository(repository);
       this.#busyRepositories.delete(repository);
       await this.#scanRepository(repository);
@@ -196,21 +194,21 @@ class Scan {
   }
 
   async #scanRepository(repository: string): Promise<void> {
-    const changed = [...this.#missingPaths, ...this.#gitRefs.keys()].filter((path) => isWithin(path, repository));
-    for (const gitDir of packedRefsDirs(changed))
+    const changedPaths = [...this.#missingPaths, ...this.#gitRefs.keys()].filter((path) => isWithin(path, repository));
+    for (const gitDir of packedRefsDirs(changedPaths))
       for (const path of await unpackBranches(this.#context, gitDir)) this.#missingPaths.delete(path);
-    await this.folder(repository);
+    await this.scanDirectory(repository);
     await this.#flush();
   }
 
   /** Records a repository's refs atomically, because `HEAD` is useless without its branch. */
   async #recordGitRefs(repository: string): Promise<void> {
-    const found = [...this.#gitRefs.values()]
+    const refs = [...this.#gitRefs.values()]
       .filter(({ file }) => isWithin(file.path, repository))
       .toSorted((a, b) => gitOrder(a.file.path) - gitOrder(b.file.path));
     let areUnchanged: boolean | undefined;
-    await this.#write(found, () => {
-      areUnchanged ??= found.every(this.#isCurrent);
+    await this.#write(refs, () => {
+      areUnchanged ??= refs.every(this.#isCurrent);
       return areUnchanged;
     });
   }
@@ -229,26 +227,26 @@ class Scan {
    * Collects the files that are missing below a path. An ignored file does not count as deleted, and is downloaded
    * again once it is no longer ignored.
    */
-  async missing(path: string, gone = this.#missingPaths): Promise<void> {
+  async collectMissing(path: string, missingPaths = this.#missingPaths): Promise<void> {
     const { disk, replica } = this.#context;
     const ignoredMissingPaths: string[] = [];
-    const note = (one: string): void => {
-      if (disk.isMasked(one) || !disk.isGone(one)) return;
-      const isFolder = replica.records.file(one)?.disk?.kind === 'folder';
-      if (disk.isIgnored(one, isFolder)) ignoredMissingPaths.push(one);
-      else gone.add(one);
+    const checkPath = (candidate: string): void => {
+      if (disk.isMasked(candidate) || !disk.isGone(candidate)) return;
+      const isFolder = replica.records.file(candidate)?.disk?.kind === 'folder';
+      if (disk.isIgnored(candidate, isFolder)) ignoredMissingPaths.push(candidate);
+      else missingPaths.add(candidate);
     };
-    if (path !== '' && replica.records.stampOf(path) !== undefined) note(path);
-    for (const page of paginate((after, limit) => replica.records.onDiskBelow(path, after, limit)))
-      for (const one of page) {
+    if (path !== '' && replica.records.stampOf(path) !== undefined) checkPath(path);
+    for (const page of paginate((after, limit) => replica.records.diskPathsBelow(path, after, limit)))
+      for (const record of page) {
         await this.#yielder.step();
-        note(one.path);
+        checkPath(record.path);
       }
     if (ignoredMissingPaths.length > 0) await replica.markMissing(ignoredMissingPaths);
   }
 
   /** Finishes the scan. New files are recorded before deletions, so that they are sent first. */
-  async end(isFullScan: boolean): Promise<void> {
+  async finish(isFullScan: boolean): Promise<void> {
     await this.#flush();
     const areRepositoriesRecorded = await this.#recordRepositories();
     this.#context.disk.check();
@@ -256,9 +254,9 @@ class Scan {
     // A disk may have been mounted during the scan.
     for (const path of this.#missingPaths) if (this.#context.disk.isMasked(path)) this.#missingPaths.delete(path);
     // A moved repository must be complete at its new path before its old path is emptied.
-    if (!areRepositoriesRecorded) for (const path of this.#missingPaths) this.#context.touched.add(path);
+    if (!areRepositoriesRecorded) for (const path of this.#missingPaths) this.#context.dirtyPaths.add(path);
     else if (!(await this.#areDeletionsHeld(isFullScan))) {
-      for (const one of deletionsOf(this.#missingPaths)) await this.#addToBatch(one);
+      for (const deletion of toDeletions(this.#missingPaths)) await this.#addToBatch(deletion);
       await this.#flush();
     }
     if (this.#changeCount > 0) this.#world.log.info('changes_queued', { changes: this.#changeCount });
@@ -267,31 +265,31 @@ class Scan {
   /** Whether the deletion guard holds these deletions for confirmation. */
   async #areDeletionsHeld(isFullScan: boolean): Promise<boolean> {
     const { deletionGuard, replica } = this.#context;
-    const all = replica.records.countOnDisk() - this.#createdCount;
-    const vanished = await deletionGuard.evaluate({
-      all,
-      gone: this.#missingPaths.size,
-      isWhole: isFullScan,
+    const fileCount = replica.records.countOnDisk() - this.#createdCount;
+    const vanishedCount = await deletionGuard.evaluate({
+      fileCount,
+      missingCount: this.#missingPaths.size,
+      isFullScan,
       nowMs: this.#world.clock.elapsed(),
       countVanished: () => this.#countVanished(),
     });
-    if (vanished > 0 || isFullScan) await this.#recordHeldDeletions(vanished, all);
-    return vanished > 0;
+    if (vanishedCount > 0 || isFullScan) await this.#recordHeldDeletions(vanishedCount, fileCount);
+    return vanishedCount > 0;
   }
 
-  async #recordHeldDeletions(vanished: number, all: number): Promise<void> {
+  async #recordHeldDeletions(vanishedCount: number, fileCount: number): Promise<void> {
     const { deletionGuard, failures, onFailure, replica } = this.#context;
-    if (deletionGuard.heldCount !== vanished)
-      await replica.tables.write(() => replica.records.setValue(heldDeletionsKey, vanished));
-    deletionGuard.heldCount = vanished;
-    if (vanished === 0) {
+    if (deletionGuard.heldCount !== vanishedCount)
+      await replica.tables.write(() => replica.records.setMetadata(heldDeletionsKey, vanishedCount));
+    deletionGuard.heldCount = vanishedCount;
+    if (vanishedCount === 0) {
       failures.delete(heldDeletionsFailureKey);
       return;
     }
     const error = new ReplicationError(
       'MANY_DELETIONS',
-      `${vanished} of ${all} files have vanished; the deletions were not synced to other computers. Is a disk unmounted? If you deleted them, run: isochron replicate allow-deletions`,
-      { gone: vanished, all },
+      `${vanishedCount} of ${fileCount} files have vanished; the deletions were not synced to other computers. Is a disk unmounted? If you deleted them, run: isochron replicate allow-deletions`,
+      { gone: vanishedCount, all: fileCount },
     );
     if (!failures.has(heldDeletionsFailureKey)) onFailure?.(error);
     failures.set(heldDeletionsFailureKey, error.message);
@@ -300,30 +298,30 @@ class Scan {
   /** Counts the missing files whose content exists nowhere else. The others were moved, or packed by git. */
   async #countVanished(): Promise<number> {
     const { records } = this.#context.replica;
-    const gone: string[] = [];
+    const missingHashes: string[] = [];
     const remainingHashes = new Set<string>();
-    for (const page of paginate((after, limit) => records.disksBelow('', after, limit)))
+    for (const page of paginate((after, limit) => records.diskRecordsBelow('', after, limit)))
       for (const { hash, path } of page) {
         await this.#yielder.step();
         if (!this.#missingPaths.has(path)) remainingHashes.add(hash);
-        else if (!this.#isPacked(path)) gone.push(hash);
+        else if (!this.#isPacked(path)) missingHashes.push(hash);
       }
-    return gone.filter((hash) => !remainingHashes.has(hash)).length;
+    return missingHashes.filter((hash) => !remainingHashes.has(hash)).length;
   }
 
   #isPacked(path: string): boolean {
     return isGitObject(path) && this.#context.disk.stat(`${repositoryOf(path)}/HEAD`) !== undefined;
   }
 
-  async #addToBatch(found: ScannedFile): Promise<void> {
-    this.#unrecordedFiles.push(found);
+  async #addToBatch(scannedFile: ScannedFile): Promise<void> {
+    this.#unrecordedFiles.push(scannedFile);
     if (this.#unrecordedFiles.length >= filesPerTransaction) await this.#flush();
   }
 
   async #flush(): Promise<void> {
-    const found = this.#unrecordedFiles;
+    const scannedFiles = this.#unrecordedFiles;
     this.#unrecordedFiles = [];
-    await this.#write(found, this.#isCurrent);
+    await this.#write(scannedFiles, this.#isCurrent);
   }
 
   /** Whether the file is unchanged since it was read. A remote version may have replaced it in the meantime. */
@@ -335,10 +333,10 @@ class Scan {
     return false;
   };
 
-  async #write(found: readonly ScannedFile[], isCurrent: (one: ScannedFile) => boolean): Promise<void> {
-    if (found.length === 0) return;
+  async #write(scannedFiles: readonly ScannedFile[], isCurrent: (scannedFile: ScannedFile) => boolean): Promise<void> {
+    if (scannedFiles.length === 0) return;
     const { replica } = this.#context;
-    const changes = await replica.write(found, isCurrent);
+    const changes = await replica.write(scannedFiles, isCurrent);
     this.#changeCount += changes.length;
     this.#createdCount += changes.filter(({ type }) => type === 'CREATE').length;
     for (const { type } of changes) this.#world.metrics.count('sync_events_total', { region: replica.region, type });
@@ -349,23 +347,23 @@ class Scan {
     const { kind, size, modifiedMs, isExecutable, isPrivate, target } = entry;
     const file = { path, kind, size, hash: target, modifiedMs, isExecutable, isPrivate };
     if (kind !== 'file') return file;
-    const { busy, disk } = this.#context;
+    const { busyFiles, disk } = this.#context;
     const isLog = this.#isLog(path, size);
     const hashes: string[] = [];
     let data: Uint8Array | undefined;
     let yielder = this.#yielder;
-    for (let at = 0; at === 0 || at < size; at += pieceBytes) {
+    for (let offset = 0; offset === 0 || offset < size; offset += pieceBytes) {
       // The file has been stable so far, so offer it to peers. Yielding after every piece lets them fetch while it is
       // still being read.
-      if (at === peerTransferBytesMin && (await this.#offerForStreaming(path, size)))
+      if (offset === peerTransferBytesMin && (await this.#offerForStreaming(path, size)))
         yielder = new Yielder(this.#world.clock, this.#signal, 0);
-      const piece = this.#readPiece(path, entry, at, Math.min(pieceBytes, size - at));
+      const piece = this.#readPiece(path, entry, offset, Math.min(pieceBytes, size - offset));
       if (piece === undefined) return undefined;
       hashes.push(hashOf(piece));
       if (size <= inlineBytesMax) data = piece;
       else releasePiece(piece);
       if (!isLog && disk.stat(path)?.stamp !== entry.stamp) {
-        if (!busy.has(path)) busy.set(path, { sinceMs: this.#world.clock.elapsed(), size });
+        if (!busyFiles.has(path)) busyFiles.set(path, { sinceMs: this.#world.clock.elapsed(), size });
         this.#rescan(path);
         return undefined;
       }
@@ -382,11 +380,12 @@ class Scan {
    * Whether the file is a log that is appended to continuously. A file that is being copied grows faster than a log.
    */
   #isLog(path: string, size: number): boolean {
-    const { busy } = this.#context;
-    const before = busy.get(path);
-    if (before === undefined || this.#world.clock.elapsed() - before.sinceMs < logSyncIntervalMs) return false;
-    busy.delete(path);
-    return size >= before.size && size - before.size < size * logGrowthFractionMax;
+    const { busyFiles } = this.#context;
+    const firstSample = busyFiles.get(path);
+    if (firstSample === undefined || this.#world.clock.elapsed() - firstSample.sinceMs < logSyncIntervalMs)
+      return false;
+    busyFiles.delete(path);
+    return size >= firstSample.size && size - firstSample.size < size * logGrowthFractionMax;
   }
 
   /**
@@ -394,7 +393,7 @@ class Scan {
    * content between them.
    */
   async #isConsistentSnapshot(path: string, size: number, hash: string): Promise<boolean> {
-    const read = (at: number, length: number) => this.#context.disk.read(path, at, length);
+    const read = (offset: number, length: number) => this.#context.disk.read(path, offset, length);
     this.#rescan(path);
     if ((await readAndHash(size, read, this.#yielder)) !== hash) return false;
     this.#growingFiles.add(path);
@@ -409,31 +408,31 @@ class Scan {
     return this.#hasOfferedStreaming;
   }
 
-  #readPiece(path: string, { stamp }: DiskEntry, at: number, length: number): Uint8Array | undefined {
+  #readPiece(path: string, { stamp }: DiskEntry, offset: number, length: number): Uint8Array | undefined {
     const { disk } = this.#context;
     try {
-      return disk.read(path, at, length);
+      return disk.read(path, offset, length);
     } catch (error) {
       if (disk.isGone(path)) this.#markBusy(path);
       else {
-        this.#context.unread.set(path, stamp);
-        this.refuse(path, `cannot be read: ${errorText(error)}`);
+        this.#context.unreadableStamps.set(path, stamp);
+        this.reportUnreadable(path, `cannot be read: ${errorText(error)}`);
       }
       return undefined;
     }
   }
 
-  readonly refuse = (path: string, reason: string): void => {
+  readonly reportUnreadable = (path: string, reason: string): void => {
     const { replica } = this.#context;
     this.#world.log.warn('file_refused', { path, reason });
     // Ignore a failure to record the error, for example on a full disk. The next scan reports it again.
-    replica.refuse({ region: replica.region, path, code: unreadableCode, reason }).catch(() => undefined);
+    replica.recordRejection({ region: replica.region, path, code: unreadableCode, reason }).catch(() => undefined);
   };
 }
 
 /** Returns the deletions for these paths, with each directory after its contents. */
-const deletionsOf = (gone: ReadonlySet<string>): readonly ScannedFile[] =>
-  [...gone]
+const toDeletions = (paths: ReadonlySet<string>): readonly ScannedFile[] =>
+  [...paths]
     .sort()
     .toReversed()
     .map((path) => ({

@@ -1,8 +1,4 @@
-/**
- * The in-memory context that a replica's actors share: its identity, its view of the other replicas, and the transfers
- * in progress.
- */
-import type { Timer } from '../../timing/clock.ts';
+import type { Timeout } from '../../timing/timeout.ts';
 import type { FileMetadata } from '../messages/change.ts';
 import type { ReplicationError } from '../messages/errors.ts';
 import type { HostState } from '../messages/hosting.ts';
@@ -37,9 +33,11 @@ export const strategyName = (strategy: ConflictStrategy): string =>
 
 /** Progress of a file transfer, for display. */
 export interface TransferProgress {
+  /** The phase of the transfer. */
   readonly doing: 'receiving' | 'writing' | 'sending';
   readonly path: string;
   readonly bytes: number;
+  /** The total size in bytes. */
   readonly of: number;
 }
 
@@ -58,9 +56,9 @@ interface ReplicaContextOptions {
   /** Minimum interval between full scans, in ms. */
   readonly rescanMinMs?: number;
   /** Interval between garbage collections on the server, in ms. */
-  readonly collectMs?: number;
+  readonly collectIntervalMs?: number;
   /** How long a replica may be offline before the others stop waiting for it, in ms. */
-  readonly awayMs?: number;
+  readonly inactiveAfterMs?: number;
   readonly onProgress?: (progress: TransferProgress) => void;
   /** Called after each sync round. */
   readonly onRound?: () => void;
@@ -101,10 +99,10 @@ export interface PeerTransfer extends ServedFile {
    */
   state: 'offered' | 'taken' | 'refused';
   /** The peers that do not have the file yet. */
-  readonly missing: Set<string>;
+  readonly pendingPeers: Set<string>;
   readonly startMs: number;
   /** Total number of pieces acknowledged by all peers. */
-  arrived: number;
+  acknowledgedPieces: number;
 }
 
 /** A file that is served while it is still being hashed (transfer/streamingUpload.ts). */
@@ -116,18 +114,18 @@ export interface StreamingTransfer extends ServedFile {
 interface ServedBlob {
   readonly size: number;
   readonly offsets: ReadonlyMap<string, number>;
-  readonly list: Uint8Array | undefined;
+  readonly pieceList: Uint8Array | undefined;
 }
 
 /** The state of one background upload (transfer/uploading.ts). */
 export interface Upload {
   /** Index of the first piece that has not been uploaded. */
-  next: number;
+  nextPiece: number;
   /** Earliest time of the next attempt, on the monotonic clock. */
   notBeforeMs: number;
   failures: number;
   /** Whether the server rejected the upload for lack of space. */
-  isRefused: boolean;
+  isRejected: boolean;
   /** This replica could not read the file, so another one should upload it. */
   isUnreadable: boolean;
 }
@@ -136,24 +134,24 @@ interface BackgroundUploads {
   /** Background uploads by content hash. */
   readonly uploads: Map<string, Upload>;
   /** Blobs that were verified as complete on the server since this replica connected. */
-  readonly verified: Set<string>;
+  readonly verifiedHashes: Set<string>;
   /** When a peer-to-peer transfer from this replica was last active, on the monotonic clock. */
   lastServedMs: number;
   /** The timer that starts a sync round when the next upload is scheduled. */
-  timer: Timer | undefined;
+  timer: Timeout | undefined;
 }
 
 interface OutgoingTransfers {
   /** Large uploads in progress, with the hashes of the pieces stored so far. */
   readonly uploads: Map<string, string[]>;
   /** Revisions of the pieces that this replica has stored for incomplete uploads. */
-  readonly unfinished: Map<string, number>;
+  readonly unfinishedPieces: Map<string, number>;
   /** Piece hashes and previous content of large files, by content hash. */
-  readonly bases: Map<string, DeltaBase>;
+  readonly deltaBases: Map<string, DeltaBase>;
   /** The content that a read-only replica serves because others are missing it, by hash (transfer/serving.ts). */
-  readonly served: Map<string, ServedBlob>;
+  readonly servedBlobs: Map<string, ServedBlob>;
   peerTransfer: PeerTransfer | undefined;
-  early: StreamingTransfer | undefined;
+  streamingTransfer: StreamingTransfer | undefined;
 }
 
 // ── Incoming transfers
@@ -169,18 +167,18 @@ export interface IncomingFile {
    * Set while the sender is still hashing the file. `hashes` then holds placeholder names
    * (transfer/streamingUpload.ts).
    */
-  readonly isEarly?: true;
+  readonly isStreaming?: true;
 }
 
 interface IncomingTransfers {
   /** The transfer that each other replica is currently sending, by region. */
   readonly incoming: Map<string, IncomingFile>;
   /** Partial downloads, with the hashes of the pieces received so far. */
-  readonly arrived: Map<string, string[]>;
+  readonly stagedPieces: Map<string, string[]>;
   /** Sizes of the blobs that the server has lost, by hash. Any replica that has one uploads it again. */
   readonly missing: Map<string, number>;
   /** Whether a local or remote change has occurred since prefetching began. */
-  hasNews: boolean;
+  hasNewChanges: boolean;
 }
 
 /** The number of concurrent piece transfers in each direction. */
@@ -194,26 +192,26 @@ interface ServerLink {
   /** Messages that have been fetched but not merged yet. */
   received: { readonly messages: readonly ReceivedChanges[]; readonly position: StreamPosition } | undefined;
   /** While there is a backlog, the time at which the last fetched message was stored, in Unix ms. */
-  behindMs: number | undefined;
+  backlogSinceMs: number | undefined;
   /**
    * The offset of the local wall clock from the server's clock and from the monotonic clock, at the last comparison.
    */
-  compared: { readonly aheadMs: number; readonly ofMonotonicMs: number };
+  clockOffsets: { readonly aheadMs: number; readonly fromMonotonicMs: number };
   /** Set if the server is full. The replica can still read, but cannot send until it rejoins. */
-  full: ReplicationError | undefined;
+  serverFullError: ReplicationError | undefined;
 }
 
 /** What to delete from the server once every replica has acknowledged the plan (transfer/garbageCollection.ts). */
 export interface GarbageCollectionPlan {
   /** The plan's ID. */
-  readonly mark: number;
+  readonly id: number;
   /** The last stream sequence that the plan covers. */
   readonly sequence: number;
   readonly messages: readonly number[];
   /** The unused blobs, each with the revision to delete. */
   readonly contents: ReadonlyMap<string, number>;
   /** Orphaned parts left by replicas that were killed during an upload. */
-  readonly unnamed: readonly string[];
+  readonly orphanedUploads: readonly string[];
 }
 
 // ── The context
@@ -224,18 +222,18 @@ export interface ReplicaContext extends ReplicaContextOptions {
   /** Whether the initial scan is complete. It is kept here so that it survives a restart of the actors. */
   isScanned: boolean;
   /** Changed paths that are waiting to be scanned. */
-  readonly touched: Set<string>;
+  readonly dirtyPaths: Set<string>;
   /** Stamps of files that were just written, until the write is recorded in the database. */
-  readonly placed: Map<string, string>;
+  readonly writtenStamps: Map<string, string>;
   /** Stamps of files that were unreadable at the last scan. */
-  readonly unread: Map<string, string>;
+  readonly unreadableStamps: Map<string, string>;
   /**
    * Files that change too often to be read. Each entry has the monotonic time at which this was first noticed, and the
    * file size at that time.
    */
-  readonly busy: Map<string, { readonly sinceMs: number; readonly size: number }>;
-  /** The value of `Disk.rules` at the last scan. */
-  rules: number;
+  readonly busyFiles: Map<string, { readonly sinceMs: number; readonly size: number }>;
+  /** The value of `Disk.rulesRevision` at the last scan, or −1 before the first. */
+  scannedRulesRevision: number;
   readonly deletionGuard: DeletionGuard;
   readonly link: ServerLink;
   readonly sending: OutgoingTransfers;
@@ -243,15 +241,15 @@ export interface ReplicaContext extends ReplicaContextOptions {
   readonly downloads: IncomingTransfers;
   readonly concurrency: Concurrency;
   /** The published states of the other replicas, with `atMs` converted to the local clock. */
-  readonly others: Map<string, RegionState>;
+  readonly peers: Map<string, RegionState>;
   /** The latest status from `isochron replicate serve`, if it runs the server. */
   host: HostState | undefined;
   /** The last published state: when it was published, on the monotonic clock, and its urgent fields as JSON. */
-  readonly published: { atMs: number; urgent: string };
+  readonly lastPublished: { atMs: number; urgentJson: string };
   /** The pending garbage collection plan, and the monotonic time of the last planning run. */
-  readonly collection: { plan: GarbageCollectionPlan | undefined; atMs: number };
+  readonly garbageCollection: { plan: GarbageCollectionPlan | undefined; atMs: number };
   /** Progress of the partially transferred files, by path. */
-  readonly moving: Map<string, TransferProgress>;
+  readonly transfers: Map<string, TransferProgress>;
   /** The errors that currently block syncing, by source. */
   readonly failures: Map<string, string>;
 }
@@ -264,34 +262,39 @@ export const hasDisk = (context: ReplicaContext): context is FolderContext => co
 export const createReplicaContext = (options: ReplicaContextOptions): ReplicaContext => ({
   ...options,
   isScanned: false,
-  touched: new Set(),
-  placed: new Map(),
-  unread: new Map(),
-  busy: new Map(),
-  rules: -1,
+  dirtyPaths: new Set(),
+  writtenStamps: new Map(),
+  unreadableStamps: new Map(),
+  busyFiles: new Map(),
+  scannedRulesRevision: -1,
   deletionGuard: new DeletionGuard(options.allowsManyDeletions === true),
   link: {
     keys: new Map(),
     received: undefined,
-    behindMs: undefined,
-    compared: { aheadMs: 0, ofMonotonicMs: 0 },
-    full: undefined,
+    backlogSinceMs: undefined,
+    clockOffsets: { aheadMs: 0, fromMonotonicMs: 0 },
+    serverFullError: undefined,
   },
   sending: {
     uploads: new Map(),
-    unfinished: new Map(),
-    bases: new Map(),
-    served: new Map(),
+    unfinishedPieces: new Map(),
+    deltaBases: new Map(),
+    servedBlobs: new Map(),
     peerTransfer: undefined,
-    early: undefined,
+    streamingTransfer: undefined,
   },
-  background: { uploads: new Map(), verified: new Set(), lastServedMs: Number.NEGATIVE_INFINITY, timer: undefined },
-  downloads: { incoming: new Map(), arrived: new Map(), missing: new Map(), hasNews: false },
+  background: {
+    uploads: new Map(),
+    verifiedHashes: new Set(),
+    lastServedMs: Number.NEGATIVE_INFINITY,
+    timer: undefined,
+  },
+  downloads: { incoming: new Map(), stagedPieces: new Map(), missing: new Map(), hasNewChanges: false },
   concurrency: { sending: 1, receiving: 1 },
-  others: new Map(),
+  peers: new Map(),
   host: undefined,
-  published: { atMs: Number.NEGATIVE_INFINITY, urgent: '' },
-  collection: { plan: undefined, atMs: 0 },
-  moving: new Map(),
+  lastPublished: { atMs: Number.NEGATIVE_INFINITY, urgentJson: '' },
+  garbageCollection: { plan: undefined, atMs: 0 },
+  transfers: new Map(),
   failures: new Map(),
 });

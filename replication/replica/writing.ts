@@ -4,32 +4,30 @@
  */
 import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/define.ts';
-import { type ChangeEvent, detectedAtMs, type FileMetadata, isLarge, takeBatch } from '../messages/change.ts';
+import { type ChangeEvent, detectedAtMs, type FileMetadata } from '../messages/change.ts';
+import { isLarge, takeBatch } from '../messages/content.ts';
 import { gitOrder, isGitObject, isWithin, parentOf, repositoryOf } from '../messages/paths.ts';
 import { originalPathOf } from '../messages/versions.ts';
-import { type DiskEntry, isDiskFull, type TargetFile, Yielder } from './disk.ts';
+import { type DiskEntry, isDiskFull, type TargetFile } from './disk.ts';
 import { restoreListedTables } from './git/reftables.ts';
 import { type EvictionCandidate, evictionCandidates, evictVersions } from './history/retention.ts';
-import {
-  type DiskRecord,
-  type FileRecord,
-  paginate,
-  type RefusedChange,
-  type RegionRecords,
-  replacementWindowMs,
-} from './records.ts';
-import type { Replica } from './replica.ts';
+import { replacementWindowMs } from './outgoingQueue.ts';
+import { noLimit, paginate } from './pagination.ts';
+import type { DiskRecord, FileRecord, RegionRecords } from './records.ts';
+import type { Rejection } from './rejections.ts';
+import type { WrittenVersion } from './replica.ts';
 import { scheduleRescan } from './scanning.ts';
 import type { FolderContext } from './site.ts';
 import { isReadOnlyReplica } from './status.ts';
 import { ContentFetcher } from './transfer/contents.ts';
 import { peerTransferBytesMin } from './transfer/peerTransfer.ts';
 import { addPendingUploads } from './transfer/pendingUploads.ts';
+import { Yielder } from './yielder.ts';
 
 /**
  * Error codes that mean a permanent failure on this disk. Any other failure, such as a lost connection, is transient.
  */
-const permanentErrors = /^(PATH_INVALID|UNREADABLE|E(ACCES|PERM|ROFS|NAMETOOLONG|INVAL|ILSEQ|NOTSUP|LOOP|FBIG))$/;
+const permanentErrorPattern = /^(PATH_INVALID|UNREADABLE|E(ACCES|PERM|ROFS|NAMETOOLONG|INVAL|ILSEQ|NOTSUP|LOOP|FBIG))$/;
 /** Number of files per batch. Flushing many files together takes no longer than flushing one. */
 const batchSize = 200;
 
@@ -56,7 +54,7 @@ class FolderWriter {
   readonly #signal: AbortSignal;
   readonly #endMs: number;
   /** Files written since the last flush. */
-  #unflushed: Parameters<Replica['markWritten']>[0][number][] = [];
+  #unflushed: WrittenVersion[] = [];
   /** Directories whose deletion waits only for that of their contents. */
   readonly #obsoleteDirectories = new Set<string>();
   #writtenCount = 0;
@@ -77,21 +75,22 @@ class FolderWriter {
    */
   async run(): Promise<boolean> {
     const { records } = this.#context.replica;
-    const large: string[] = [];
-    const references: string[] = [];
+    const largePaths: string[] = [];
+    const gitRefPaths: string[] = [];
     await this.#applyPending('files', ({ path, versions: [{ file }] }) => {
-      if (repositoryOf(path) !== undefined && !isGitObject(path)) references.push(path);
-      else if (isLarge(file)) large.push(path);
+      if (repositoryOf(path) !== undefined && !isGitObject(path)) gitRefPaths.push(path);
+      else if (isLarge(file)) largePaths.push(path);
       else return true;
       return false;
     });
     // Stop early if the time slice has ended. During an initial sync, checking all pending writes is slow, and the
     // remaining steps would have to wait for those writes anyway.
     if (this.#isOutOfTime()) return true;
-    for (const order of references.length === 0 ? [] : [1, 2]) {
-      const before = new PendingWrites(records);
+    // Write the refs (`gitOrder` 1) before `HEAD` (2), which points to one of them.
+    for (const order of gitRefPaths.length === 0 ? [] : [1, 2]) {
+      const blockers = new PendingWrites(records);
       await this.#applyPaths(
-        references.filter((path) => gitOrder(path) === order && !before.hasPendingDependency(path)),
+        gitRefPaths.filter((path) => gitOrder(path) === order && !blockers.hasPendingDependency(path)),
       );
     }
     const pending = new PendingWrites(records);
@@ -105,38 +104,38 @@ class FolderWriter {
     });
     // Delete a directory after its contents.
     await this.#applyPaths(deferredDeletions.toReversed());
-    await this.#applyPaths(large);
+    await this.#applyPaths(largePaths);
     // Files that could not be written are retried in a later round, rather than immediately.
-    return this.#isOutOfTime() || (this.#writtenCount > 0 && records.due('', 1).length > 0);
+    return this.#isOutOfTime() || (this.#writtenCount > 0 && records.pendingWrites('', 1).length > 0);
   }
 
   /** Applies the pending records that `isReady` accepts. */
-  async #applyPending(what: 'files' | 'deletions', isReady: (record: FileRecord) => boolean): Promise<void> {
+  async #applyPending(filter: 'files' | 'deletions', isReady: (record: FileRecord) => boolean): Promise<void> {
     const { disk, replica } = this.#context;
     const { records, tables } = replica;
-    for (const pendingRecords of paginate((after, limit) => records.due(after, limit, what), batchSize)) {
+    for (const pendingRecords of paginate((after, limit) => records.pendingWrites(after, limit, filter), batchSize)) {
       if (this.#isOutOfTime()) return;
-      const ignored = pendingRecords
-        .filter((one) => disk.isIgnored(one.path, isFolderRecord(one)))
+      const ignoredPaths = pendingRecords
+        .filter((record) => disk.isIgnored(record.path, isFolderRecord(record)))
         .map(({ path }) => path);
-      if (ignored.length > 0) await tables.write(() => records.holdBack(ignored));
-      const ready = pendingRecords.filter((record) => !ignored.includes(record.path) && isReady(record));
+      if (ignoredPaths.length > 0) await tables.write(() => records.holdBack(ignoredPaths));
+      const ready = pendingRecords.filter((record) => !ignoredPaths.includes(record.path) && isReady(record));
       await this.#applyInBatches(ready);
     }
   }
 
   async #applyPaths(paths: readonly string[]): Promise<void> {
     const { records } = this.#context.replica;
-    for (let at = 0; at < paths.length && !this.#isOutOfTime(); at += batchSize) {
-      const found = paths.slice(at, at + batchSize).map((path) => records.file(path));
-      await this.#applyInBatches(found.filter((record) => record?.writing === 'due') as FileRecord[]);
+    for (let start = 0; start < paths.length && !this.#isOutOfTime(); start += batchSize) {
+      const batch = paths.slice(start, start + batchSize).map((path) => records.file(path));
+      await this.#applyInBatches(batch.filter((record) => record?.writing === 'due') as FileRecord[]);
     }
   }
 
   async #applyInBatches(pendingRecords: readonly FileRecord[]): Promise<void> {
-    for (let rest = inWriteOrder(pendingRecords); rest.length > 0 && !this.#isOutOfTime(); ) {
-      const batch = takeBatch(rest, ({ versions: [{ file }] }) => file);
-      rest = rest.slice(batch.length);
+    for (let remainingRecords = inWriteOrder(pendingRecords); remainingRecords.length > 0 && !this.#isOutOfTime(); ) {
+      const batch = takeBatch(remainingRecords, ({ versions: [{ file }] }) => file);
+      remainingRecords = remainingRecords.slice(batch.length);
       await this.#applyAll(batch);
     }
   }
@@ -146,14 +145,14 @@ class FolderWriter {
   }
 
   async #applyAll(records: readonly FileRecord[]): Promise<void> {
-    const contents = new ContentFetcher(this.#world.clock, this.#context, () => this.#isOutOfTime(), this.#signal);
-    const names = await Promise.all(
-      records.map((record) => this.#isolateFailure(record, () => this.#stageContent(record, contents))),
+    const fetcher = new ContentFetcher(this.#world.clock, this.#context, () => this.#isOutOfTime(), this.#signal);
+    const stagedNames = await Promise.all(
+      records.map((record) => this.#isolateFailure(record, () => this.#stageContent(record, fetcher))),
     );
     try {
-      for (const [at, record] of records.entries()) {
+      for (const [index, record] of records.entries()) {
         await this.#yielder.step();
-        const name = names[at];
+        const name = stagedNames[index];
         if (name !== undefined) await this.#isolateFailure(record, () => this.#apply(record, name));
       }
       await this.#removeEmptiedDirectories();
@@ -166,14 +165,14 @@ class FolderWriter {
   /** Removes the obsolete directories that this batch has emptied, so that they do not linger during the flush. */
   async #removeEmptiedDirectories(): Promise<void> {
     const { disk, replica } = this.#context;
-    const parents = new Set(this.#unflushed.map(([{ file }]) => parentOf(file.path)));
+    const parents = new Set(this.#unflushed.map(({ version }) => parentOf(version.file.path)));
     for (const parent of parents)
       for (let path = parent; this.#obsoleteDirectories.has(path); path = parentOf(path)) {
         const record = replica.records.file(path);
         if (record?.writing !== 'due' || record.versions[0].file.kind !== 'deleted') break;
         const remove = async () => disk.remove(path, record.disk?.stamp ?? '', undefined);
         if (!(await this.#isolateFailure(record, remove))) break;
-        this.#noteWritten(record, undefined);
+        this.#trackWrite(record, undefined);
       }
   }
 
@@ -182,13 +181,13 @@ class FolderWriter {
    * deletion.
    */
   async #flush(): Promise<void> {
-    const { disk, placed, replica } = this.#context;
+    const { disk, writtenStamps, replica } = this.#context;
     try {
       await disk.flush();
       await replica.markWritten(this.#unflushed);
     } finally {
       this.#unflushed = [];
-      placed.clear();
+      writtenStamps.clear();
     }
   }
 
@@ -219,27 +218,29 @@ class FolderWriter {
    * incomplete.
    */
   async #stageContent(
-    { disk: old, path, versions }: FileRecord,
-    contents: ContentFetcher,
+    { disk: diskRecord, path, versions }: FileRecord,
+    fetcher: ContentFetcher,
   ): Promise<string | undefined> {
     const { file } = versions[0];
     const { disk } = this.#context;
     disk.checkWritable(path);
-    const isTouched = disk.stat(path)?.stamp !== old?.stamp;
-    if (file.kind !== 'file' || isTouched || hasContent(old, file)) return '';
-    const name = await contents.stage(file);
+    const isTouched = disk.stat(path)?.stamp !== diskRecord?.stamp;
+    if (file.kind !== 'file' || isTouched || hasContent(diskRecord, file)) return '';
+    const name = await fetcher.stage(file);
     // Add the file to the upload list. It may have come from a peer, and this replica may soon hold the only copy.
     if (name !== undefined && file.size >= peerTransferBytesMin)
-      await addPendingUploads(this.#context.replica, [{ ...file, ...(old?.kind === 'file' && { old }) }]);
+      await addPendingUploads(this.#context.replica, [
+        { ...file, ...(diskRecord?.kind === 'file' && { old: diskRecord }) },
+      ]);
     return name;
   }
 
-  async #apply(record: FileRecord, content: string): Promise<void> {
-    const entry = await this.#write(record, record.versions[0], content);
-    if (entry !== false) this.#noteWritten(record, entry);
+  async #apply(record: FileRecord, stagedName: string): Promise<void> {
+    const entry = await this.#write(record, record.versions[0], stagedName);
+    if (entry !== false) this.#trackWrite(record, entry);
   }
 
-  #noteWritten(record: FileRecord, entry: DiskEntry | undefined): void {
+  #trackWrite(record: FileRecord, entry: DiskEntry | undefined): void {
     const [winner] = record.versions;
     this.#writtenCount++;
     const stamp = entry?.stamp ?? '';
@@ -252,13 +253,13 @@ class FolderWriter {
             isExecutable: entry.isExecutable,
             isPrivate: entry.isPrivate,
           };
-    this.#unflushed.push([winner, { file, stamp }]);
-    this.#context.placed.set(record.path, stamp);
+    this.#unflushed.push({ version: winner, scannedFile: { file, stamp } });
+    this.#context.writtenStamps.set(record.path, stamp);
     this.#obsoleteDirectories.delete(record.path);
   }
 
   /** Writes one version. Returns the new disk state, or false if the write must wait. */
-  async #write(record: FileRecord, winner: ChangeEvent, content: string): Promise<DiskEntry | undefined | false> {
+  async #write(record: FileRecord, winner: ChangeEvent, stagedName: string): Promise<DiskEntry | undefined | false> {
     const { disk } = this.#context;
     const { file } = winner;
     const { path } = record;
@@ -267,17 +268,20 @@ class FolderWriter {
     const isHeldDeletion = currentEntry === undefined && this.#context.deletionGuard.heldCount > 0;
     if (currentEntry?.stamp !== record.disk?.stamp && !isHeldDeletion) {
       // Scan the local change first, unless the file is known to be unreadable.
-      if (currentEntry === undefined || this.#context.unread.get(path) !== currentEntry.stamp)
+      if (currentEntry === undefined || this.#context.unreadableStamps.get(path) !== currentEntry.stamp)
         scheduleRescan(this.#world, this.#context, path);
       return false;
     }
-    const old = record.disk?.kind === 'file' ? record.disk.hash : undefined;
-    const isInTheWay = currentEntry !== undefined && currentEntry.kind !== file.kind;
-    if (isInTheWay && !disk.remove(path, currentEntry.stamp, old)) return this.#handleOccupiedPath(path);
+    const oldHash = record.disk?.kind === 'file' ? record.disk.hash : undefined;
+    const hasDifferentKind = currentEntry !== undefined && currentEntry.kind !== file.kind;
+    if (hasDifferentKind && !disk.remove(path, currentEntry.stamp, oldHash)) return this.#handleOccupiedPath(path);
     if (file.kind === 'deleted') return undefined;
     if (!(await this.#makeParents(path))) return false;
-    const wanted: TargetFile = { ...file, stamp: currentEntry?.kind === file.kind ? currentEntry.stamp : undefined };
-    return this.#createEntry(file, wanted, record, content) ?? false;
+    const targetFile: TargetFile = {
+      ...file,
+      stamp: currentEntry?.kind === file.kind ? currentEntry.stamp : undefined,
+    };
+    return this.#createEntry(file, targetFile, record, stagedName) ?? false;
   }
 
   /** Handles a non-empty directory at a path that should be a file or be deleted. */
@@ -291,12 +295,18 @@ class FolderWriter {
     return false;
   }
 
-  #createEntry(file: FileMetadata, wanted: TargetFile, record: FileRecord, content: string): DiskEntry | undefined {
+  #createEntry(
+    file: FileMetadata,
+    targetFile: TargetFile,
+    record: FileRecord,
+    stagedName: string,
+  ): DiskEntry | undefined {
     const { disk } = this.#context;
     if (file.kind === 'folder') return disk.makeFolder(file.path, file.isPrivate);
-    if (file.kind === 'link') return disk.makeLink(wanted, file.hash);
-    const old = record.disk?.kind === 'file' ? record.disk.hash : undefined;
-    const newEntry = content === '' ? disk.adjust(wanted) : disk.install(wanted, content, old);
+    if (file.kind === 'link') return disk.makeLink(targetFile, file.hash);
+    const oldHash = record.disk?.kind === 'file' ? record.disk.hash : undefined;
+    const newEntry =
+      stagedName === '' ? disk.updateMetadata(targetFile) : disk.install(targetFile, stagedName, oldHash);
     if (newEntry === undefined) scheduleRescan(this.#world, this.#context, file.path);
     return newEntry;
   }
@@ -320,7 +330,7 @@ class FolderWriter {
     const reason = errorText(error);
     this.#world.metrics.count('sync_failures_total', { region: replica.region });
     this.#world.log.warn('file_not_written', { path, code, reason });
-    await replica.refuse({ region, path, code, reason });
+    await replica.recordRejection({ region, path, code, reason });
   }
 }
 
@@ -343,10 +353,12 @@ class PendingWrites {
 
   constructor(records: RegionRecords) {
     // A git object blocks its refs even if it failed permanently, because a ref must never point to missing objects.
-    const isPermanentFailure = ({ code, path }: RefusedChange): boolean =>
-      permanentErrors.test(code) && !isGitObject(path);
-    const failedPaths = new Set(records.refused(-1).flatMap((one) => (isPermanentFailure(one) ? [one.path] : [])));
-    for (const pendingRecords of paginate((after, limit) => records.due(after, limit, 'files')))
+    const isPermanentFailure = ({ code, path }: Rejection): boolean =>
+      permanentErrorPattern.test(code) && !isGitObject(path);
+    const failedPaths = new Set(
+      records.rejections.list(noLimit).flatMap((rejection) => (isPermanentFailure(rejection) ? [rejection.path] : [])),
+    );
+    for (const pendingRecords of paginate((after, limit) => records.pendingWrites(after, limit, 'files')))
       for (const record of pendingRecords) if (!failedPaths.has(record.path)) this.#add(record);
   }
 
@@ -381,8 +393,8 @@ class PendingWrites {
   }
 }
 
-const minuteBucket = (change: ChangeEvent, before: number): string =>
-  `${change.region} ${Math.floor(detectedAtMs(change) / replacementWindowMs) - before}`;
+const minuteBucket = (change: ChangeEvent, minutesEarlier: number): string =>
+  `${change.region} ${Math.floor(detectedAtMs(change) / replacementWindowMs) - minutesEarlier}`;
 
 /** Whether the record is a directory. For a deletion, the type on disk is used. */
 const isFolderRecord = ({ disk, versions: [{ file }] }: FileRecord): boolean =>

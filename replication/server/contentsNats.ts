@@ -18,7 +18,7 @@ import { concatBytes } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { deleteMessages, ignoreMissing, isWriteConflict } from '../../storage/jetstream/jetStream.ts';
 import type { fetchLeaderInfo } from '../../storage/jetstream/leaderInfo.ts';
-import { acquirePiece, partBytes, pieceBytes } from '../messages/change.ts';
+import { acquirePiece, partBytes, pieceBytes } from '../messages/content.ts';
 
 /**
  * Number of parts or messages in flight. A connection that is unresponsive for six seconds counts as lost, so a slow
@@ -64,27 +64,27 @@ interface StoredObject {
   /** The raw stored form of `info`. */
   readonly data: Uint8Array;
   readonly revision: number;
-  readonly isThere: boolean;
+  readonly exists: boolean;
 }
 
 /**
  * Maps items with bounded concurrency. After a failure it starts no more work, waits for the running tasks and rejects.
  */
 export const mapConcurrently = async <T, R>(
-  all: readonly T[],
-  work: (one: T, at: number) => Promise<R>,
+  items: readonly T[],
+  work: (item: T, index: number) => Promise<R>,
   concurrency = partConcurrency,
 ): Promise<readonly R[]> => {
   const results: R[] = [];
   // All workers share this generator, so a failure in one closes it for all.
-  const rest = (function* () {
-    yield* all.entries();
+  const remainingItems = (function* () {
+    yield* items.entries();
   })();
   const run = async (): Promise<void> => {
-    for (const [at, one] of rest) results[at] = await work(one, at);
+    for (const [index, item] of remainingItems) results[index] = await work(item, index);
   };
-  const settled = await Promise.allSettled(Array.from({ length: concurrency }, run));
-  for (const one of settled) if (one.status === 'rejected') throw one.reason;
+  const outcomes = await Promise.allSettled(Array.from({ length: concurrency }, run));
+  for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   return results;
 };
 
@@ -94,46 +94,46 @@ export const partOffsets = (size: number, step = partBytes): readonly number[] =
 /** Length of a part hash, enough to avoid collisions. The hash of the whole blob is verified as well. */
 const partHashBytes = 16;
 export const partHashChars = 22;
-export const partHashOf = (content: Uint8Array, at: number): string =>
-  Buffer.from(sha256(content.subarray(at, at + partBytes)).subarray(0, partHashBytes)).toString('base64url');
+export const partHashOf = (content: Uint8Array, offset: number): string =>
+  Buffer.from(sha256(content.subarray(offset, offset + partBytes)).subarray(0, partHashBytes)).toString('base64url');
 
-const wordsIn = (text = ''): readonly string[] => text.match(/[^ ]+/g) ?? [];
+const splitWords = (text = ''): readonly string[] => text.match(/[^ ]+/g) ?? [];
 
 /** Returns the sequences of an object's parts, by part hash. */
 const partsByHash = ({ metadata: { parts, sums = '' } = {} }: ObjectInfo): ReadonlyMap<string, string> =>
-  new Map(wordsIn(parts).map((seq, i) => [sums.slice(i * partHashChars, (i + 1) * partHashChars), seq]));
+  new Map(splitWords(parts).map((seq, i) => [sums.slice(i * partHashChars, (i + 1) * partHashChars), seq]));
 
 /** The blob store of one share, with deduplication of parts. */
 export abstract class NatsBlobStore {
   /** The name of the change stream, from which the bucket names are derived. */
   protected readonly stream: string;
   /** Deleted objects whose parts may still be used by others. */
-  readonly #removed: ObjectInfo[] = [];
+  readonly #deletedObjects: ObjectInfo[] = [];
 
   constructor(stream: string) {
     this.stream = stream;
   }
 
-  protected abstract opened(): Promise<BlobStoreHandles>;
+  protected abstract handles(): Promise<BlobStoreHandles>;
   /** Returns a stream's information, and rejects unless it comes from a leader that has a quorum. */
-  protected abstract infoOf(stream: string, options?: InfoOptions): Promise<StreamInfo>;
+  protected abstract fetchStreamInfo(stream: string, options?: InfoOptions): Promise<StreamInfo>;
   /** Rethrows an error with advice for the user. */
-  protected abstract explain(error: unknown): Promise<never>;
+  protected abstract rethrowExplained(error: unknown): Promise<never>;
 
   async has(hash: string): Promise<boolean> {
-    const found = await this.#find(hash);
-    if (found?.isThere !== true) return false;
+    const object = await this.#find(hash);
+    if (object?.exists !== true) return false;
     try {
-      await this.#writeInfo(hash, found.data, found.revision);
+      await this.#writeInfo(hash, object.data, object.revision);
       return true;
     } catch (error) {
       // Another replica has touched or deleted the blob in the meantime.
       if (isWriteConflict(error)) return this.has(hash);
-      return this.explain(error);
+      return this.rethrowExplained(error);
     }
   }
 
-  async contents(): Promise<readonly string[]> {
+  async listBlobs(): Promise<readonly string[]> {
     const names = await this.subjectSuffixes(this.contentStream, `$O.${this.stream}.M.`);
     return names.map((name) => Buffer.from(name, 'base64url').toString());
   }
@@ -143,33 +143,34 @@ export abstract class NatsBlobStore {
   }
 
   async removeContent(hash: string, revision: number): Promise<void> {
-    const { connection, manager } = await this.opened();
-    const found = await this.#find(hash);
-    if (found?.revision !== revision) return;
-    // Erasing is slow. Parts that return after a crash have no metadata, so the next garbage collection removes them.
+    const { connection, manager } = await this.handles();
+    const object = await this.#find(hash);
+    if (object?.revision !== revision) return;
+    // Erasing makes a deletion durable on older servers, but it is slow, so only the metadata is erased. Parts that
+    // reappear after a crash have no metadata, so the next garbage collection removes them.
     const mustErase = !isAtLeast(connection.info?.version ?? '0', durableDeletionVersionMin);
     // Deleting by sequence affects only this revision, and works on a full server.
-    const isGone = await manager.streams.deleteMessage(this.contentStream, revision, mustErase).catch(ignoreMissing);
+    const isDeleted = await manager.streams.deleteMessage(this.contentStream, revision, mustErase).catch(ignoreMissing);
     // A concurrent `has` may have created a new revision.
-    if (!isGone || (await this.#find(hash)) !== undefined) return;
-    const { metadata, nuid } = found.info;
-    if (metadata?.from !== undefined || metadata?.isShared !== undefined) this.#removed.push(found.info);
+    if (!isDeleted || (await this.#find(hash)) !== undefined) return;
+    const { metadata, nuid } = object.info;
+    if (metadata?.from !== undefined || metadata?.isShared !== undefined) this.#deletedObjects.push(object.info);
     else if (metadata?.parts === undefined) await this.#removeParts(nuid);
-    else await deleteMessages(manager, this.contentStream, wordsIn(metadata.parts).map(Number));
+    else await deleteMessages(manager, this.contentStream, splitWords(metadata.parts).map(Number));
   }
 
   /**
    * Deletes parts one by one. After a purge by subject, some server versions count them as stored until they restart.
    */
   async #removeParts(id: string): Promise<void> {
-    const { manager } = await this.opened();
-    const found: number[] = [];
-    for (let seq = 1; ; seq = (found.at(-1) ?? 0) + 1) {
+    const { manager } = await this.handles();
+    const sequences: number[] = [];
+    for (let seq = 1; ; seq = (sequences.at(-1) ?? 0) + 1) {
       const next = await this.#fetchNextPart(id, seq);
       if (next === null) break;
-      found.push(next.seq);
+      sequences.push(next.seq);
     }
-    await deleteMessages(manager, this.contentStream, found);
+    await deleteMessages(manager, this.contentStream, sequences);
   }
 
   /**
@@ -177,7 +178,7 @@ export abstract class NatsBlobStore {
    * message is replaced while they are being read.
    */
   protected async subjectSuffixes(stream: string, start: string, prefix = ''): Promise<readonly string[]> {
-    const { state } = await this.infoOf(stream, { subjects_filter: `${start}${prefix}>` });
+    const { state } = await this.fetchStreamInfo(stream, { subjects_filter: `${start}${prefix}>` });
     return Object.keys(state.subjects ?? {})
       .map((subject) => subject.slice(start.length))
       .sort();
@@ -198,18 +199,20 @@ export abstract class NatsBlobStore {
   }
 
   async #find(hash: string): Promise<StoredObject | undefined> {
-    const { manager } = await this.opened();
-    const found = await manager.streams.getMessage(this.contentStream, { last_by_subj: this.#metadataSubjectOf(hash) });
-    if (found === null) return undefined;
-    const info = found.json<ObjectInfo>();
-    return { info, data: found.data, revision: found.seq, isThere: info.deleted !== true };
+    const { manager } = await this.handles();
+    const message = await manager.streams.getMessage(this.contentStream, {
+      last_by_subj: this.#metadataSubjectOf(hash),
+    });
+    if (message === null) return undefined;
+    const info = message.json<ObjectInfo>();
+    return { info, data: message.data, revision: message.seq, exists: info.deleted !== true };
   }
 
   /** Writes a blob's metadata, with compare-and-set on `revision`. */
   async #writeInfo(hash: string, info: Uint8Array | string, revision: number): Promise<void> {
     const rollupHeaders = headers();
     rollupHeaders.set(JsHeaders.RollupHdr, JsHeaders.RollupValueSubject);
-    const { js } = await this.opened();
+    const { js } = await this.handles();
     await js.publish(this.#metadataSubjectOf(hash), info, {
       headers: rollupHeaders,
       expect: { lastSubjectSequence: revision },
@@ -222,46 +225,48 @@ export abstract class NatsBlobStore {
    * reading them, which makes their `get` hang.
    */
   async store(hash: string, content: Uint8Array, deltaBase?: string): Promise<void> {
-    const before = await this.#find(hash);
-    if (before?.isThere === true) return;
-    const { connection, js } = await this.opened();
+    const existingObject = await this.#find(hash);
+    if (existingObject?.exists === true) return;
+    const { connection, js } = await this.handles();
     // Readers expect shared parts to have the standard size. If it exceeds `max_payload`, a plain object is stored.
     const size = Math.min(partBytes, connection.info?.max_payload ?? partBytes);
     const isPlain = size < partBytes;
     const base = deltaBase === undefined || isPlain ? undefined : await this.#markShared(deltaBase);
-    const known = base === undefined ? new Map<string, string>() : partsByHash(base);
+    const reusableParts = base === undefined ? new Map<string, string>() : partsByHash(base);
     const id = nuid.next();
-    const starts = partOffsets(content.length, size);
-    const sums = isPlain ? [] : starts.map((at) => partHashOf(content, at));
-    const from = base === undefined ? '' : [...new Set([base.nuid, ...wordsIn(base.metadata?.from)])].join(' ');
+    const offsets = partOffsets(content.length, size);
+    const partHashes = isPlain ? [] : offsets.map((offset) => partHashOf(content, offset));
+    const baseIds = base === undefined ? '' : [...new Set([base.nuid, ...splitWords(base.metadata?.from)])].join(' ');
     let isInfoSent = false;
     try {
-      const publish = async (at: number): Promise<string> =>
-        String((await js.publish(this.#partsSubjectOf(id), content.subarray(at, at + size))).seq);
-      const storePart = async (at: number, i: number) => known.get(sums[i] ?? '') ?? (await publish(at));
+      const publish = async (offset: number): Promise<string> =>
+        String((await js.publish(this.#partsSubjectOf(id), content.subarray(offset, offset + size))).seq);
+      const storePart = async (offset: number, i: number) =>
+        reusableParts.get(partHashes[i] ?? '') ?? (await publish(offset));
       // The parts of a plain object are read in stream order.
-      const parts = await mapConcurrently(starts, storePart, isPlain ? 1 : partConcurrency);
+      const parts = await mapConcurrently(offsets, storePart, isPlain ? 1 : partConcurrency);
       const info: ObjectInfo = {
         name: hash,
         bucket: this.stream,
         nuid: id,
         size: content.length,
-        chunks: starts.length,
+        chunks: offsets.length,
         digest: `SHA-256=${Buffer.from(hash, 'hex').toString('base64url')}=`,
         options: { max_chunk_size: size },
         ...(!isPlain && {
-          metadata: { parts: parts.join(' '), sums: sums.join(''), ...(from === '' ? {} : { from }) },
+          metadata: { parts: parts.join(' '), sums: partHashes.join(''), ...(baseIds === '' ? {} : { from: baseIds }) },
         }),
       };
       isInfoSent = true;
-      await this.#writeInfo(hash, JSON.stringify(info), before?.revision ?? 0);
+      await this.#writeInfo(hash, JSON.stringify(info), existingObject?.revision ?? 0);
     } catch (error) {
       // Delete the parts only if the write definitely failed. If just the reply was lost, the server has the whole
-      // object. After a timeout, another request would only delay the error. `unnamed` finds any orphaned parts later.
+      // object. After a timeout, another request would only delay the error, so the parts are left to garbage
+      // collection.
       if (error instanceof JetStreamApiError || !(isInfoSent || error instanceof TimeoutError))
         await this.#removeParts(id);
       // Another replica may have stored the blob in the meantime.
-      if (!isWriteConflict(error)) await this.explain(error);
+      if (!isWriteConflict(error)) await this.rethrowExplained(error);
     }
   }
 
@@ -270,78 +275,85 @@ export abstract class NatsBlobStore {
    * undefined if it does not exist or has no part hashes.
    */
   async #markShared(hash: string): Promise<ObjectInfo | undefined> {
-    const found = await this.#find(hash);
-    if (found?.isThere !== true || found.info.metadata?.sums === undefined) return undefined;
-    const info = { ...found.info, metadata: { ...found.info.metadata, isShared: 'true' } };
+    const object = await this.#find(hash);
+    if (object?.exists !== true || object.info.metadata?.sums === undefined) return undefined;
+    const info = { ...object.info, metadata: { ...object.info.metadata, isShared: 'true' } };
     try {
-      await this.#writeInfo(hash, JSON.stringify(info), found.revision);
+      await this.#writeInfo(hash, JSON.stringify(info), object.revision);
       return info;
     } catch (error) {
       if (isWriteConflict(error)) return this.#markShared(hash);
-      return this.explain(error);
+      return this.rethrowExplained(error);
     }
   }
 
-  async unnamed(): Promise<readonly string[]> {
+  async listOrphanedUploads(): Promise<readonly string[]> {
     const ids = await this.subjectSuffixes(this.contentStream, this.#partsSubjectOf(''));
     // Usually every upload has metadata. If the counts match, skip reading it.
-    if (ids.length <= (await this.contents()).length) return [];
+    if (ids.length <= (await this.listBlobs()).length) return [];
     const referencedIds = new Set(
-      (await this.#listObjectInfos()).flatMap((info) => [info.nuid, ...wordsIn(info.metadata?.from)]),
+      (await this.#listObjectInfos()).flatMap((info) => [info.nuid, ...splitWords(info.metadata?.from)]),
     );
     return ids.filter((id) => !referencedIds.has(id));
   }
 
   async #listObjectInfos(): Promise<readonly ObjectInfo[]> {
-    const found = await mapConcurrently(await this.contents(), (name) => this.#find(name));
-    return found.flatMap((one) => (one === undefined ? [] : [one.info]));
+    const objects = await mapConcurrently(await this.listBlobs(), (name) => this.#find(name));
+    return objects.flatMap((object) => (object === undefined ? [] : [object.info]));
   }
 
-  async removeUnnamed(ids: readonly string[]): Promise<void> {
-    if (ids.length > 0) for (const id of await this.unnamed()) if (ids.includes(id)) await this.#removeParts(id);
-    const removed = this.#removed.splice(0);
-    if (removed.length === 0) return;
-    const baseIds = new Set(removed.flatMap((info) => [info.nuid, ...wordsIn(info.metadata?.from)]));
-    const used = new Set<string>();
+  async removeOrphanedUploads(ids: readonly string[]): Promise<void> {
+    if (ids.length > 0)
+      for (const id of await this.listOrphanedUploads()) if (ids.includes(id)) await this.#removeParts(id);
+    const deletedObjects = this.#deletedObjects.splice(0);
+    if (deletedObjects.length === 0) return;
+    const baseIds = new Set(deletedObjects.flatMap((info) => [info.nuid, ...splitWords(info.metadata?.from)]));
+    const usedParts = new Set<string>();
     for (const { metadata, nuid } of await this.#listObjectInfos())
-      if ([nuid, ...wordsIn(metadata?.from)].some((id) => baseIds.has(id)))
-        for (const seq of wordsIn(metadata?.parts)) used.add(seq);
-    const unused = new Set(removed.flatMap(({ metadata }) => wordsIn(metadata?.parts)).filter((seq) => !used.has(seq)));
-    await deleteMessages((await this.opened()).manager, this.contentStream, [...unused].map(Number));
+      if ([nuid, ...splitWords(metadata?.from)].some((id) => baseIds.has(id)))
+        for (const seq of splitWords(metadata?.parts)) usedParts.add(seq);
+    const unusedParts = new Set(
+      deletedObjects.flatMap(({ metadata }) => splitWords(metadata?.parts)).filter((seq) => !usedParts.has(seq)),
+    );
+    await deleteMessages((await this.handles()).manager, this.contentStream, [...unusedParts].map(Number));
   }
 
   async load(hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined> {
-    const found = await this.#find(hash);
-    if (found?.isThere !== true) return undefined;
-    const { chunks, metadata, size } = found.info;
+    const object = await this.#find(hash);
+    if (object?.exists !== true) return undefined;
+    const { chunks, metadata, size } = object.info;
     if (metadata?.parts === undefined) {
-      const parts = await this.#readPartsInOrder(found.info);
+      const parts = await this.#readPartsInOrder(object.info);
       return parts.length < chunks ? undefined : concatBytes(...parts);
     }
     const content = size === pieceBytes ? acquirePiece() : new Uint8Array(size);
     const localPartOffsets = new Map(
-      deltaBase === undefined ? [] : partOffsets(deltaBase.length).map((at) => [partHashOf(deltaBase, at), at]),
+      deltaBase === undefined
+        ? []
+        : partOffsets(deltaBase.length).map((offset) => [partHashOf(deltaBase, offset), offset]),
     );
-    const arePartsFound = await mapConcurrently(wordsIn(metadata.parts), async (seq, i) => {
-      const at = localPartOffsets.get((metadata.sums ?? '').slice(i * partHashChars, (i + 1) * partHashChars));
+    const arePartsFound = await mapConcurrently(splitWords(metadata.parts), async (seq, i) => {
+      const offset = localPartOffsets.get((metadata.sums ?? '').slice(i * partHashChars, (i + 1) * partHashChars));
       const part =
-        at === undefined ? (await this.#fetchPart(Number(seq)))?.data : deltaBase?.subarray(at, at + partBytes);
+        offset === undefined
+          ? (await this.#fetchPart(Number(seq)))?.data
+          : deltaBase?.subarray(offset, offset + partBytes);
       if (part !== undefined) content.set(part, i * partBytes);
       return part !== undefined;
     });
-    return arePartsFound.every((one) => one) ? content : undefined;
+    return arePartsFound.every((isFound) => isFound) ? content : undefined;
   }
 
   async #fetchPart(seq: number): Promise<StoredMsg | null> {
-    const { manager } = await this.opened();
+    const { manager } = await this.handles();
     // A direct get may reach a server that has not replicated the part yet, so fall back to the leader.
-    const found = await manager.direct.getMessage(this.contentStream, { seq });
-    return found ?? manager.streams.getMessage(this.contentStream, { seq });
+    const message = await manager.direct.getMessage(this.contentStream, { seq });
+    return message ?? manager.streams.getMessage(this.contentStream, { seq });
   }
 
   /** Returns an object's first part at or after a sequence. Only the leader can tell that there is none. */
   async #fetchNextPart(id: string, seq: number): Promise<StoredMsg | null> {
-    const { manager } = await this.opened();
+    const { manager } = await this.handles();
     const query = { seq, next_by_subj: this.#partsSubjectOf(id) };
     return (
       (await manager.direct.getMessage(this.contentStream, query)) ??

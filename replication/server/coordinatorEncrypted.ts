@@ -4,7 +4,7 @@
  */
 import { BytesTextError, fromBase64, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
 import { DecryptionError } from '../../protocol/cryptoTypes.ts';
-import { releasePiece } from '../messages/change.ts';
+import { releasePiece } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { invitationLifetimeMs } from '../messages/hosting.ts';
 import type { Sealer } from '../messages/seal.ts';
@@ -22,7 +22,7 @@ import type { PeerSource, PeerTransferStatus } from './peerProtocol.ts';
 
 /**
  * The first entry that every replica reads. It starts with a plain-text notice for replicas that lack the key, which
- * version 0.1 prints.
+ * version 0.2 prints.
  */
 const strategyEntryKey = 'strategy';
 const encryptedNotice =
@@ -93,14 +93,15 @@ class EncryptedCoordinator implements Coordinator {
 
   async members(): Promise<ReadonlyMap<string, string>> {
     await this.#refreshKeys();
-    const found = new Map<string, string>();
+    const publicKeys = new Map<string, string>();
     for (const key of await this.keys('region.')) {
       const entry = await this.#inner.entry(storedKeyOf(key));
       const decrypted = entry && this.#decrypt(`entry ${key}`, entry.text);
       const region = key.slice('region.'.length);
-      if (decrypted && this.#keyring.isMember(region, decrypted.isPresent)) found.set(region, fromUtf8(decrypted.text));
+      if (decrypted && this.#keyring.isMember(region, decrypted.usesCurrentKey))
+        publicKeys.set(region, fromUtf8(decrypted.plaintext));
     }
-    return found;
+    return publicKeys;
   }
 
   /**
@@ -115,10 +116,10 @@ class EncryptedCoordinator implements Coordinator {
     await this.#inner.setEntry(keyRotationEntryKey, text, expectedRevision).catch((error: unknown) => {
       failure = error;
     });
-    const found = await this.#inner.entry(keyRotationEntryKey);
-    if (found?.text !== text && (found?.revision ?? 0) === expectedRevision) throw failure;
+    const storedEntry = await this.#inner.entry(keyRotationEntryKey);
+    if (storedEntry?.text !== text && (storedEntry?.revision ?? 0) === expectedRevision) throw failure;
     await this.#refreshKeys();
-    return found?.text === text;
+    return storedEntry?.text === text;
   }
 
   #decrypt(purpose: string, text: string): ReturnType<ShareKeyring['open']> {
@@ -139,18 +140,19 @@ class EncryptedCoordinator implements Coordinator {
     const messages = await this.#inner.read(from, to);
     const open = ({ data, region }: StoredMessage) => this.#keyring.open(`messages ${region}`, data);
     // The key may have been rotated.
-    if (messages.some((one) => open(one) === undefined)) await this.#refreshKeys();
+    if (messages.some((message) => open(message) === undefined)) await this.#refreshKeys();
     return messages.map((message) => {
       const decrypted = open(message);
-      const isFromMember = decrypted && this.#keyring.isMember(message.region, decrypted.isPresent, message.sequence);
+      const isFromMember =
+        decrypted && this.#keyring.isMember(message.region, decrypted.usesCurrentKey, message.sequence);
       // An empty message has no signature, so it is rejected like any other forgery.
-      return { ...message, data: isFromMember ? decrypted.text : new Uint8Array() };
+      return { ...message, data: isFromMember ? decrypted.plaintext : new Uint8Array() };
     });
   }
 
   publish(region: string, id: string, data: Uint8Array): Promise<number> {
-    const { present: currentSealer } = this.#keyring;
-    const messageId = toHex(currentSealer.mark('ids of messages', utf8(id)));
+    const { currentSealer } = this.#keyring;
+    const messageId = toHex(currentSealer.fingerprint('ids of messages', utf8(id)));
     return this.#inner.publish(region, messageId, currentSealer.seal(`messages ${region}`, data));
   }
 
@@ -159,44 +161,47 @@ class EncryptedCoordinator implements Coordinator {
   }
 
   async announce(region: string, data: Uint8Array, kind?: AnnouncementKind): Promise<void> {
-    await this.#inner.announce?.(region, this.#keyring.present.seal(`announcements ${region}`, data), kind);
+    await this.#inner.announce?.(region, this.#keyring.currentSealer.seal(`announcements ${region}`, data), kind);
   }
 
   serve(region: string, peerSource: PeerSource): () => void {
-    const sealed: PeerSource = {
+    const encryptingSource: PeerSource = {
       find: (name) => {
-        const sealer = this.#keyring.sealers.find((one) => one.hashOf(name) !== undefined);
-        const hash = sealer?.hashOf(name);
+        const sealer = this.#keyring.sealers.find((candidate) => candidate.decryptName(name) !== undefined);
+        const hash = sealer?.decryptName(name);
         const content = hash === undefined ? undefined : peerSource.find(hash);
         if (sealer === undefined || hash === undefined || content === undefined) return undefined;
-        const text = sealer.sealContent(hash, content);
+        const ciphertext = sealer.sealContent(hash, content);
         releasePiece(content);
-        return text;
+        return ciphertext;
       },
-      onStatus: (other, name, outcome) => peerSource.onStatus(other, this.#hashOf(name) ?? '', outcome),
+      onStatus: (peer, name, outcome) => peerSource.onStatus(peer, this.#decryptName(name) ?? '', outcome),
     };
-    return this.#inner.serve?.(region, sealed) ?? (() => undefined);
+    return this.#inner.serve?.(region, encryptingSource) ?? (() => undefined);
   }
 
   async fetchFromPeer(from: string, hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined> {
-    const { present: currentSealer } = this.#keyring;
+    const { currentSealer } = this.#keyring;
     const sealed = await this.#inner.fetchFromPeer?.(
       from,
-      currentSealer.nameOf(hash),
+      currentSealer.encryptName(hash),
       sealedDeltaBase(currentSealer, hash, deltaBase),
     );
     return decryptContent(currentSealer, hash, sealed);
   }
 
   async acknowledge(from: string, region: string, hash: string, outcome: PeerTransferStatus): Promise<void> {
-    await this.#inner.acknowledge?.(from, region, this.#keyring.present.nameOf(hash), outcome);
+    await this.#inner.acknowledge?.(from, region, this.#keyring.currentSealer.encryptName(hash), outcome);
   }
 
-  watch(listener: (news: CoordinatorEvent) => void, onAnnouncement?: (one: Announcement) => void): () => void {
+  watch(
+    listener: (event: CoordinatorEvent) => void,
+    onAnnouncement?: (announcement: Announcement) => void,
+  ): () => void {
     return this.#inner.watch(listener, ({ data: sealed, region }) => {
       const decrypted = this.#keyring.open(`announcements ${region}`, sealed);
-      if (decrypted && this.#keyring.isMember(region, decrypted.isPresent))
-        onAnnouncement?.({ region, data: decrypted.text });
+      if (decrypted && this.#keyring.isMember(region, decrypted.usesCurrentKey))
+        onAnnouncement?.({ region, data: decrypted.plaintext });
     });
   }
 
@@ -204,11 +209,11 @@ class EncryptedCoordinator implements Coordinator {
 
   /** An entry that cannot be decrypted is treated as missing. */
   async entry(key: string): Promise<ShareEntry | undefined> {
-    const found = await this.#inner.entry(storedKeyOf(key));
-    if (found === undefined || key.startsWith(invitationPrefix)) return found;
-    const sealed = key === strategyEntryKey ? this.#stripNotice(found.text) : found.text;
+    const entry = await this.#inner.entry(storedKeyOf(key));
+    if (entry === undefined || key.startsWith(invitationPrefix)) return entry;
+    const sealed = key === strategyEntryKey ? this.#stripNotice(entry.text) : entry.text;
     const decrypted = this.#decrypt(`entry ${key}`, sealed);
-    if (decrypted !== undefined) return { ...found, text: fromUtf8(decrypted.text) };
+    if (decrypted !== undefined) return { ...entry, text: fromUtf8(decrypted.plaintext) };
     if (key !== strategyEntryKey) return undefined;
     throw new ReplicationError(
       'KEY_DIFFERS',
@@ -231,7 +236,7 @@ class EncryptedCoordinator implements Coordinator {
 
   setEntry(key: string, text: string, expectedRevision?: number): Promise<void> {
     if (key.startsWith(invitationPrefix)) return this.#inner.setEntry(key, text, expectedRevision);
-    const sealed = toBase64(this.#keyring.present.seal(`entry ${key}`, utf8(text)));
+    const sealed = toBase64(this.#keyring.currentSealer.seal(`entry ${key}`, utf8(text)));
     return this.#inner.setEntry(
       storedKeyOf(key),
       key === strategyEntryKey ? encryptedNotice + sealed : sealed,
@@ -248,47 +253,49 @@ class EncryptedCoordinator implements Coordinator {
   /** Tries the current key first, then the old keys, which protect data stored before a rotation. */
   async #withAnyKey<T>(attempt: (sealer: Sealer) => Promise<T | undefined>): Promise<T | undefined> {
     for (const sealer of this.#keyring.sealers) {
-      const found = await attempt(sealer);
-      if (found !== undefined) return found;
+      const result = await attempt(sealer);
+      if (result !== undefined) return result;
     }
     return undefined;
   }
 
-  #hashOf(name: string): string | undefined {
-    return this.#keyring.sealers.map((sealer) => sealer.hashOf(name)).find((hash) => hash !== undefined);
+  #decryptName(name: string): string | undefined {
+    return this.#keyring.sealers.map((sealer) => sealer.decryptName(name)).find((hash) => hash !== undefined);
   }
 
   async has(hash: string): Promise<boolean> {
-    const found = await this.#withAnyKey(async (sealer) => (await this.#inner.has(sealer.nameOf(hash))) || undefined);
-    return found === true;
+    const exists = await this.#withAnyKey(
+      async (sealer) => (await this.#inner.has(sealer.encryptName(hash))) || undefined,
+    );
+    return exists === true;
   }
 
-  async contents(): Promise<readonly string[]> {
-    const hashes = (await this.#inner.contents()).map((name) => this.#hashOf(name));
+  async listBlobs(): Promise<readonly string[]> {
+    const hashes = (await this.#inner.listBlobs()).map((name) => this.#decryptName(name));
     return [...new Set(hashes)].filter((hash) => hash !== undefined);
   }
 
   revisionOf(hash: string): Promise<number | undefined> {
-    return this.#withAnyKey((sealer) => this.#inner.revisionOf(sealer.nameOf(hash)));
+    return this.#withAnyKey((sealer) => this.#inner.revisionOf(sealer.encryptName(hash)));
   }
 
   /** Tries the blob's name under every key. At most one of them has this revision. */
   async removeContent(hash: string, revision: number): Promise<void> {
-    for (const sealer of this.#keyring.sealers) await this.#inner.removeContent(sealer.nameOf(hash), revision);
+    for (const sealer of this.#keyring.sealers) await this.#inner.removeContent(sealer.encryptName(hash), revision);
   }
 
   store(hash: string, content: Uint8Array, deltaBase?: string): Promise<void> {
-    const { present: currentSealer } = this.#keyring;
-    const base = deltaBase === undefined ? undefined : currentSealer.nameOf(deltaBase);
-    return this.#inner.store(currentSealer.nameOf(hash), currentSealer.sealContent(hash, content), base);
+    const { currentSealer } = this.#keyring;
+    const base = deltaBase === undefined ? undefined : currentSealer.encryptName(deltaBase);
+    return this.#inner.store(currentSealer.encryptName(hash), currentSealer.sealContent(hash, content), base);
   }
 
-  unnamed(): Promise<readonly string[]> {
-    return this.#inner.unnamed();
+  listOrphanedUploads(): Promise<readonly string[]> {
+    return this.#inner.listOrphanedUploads();
   }
 
-  removeUnnamed(ids: readonly string[]): Promise<void> {
-    return this.#inner.removeUnnamed(ids);
+  removeOrphanedUploads(ids: readonly string[]): Promise<void> {
+    return this.#inner.removeOrphanedUploads(ids);
   }
 
   load(hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined> {
@@ -296,7 +303,7 @@ class EncryptedCoordinator implements Coordinator {
       decryptContent(
         sealer,
         hash,
-        await this.#inner.load(sealer.nameOf(hash), sealedDeltaBase(sealer, hash, deltaBase)),
+        await this.#inner.load(sealer.encryptName(hash), sealedDeltaBase(sealer, hash, deltaBase)),
       ),
     );
   }

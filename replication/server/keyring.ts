@@ -31,10 +31,12 @@ export interface KeyOwner {
 }
 
 const rotationSchema = z.object({
+  /** The region that rotated the key. */
   by: z.string(),
   sequence: z.number(),
   /** A fingerprint of the new key. */
   mark: z.string(),
+  /** The share's keys, encrypted for each member, by region. */
   sealed: z.record(z.string(), z.string()),
 });
 type KeyRotation = z.infer<typeof rotationSchema>;
@@ -57,17 +59,20 @@ export class ShareKeyring {
     return [...this.#sealers.values()];
   }
 
-  get present(): Sealer {
-    const [currentKey] = this.#sealers.values();
-    if (currentKey === undefined) throw new ReplicationError('KEY_DIFFERS', 'this sync group has no key');
-    return currentKey;
+  get currentSealer(): Sealer {
+    const [sealer] = this.#sealers.values();
+    if (sealer === undefined) throw new ReplicationError('KEY_DIFFERS', 'this sync group has no key');
+    return sealer;
   }
 
   /** Decrypts with any of the keys, and reports whether the current key was used. */
-  open(purpose: string, sealed: Uint8Array): { readonly text: Uint8Array; readonly isPresent: boolean } | undefined {
+  open(
+    purpose: string,
+    ciphertext: Uint8Array,
+  ): { readonly plaintext: Uint8Array; readonly usesCurrentKey: boolean } | undefined {
     for (const sealer of this.sealers)
       try {
-        return { text: sealer.open(purpose, sealed), isPresent: sealer === this.present };
+        return { plaintext: sealer.open(purpose, ciphertext), usesCurrentKey: sealer === this.currentSealer };
       } catch (error) {
         if (!(error instanceof DecryptionError)) throw error;
       }
@@ -95,19 +100,19 @@ export class ShareKeyring {
    */
   createRotation(members: ReadonlyMap<string, string>, sequence: number): string {
     const { key, random, region, share } = this.#owner;
-    const bytes = (length: number): Uint8Array => random.bytes(length);
-    const currentKey = toHex(bytes(shareKeyBytes));
+    const randomBytes = (length: number): Uint8Array => random.bytes(length);
+    const currentKey = toHex(randomBytes(shareKeyBytes));
     const keys = fromHex([currentKey, ...this.#sealers.keys()].join(''));
-    const sealed = [...members].map(([name, publicKey]) => {
-      const box = sealToSigner(decodeNkeyPublic(publicKey), keys, this.#contextFor(name), bytes);
+    const sealedKeys = [...members].map(([name, publicKey]) => {
+      const box = sealToSigner(decodeNkeyPublic(publicKey), keys, this.#contextFor(name), randomBytes);
       return [name, toBase64(box)] as const;
     });
-    const mark = fingerprintOf(new Sealer(fromHex(currentKey), share, bytes));
+    const fingerprint = fingerprintOf(new Sealer(fromHex(currentKey), share, randomBytes));
     const text = JSON.stringify({
       by: region,
       sequence,
-      mark,
-      sealed: Object.fromEntries(sealed),
+      mark: fingerprint,
+      sealed: Object.fromEntries(sealedKeys),
     } satisfies KeyRotation);
     return `${toBase64(ed25519Sign(fromHex(key), signedBytes('share keys', share, utf8(text))))} ${text}`;
   }
@@ -116,33 +121,34 @@ export class ShareKeyring {
    * Loads the keys from a rotation entry.
    * @throws ReplicationError `KEY_DIFFERS` if this replica has been removed
    */
-  async applyRotation(entry: string, keyOf: PublicKeyLookup): Promise<void> {
+  async applyRotation(entry: string, lookUpPublicKey: PublicKeyLookup): Promise<void> {
     const { key, onKeys, region, share } = this.#owner;
-    const rotation = await this.#parseRotation(entry, keyOf);
+    const rotation = await this.#parseRotation(entry, lookUpPublicKey);
     if (rotation === undefined) return;
-    const sealed = rotation.sealed[region];
-    if (sealed === undefined && !this.sealers.some((sealer) => fingerprintOf(sealer) === rotation.mark))
+    const ciphertext = rotation.sealed[region];
+    if (ciphertext === undefined && !this.sealers.some((sealer) => fingerprintOf(sealer) === rotation.mark))
       throw new ReplicationError(
         'KEY_DIFFERS',
         `${rotation.by} has removed this folder from '${share}': it receives no more changes, and its local files are kept`,
       );
     this.#rotation = rotation;
-    if (sealed === undefined) return;
-    const keys = toHex(openAsSigner(fromHex(key), fromBase64(sealed), this.#contextFor(region))).match(/.{64}/g) ?? [];
-    if (keys.every((one) => this.#sealers.has(one))) return;
+    if (ciphertext === undefined) return;
+    const keys =
+      toHex(openAsSigner(fromHex(key), fromBase64(ciphertext), this.#contextFor(region))).match(/.{64}/g) ?? [];
+    if (keys.every((shareKey) => this.#sealers.has(shareKey))) return;
     this.#sealers = this.#createSealers([...keys, ...this.#sealers.keys()]);
     onKeys?.([...this.#sealers.keys()]);
   }
 
   /** Parses a rotation entry. Returns undefined if it is malformed or not signed by a replica. */
-  async #parseRotation(entry: string, keyOf: PublicKeyLookup): Promise<KeyRotation | undefined> {
-    const end = entry.indexOf(' ');
-    const text = entry.slice(end + 1);
+  async #parseRotation(entry: string, lookUpPublicKey: PublicKeyLookup): Promise<KeyRotation | undefined> {
+    const separatorIndex = entry.indexOf(' ');
+    const text = entry.slice(separatorIndex + 1);
     try {
       const rotation = rotationSchema.parse(JSON.parse(text));
-      const author = decodeNkeyPublic((await keyOf(rotation.by)) ?? '');
+      const author = decodeNkeyPublic((await lookUpPublicKey(rotation.by)) ?? '');
       const signed = signedBytes('share keys', this.#owner.share, utf8(text));
-      return ed25519Verify(author, signed, fromBase64(entry.slice(0, end))) ? rotation : undefined;
+      return ed25519Verify(author, signed, fromBase64(entry.slice(0, separatorIndex))) ? rotation : undefined;
     } catch (error) {
       if (isMalformed(error)) return undefined;
       throw error;
@@ -161,7 +167,7 @@ export class ShareKeyring {
 
 const fingerprintChars = 32;
 const fingerprintOf = (sealer: Sealer): string =>
-  toHex(sealer.mark('present key', new Uint8Array())).slice(0, fingerprintChars);
+  toHex(sealer.fingerprint('present key', new Uint8Array())).slice(0, fingerprintChars);
 
 const isMalformed = (error: unknown): boolean =>
-  [SyntaxError, z.ZodError, NkeyError, BytesTextError].some((kind) => error instanceof kind);
+  [SyntaxError, z.ZodError, NkeyError, BytesTextError].some((errorClass) => error instanceof errorClass);

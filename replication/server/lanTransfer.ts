@@ -7,11 +7,10 @@ import { type AddressInfo, BlockList, isIP } from 'node:net';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import { fromHex, fromUtf8, toHex, u32Bytes } from '../../protocol/bytes.ts';
-import { createClock } from '../../runtime/clock/clock.ts';
-import { createRandom } from '../../runtime/world/random.ts';
+import type { World } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { every } from '../../timing/waiting.ts';
-import { acquirePiece, blobBytesMax, pieceBytes, releasePiece } from '../messages/change.ts';
+import { acquirePiece, blobBytesMax, pieceBytes, releasePiece } from '../messages/content.ts';
 
 const keyBytes = 32;
 const lengthBytes = 4;
@@ -33,16 +32,13 @@ const listenerLifetimeMs = 60_000;
 /** Node.js supports pre-shared keys only with TLS 1.2. */
 const tlsOptions = { ciphers: 'PSK-AES128-GCM-SHA256', minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' } as const;
 
-const realClock = createClock();
-const random = createRandom();
-
 const familyOf = (address: string): 'ipv4' | 'ipv6' => (isIP(address) === 6 ? 'ipv6' : 'ipv4');
 
 /** Returns this machine's LAN addresses, or its loopback addresses if it has no network. */
 const ownAddresses = () => {
-  const all = Object.values(networkInterfaces()).flatMap((some) => some ?? []);
-  const others = all.filter(({ address, internal }) => !internal && !address.startsWith('fe80'));
-  return others.length === 0 ? all : others;
+  const addresses = Object.values(networkInterfaces()).flatMap((interfaceAddresses) => interfaceAddresses ?? []);
+  const lanAddresses = addresses.filter(({ address, internal }) => !internal && !address.startsWith('fe80'));
+  return lanAddresses.length === 0 ? addresses : lanAddresses;
 };
 
 /**
@@ -65,20 +61,22 @@ export const localPeerAddresses = (
 
 interface Listener {
   /** The port, key and addresses, separated by spaces. */
-  readonly where: string;
+  readonly endpoint: string;
   readonly close: () => void;
 }
 
 /** Serves blobs to LAN peers. The port is opened on demand and closed when idle. */
 export class PeerListener {
-  readonly #find: (name: string) => Uint8Array | undefined;
+  readonly #findBlob: (name: string) => Uint8Array | undefined;
   readonly #clock: Clock;
+  readonly #random: World['random'];
   readonly #connections = new Set<TLSSocket>();
   #listener: Promise<Listener> | undefined;
   #lastRequestMs = 0;
 
-  constructor(find: (name: string) => Uint8Array | undefined, clock: Clock = realClock) {
-    this.#find = find;
+  constructor(findBlob: (name: string) => Uint8Array | undefined, { clock, random }: Pick<World, 'clock' | 'random'>) {
+    this.#random = random;
+    this.#findBlob = findBlob;
     this.#clock = clock;
   }
 
@@ -86,18 +84,18 @@ export class PeerListener {
   async open(): Promise<string> {
     this.#lastRequestMs = this.#clock.elapsed();
     this.#listener ??= this.#open();
-    return (await this.#listener).where;
+    return (await this.#listener).endpoint;
   }
 
   async close(): Promise<void> {
-    const opened = this.#listener;
+    const listener = this.#listener;
     this.#listener = undefined;
-    (await opened?.catch(() => undefined))?.close();
+    (await listener?.catch(() => undefined))?.close();
   }
 
   async #open(): Promise<Listener> {
-    const key = random.bytes(keyBytes);
-    const closed = new AbortController();
+    const key = this.#random.bytes(keyBytes);
+    const closeController = new AbortController();
     const server = createServer(
       { ...tlsOptions, pskCallback: () => key, handshakeTimeout: idleTimeoutMs },
       (socket) => {
@@ -114,27 +112,27 @@ export class PeerListener {
       const isIdle = this.#connections.size === 0 && nowMs - this.#lastRequestMs > listenerIdleMs;
       if (isIdle || nowMs - openedMs >= listenerLifetimeMs) void this.close();
     };
-    every(this.#clock, listenerIdleMs, closeIfExpired, closed.signal);
+    every(this.#clock, listenerIdleMs, closeIfExpired, closeController.signal);
     const { port } = server.address() as AddressInfo;
     const endpoint = [port, toHex(key), ...ownAddresses().map(({ address }) => address)].join(' ');
     const close = (): void => {
-      closed.abort();
+      closeController.abort();
       server.close();
-      for (const one of this.#connections) one.destroy();
+      for (const socket of this.#connections) socket.destroy();
     };
-    return { where: endpoint, close };
+    return { endpoint, close };
   }
 
   async #serve(socket: TLSSocket): Promise<void> {
     socket.setTimeout(listenerIdleMs, () => socket.destroy());
-    let text = '';
+    let partialLine = '';
     try {
       for await (const data of socket) {
-        text += fromUtf8(data);
-        const names = text.split('\n');
-        text = names.pop() ?? '';
-        if (text.length > nameCharsMax) break;
-        for (const name of names) await send(socket, this.#find(name) ?? new Uint8Array());
+        partialLine += fromUtf8(data);
+        const names = partialLine.split('\n');
+        partialLine = names.pop() ?? '';
+        if (partialLine.length > nameCharsMax) break;
+        for (const name of names) await send(socket, this.#findBlob(name) ?? new Uint8Array());
       }
     } catch {
       // Ignore the error. The peer falls back to the server.
@@ -205,7 +203,7 @@ class PeerConnection {
     this.#socket.destroy();
   }
 
-  ask(name: string): Promise<Uint8Array> {
+  request(name: string): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       if (!this.isOpen) return reject(new Error('the connection was closed'));
       this.#pending.push({ resolve, reject });
@@ -215,13 +213,13 @@ class PeerConnection {
 
   /** Consumes received bytes. Returns whether to keep reading. */
   #read(data: Uint8Array): boolean {
-    for (let at = 0; at < data.length; )
-      at += this.#content === undefined ? this.#readHeader(data, at) : this.#readBody(data, at);
+    for (let offset = 0; offset < data.length; )
+      offset += this.#content === undefined ? this.#readHeader(data, offset) : this.#readBody(data, offset);
     return this.isOpen;
   }
 
-  #readHeader(data: Uint8Array, at: number): number {
-    const part = data.subarray(at, at + lengthBytes - this.#headerLength);
+  #readHeader(data: Uint8Array, offset: number): number {
+    const part = data.subarray(offset, offset + lengthBytes - this.#headerLength);
     this.#header.set(part, this.#headerLength);
     this.#headerLength += part.length;
     if (this.#headerLength < lengthBytes) return part.length;
@@ -233,9 +231,9 @@ class PeerConnection {
     return part.length;
   }
 
-  #readBody(data: Uint8Array, at: number): number {
+  #readBody(data: Uint8Array, offset: number): number {
     const content = this.#content ?? new Uint8Array();
-    const part = data.subarray(at, at + content.length - this.#contentLength);
+    const part = data.subarray(offset, offset + content.length - this.#contentLength);
     content.set(part, this.#contentLength);
     this.#contentLength += part.length;
     if (this.#contentLength === content.length) this.#completeReply();
@@ -255,21 +253,26 @@ const connectToPeer = async (endpoint: string): Promise<PeerConnection | undefin
   const connections = localPeerAddresses(addresses, ownAddresses()).map(
     (address) => new PeerConnection(address, Number(port), fromHex(key)),
   );
-  const first = await Promise.any(connections.map((connection) => connection.open())).catch(() => undefined);
-  for (const connection of connections) if (connection !== first) connection.close();
-  return first;
+  const fastest = await Promise.any(connections.map((connection) => connection.open())).catch(() => undefined);
+  for (const connection of connections) if (connection !== fastest) connection.close();
+  return fastest;
 };
 
 interface PeerEntry {
-  readonly line: Promise<PeerConnection | undefined>;
-  readonly triedMs: number;
+  readonly connecting: Promise<PeerConnection | undefined>;
+  readonly attemptedAtMs: number;
   /** The connection, once it is established. */
-  found?: PeerConnection;
+  connection?: PeerConnection;
 }
 
 /** A pool of connections to LAN peers. */
 export class LanPeers {
   readonly #peers = new Map<string, PeerEntry>();
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   /**
    * Fetches a blob. Returns undefined if the peer is not directly reachable or does not have it. `resolveEndpoint` gets
@@ -277,26 +280,29 @@ export class LanPeers {
    */
   async load(region: string, name: string, resolveEndpoint: () => Promise<string>): Promise<Uint8Array | undefined> {
     const connection = await this.#connectionTo(region, resolveEndpoint);
-    const content = await connection?.ask(name).catch(() => undefined);
+    const content = await connection?.request(name).catch(() => undefined);
     return content?.length === 0 ? undefined : content;
   }
 
   #connectionTo(region: string, resolveEndpoint: () => Promise<string>): Promise<PeerConnection | undefined> {
-    const known = this.#peers.get(region);
-    const isUsable = known?.found?.isOpen ?? realClock.elapsed() - (known?.triedMs ?? -retryMs) < retryMs;
-    if (known !== undefined && isUsable) return known.line;
+    const cachedEntry = this.#peers.get(region);
+    if (cachedEntry !== undefined) {
+      // An attempt that is pending or has failed is not repeated until the retry delay has passed.
+      const isRecentAttempt = this.#clock.elapsed() - cachedEntry.attemptedAtMs < retryMs;
+      if (cachedEntry.connection?.isOpen ?? isRecentAttempt) return cachedEntry.connecting;
+    }
     const connection = resolveEndpoint()
       .then(connectToPeer)
       .catch(() => undefined);
-    const next: PeerEntry = { line: connection, triedMs: realClock.elapsed() };
-    this.#peers.set(region, next);
-    return connection.then((found) => {
-      if (found !== undefined) next.found = found;
-      return found;
+    const entry: PeerEntry = { connecting: connection, attemptedAtMs: this.#clock.elapsed() };
+    this.#peers.set(region, entry);
+    return connection.then((established) => {
+      if (established !== undefined) entry.connection = established;
+      return established;
     });
   }
 
   close(): void {
-    for (const { line: connection } of this.#peers.values()) void connection.then((found) => found?.close());
+    for (const { connecting } of this.#peers.values()) void connecting.then((connection) => connection?.close());
   }
 }

@@ -5,7 +5,7 @@
 import { createInbox, errors, type Msg, type NatsConnection } from 'nats';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { inboxPrefixOf } from '../../storage/jetstream/connection.ts';
-import { acquirePiece, blobBytesMax, partBytes, pieceBytes, releasePiece } from '../messages/change.ts';
+import { acquirePiece, blobBytesMax, partBytes, pieceBytes, releasePiece } from '../messages/content.ts';
 import { peerInbox } from '../messages/hosting.ts';
 import { mapConcurrently, partHashOf, partOffsets } from './contentsNats.ts';
 import type { LanPeers, PeerListener } from './lanTransfer.ts';
@@ -43,14 +43,14 @@ export const peerRequestHandler = (
   peerListener?: Pick<PeerListener, 'open'>,
 ): ((message: Pick<Msg, 'data' | 'respond'>) => void) => {
   const pieceCache = new Map<string, Uint8Array>();
-  const pieceOf = (name: string): Uint8Array | undefined => {
+  const loadPiece = (name: string): Uint8Array | undefined => {
     const piece = pieceCache.get(name) ?? peerSource.find(name);
     if (piece !== undefined) pieceCache.set(name, piece);
-    for (const [first, old] of pieceCache) {
+    for (const [oldestName, oldestPiece] of pieceCache) {
       if (pieceCache.size <= cachedPiecesMax) break;
-      pieceCache.delete(first);
+      pieceCache.delete(oldestName);
       // Release the buffer in a microtask, after nats.js has copied this tick's replies.
-      void Promise.resolve(old).then(releasePiece);
+      void Promise.resolve(oldestPiece).then(releasePiece);
     }
     return piece;
   };
@@ -61,16 +61,17 @@ export const peerRequestHandler = (
       return emptyReply;
     };
   const handlers: Readonly<Record<string, Handler>> = {
-    about: (name) => utf8(String(pieceOf(name)?.length ?? '')),
+    about: (name) => utf8(String(loadPiece(name)?.length ?? '')),
     sums: (name) => {
-      const piece = pieceOf(name);
+      const piece = loadPiece(name);
       return utf8(
         piece === undefined
           ? ''
-          : [piece.length, ...partOffsets(piece.length).map((at) => partHashOf(piece, at))].join(' '),
+          : [piece.length, ...partOffsets(piece.length).map((offset) => partHashOf(piece, offset))].join(' '),
       );
     },
-    parts: (name, from, to) => pieceOf(name)?.subarray(Number(from) * partBytes, Number(to) * partBytes) ?? emptyReply,
+    parts: (name, from, to) =>
+      loadPiece(name)?.subarray(Number(from) * partBytes, Number(to) * partBytes) ?? emptyReply,
     works: statusHandler('works'),
     took: statusHandler('took'),
     ignored: statusHandler('ignored'),
@@ -117,20 +118,26 @@ export const requestFromPeer = async (
     ).data;
   const loadOverLan = () => lanPeers?.load(subject, name, async () => fromUtf8(await request('near')));
   try {
-    const whole = deltaBase === undefined ? await loadOverLan() : undefined;
-    if (whole !== undefined) return whole;
-    const [size = '', ...sums] = fromUtf8(await request(deltaBase === undefined ? 'about' : 'sums', name)).split(' ');
+    const lanContent = deltaBase === undefined ? await loadOverLan() : undefined;
+    if (lanContent !== undefined) return lanContent;
+    const [size = '', ...partHashes] = fromUtf8(await request(deltaBase === undefined ? 'about' : 'sums', name)).split(
+      ' ',
+    );
     if (!/^\d+$/.test(size) || Number(size) > blobBytesMax) return undefined;
     const content = Number(size) === pieceBytes ? acquirePiece() : new Uint8Array(Number(size));
     const parts = partOffsets(content.length).map((_, i) => i);
-    const missing = parts.filter((i) => !copyPart(content, deltaBase, i, sums[i]));
-    const other = deltaBase !== undefined && missing.length > parts.length / 2 ? await loadOverLan() : undefined;
-    if (other !== undefined) return other;
-    const fitting = Math.floor((connection.info?.max_payload ?? Number.POSITIVE_INFINITY) / partBytes);
-    if (fitting === 0 && missing.length > 0) return undefined;
-    await mapConcurrently(groupIntoRanges(missing, Math.min(partsPerReply, fitting)), async ([from, to]) => {
-      content.set(await request('parts', name, from, to), from * partBytes);
-    });
+    const missingParts = parts.filter((i) => !copyPart(content, deltaBase, i, partHashes[i]));
+    const lanFallback =
+      deltaBase !== undefined && missingParts.length > parts.length / 2 ? await loadOverLan() : undefined;
+    if (lanFallback !== undefined) return lanFallback;
+    const partsPerPayload = Math.floor((connection.info?.max_payload ?? Number.POSITIVE_INFINITY) / partBytes);
+    if (partsPerPayload === 0 && missingParts.length > 0) return undefined;
+    await mapConcurrently(
+      groupIntoRanges(missingParts, Math.min(partsPerReply, partsPerPayload)),
+      async ({ from, to }) => {
+        content.set(await request('parts', name, from, to), from * partBytes);
+      },
+    );
     return content;
   } catch (error) {
     if (error instanceof errors.RequestError || error instanceof errors.TimeoutError) return undefined;
@@ -142,12 +149,12 @@ export const requestFromPeer = async (
 const copyPart = (
   content: Uint8Array,
   deltaBase: Uint8Array | undefined,
-  i: number,
-  sum: string | undefined,
+  partIndex: number,
+  partHash: string | undefined,
 ): boolean => {
-  const at = i * partBytes;
-  if (deltaBase === undefined || at >= deltaBase.length || partHashOf(deltaBase, at) !== sum) return false;
-  content.set(deltaBase.subarray(at, Math.min(at + partBytes, content.length)), at);
+  const offset = partIndex * partBytes;
+  if (deltaBase === undefined || offset >= deltaBase.length || partHashOf(deltaBase, offset) !== partHash) return false;
+  content.set(deltaBase.subarray(offset, Math.min(offset + partBytes, content.length)), offset);
   return true;
 };
 
@@ -155,12 +162,12 @@ const copyPart = (
 const groupIntoRanges = (
   parts: readonly number[],
   countMax: number,
-): readonly (readonly [from: number, to: number])[] => {
-  const runs: [from: number, to: number][] = [];
+): readonly { readonly from: number; readonly to: number }[] => {
+  const ranges: { from: number; to: number }[] = [];
   for (const part of parts) {
-    const last = runs.at(-1);
-    if (last !== undefined && last[1] === part && part - last[0] < countMax) last[1] = part + 1;
-    else runs.push([part, part + 1]);
+    const last = ranges.at(-1);
+    if (last?.to === part && part - last.from < countMax) last.to = part + 1;
+    else ranges.push({ from: part, to: part + 1 });
   }
-  return runs;
+  return ranges;
 };

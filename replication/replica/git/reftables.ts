@@ -4,8 +4,9 @@
  * a conflict copy. It is usable only with all its tables, which git deletes during compaction, so they are restored for
  * as long as the conflict is open.
  */
-import { type FileMetadata, hashOf, inlineBytesMax } from '../../messages/change.ts';
-import { isGitInternal, linesOf, tablesListSuffix } from '../../messages/gitFiles.ts';
+import type { FileMetadata } from '../../messages/change.ts';
+import { hashOf, inlineBytesMax } from '../../messages/content.ts';
+import { inlineLines, isGitInternal, tablesListSuffix } from '../../messages/gitFiles.ts';
 import { joinPath, parentOf } from '../../messages/paths.ts';
 import { losersOf } from '../../messages/versions.ts';
 import { type ReadPart, tryRead } from '../disk.ts';
@@ -22,14 +23,17 @@ export interface ReftableConflict {
 }
 
 /** Describes a `tables.list` conflict. Returns undefined for any other file. */
-export const reftableConflictOf = (replica: Replica, { path, versions }: FileRecord): ReftableConflict | undefined => {
+export const describeReftableConflict = (
+  replica: Replica,
+  { path, versions }: FileRecord,
+): ReftableConflict | undefined => {
   if (!isGitInternal(path) || !path.endsWith(tablesListSuffix)) return undefined;
-  const losersWithCopies = losersOf(versions).filter((one) => replica.hasConflictCopy(one));
+  const losersWithCopies = losersOf(versions).filter((version) => replica.hasConflictCopy(version));
   return {
     directory: path.slice(0, -tablesListSuffix.length),
-    others: losersWithCopies.map((one) => ({
-      region: one.region,
-      name: replica.conflictCopyPathOf(one).slice(parentOf(path).length + 1),
+    others: losersWithCopies.map((version) => ({
+      region: version.region,
+      name: replica.conflictCopyPathOf(version).slice(parentOf(path).length + 1),
     })),
   };
 };
@@ -39,20 +43,20 @@ export const restoreListedTables = async (context: FolderContext): Promise<void>
   const { replica } = context;
   const { records, tables } = replica;
   for (const { path, versions } of records.conflictsEndingWith(tablesListSuffix))
-    for (const name of new Set(versions.flatMap(({ file }) => linesOf(file) ?? []))) {
+    for (const name of new Set(versions.flatMap(({ file }) => inlineLines(file) ?? []))) {
       const record = records.file(joinPath(parentOf(path), name));
       const table = record?.versions[0].file.kind === 'deleted' ? readLastContent(context, record) : undefined;
-      if (table !== undefined) await tables.write(() => replica.declare(table));
+      if (table !== undefined) await tables.write(() => replica.overrideVersions(table));
     }
 };
 
 const readLastContent = (context: FolderContext, { disk: onDisk, path }: FileRecord): FileMetadata | undefined => {
   if (onDisk?.kind !== 'file') {
-    const old = context.replica.history.of(path, 1)[0]?.file;
-    return old && withInlineContent(old, findLocalReaders(context, old));
+    const lastVersion = context.replica.history.list(path, 1)[0]?.file;
+    return lastVersion && withInlineContent(lastVersion, findLocalReaders(context, lastVersion));
   }
   const { clock: _clock, isIgnored: _isIgnored, stamp: _stamp, ...file } = onDisk;
-  return withInlineContent({ ...file, path }, [(at, length) => context.disk.read(path, at, length)]);
+  return withInlineContent({ ...file, path }, [(offset, length) => context.disk.read(path, offset, length)]);
 };
 
 /** Inlines the content of a small file, as its change requires. */

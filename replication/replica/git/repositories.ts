@@ -1,6 +1,7 @@
 /** Handles git branches so that no commit is lost when two users commit to the same branch concurrently. */
 import { utf8 } from '../../../protocol/bytes.ts';
-import { type ChangeEvent, hashOf, pieceBytes } from '../../messages/change.ts';
+import type { ChangeEvent } from '../../messages/change.ts';
+import { hashOf, pieceBytes } from '../../messages/content.ts';
 import { isGitBranch, parentOf, pathProblem, repositoryOf } from '../../messages/paths.ts';
 import { losersOf } from '../../messages/versions.ts';
 import { type Disk, type TargetFile, tryRead } from '../disk.ts';
@@ -26,18 +27,21 @@ const headsPrefix = 'refs/heads/';
 const branchOf = (path: string): string => path.slice(path.indexOf(headsPrefix) + headsPrefix.length);
 
 /** Describes a branch conflict. Returns undefined if the path is not a branch. */
-export const branchConflictOf = (replica: Replica, { path, versions }: FileRecord): BranchConflict | undefined => {
+export const describeBranchConflict = (
+  replica: Replica,
+  { path, versions }: FileRecord,
+): BranchConflict | undefined => {
   if (!isGitBranch(path)) return undefined;
   const repository = path.slice(0, path.indexOf(`/${headsPrefix}`));
-  const nameOf = (version: ChangeEvent): string =>
+  const revisionName = (version: ChangeEvent): string =>
     replica.hasConflictCopy(version)
       ? branchOf(replica.conflictCopyPathOf(version))
       : new TextDecoder().decode(version.file.data).trim();
-  const others = losersOf(versions).filter(({ file }) => file.kind === 'file');
+  const losers = losersOf(versions).filter(({ file }) => file.kind === 'file');
   return {
     repository: /(?:^|\/)\.git$/.test(repository) ? parentOf(repository) : repository,
     branch: branchOf(path),
-    others: others.map((one) => ({ region: one.region, name: nameOf(one) })),
+    others: losers.map((loser) => ({ region: loser.region, name: revisionName(loser) })),
   };
 };
 
@@ -48,7 +52,7 @@ export const packedRefsDirs = (paths: Iterable<string>): ReadonlySet<string> =>
   new Set(
     [...paths].flatMap((path) => {
       const [, submodule] = /^(.*?\.git\/modules\/.+?)\/(?:packed-refs$|refs\/heads\/)/.exec(path) ?? [];
-      return [repositoryOf(path), submodule].filter((one) => one !== undefined);
+      return [repositoryOf(path), submodule].filter((directory) => directory !== undefined);
     }),
   );
 
@@ -59,9 +63,9 @@ const stagedRefFileName = 'branch';
  * Whether the local git has written `packed-refs` since the last scan. Otherwise the file may come from another
  * replica.
  */
-const wasPackedLocally = (known: FileRecord | undefined, list: Uint8Array): boolean => {
-  const hashes = [known?.disk?.hash, ...(known?.versions ?? []).map(({ file }) => file.hash)];
-  return !hashes.includes(hashOf(list));
+const wasPackedLocally = (record: FileRecord | undefined, packedRefs: Uint8Array): boolean => {
+  const hashes = [record?.disk?.hash, ...(record?.versions ?? []).map(({ file }) => file.hash)];
+  return !hashes.includes(hashOf(packedRefs));
 };
 
 /**
@@ -78,14 +82,16 @@ const wasPrunedLocally = (branch: FileRecord | undefined, text: Uint8Array): boo
  */
 const writeLooseRef = async (
   disk: Disk,
-  wanted: TargetFile,
+  targetFile: TargetFile,
   text: Uint8Array,
   isCurrent: () => boolean,
 ): Promise<boolean> => {
   try {
     await disk.stage(stagedRefFileName, 0, text);
     return (
-      isCurrent() && makeParents(disk, wanted.path) && disk.install(wanted, stagedRefFileName, undefined) !== undefined
+      isCurrent() &&
+      makeParents(disk, targetFile.path) &&
+      disk.install(targetFile, stagedRefFileName, undefined) !== undefined
     );
   } catch {
     return false;
@@ -106,20 +112,21 @@ export const unpackBranches = async (
   repository: string,
 ): Promise<readonly string[]> => {
   const packedRefsPath = `${repository}/packed-refs`;
-  const list = disk.stat(packedRefsPath);
-  if (list?.kind !== 'file' || list.size > pieceBytes || disk.isReadOnly) return [];
-  const bytes = tryRead(() => disk.read(packedRefsPath, 0, list.size)) ?? new Uint8Array();
-  const isNew = wasPackedLocally(records.file(packedRefsPath), bytes);
+  const packedRefsEntry = disk.stat(packedRefsPath);
+  if (packedRefsEntry?.kind !== 'file' || packedRefsEntry.size > pieceBytes || disk.isReadOnly) return [];
+  const bytes = tryRead(() => disk.read(packedRefsPath, 0, packedRefsEntry.size)) ?? new Uint8Array();
+  const isPackedLocally = wasPackedLocally(records.file(packedRefsPath), bytes);
   // Stop if `packed-refs` changes, because a branch may have been deleted. A ref that git has just written is never
   // overwritten.
-  const isCurrent = (): boolean => disk.stat(packedRefsPath)?.stamp === list.stamp;
+  const isCurrent = (): boolean => disk.stat(packedRefsPath)?.stamp === packedRefsEntry.stamp;
   const unpacked: string[] = [];
   for (const [, commit, name] of new TextDecoder().decode(bytes).matchAll(packedBranchPattern)) {
-    const [path, text] = [`${repository}/${name}`, utf8(`${commit}\n`)];
+    const path = `${repository}/${name}`;
+    const text = utf8(`${commit}\n`);
     if (pathProblem(path) !== undefined || disk.isIgnored(path, false) || !disk.isGone(path)) continue;
-    if (!isNew && !wasPrunedLocally(records.file(path), text)) continue;
-    const wanted = { path, modifiedMs: list.modifiedMs, isExecutable: false, stamp: undefined };
-    if (await writeLooseRef(disk, wanted, text, isCurrent)) unpacked.push(path);
+    if (!isPackedLocally && !wasPrunedLocally(records.file(path), text)) continue;
+    const targetFile = { path, modifiedMs: packedRefsEntry.modifiedMs, isExecutable: false, stamp: undefined };
+    if (await writeLooseRef(disk, targetFile, text, isCurrent)) unpacked.push(path);
     else if (!isCurrent()) break;
   }
   return unpacked;

@@ -6,6 +6,7 @@ import type { Replica } from '../replica.ts';
 
 export interface FolderActivity {
   readonly region: string;
+  /** The kind of change. */
   readonly what: 'added' | 'changed' | 'deleted' | 'committed';
   /** Time of the latest change in the group, in Unix ms. */
   readonly atMs: number;
@@ -24,30 +25,32 @@ type Activity = Pick<FolderActivity, 'region' | 'what' | 'atMs'> & { readonly pa
 
 /** Returns the recent activity, newest first. */
 export const recentActivity = ({ history, records }: Replica): readonly FolderActivity[] => {
-  const added = records.newest(rowsMax).flatMap(({ path, versions: [winner] }): Activity[] => {
+  const additions = records.newestFiles(rowsMax).flatMap(({ path, versions: [winner] }): Activity[] => {
     const isNew = winner.file.kind === 'file' && winner.type === 'CREATE' && originalPathOf(path) === path;
     if (!isNew || repositoryOf(path) !== undefined) return [];
     return [{ path, region: winner.region, what: 'added', atMs: detectedAtMs(winner) }];
   });
-  const changed = [...history.of('', rowsMax), ...history.branches(rowsMax)].flatMap((old): Activity[] => {
-    const { path } = old.file;
-    const about = { region: old.region, atMs: old.untilMs };
-    if (old.region === '') return [];
-    if (repositoryOf(path) === undefined)
-      return [{ ...about, path, what: old.type === 'DELETE' ? 'deleted' : 'changed' }];
-    return isGitBranch(path) && old.type !== 'DELETE'
-      ? [{ ...about, path: parentOf(repositoryOf(path) ?? ''), what: 'committed' }]
-      : [];
-  });
-  return groupActivities([...added, ...changed].sort((a, b) => b.atMs - a.atMs));
+  const modifications = [...history.list('', rowsMax), ...history.listBranchVersions(rowsMax)].flatMap(
+    (oldVersion): Activity[] => {
+      const { path } = oldVersion.file;
+      const authorAndTime = { region: oldVersion.region, atMs: oldVersion.untilMs };
+      if (oldVersion.region === '') return [];
+      if (repositoryOf(path) === undefined)
+        return [{ ...authorAndTime, path, what: oldVersion.type === 'DELETE' ? 'deleted' : 'changed' }];
+      return isGitBranch(path) && oldVersion.type !== 'DELETE'
+        ? [{ ...authorAndTime, path: parentOf(repositoryOf(path) ?? ''), what: 'committed' }]
+        : [];
+    },
+  );
+  return groupActivities([...additions, ...modifications].sort((a, b) => b.atMs - a.atMs));
 };
 
 const groupActivities = (newestFirst: readonly Activity[]): readonly FolderActivity[] => {
   const groups: { readonly first: Activity; readonly paths: Set<string>; sinceMs: number }[] = [];
   for (const activity of newestFirst) {
-    const isSame = ({ first, sinceMs }: (typeof groups)[number]): boolean =>
+    const acceptsActivity = ({ first, sinceMs }: (typeof groups)[number]): boolean =>
       first.region === activity.region && first.what === activity.what && sinceMs - activity.atMs < groupGapMs;
-    const group = groups.findLast(isSame);
+    const group = groups.findLast(acceptsActivity);
     if (group === undefined && groups.length === groupsMax) break;
     if (group === undefined) groups.push({ first: activity, paths: new Set([activity.path]), sinceMs: activity.atMs });
     else {

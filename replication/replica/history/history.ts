@@ -5,7 +5,8 @@ import type { Clock } from '../../../timing/clock.ts';
 import type { ChangeEvent, ChangeType, FileMetadata } from '../../messages/change.ts';
 import { repositoryOf } from '../../messages/paths.ts';
 import { isDiskFull } from '../disk.ts';
-import { type DiskRecord, type FileRecord, pathRangeOf, type RegionRecords } from '../records.ts';
+import { pathRangeOf } from '../pagination.ts';
+import type { DiskRecord, FileRecord, RegionRecords } from '../records.ts';
 
 export interface OldVersion {
   readonly file: FileMetadata;
@@ -37,7 +38,7 @@ const historyTableSql = [
 
 const columns = 'path, until, region, type, file, name, stamp';
 
-const versionOf = ([path, until, region, type, file, name, stamp]: Row): OldVersion => ({
+const toOldVersion = ([path, until, region, type, file, name, stamp]: Row): OldVersion => ({
   file: { ...(decodeCbor(file as Uint8Array) as FileMetadata), path: path as string },
   untilMs: until as number,
   region: region as string,
@@ -46,14 +47,16 @@ const versionOf = ([path, until, region, type, file, name, stamp]: Row): OldVers
   stamp: (stamp ?? undefined) as string | undefined,
 });
 
-/** Minimum interval between updates to the `needed` timestamp of a conflicting version. */
+/**
+ * Minimum interval between updates to a conflicting version's `needed` column, from which its retention period counts.
+ */
 const retentionRefreshIntervalMs = 3_600_000;
 /** Only the first version within this interval is kept, because some applications save every second. */
 const coalesceMs = 10_000;
 /** How long an archived file is assumed to be still open. Most applications close a file within this time. */
 const assumedOpenMs = 60_000;
 /** Maximum bytes of inlined old content stored in the database for local edits. */
-const inlineBytesMax = 67_108_864;
+const inlineHistoryBytesMax = 67_108_864;
 const hourMs = 3_600_000;
 
 export class VersionHistory {
@@ -82,12 +85,18 @@ export class VersionHistory {
 
   /** Records a file that is being moved to `.isochron/versions/`. */
   recordArchived(path: string, hash: string, name: string, stamp: string): void {
-    const known = this.#records.file(path);
+    const record = this.#records.file(path);
     // Attribute the replacement to the pending remote change, if there is one. Otherwise the user is restoring an older
     // version.
-    const replacingChange = known !== undefined && known.writing !== 'done' ? known.versions[0] : undefined;
+    const replacingChange = record !== undefined && record.writing !== 'done' ? record.versions[0] : undefined;
     const type = replacingChange?.file.kind === 'deleted' ? 'DELETE' : 'UPDATE';
-    const file = fileOf(path, known?.disk) ?? { path, kind: 'file', size: 0, modifiedMs: 0, isExecutable: false };
+    const file = toFileMetadata(path, record?.disk) ?? {
+      path,
+      kind: 'file',
+      size: 0,
+      modifiedMs: 0,
+      isExecutable: false,
+    };
     const details = {
       untilMs: this.nowMs,
       region: replacingChange?.region ?? this.#region,
@@ -103,17 +112,17 @@ export class VersionHistory {
    * archive it.
    */
   recordLocalChange({ disk, path, versions }: FileRecord, { file: { hash }, type }: ChangeEvent): void {
-    const file = fileOf(path, disk);
+    const file = toFileMetadata(path, disk);
     if (file === undefined || file.hash === hash) return;
     // Skip the version if a restore has already archived it, or if another one was recorded moments ago.
     const sql = 'SELECT 1 FROM version WHERE path = ? AND until > ? AND (hash = ? OR (name IS NULL AND ?))';
     const isEdit = type === 'DELETE' ? 0 : 1;
     if (this.#tables.row(sql, path, this.nowMs - coalesceMs, file.hash, isEdit) !== undefined) return;
-    const data = versions.find((one) => one.file.hash === file.hash)?.file.data;
+    const data = versions.find((version) => version.file.hash === file.hash)?.file.data;
     this.#inlineBytes ??= Number(
       this.#tables.row('SELECT sum(length(file)) FROM version WHERE name IS NULL')?.[0] ?? 0,
     );
-    const canInline = data !== undefined && this.#inlineBytes + data.length < inlineBytesMax;
+    const canInline = data !== undefined && this.#inlineBytes + data.length < inlineHistoryBytesMax;
     if (canInline) this.#inlineBytes += data.length;
     const details = { untilMs: this.nowMs, region: this.#region, type, name: undefined, stamp: undefined };
     this.#add({ ...details, file: canInline ? { ...file, data } : file });
@@ -147,15 +156,15 @@ export class VersionHistory {
     this.#writeNow(() => this.#tables.change('UPDATE version SET name = NULL WHERE name = ?', name));
   }
 
-  forget(name: string): void {
+  remove(name: string): void {
     this.#writeNow(() => this.#tables.change('DELETE FROM version WHERE name = ?', name));
   }
 
   /** Restarts the retention period of content that a conflict still needs. */
   extendRetention(hashes: ReadonlySet<string>): void {
     const sql = 'UPDATE version SET needed = ? WHERE hash IN (SELECT value FROM json_each(?)) AND needed < ?';
-    const cells = [this.nowMs, JSON.stringify([...hashes]), this.nowMs - retentionRefreshIntervalMs];
-    if (hashes.size > 0) this.#writeNow(() => this.#tables.change(sql, ...cells));
+    const parameters = [this.nowMs, JSON.stringify([...hashes]), this.nowMs - retentionRefreshIntervalMs];
+    if (hashes.size > 0) this.#writeNow(() => this.#tables.change(sql, ...parameters));
   }
 
   /**
@@ -172,7 +181,7 @@ export class VersionHistory {
 
   // ── Queries
 
-  named(name: string): OldVersion | undefined {
+  findByName(name: string): OldVersion | undefined {
     return this.#queryVersions('name = ?', name)[0];
   }
 
@@ -183,7 +192,7 @@ export class VersionHistory {
   }
 
   /** Returns the stamps of recently archived files. */
-  newStamps(): Map<string, string> {
+  recentStamps(): Map<string, string> {
     const sql = 'SELECT name, stamp FROM version WHERE needed > ? AND name IS NOT NULL';
     return new Map(
       this.#tables.rows(sql, this.nowMs - assumedOpenMs).map(([name, stamp]) => [name as string, stamp as string]),
@@ -191,7 +200,7 @@ export class VersionHistory {
   }
 
   /** Returns a version with this content that still has an archived file. */
-  withContent(hash: string): OldVersion | undefined {
+  findByContent(hash: string): OldVersion | undefined {
     return this.#queryVersions('hash = ? AND name IS NOT NULL LIMIT 1', hash)[0];
   }
 
@@ -200,16 +209,17 @@ export class VersionHistory {
    * `words` are included. Git's internal files change with every commit, so they are omitted unless `path` is inside a
    * git directory.
    */
-  of(path: string, limit: number, words = ''): readonly OldVersion[] {
-    const wanted = words.split(/\s+/).filter((word) => word !== '');
-    const wordFilters = wanted.map(() => 'AND instr(lower(path), lower(?)) > 0').join(' ');
+  list(path: string, limit: number, words = ''): readonly OldVersion[] {
+    const searchWords = words.split(/\s+/).filter((word) => word !== '');
+    const wordFilters = searchWords.map(() => 'AND instr(lower(path), lower(?)) > 0').join(' ');
     const isInGitDirectory = repositoryOf(`${path}/`) !== undefined;
-    const where = `(path = ? OR (path > ? AND path < ?)) ${wordFilters} ${isInGitDirectory ? '' : "AND path NOT LIKE '%.git/%'"} ORDER BY until DESC, number DESC LIMIT ?`;
-    return this.#queryVersions(where, path, ...pathRangeOf(path), ...wanted, limit);
+    const gitFilter = isInGitDirectory ? '' : "AND path NOT LIKE '%.git/%'";
+    const condition = `(path = ? OR (path > ? AND path < ?)) ${wordFilters} ${gitFilter} ORDER BY until DESC, number DESC LIMIT ?`;
+    return this.#queryVersions(condition, path, ...pathRangeOf(path), ...searchWords, limit);
   }
 
   /** Returns the old versions of git branches, newest first. Each commit produces one. */
-  branches(limit: number): readonly OldVersion[] {
+  listBranchVersions(limit: number): readonly OldVersion[] {
     return this.#queryVersions("path LIKE '%.git/refs/heads/%' ORDER BY until DESC LIMIT ?", limit);
   }
 
@@ -217,12 +227,12 @@ export class VersionHistory {
    * Returns the version of a file that was current at `timeMs`. For a directory, returns one for each file that has
    * changed since. If a version is no longer retained, the previous one is returned instead.
    */
-  at(path: string, timeMs: number): readonly OldVersion[] {
+  versionsAt(path: string, timeMs: number): readonly OldVersion[] {
     // With min(), SQLite takes the other columns from the row that has the minimum.
-    const next = `SELECT ${columns}, min(until) FROM version WHERE (path = ? OR (path > ? AND path < ?)) AND until >= ? GROUP BY path`;
-    const found = this.#tables.rows(next, path, ...pathRangeOf(path), timeMs).map(versionOf);
-    return found.map((one) =>
-      one.file.modifiedMs > timeMs ? (this.#lastVersionBefore(one.file.path, timeMs) ?? one) : one,
+    const sql = `SELECT ${columns}, min(until) FROM version WHERE (path = ? OR (path > ? AND path < ?)) AND until >= ? GROUP BY path`;
+    const versions = this.#tables.rows(sql, path, ...pathRangeOf(path), timeMs).map(toOldVersion);
+    return versions.map((version) =>
+      version.file.modifiedMs > timeMs ? (this.#lastVersionBefore(version.file.path, timeMs) ?? version) : version,
     );
   }
 
@@ -236,7 +246,7 @@ export class VersionHistory {
    * Returns the archived files that have not been needed since this time, and deletes the expired rows that have no
    * file.
    */
-  olderThan(timeMs: number): readonly { readonly name: string; readonly hash: string }[] {
+  expireBefore(timeMs: number): readonly { readonly name: string; readonly hash: string }[] {
     this.#writeNow(() => this.#tables.change('DELETE FROM version WHERE needed < ? AND name IS NULL', timeMs));
     this.#inlineBytes = undefined;
     const rows = this.#tables.rows('SELECT name, hash FROM version WHERE needed < ?', timeMs);
@@ -247,13 +257,13 @@ export class VersionHistory {
    * Returns the versions older than `timeMs` that can be deleted because an earlier version exists in the same hour.
    * The state at the start of each hour is kept, as is the last content of a deleted file.
    */
-  thinnable(timeMs: number): readonly { readonly name: string; readonly hash: string }[] {
+  thinBefore(timeMs: number): readonly { readonly name: string; readonly hash: string }[] {
     // Scanning all versions is slow, so it happens at most once an hour.
     if (this.#lastThinnedMs > this.nowMs - hourMs) return [];
     this.#lastThinnedMs = this.nowMs;
-    const where = `needed < ? AND type <> '' AND EXISTS (SELECT 1 FROM version AS first WHERE first.path = version.path AND first.type = version.type AND first.until < version.until AND first.until >= version.until / ${hourMs} * ${hourMs})`;
-    const rows = this.#tables.rows(`SELECT name, hash FROM version WHERE name IS NOT NULL AND ${where}`, timeMs);
-    this.#writeNow(() => this.#tables.change(`DELETE FROM version WHERE name IS NULL AND ${where}`, timeMs));
+    const condition = `needed < ? AND type <> '' AND EXISTS (SELECT 1 FROM version AS first WHERE first.path = version.path AND first.type = version.type AND first.until < version.until AND first.until >= version.until / ${hourMs} * ${hourMs})`;
+    const rows = this.#tables.rows(`SELECT name, hash FROM version WHERE name IS NOT NULL AND ${condition}`, timeMs);
+    this.#writeNow(() => this.#tables.change(`DELETE FROM version WHERE name IS NULL AND ${condition}`, timeMs));
     return rows.map(([name, hash]) => ({ name: name as string, hash: hash as string }));
   }
 
@@ -263,12 +273,12 @@ export class VersionHistory {
     return { count: count ?? 0, bytes: bytes ?? 0 };
   }
 
-  #queryVersions(where: string, ...cells: readonly SqlValue[]): readonly OldVersion[] {
-    return this.#tables.rows(`SELECT ${columns} FROM version WHERE ${where}`, ...cells).map(versionOf);
+  #queryVersions(condition: string, ...parameters: readonly SqlValue[]): readonly OldVersion[] {
+    return this.#tables.rows(`SELECT ${columns} FROM version WHERE ${condition}`, ...parameters).map(toOldVersion);
   }
 }
 
-const fileOf = (path: string, disk: DiskRecord | undefined): FileMetadata | undefined => {
+const toFileMetadata = (path: string, disk: DiskRecord | undefined): FileMetadata | undefined => {
   if (disk === undefined || disk.kind !== 'file') return undefined;
   const { clock: _clock, isIgnored: _isIgnored, stamp: _stamp, ...file } = disk;
   return { ...file, path };

@@ -2,11 +2,13 @@
 
 import { errorText } from '../../../protocol/errors.ts';
 import { delay } from '../../../timing/waiting.ts';
-import { type FileMetadata, hashOf, inlineBytesMax, takeBatch } from '../../messages/change.ts';
+import type { FileMetadata } from '../../messages/change.ts';
+import { hashOf, inlineBytesMax, takeBatch } from '../../messages/content.ts';
 import { ReplicationError, simplifyErrorText } from '../../messages/errors.ts';
 import { pathProblem } from '../../messages/paths.ts';
 import type { Coordinator } from '../../server/coordinator.ts';
-import { copyToStaging, tryRead, Yielder } from '../disk.ts';
+import { copyToStaging, tryRead } from '../disk.ts';
+import { Yielder } from '../yielder.ts';
 import { makeParents } from './retention.ts';
 import {
   archiveNewerFiles,
@@ -56,12 +58,12 @@ export const restoreVersions = async (
     isNewer: files.some((file) => file.path === path && file.modifiedMs > atMs),
     failed: [] as { path: string; reason: string }[],
   };
-  const missing: FileMetadata[] = [];
-  const tryOne = async (file: FileMetadata): Promise<void> => {
+  const missingFiles: FileMetadata[] = [];
+  const tryRestore = async (file: FileMetadata): Promise<void> => {
     const target = destinationPathOf(request, file);
     try {
-      const outcome = await restoreOne(restoreContext, file, target, yielder);
-      if (outcome === 'missing') missing.push({ ...file, path: target });
+      const outcome = await restoreFile(restoreContext, file, target, yielder);
+      if (outcome === 'missing') missingFiles.push({ ...file, path: target });
       else if (outcome === 'same') result.same++;
       else result.restored.push(target);
     } catch (error) {
@@ -70,53 +72,53 @@ export const restoreVersions = async (
     }
   };
   // Restore in batches, because flushing many small files together takes no longer than flushing one.
-  for (let rest = files; rest.length > 0; ) {
-    const batch = takeBatch(rest.slice(0, batchSize), (file) => file);
-    rest = rest.slice(batch.length);
-    await Promise.all(batch.map(tryOne));
+  for (let remainingFiles = files; remainingFiles.length > 0; ) {
+    const batch = takeBatch(remainingFiles.slice(0, batchSize), (file) => file);
+    remainingFiles = remainingFiles.slice(batch.length);
+    await Promise.all(batch.map(tryRestore));
     await restoreContext.disk.flush();
   }
   if (request.removeLater === true) result.removed = await archiveNewerFiles(restoreContext, later, yielder);
   const removed = new Set(result.removed);
-  result.newer = later.filter((one) => one.kind !== 'folder' && !removed.has(one.path)).map((one) => one.path);
-  if (missing.length > 0) await requestDownloads(restoreContext, missing, result, context);
+  result.newer = later.filter((file) => file.kind !== 'folder' && !removed.has(file.path)).map((file) => file.path);
+  if (missingFiles.length > 0) await requestDownloads(restoreContext, missingFiles, result, context);
   return result;
 };
 
 export const explainNoVersion = ({ disk, replica: { history } }: RestoreContext, path: string): string => {
-  if (history.of(path, 1).length > 0) return `${path} has not changed since then`;
-  const what = disk.stat(path) === undefined ? 'no such file' : 'it has not changed';
-  return `${path}: ${what} in the retained history`;
+  if (history.list(path, 1).length > 0) return `${path} has not changed since then`;
+  const reason = disk.stat(path) === undefined ? 'no such file' : 'it has not changed';
+  return `${path}: ${reason} in the retained history`;
 };
 
 const batchSize = 100;
 const attemptsMax = 5;
 
-const restoreOne = async (
+const restoreFile = async (
   restoreContext: RestoreContext,
   file: FileMetadata,
   path: string,
   yielder: Yielder,
 ): Promise<'restored' | 'missing' | 'same'> => {
-  const { disk, touched } = restoreContext;
-  const fault = pathProblem(path);
-  if (fault !== undefined) throw new Error(`its name ${fault}`);
+  const { disk, dirtyPaths } = restoreContext;
+  const problem = pathProblem(path);
+  if (problem !== undefined) throw new Error(`its name ${problem}`);
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const entry = disk.stat(path);
     if (entry !== undefined && entry.kind !== 'file') throw new Error(`a ${entry.kind} now exists at this path`);
     const currentHash = entry === undefined ? undefined : await hashFileOnDisk(restoreContext, path, entry, yielder);
     if (currentHash === file.hash && entry?.isExecutable === file.isExecutable) return 'same';
-    const content = await stageLocalContent(restoreContext, file, yielder);
-    if (content === undefined) return 'missing';
+    const stagedName = await stageLocalContent(restoreContext, file, yielder);
+    if (stagedName === undefined) return 'missing';
     if (!makeParents(disk, path)) throw new Error('its folder has been replaced by a file');
     // The stamp check is atomic with the replacement. A concurrent edit is preserved and causes a retry.
     const isStateKnown = entry === undefined || currentHash !== undefined;
     const installedEntry = isStateKnown
-      ? disk.install({ ...file, path, stamp: entry?.stamp }, content, currentHash)
+      ? disk.install({ ...file, path, stamp: entry?.stamp }, stagedName, currentHash)
       : undefined;
-    disk.dropStaged(content);
+    disk.dropStaged(stagedName);
     if (installedEntry === undefined) continue;
-    touched?.add(path);
+    dirtyPaths?.add(path);
     return 'restored';
   }
   throw new Error('it is being modified');
@@ -132,9 +134,9 @@ const stageLocalContent = async (
   yielder: Yielder,
 ): Promise<string | undefined> => {
   const { disk } = restoreContext;
-  const copy = `restored-${++stagedCopyCount}`;
+  const stagedName = `restored-${++stagedCopyCount}`;
   for (const read of findLocalReaders(restoreContext, file))
-    if (await copyToStaging(disk, copy, file, read, yielder)) return copy;
+    if (await copyToStaging(disk, stagedName, file, read, yielder)) return stagedName;
   return undefined;
 };
 
@@ -147,13 +149,14 @@ export const loadContent = async (
   file: FileMetadata,
 ): Promise<Uint8Array | undefined> => {
   if (file.kind !== 'file' || file.size > displayBytesMax) return undefined;
-  const matchesHash = (found: Uint8Array | undefined): boolean => found !== undefined && hashOf(found) === file.hash;
-  const found = findLocalReaders(restoreContext, file)
+  const matchesHash = (content: Uint8Array | undefined): boolean =>
+    content !== undefined && hashOf(content) === file.hash;
+  const localContent = findLocalReaders(restoreContext, file)
     .map((read) => tryRead(() => read(0, file.size)))
     .find(matchesHash);
-  if (found !== undefined) return found;
-  const stored = await restoreContext.coordinator?.load(file.hash).catch(() => undefined);
-  return matchesHash(stored) ? stored : undefined;
+  if (localContent !== undefined) return localContent;
+  const serverContent = await restoreContext.coordinator?.load(file.hash).catch(() => undefined);
+  return matchesHash(serverContent) ? serverContent : undefined;
 };
 
 /** Timeout for another replica to supply missing content. Each replica checks for requests at least every 30 s. */
@@ -170,21 +173,21 @@ const requestDownloads = async (
   result: { readonly coming: string[]; readonly failed: { path: string; reason: string }[] },
   { clock, signal }: TaskContext,
 ): Promise<void> => {
-  const { coordinator, downloads, others, publishRequests } = restoreContext;
-  const isAlone = others === undefined || others.size === 0;
-  const waiting = new Set(files);
+  const { coordinator, downloads, peers, publishRequests } = restoreContext;
+  const hasNoPeers = peers === undefined || peers.size === 0;
+  const pendingFiles = new Set(files);
   let reason =
     coordinator === undefined
       ? 'its content is not on this disk; retry while isochron replicate is running'
       : 'its content is not on this disk, and no other computer has sent it';
   try {
-    for (let endMs = clock.elapsed() + peerUploadTimeoutMs, sent = 0; coordinator !== undefined; ) {
-      const scheduled = await scheduleAvailable(restoreContext, coordinator, waiting);
-      result.coming.push(...scheduled);
-      const sentNow = countUploadedPieces(restoreContext);
-      if (scheduled.length > 0 || sentNow !== sent) endMs = clock.elapsed() + peerUploadTimeoutMs;
-      sent = sentNow;
-      if (waiting.size === 0 || isAlone || clock.elapsed() > endMs) break;
+    for (let endMs = clock.elapsed() + peerUploadTimeoutMs, lastPieceCount = 0; coordinator !== undefined; ) {
+      const scheduledPaths = await scheduleAvailable(restoreContext, coordinator, pendingFiles);
+      result.coming.push(...scheduledPaths);
+      const pieceCount = countUploadedPieces(restoreContext);
+      if (scheduledPaths.length > 0 || pieceCount !== lastPieceCount) endMs = clock.elapsed() + peerUploadTimeoutMs;
+      lastPieceCount = pieceCount;
+      if (pendingFiles.size === 0 || hasNoPeers || clock.elapsed() > endMs) break;
       publishRequests?.();
       await delay(clock, retryMs, signal);
     }
@@ -194,32 +197,32 @@ const requestDownloads = async (
     reason = `its content is not on this disk, and ${simplifyErrorText(errorText(error))}`;
   } finally {
     // Withdraw the requests, or other replicas would keep trying to serve them.
-    for (const { hash } of waiting) downloads?.missing.delete(hash);
+    for (const { hash } of pendingFiles) downloads?.missing.delete(hash);
   }
-  result.failed.push(...[...waiting].map(({ path }) => ({ path, reason })));
+  result.failed.push(...[...pendingFiles].map(({ path }) => ({ path, reason })));
 };
 
 /**
- * Schedules the files that the server has, removes them from `waiting` and returns their paths. The rest are requested
- * from other replicas.
+ * Schedules the files that the server has, removes them from `pendingFiles` and returns their paths. The rest are
+ * requested from other replicas.
  */
 const scheduleAvailable = async (
   { downloads, replica }: RestoreContext,
   coordinator: Coordinator,
-  waiting: Set<FileMetadata>,
+  pendingFiles: Set<FileMetadata>,
 ): Promise<readonly string[]> => {
-  const scheduled: string[] = [];
-  for (const file of waiting) {
+  const scheduledPaths: string[] = [];
+  for (const file of pendingFiles) {
     downloads?.missing.set(file.hash, file.size);
     if (!(await coordinator.has(file.hash))) continue;
     downloads?.missing.delete(file.hash);
-    waiting.delete(file);
+    pendingFiles.delete(file);
     // Small files must be inlined in their change.
     const data = file.size > inlineBytesMax ? undefined : await coordinator.load(file.hash);
-    await replica.tables.write(() => replica.declare(data === undefined ? file : { ...file, data }));
-    scheduled.push(file.path);
+    await replica.tables.write(() => replica.overrideVersions(data === undefined ? file : { ...file, data }));
+    scheduledPaths.push(file.path);
   }
-  return scheduled;
+  return scheduledPaths;
 };
 
 /**

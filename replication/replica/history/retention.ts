@@ -10,10 +10,11 @@
 import type { ActorWorld } from '../../../runtime/core/define.ts';
 import { parentOf } from '../../messages/paths.ts';
 import { forkCopyPath, originalPathOf } from '../../messages/versions.ts';
-import { type Disk, readAndHash, Yielder } from '../disk.ts';
-import { paginate } from '../records.ts';
+import { type Disk, readAndHash } from '../disk.ts';
+import { noLimit, paginate } from '../pagination.ts';
 import type { Replica } from '../replica.ts';
 import type { FolderContext, ReplicaContext } from '../site.ts';
+import { Yielder } from '../yielder.ts';
 import type { OldVersion } from './history.ts';
 
 const dayMs = 86_400_000;
@@ -22,11 +23,11 @@ const retentionMsDefault = 30 * dayMs;
 /** Metadata key for the retention period in ms, if the user has set one. */
 export const retentionKey = 'keepMs';
 export const retentionMsOf = ({ records }: Replica): number =>
-  Number(records.value(retentionKey) ?? retentionMsDefault);
+  Number(records.metadata(retentionKey) ?? retentionMsDefault);
 
 /** Returns the size limit of the archive. There is no limit if the user has set a retention period. */
 export const archiveBytesMax = ({ disk, replica }: Pick<ReplicaContext, 'disk' | 'replica'>): number | undefined =>
-  replica.records.value(retentionKey) === undefined
+  replica.records.metadata(retentionKey) === undefined
     ? disk?.archive.bytesMax(replica.history.totals().bytes)
     : undefined;
 
@@ -48,7 +49,7 @@ export const maintainArchive = async (
     stamps.delete(name);
   }
   // These files were deleted manually, or the process was killed between writing the row and the file.
-  for (const name of stamps.keys()) if (disk.archive.stat(name) === undefined) replica.history.forget(name);
+  for (const name of stamps.keys()) if (disk.archive.stat(name) === undefined) replica.history.remove(name);
   await expireVersions(context, yielder);
 };
 
@@ -60,7 +61,7 @@ export const recoverRecentLateWrites = async (
   signal: AbortSignal,
 ): Promise<void> => {
   const yielder = new Yielder(world.clock, signal);
-  for (const [name, stamp] of context.replica.history.newStamps()) {
+  for (const [name, stamp] of context.replica.history.recentStamps()) {
     await yielder.step();
     await recoverLateWrite(world, context, name, stamp, report, yielder);
   }
@@ -79,9 +80,9 @@ const recoverLateWrite = async (
   const version = await ensureHistoryRow(context, name, yielder);
   if (version === undefined || !(await isArchivedFileModified(disk, name, version, yielder))) return;
   const { path } = version.file;
-  const copy = unarchiveAsCopy(disk, name, path, replica.region);
-  if (copy === undefined) report(path, 'an application is still writing to it, but its folder has been deleted');
-  else log.warn('late_change', { path, copy });
+  const copyPath = unarchiveAsCopy(disk, name, path, replica.region);
+  if (copyPath === undefined) report(path, 'an application is still writing to it, but its folder has been deleted');
+  else log.warn('late_change', { path, copy: copyPath });
 };
 
 /** Adds history rows for archived files that have none. */
@@ -93,8 +94,8 @@ export const indexArchive = async (
 };
 
 /**
- * Returns the history row of an archived file. The row is created if a power cut, a full disk or an older release left
- * none.
+ * Returns the history row of an archived file, and creates it if necessary. It is missing after a power cut or a full
+ * disk, and for files archived by version 0.2, which had no history table.
  */
 const ensureHistoryRow = async (
   { disk, replica }: Pick<FolderContext, 'disk' | 'replica'>,
@@ -102,24 +103,24 @@ const ensureHistoryRow = async (
   yielder: Yielder,
 ): Promise<OldVersion | undefined> => {
   const { history } = replica;
-  const known = history.named(name);
-  if (known !== undefined) return known;
-  const origin = disk.archive.originOf(name);
+  const existingRow = history.findByName(name);
+  if (existingRow !== undefined) return existingRow;
+  const origin = disk.archive.parseName(name);
   const hash = origin.hash ?? (await hashArchivedFile(disk, name, yielder));
   const archivedFile = disk.archive.stat(name);
   // The file has just been moved back into the folder.
   if (archivedFile === undefined || hash === undefined) return undefined;
-  const { isExecutable, archivedAtMs: leftMs, modifiedMs, size, stamp } = archivedFile;
-  const found: OldVersion = {
+  const { isExecutable, archivedAtMs, modifiedMs, size, stamp } = archivedFile;
+  const recoveredRow: OldVersion = {
     file: { path: origin.path ?? name, kind: 'file', size, hash, modifiedMs, isExecutable },
-    untilMs: Math.floor(leftMs),
+    untilMs: Math.floor(archivedAtMs),
     region: '',
     type: '',
     name,
     stamp: origin.stamp ?? stamp,
   };
   // A concurrent task may have created the row in the meantime.
-  return history.named(name) ?? history.record(found);
+  return history.findByName(name) ?? history.record(recoveredRow);
 };
 
 /** Metadata key for the time at which the server last confirmed the local clock, in Unix ms. */
@@ -133,18 +134,18 @@ const clockTrustMs = 30 * dayMs;
 const expireVersions = async (context: FolderContext, yielder: Yielder): Promise<void> => {
   const { disk, replica } = context;
   const { history, records } = replica;
-  if (history.nowMs > Number(records.value(clockConfirmedKey) ?? history.nowMs) + clockTrustMs) return;
-  const needed = hashesInConflict(replica);
+  if (history.nowMs > Number(records.metadata(clockConfirmedKey) ?? history.nowMs) + clockTrustMs) return;
+  const neededHashes = hashesInConflict(replica);
   const yesterdayMs = history.nowMs - dayMs;
-  history.extendRetention(needed);
-  const hasCustomRetention = records.value(retentionKey) !== undefined;
-  const old = [
-    ...history.olderThan(history.nowMs - retentionMsOf(replica)),
-    ...(hasCustomRetention ? [] : history.thinnable(yesterdayMs)),
+  history.extendRetention(neededHashes);
+  const hasCustomRetention = records.metadata(retentionKey) !== undefined;
+  const expiredVersions = [
+    ...history.expireBefore(history.nowMs - retentionMsOf(replica)),
+    ...(hasCustomRetention ? [] : history.thinBefore(yesterdayMs)),
   ];
-  for (const { hash, name } of old) {
+  for (const { hash, name } of expiredVersions) {
     await yielder.step();
-    if (!needed.has(hash)) disk.archive.drop(name);
+    if (!neededHashes.has(hash)) disk.archive.drop(name);
   }
   const { bytes } = history.totals();
   const excessBytes = bytes - (archiveBytesMax(context) ?? bytes);
@@ -166,11 +167,11 @@ export const evictionCandidates = async (
     if (disk.archive.stat(name)?.stamp === version.stamp) files.push(version);
   }
   if (files.length === 0) return [];
-  const needed = hashesInConflict(replica);
-  await addPendingWriteHashes(needed, replica, yielder);
-  const evictable = files.filter(({ file }) => !needed.has(file.hash)).sort((a, b) => b.untilMs - a.untilMs);
+  const neededHashes = hashesInConflict(replica);
+  await addPendingWriteHashes(neededHashes, replica, yielder);
+  const evictable = files.filter(({ file }) => !neededHashes.has(file.hash)).sort((a, b) => b.untilMs - a.untilMs);
   const laterInDay = laterVersionsOfDay(evictable, replica.history.nowMs - dayMs);
-  return [...evictable.filter((one) => !laterInDay.has(one)), ...laterInDay].map(({ file, name = '' }) => ({
+  return [...evictable.filter((version) => !laterInDay.has(version)), ...laterInDay].map(({ file, name = '' }) => ({
     name,
     size: file.size,
   }));
@@ -178,9 +179,11 @@ export const evictionCandidates = async (
 
 /** Returns all but the first version of each file on each day. The state at the start of a day is the most valuable. */
 const laterVersionsOfDay = (newestFirst: readonly OldVersion[], beforeMs: number): ReadonlySet<OldVersion> => {
-  const firstVersionByDay = new Map(newestFirst.map((one) => [dailyGroupKey(one), one]));
+  const firstVersionByDay = new Map(newestFirst.map((version) => [dailyGroupKey(version), version]));
   return new Set(
-    newestFirst.filter((one) => one.untilMs < beforeMs && firstVersionByDay.get(dailyGroupKey(one)) !== one),
+    newestFirst.filter(
+      (version) => version.untilMs < beforeMs && firstVersionByDay.get(dailyGroupKey(version)) !== version,
+    ),
   );
 };
 const dailyGroupKey = ({ file, type, untilMs }: OldVersion): string =>
@@ -194,28 +197,32 @@ export interface EvictionCandidate {
 /** Evicts files until this many bytes are freed. Returns false if nothing can be evicted. */
 export const evictVersions = ({ disk }: FolderContext, evictable: EvictionCandidate[], bytes: number): boolean => {
   if (evictable.length === 0) return false;
-  for (let freed = 0; freed < Math.max(1, bytes); ) {
+  for (let freedBytes = 0; freedBytes < Math.max(1, bytes); ) {
     const oldest = evictable.pop();
     if (oldest === undefined) break;
     disk.archive.evict(oldest.name);
-    freed += oldest.size;
+    freedBytes += oldest.size;
   }
   return true;
 };
 
 /**
- * Adds the content hashes of pending writes to `needed`. For a renamed file or a conflict copy, the archive may hold
- * the only copy.
+ * Adds the content hashes of pending writes to `neededHashes`. For a renamed file or a conflict copy, the archive may
+ * hold the only copy.
  */
-const addPendingWriteHashes = async (needed: Set<string>, { records }: Replica, yielder: Yielder): Promise<void> => {
-  for (const pendingWrites of paginate((after, limit) => records.due(after, limit))) {
-    for (const { versions } of pendingWrites) needed.add(versions[0].file.hash);
+const addPendingWriteHashes = async (
+  neededHashes: Set<string>,
+  { records }: Replica,
+  yielder: Yielder,
+): Promise<void> => {
+  for (const pendingWrites of paginate((after, limit) => records.pendingWrites(after, limit))) {
+    for (const { versions } of pendingWrites) neededHashes.add(versions[0].file.hash);
     await yielder.step();
   }
 };
 
 const hashesInConflict = ({ records }: Replica): Set<string> =>
-  new Set(records.conflicts(-1).flatMap(({ versions }) => versions.map(({ file }) => file.hash)));
+  new Set(records.conflicts(noLimit).flatMap(({ versions }) => versions.map(({ file }) => file.hash)));
 
 /**
  * Whether an archived file was modified. Timestamps alone are unreliable on some file systems, so the hash is checked
@@ -233,7 +240,7 @@ const isArchivedFileModified = async (
 };
 
 const hashArchivedFile = (disk: Disk, name: string, yielder: Yielder): Promise<string | undefined> =>
-  readAndHash(disk.archive.stat(name)?.size ?? 0, (at, length) => disk.readArchived(name, at, length), yielder);
+  readAndHash(disk.archive.stat(name)?.size ?? 0, (offset, length) => disk.readArchived(name, offset, length), yielder);
 
 /**
  * Moves an archived file back into the folder as a conflict copy. The file is moved rather than copied, so that further
@@ -242,15 +249,15 @@ const hashArchivedFile = (disk: Disk, name: string, yielder: Yielder): Promise<s
 const unarchiveAsCopy = (disk: Disk, name: string, path: string, region: string): string | undefined => {
   if (!makeParents(disk, path)) return undefined;
   for (let count = 1; ; count++) {
-    const copy = forkCopyPath(originalPathOf(path), count === 1 ? region : `${region}-${count}`);
-    if (disk.unarchive(name, copy)) return copy;
+    const copyPath = forkCopyPath(originalPathOf(path), count === 1 ? region : `${region}-${count}`);
+    if (disk.unarchive(name, copyPath)) return copyPath;
   }
 };
 
 export const makeParents = (disk: Disk, path: string): boolean => {
   const parent = parentOf(path);
   if (parent === '') return true;
-  const seen = disk.stat(parent);
-  if (seen !== undefined) return seen.kind === 'folder';
+  const entry = disk.stat(parent);
+  if (entry !== undefined) return entry.kind === 'folder';
   return makeParents(disk, parent) && disk.makeFolder(parent) !== undefined;
 };

@@ -7,10 +7,12 @@
 import type { Clock } from '../../../timing/clock.ts';
 import { detectedAtMs, type FileMetadata } from '../../messages/change.ts';
 import { isWithin, joinPath, repositoryOf } from '../../messages/paths.ts';
-import { type Disk, type DiskEntry, type ReadPart, readAndHash, Yielder } from '../disk.ts';
-import { type FileRecord, paginate } from '../records.ts';
+import { type Disk, type DiskEntry, type ReadPart, readAndHash } from '../disk.ts';
+import { paginate } from '../pagination.ts';
+import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
 import type { ReplicaContext } from '../site.ts';
+import { Yielder } from '../yielder.ts';
 
 export interface RestoreRequest {
   /** The file or directory to restore. */
@@ -27,7 +29,7 @@ export interface RestoreRequest {
 
 /** The dependencies of a restore. The optional fields are present only while the replica is running. */
 export interface RestoreContext
-  extends Partial<Pick<ReplicaContext, 'coordinator' | 'downloads' | 'others' | 'touched'>> {
+  extends Partial<Pick<ReplicaContext, 'coordinator' | 'downloads' | 'peers' | 'dirtyPaths'>> {
   readonly replica: Replica;
   readonly disk: Disk;
   /** Makes the replica publish the list of content that it is missing. */
@@ -79,24 +81,26 @@ export const viewAtTime = async (
     skippedRepositories.add(repository);
     return true;
   };
-  const known = replica.history.at(path, atMs).map(({ file }) => file);
+  const oldVersions = replica.history.versionsAt(path, atMs).map(({ file }) => file);
   const isLater = (file: FileMetadata): boolean => file.path !== path && file.modifiedMs > atMs;
-  const wanted = only === undefined ? undefined : new Set(only);
-  const changed = known.filter((file) => wanted?.has(file.path) !== false && !isSkipped(file));
-  const unchanged =
+  const selectedPaths = only === undefined ? undefined : new Set(only);
+  const changedFiles = oldVersions.filter((file) => selectedPaths?.has(file.path) !== false && !isSkipped(file));
+  const unchangedRecords =
     only === undefined
-      ? await findFilesWithoutHistory(replica, path, new Set(known.map((one) => one.path)), yielder)
+      ? await findFilesWithoutHistory(replica, path, new Set(oldVersions.map((file) => file.path)), yielder)
       : [];
-  const shareCreatedMs = unchanged.some((one) => addedAtMs(one) > atMs)
+  const shareCreatedMs = unchangedRecords.some((record) => addedAtMs(record) > atMs)
     ? await findShareCreationTime(replica, yielder)
     : 0;
-  const isNew = (one: FileRecord): boolean => addedAtMs(one) > atMs && atMs >= shareCreatedMs;
+  const isNew = (record: FileRecord): boolean => addedAtMs(record) > atMs && atMs >= shareCreatedMs;
   const currentFiles = (isAddedLater: boolean) =>
-    unchanged.filter((one) => isNew(one) === isAddedLater).map(({ versions: [{ file }] }) => file);
+    unchangedRecords.filter((record) => isNew(record) === isAddedLater).map(({ versions: [{ file }] }) => file);
   return {
     // A restore to another destination also needs the files that have not changed.
-    files: [...changed.filter((file) => !isLater(file)), ...(to === path ? [] : currentFiles(false))].filter(isFile),
-    later: [...changed.filter(isLater), ...currentFiles(true)]
+    files: [...changedFiles.filter((file) => !isLater(file)), ...(to === path ? [] : currentFiles(false))].filter(
+      isFile,
+    ),
+    later: [...changedFiles.filter(isLater), ...currentFiles(true)]
       .filter((file) => !isSkipped(file))
       .sort((a, b) => (a.path < b.path ? 1 : -1)),
     repositories: [...skippedRepositories],
@@ -109,15 +113,15 @@ const isFile = ({ kind }: FileMetadata): boolean => kind === 'file';
 const findFilesWithoutHistory = async (
   { records }: Replica,
   path: string,
-  known: ReadonlySet<string>,
+  pathsWithHistory: ReadonlySet<string>,
   yielder: Yielder,
 ): Promise<readonly FileRecord[]> => {
-  const found: FileRecord[] = [];
+  const matches: FileRecord[] = [];
   for (const page of paginate((after, limit) => records.filesBelow(path, after, limit))) {
     await yielder.step();
-    found.push(...page.filter((one) => one.disk !== undefined && !known.has(one.path)));
+    matches.push(...page.filter((record) => record.disk !== undefined && !pathsWithHistory.has(record.path)));
   }
-  return found;
+  return matches;
 };
 
 /** Returns when a file was added to the share, or 0 if that is unknown because it has changed since. */
@@ -142,23 +146,23 @@ export const previewRestore = async (
   const { disk } = context;
   const yielder = new Yielder(clock, signal);
   const { files, later, repositories } = await viewAtTime(context, request, yielder);
-  const found = { missing: [] as string[], changed: [] as string[], same: 0, elsewhere: 0 };
+  const preview = { missing: [] as string[], changed: [] as string[], same: 0, elsewhere: 0 };
   for (const file of files) {
     await yielder.step();
     const target = destinationPathOf(request, file);
     const entry = disk.stat(target);
     if (entry?.kind === 'file' && (await hashFileOnDisk(context, target, entry, yielder)) === file.hash) {
-      found.same++;
+      preview.same++;
       continue;
     }
-    (entry === undefined ? found.missing : found.changed).push(target);
-    if (findLocalReaders(context, file).length === 0) found.elsewhere++;
+    (entry === undefined ? preview.missing : preview.changed).push(target);
+    if (findLocalReaders(context, file).length === 0) preview.elsewhere++;
   }
   return {
-    ...found,
+    ...preview,
     later: later
-      .filter(({ kind, path: one }) => kind !== 'folder' && disk.stat(one) !== undefined)
-      .map((one) => one.path),
+      .filter(({ kind, path }) => kind !== 'folder' && disk.stat(path) !== undefined)
+      .map((file) => file.path),
     repositories,
   };
 };
@@ -166,22 +170,22 @@ export const previewRestore = async (
 /** Moves files that were created later to the archive, and returns their paths. */
 export const archiveNewerFiles = async (
   context: RestoreContext,
-  later: readonly FileMetadata[],
+  newerFiles: readonly FileMetadata[],
   yielder: Yielder,
 ): Promise<readonly string[]> => {
-  const { disk, touched } = context;
-  const removed: string[] = [];
-  for (const { path } of later) {
+  const { disk, dirtyPaths } = context;
+  const removedPaths: string[] = [];
+  for (const { path } of newerFiles) {
     const entry = disk.stat(path);
     if (entry === undefined) continue;
     const hash = entry.kind === 'file' ? await hashFileOnDisk(context, path, entry, yielder) : undefined;
-    // The file is being modified.
+    // A file has no hash if it changed while it was being read. Leave it, because it is in use.
     if (entry.kind === 'file' && hash === undefined) continue;
     if (!disk.remove(path, entry.stamp, hash)) continue;
-    touched?.add(path);
-    if (entry.kind !== 'folder') removed.push(path);
+    dirtyPaths?.add(path);
+    if (entry.kind !== 'folder') removedPaths.push(path);
   }
-  return removed;
+  return removedPaths;
 };
 
 /** Returns the hash of the file on disk, or undefined if it changed while it was being read. */
@@ -191,9 +195,9 @@ export const hashFileOnDisk = async (
   entry: DiskEntry,
   yielder: Yielder,
 ): Promise<string | undefined> => {
-  const known = replica.records.file(path)?.disk;
-  if (known?.stamp === entry.stamp) return known.hash;
-  const hash = await readAndHash(entry.size, (at, length) => disk.read(path, at, length), yielder);
+  const diskRecord = replica.records.file(path)?.disk;
+  if (diskRecord?.stamp === entry.stamp) return diskRecord.hash;
+  const hash = await readAndHash(entry.size, (offset, length) => disk.read(path, offset, length), yielder);
   return disk.stat(path)?.stamp === entry.stamp ? hash : undefined;
 };
 
@@ -202,11 +206,11 @@ export const findLocalReaders = (
   { disk, replica }: RestoreContext,
   { data, hash, size }: FileMetadata,
 ): readonly ReadPart[] => {
-  const archivedName = replica.history.withContent(hash)?.name;
-  const duplicatePath = replica.records.withContent(hash, size)?.path;
+  const archivedName = replica.history.findByContent(hash)?.name;
+  const duplicatePath = replica.records.findByContent(hash, size)?.path;
   const sources: ReadPart[] = [];
   if (data !== undefined) sources.push(() => data);
-  if (archivedName !== undefined) sources.push((at, length) => disk.readArchived(archivedName, at, length));
-  if (duplicatePath !== undefined) sources.push((at, length) => disk.read(duplicatePath, at, length));
+  if (archivedName !== undefined) sources.push((offset, length) => disk.readArchived(archivedName, offset, length));
+  if (duplicatePath !== undefined) sources.push((offset, length) => disk.read(duplicatePath, offset, length));
   return sources;
 };

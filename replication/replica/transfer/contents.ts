@@ -1,10 +1,12 @@
 /** Downloads file content to the staging area. The source is the change itself, a local copy, a peer or the server. */
 import type { Clock } from '../../../timing/clock.ts';
-import { decodePieceList, type FileMetadata, hashOf, pieceBytes, releasePiece } from '../../messages/change.ts';
+import type { FileMetadata } from '../../messages/change.ts';
+import { decodePieceList, hashOf, pieceBytes, releasePiece } from '../../messages/content.ts';
 import { ReplicationError } from '../../messages/errors.ts';
 import { isOnline } from '../../messages/regionState.ts';
-import { copyToStaging, type ReadPart, readAndHash, tryRead, Yielder } from '../disk.ts';
+import { copyToStaging, type ReadPart, readAndHash, tryRead } from '../disk.ts';
 import type { Concurrency, FolderContext, IncomingFile, ReplicaContext } from '../site.ts';
+import { Yielder } from '../yielder.ts';
 import { streamingStageName } from './streamingUpload.ts';
 
 const concurrencyMax = 6;
@@ -23,14 +25,14 @@ export const runTransfer = async <T>(
   isFullPiece: (result: T) => boolean,
 ): Promise<T> => {
   const startMs = clock.elapsed();
-  let next = 1;
+  let nextConcurrency = 1;
   try {
     const result = await work();
     if (clock.elapsed() - startMs < slowTransferMs)
-      next = Math.min(concurrencyMax, concurrency[direction] + (isFullPiece(result) ? 1 : 0));
+      nextConcurrency = Math.min(concurrencyMax, concurrency[direction] + (isFullPiece(result) ? 1 : 0));
     return result;
   } finally {
-    concurrency[direction] = next;
+    concurrency[direction] = nextConcurrency;
   }
 };
 
@@ -40,30 +42,37 @@ interface OrderedWork<T> {
   readonly from: number;
   readonly to: () => number;
   /** Whether to stop starting new work. */
-  readonly isOver: () => boolean;
-  readonly work: (at: number) => Promise<T>;
-  readonly take: (result: T, at: number) => Promise<void> | void;
+  readonly shouldStop: () => boolean;
+  readonly work: (index: number) => Promise<T>;
+  readonly onResult: (result: T, index: number) => Promise<void> | void;
 }
 
 /** Processes pieces concurrently and delivers the results in order. The first piece is always started. */
-export const mapInOrder = async <T>({ concurrency, from, isOver, take, to, work }: OrderedWork<T>): Promise<void> => {
-  const running: Promise<T>[] = [];
+export const mapInOrder = async <T>({
+  concurrency,
+  from,
+  shouldStop,
+  onResult,
+  to,
+  work,
+}: OrderedWork<T>): Promise<void> => {
+  const tasks: Promise<T>[] = [];
   try {
-    for (let next = from, at = from; at < to(); at++) {
-      while (next < to() && running.length < concurrency() && (next === from || !isOver())) {
-        const result = work(next++);
+    for (let nextIndex = from, index = from; index < to(); index++) {
+      while (nextIndex < to() && tasks.length < concurrency() && (nextIndex === from || !shouldStop())) {
+        const result = work(nextIndex++);
         // Avoid an unhandled rejection while an earlier piece is awaited. The error is thrown below, when this piece is
         // awaited.
         result.catch(() => undefined);
-        running.push(result);
+        tasks.push(result);
       }
-      const first = running[0];
-      if (first === undefined) return;
-      await take(await first, at);
-      running.shift();
+      const oldestTask = tasks[0];
+      if (oldestTask === undefined) return;
+      await onResult(await oldestTask, index);
+      tasks.shift();
     }
   } finally {
-    await Promise.allSettled(running);
+    await Promise.allSettled(tasks);
   }
 };
 
@@ -75,14 +84,16 @@ export class ContentFetcher {
   readonly #isOutOfTime: () => boolean;
   /** Downloads in flight, by hash, because several files may have the same content. */
   readonly #downloads = new Map<string, Promise<Uint8Array>>();
-  #count = 0;
+  #smallFileCount = 0;
 
-  /** @param isOver returns true when the time slice has ended and the remaining work must wait for the next round */
-  constructor(clock: Clock, context: FolderContext, isOver: () => boolean, signal: AbortSignal) {
+  /**
+   * @param isOutOfTime returns true when the time slice has ended and the remaining work must wait for the next round
+   */
+  constructor(clock: Clock, context: FolderContext, isOutOfTime: () => boolean, signal: AbortSignal) {
     this.#clock = clock;
     this.#context = context;
     this.#yielder = new Yielder(clock, signal);
-    this.#isOutOfTime = isOver;
+    this.#isOutOfTime = isOutOfTime;
   }
 
   /** Stages a file's content and returns its staged name, or undefined if the next round must continue the download. */
@@ -91,7 +102,7 @@ export class ContentFetcher {
       const name = await this.#stage(file);
       // Peers keep supplying content only for as long as this replica reports it as missing.
       if (name === undefined) return undefined;
-      this.#context.downloads.arrived.delete(file.hash);
+      this.#context.downloads.stagedPieces.delete(file.hash);
       this.#context.downloads.missing.delete(file.hash);
       return name;
     } catch (error) {
@@ -105,7 +116,7 @@ export class ContentFetcher {
     const { data, hash, size } = file;
     const { disk } = this.#context;
     const isLarge = size > pieceBytes;
-    const name = isLarge ? hash : `small-${this.#count++}`;
+    const name = isLarge ? hash : `small-${this.#smallFileCount++}`;
     if (data === undefined) {
       if ((await this.#isArchiveIntact(hash, size)) && disk.stageFromArchive(hash, size)) return hash;
       if (await this.#copyDuplicate(file, name)) return name;
@@ -118,65 +129,73 @@ export class ContentFetcher {
 
   /** Whether the archived version is intact. An application that had it open may have kept writing to it. */
   async #isArchiveIntact(hash: string, size: number): Promise<boolean> {
-    const read: ReadPart = (at, length) => this.#context.disk.readArchived(hash, at, length);
+    const read: ReadPart = (offset, length) => this.#context.disk.readArchived(hash, offset, length);
     return (await readAndHash(size, read, this.#yielder)) === hash;
   }
 
   /** Copies the content from an identical local file, if there is one. */
   async #copyDuplicate(file: FileMetadata, name: string): Promise<boolean> {
     const { disk, replica } = this.#context;
-    const duplicate = replica.records.withContent(file.hash, file.size);
+    const duplicate = replica.records.findByContent(file.hash, file.size);
     if (duplicate === undefined) return false;
-    return copyToStaging(disk, name, file, (at, length) => disk.read(duplicate.path, at, length), this.#yielder);
+    return copyToStaging(
+      disk,
+      name,
+      file,
+      (offset, length) => disk.read(duplicate.path, offset, length),
+      this.#yielder,
+    );
   }
 
   #loadOnce({ hash, path, size }: FileMetadata): Promise<Uint8Array> {
     this.#context.disk.checkFreeSpace(size);
-    const downloads = this.#downloads.get(hash) ?? this.#fetchPiece(hash, path, 0);
-    this.#downloads.set(hash, downloads);
-    return downloads;
+    const download = this.#downloads.get(hash) ?? this.#fetchPiece(hash, path, 0);
+    this.#downloads.set(hash, download);
+    return download;
   }
 
   async #stagePieces(file: FileMetadata): Promise<boolean> {
     const { hash, path } = file;
     const { disk, downloads } = this.#context;
     const hashes = [...decodePieceList(await this.#load(hash, path))];
-    const offered = [...downloads.incoming.values()].find((one) => one.from !== undefined && one.file.hash === hash);
-    if ((await this.addPieces(offered ?? { file, hashes })) < hashes.length) return false;
+    const peerOffer = [...downloads.incoming.values()].find(
+      (transfer) => transfer.from !== undefined && transfer.file.hash === hash,
+    );
+    if ((await this.downloadPieces(peerOffer ?? { file, hashes })) < hashes.length) return false;
     await disk.flushStaged(hash);
     return true;
   }
 
   /** Downloads pieces until the time slice ends. Returns the number of pieces staged so far. */
-  async addPieces(incoming: IncomingFile, isReplaced = () => false): Promise<number> {
+  async downloadPieces(incoming: IncomingFile, isReplaced = () => false): Promise<number> {
     const { concurrency, coordinator, disk, downloads, onProgress, replica } = this.#context;
-    const { file, from, hashes, isEarly } = incoming;
+    const { file, from, hashes, isStreaming } = incoming;
     const { hash, path, size } = file;
-    const names = isEarly ? this.#streamedPieces(incoming) : await this.#stagedPieces(incoming);
-    downloads.arrived.set(hash, names);
+    const stagedHashes = isStreaming ? this.#streamedPieces(incoming) : await this.#stagedPieces(incoming);
+    downloads.stagedPieces.set(hash, stagedHashes);
     await mapInOrder({
       concurrency: () => concurrency.receiving,
-      from: names.length,
+      from: stagedHashes.length,
       to: () => hashes.length,
-      isOver: () => isReplaced() || this.#isOutOfTime(),
-      work: async (at) => {
+      shouldStop: () => isReplaced() || this.#isOutOfTime(),
+      work: async (index) => {
         disk.checkFreeSpace(pieceBytes);
-        const name = hashes[at] ?? '';
-        const piece = await (isEarly
+        const name = hashes[index] ?? '';
+        const piece = await (isStreaming
           ? this.#fetchStreamedPiece(name, incoming)
-          : this.#fetchPiece(name, path, at * pieceBytes, from));
-        return { piece, name: isEarly ? hashOf(piece) : name };
+          : this.#fetchPiece(name, path, index * pieceBytes, from));
+        return { piece, name: isStreaming ? hashOf(piece) : name };
       },
-      take: async ({ name, piece }, at) => {
+      onResult: async ({ name, piece }, index) => {
         await this.#yielder.step();
-        await disk.stage(hash, at * pieceBytes, piece);
+        await disk.stage(hash, index * pieceBytes, piece);
         releasePiece(piece);
-        names.push(name);
-        if (from !== undefined && !isEarly) await coordinator.acknowledge?.(from, replica.region, hash, 'works');
-        onProgress?.({ doing: 'receiving', path, bytes: Math.min(size, (at + 1) * pieceBytes), of: size });
+        stagedHashes.push(name);
+        if (from !== undefined && !isStreaming) await coordinator.acknowledge?.(from, replica.region, hash, 'works');
+        onProgress?.({ doing: 'receiving', path, bytes: Math.min(size, (index + 1) * pieceBytes), of: size });
       },
     });
-    return names.length;
+    return stagedHashes.length;
   }
 
   async #fetchStreamedPiece(name: string, { file: { path }, from = '' }: IncomingFile): Promise<Uint8Array> {
@@ -186,7 +205,7 @@ export class ContentFetcher {
       this.#clock,
       'receiving',
       fetchFromPeer,
-      (found) => found?.length === pieceBytes,
+      (result) => result?.length === pieceBytes,
     );
     if (piece === undefined) throw new ReplicationError('CONTENT_MISSING', `${path}: ${from} stopped sending the file`);
     return piece;
@@ -196,17 +215,17 @@ export class ContentFetcher {
   async #stagedPieces({ file: { hash, size }, hashes }: IncomingFile): Promise<string[]> {
     const { disk, downloads } = this.#context;
     if (disk.stagedBytes(hash) === 0) await this.#adoptStreamed(hash, hashes[0]);
-    const known = downloads.arrived.get(hash) ?? [];
-    const names: string[] = [];
+    const cachedHashes = downloads.stagedPieces.get(hash) ?? [];
+    const stagedHashes: string[] = [];
     const stagedBytes = disk.stagedBytes(hash);
     const count = stagedBytes === size ? hashes.length : Math.min(hashes.length, Math.floor(stagedBytes / pieceBytes));
-    for (let at = 0; at < count; at++) {
-      const name = known[at] ?? this.#hashOfStaged(hash, at * pieceBytes);
-      if (name !== hashes[at]) break;
-      names.push(name);
+    for (let index = 0; index < count; index++) {
+      const name = cachedHashes[index] ?? this.#hashOfStaged(hash, index * pieceBytes);
+      if (name !== hashes[index]) break;
+      stagedHashes.push(name);
       await this.#yielder.step();
     }
-    return names;
+    return stagedHashes;
   }
 
   /**
@@ -215,45 +234,45 @@ export class ContentFetcher {
    */
   #streamedPieces({ file: { hash } }: IncomingFile): string[] {
     const { disk, downloads } = this.#context;
-    return (downloads.arrived.get(hash) ?? []).slice(0, Math.floor(disk.stagedBytes(hash) / pieceBytes));
+    return (downloads.stagedPieces.get(hash) ?? []).slice(0, Math.floor(disk.stagedBytes(hash) / pieceBytes));
   }
 
   /** Resumes from pieces that were streamed before the content hash was known. */
-  async #adoptStreamed(hash: string, first: string | undefined): Promise<void> {
-    const { disk, downloads, others } = this.#context;
-    const { arrived } = downloads;
-    for (const stagedName of [...others.keys()].map(streamingStageName)) {
+  async #adoptStreamed(hash: string, firstPieceHash: string | undefined): Promise<void> {
+    const { disk, downloads, peers } = this.#context;
+    const { stagedPieces } = downloads;
+    for (const stagedName of [...peers.keys()].map(streamingStageName)) {
       if (disk.stagedBytes(stagedName) < pieceBytes) continue;
-      const known = arrived.get(stagedName);
-      if ((known?.[0] ?? this.#hashOfStaged(stagedName, 0)) !== first) continue;
+      const cachedHashes = stagedPieces.get(stagedName);
+      if ((cachedHashes?.[0] ?? this.#hashOfStaged(stagedName, 0)) !== firstPieceHash) continue;
       await disk.renameStaged(stagedName, hash);
-      if (known !== undefined) arrived.set(hash, known);
-      arrived.delete(stagedName);
+      if (cachedHashes !== undefined) stagedPieces.set(hash, cachedHashes);
+      stagedPieces.delete(stagedName);
       return;
     }
   }
 
-  #hashOfStaged(hash: string, at: number): string {
-    const piece = this.#context.disk.readStaged(hash, at, pieceBytes);
+  #hashOfStaged(hash: string, offset: number): string {
+    const piece = this.#context.disk.readStaged(hash, offset, pieceBytes);
     const name = hashOf(piece);
     releasePiece(piece);
     return name;
   }
 
   /** Fetches a piece as a delta against the old version at `path`, which usually has most of the data. */
-  async #fetchPiece(hash: string, path: string, at: number, from?: string): Promise<Uint8Array> {
+  async #fetchPiece(hash: string, path: string, offset: number, from?: string): Promise<Uint8Array> {
     const { disk } = this.#context;
     // Read only regular files, because opening a pipe would block until it has a writer.
-    const old = disk.stat(path)?.kind === 'file' ? tryRead(() => disk.read(path, at, pieceBytes)) : undefined;
-    if (old === undefined || old.length === 0) return this.#load(hash, path, undefined, from);
-    if (hashOf(old) === hash) return old;
-    const piece = await this.#load(hash, path, old, from);
-    releasePiece(old);
+    const oldPiece = disk.stat(path)?.kind === 'file' ? tryRead(() => disk.read(path, offset, pieceBytes)) : undefined;
+    if (oldPiece === undefined || oldPiece.length === 0) return this.#load(hash, path, undefined, from);
+    if (hashOf(oldPiece) === hash) return oldPiece;
+    const piece = await this.#load(hash, path, oldPiece, from);
+    releasePiece(oldPiece);
     return piece;
   }
 
   async #load(hash: string, path: string, deltaBase?: Uint8Array, from?: string): Promise<Uint8Array> {
-    const isFullPiece = (found: Uint8Array | undefined) => found?.length === pieceBytes && deltaBase === undefined;
+    const isFullPiece = (result: Uint8Array | undefined) => result?.length === pieceBytes && deltaBase === undefined;
     const { coordinator } = this.#context;
     const load = async () =>
       (from === undefined ? undefined : await coordinator.fetchFromPeer?.(from, hash, deltaBase)) ??
@@ -272,9 +291,9 @@ export class ContentFetcher {
    * they serve it directly (serving.ts).
    */
   async #fetchFromReadOnlyReplicas(hash: string, deltaBase: Uint8Array | undefined): Promise<Uint8Array | undefined> {
-    const { coordinator, host, others } = this.#context;
+    const { coordinator, host, peers } = this.#context;
     for (const { may, region } of host?.people ?? []) {
-      const state = others.get(region);
+      const state = peers.get(region);
       if (may !== 'read' || state === undefined || !isOnline(state, this.#clock.now())) continue;
       const piece = await coordinator.fetchFromPeer?.(region, hash, deltaBase);
       // Keep trying other replicas if this one sends wrong data.

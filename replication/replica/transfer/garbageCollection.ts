@@ -8,8 +8,9 @@
  */
 
 import type { ActorWorld } from '../../../runtime/core/define.ts';
-import { type ChangeEvent, decodePieceList, inlineBytesMax, pieceBytes } from '../../messages/change.ts';
+import { type ChangeEvent, wireFieldIndex } from '../../messages/change.ts';
 import { dominatesOrEquals } from '../../messages/clocks.ts';
+import { decodePieceList, inlineBytesMax, pieceBytes } from '../../messages/content.ts';
 import { ReplicationError } from '../../messages/errors.ts';
 import type { RegionState } from '../../messages/regionState.ts';
 import { addVersion, type Versions } from '../../messages/versions.ts';
@@ -32,8 +33,8 @@ const takeoverMs = 300_000;
 const messagesPerRead = 32;
 
 /** Whether another replica has a pending plan that may delete blobs. */
-export const isRemovalPlanned = ({ others }: ReplicaContext): boolean =>
-  [...others.values()].some((one) => one.mark !== undefined && one.keepsShared === true);
+export const isRemovalPlanned = ({ peers }: ReplicaContext): boolean =>
+  [...peers.values()].some((peer) => peer.mark !== undefined && peer.keepsShared === true);
 
 /** Runs the next collection step, if one is due. Nothing else may send during the call. */
 export const collectGarbage = async (
@@ -42,31 +43,31 @@ export const collectGarbage = async (
   signal: AbortSignal,
 ): Promise<void> => {
   const nowMs = world.clock.now();
-  const { collection, others, replica } = context;
-  const { plan } = collection;
-  const isCollector = [...others.values()].every(
-    (one) => one.region > replica.region || one.atMs < nowMs - takeoverMs || one.keepsShared !== true,
+  const { garbageCollection, peers, replica } = context;
+  const { plan } = garbageCollection;
+  const isCollector = [...peers.values()].every(
+    (peer) => peer.region > replica.region || peer.atMs < nowMs - takeoverMs || peer.keepsShared !== true,
   );
-  if (replica.records.queueSize > 0) return;
+  if (replica.records.queue.size > 0) return;
   if (plan !== undefined) {
-    const awayMs = context.awayMs ?? inactiveAfterMsDefault;
-    const isReady = (one: RegionState): boolean =>
-      one.atMs < nowMs - awayMs || hasAcknowledged(one, replica.region, plan);
-    if (![...others.values()].every(isReady) || (replica.position?.sequence ?? 0) < plan.sequence) return;
+    const inactiveAfterMs = context.inactiveAfterMs ?? inactiveAfterMsDefault;
+    const isReady = (peer: RegionState): boolean =>
+      peer.atMs < nowMs - inactiveAfterMs || hasAcknowledged(peer, replica.region, plan);
+    if (![...peers.values()].every(isReady) || (replica.position?.sequence ?? 0) < plan.sequence) return;
     await executePlan(world, context, plan, signal);
-    collection.plan = undefined;
+    garbageCollection.plan = undefined;
   } else if (
     isCollector &&
-    world.clock.elapsed() >= collection.atMs + (context.collectMs ?? collectIntervalMsDefault)
+    world.clock.elapsed() >= garbageCollection.atMs + (context.collectIntervalMs ?? collectIntervalMsDefault)
   ) {
-    collection.atMs = world.clock.elapsed();
-    await removeOldInvitations(context.coordinator, nowMs - context.link.compared.aheadMs);
-    collection.plan = await planCollection(world, context, signal);
+    garbageCollection.atMs = world.clock.elapsed();
+    await removeOldInvitations(context.coordinator, nowMs - context.link.clockOffsets.aheadMs);
+    garbageCollection.plan = await planCollection(world, context, signal);
   }
 };
 
 const hasAcknowledged = ({ seen, sequence = 0 }: RegionState, region: string, plan: GarbageCollectionPlan): boolean =>
-  seen?.[region] === plan.mark && sequence >= plan.sequence;
+  seen?.[region] === plan.id && sequence >= plan.sequence;
 
 /** Replays the server's stream to compute the live versions. */
 export const fetchLiveVersions = async (
@@ -75,9 +76,10 @@ export const fetchLiveVersions = async (
   signal: AbortSignal,
 ): Promise<LiveVersions> => {
   const { first, last } = await context.coordinator.state();
-  const live = new LiveVersions();
-  for await (const message of readMessages(world, context, first, last, signal)) live.add(...message);
-  return live;
+  const liveVersions = new LiveVersions();
+  for await (const { sequence, received } of readMessages(world, context, first, last, signal))
+    liveVersions.add(sequence, received);
+  return liveVersions;
 };
 
 const planCollection = async (
@@ -87,36 +89,37 @@ const planCollection = async (
 ): Promise<GarbageCollectionPlan | undefined> => {
   const { coordinator } = context;
   const { last } = await coordinator.state();
-  const live = await fetchLiveVersions(world, context, signal);
-  const needed = await collectContentNames(context, live.contents());
+  const liveVersions = await fetchLiveVersions(world, context, signal);
+  const neededHashes = await collectBlobHashes(context, liveVersions.contents());
   const contents = new Map<string, number>();
-  for (const hash of await coordinator.contents()) {
-    const revision = needed.has(hash) ? undefined : await coordinator.revisionOf(hash);
+  for (const hash of await coordinator.listBlobs()) {
+    const revision = neededHashes.has(hash) ? undefined : await coordinator.revisionOf(hash);
     if (revision !== undefined) contents.set(hash, revision);
   }
-  const messages = live.replaced();
-  const orphanedUploads = await coordinator.unnamed();
+  const messages = liveVersions.supersededSequences();
+  const orphanedUploads = await coordinator.listOrphanedUploads();
   if (messages.length + contents.size + orphanedUploads.length === 0) return undefined;
-  return { mark: Math.floor(world.clock.now()), sequence: last, messages, contents, unnamed: orphanedUploads };
+  return { id: Math.floor(world.clock.now()), sequence: last, messages, contents, orphanedUploads };
 };
 
 const executePlan = async (
   world: ActorWorld,
   context: ReplicaContext,
-  { contents, messages, sequence, unnamed: orphanedUploads }: GarbageCollectionPlan,
+  { contents, messages, sequence, orphanedUploads }: GarbageCollectionPlan,
   signal: AbortSignal,
 ): Promise<void> => {
   const { coordinator } = context;
   // A change published since the plan may reference one of these blobs.
   const { last } = await coordinator.state();
   const recentlyReferenced: Content[] = [];
-  for await (const message of readMessages(world, context, sequence + 1, last, signal))
-    for (const wire of message[1].changes)
-      if (Array.isArray(wire)) recentlyReferenced.push([String(wire[8]), Number(wire[7])]);
-  const needed = await collectContentNames(context, recentlyReferenced);
-  for (const [hash, revision] of contents) if (!needed.has(hash)) await coordinator.removeContent(hash, revision);
+  for await (const { received } of readMessages(world, context, sequence + 1, last, signal))
+    for (const wire of received.changes)
+      if (Array.isArray(wire))
+        recentlyReferenced.push({ hash: String(wire[wireFieldIndex.hash]), size: Number(wire[wireFieldIndex.size]) });
+  const neededHashes = await collectBlobHashes(context, recentlyReferenced);
+  for (const [hash, revision] of contents) if (!neededHashes.has(hash)) await coordinator.removeContent(hash, revision);
   // An upload that was in progress at planning time has since been completed or abandoned.
-  await coordinator.removeUnnamed(orphanedUploads);
+  await coordinator.removeOrphanedUploads(orphanedUploads);
   await coordinator.deleteMessages(messages);
   world.log.info('server_cleared', { changes: messages.length, contents: contents.size });
 };
@@ -127,24 +130,24 @@ async function* readMessages(
   first: number,
   last: number,
   signal: AbortSignal,
-): AsyncIterable<readonly [sequence: number, received: ReceivedChanges]> {
+): AsyncIterable<{ readonly sequence: number; readonly received: ReceivedChanges }> {
   for (let from = first; from <= last; from += messagesPerRead) {
     signal.throwIfAborted();
     for (const message of await context.coordinator.read(from, Math.min(last, from + messagesPerRead - 1))) {
       const received = await openRegionMessage(world, context, message);
-      if (received !== undefined) yield [message.sequence, received];
+      if (received !== undefined) yield { sequence: message.sequence, received };
     }
   }
 }
 
-type Content = readonly [hash: string, size: number];
+type Content = Pick<ChangeEvent['file'], 'hash' | 'size'>;
 
-const collectContentNames = async (
+const collectBlobHashes = async (
   { coordinator }: ReplicaContext,
   contents: Iterable<Content>,
 ): Promise<ReadonlySet<string>> => {
   const names = new Set<string>();
-  for (const [hash, size] of contents) {
+  for (const { hash, size } of contents) {
     names.add(hash);
     if (size <= pieceBytes) continue;
     const list = await coordinator.load(hash);
@@ -170,7 +173,7 @@ class LiveVersions {
         if (!(error instanceof ReplicationError)) throw error;
         // Keep a change that fails validation, because a later release may understand it.
         this.#adjustLiveCount(sequence, 1);
-        if (Array.isArray(wire)) this.#unknownBlobs.push([String(wire[8]), 0]);
+        if (Array.isArray(wire)) this.#unknownBlobs.push({ hash: String(wire[wireFieldIndex.hash]), size: 0 });
       }
     }
   }
@@ -178,14 +181,14 @@ class LiveVersions {
   #add(sequence: number, change: ChangeEvent): void {
     const { data: _data, ...file } = change.file;
     const { path } = file;
-    const before = this.#versions.get(path);
-    const added = { ...change, file };
-    const after = addVersion(before, added);
-    if (after === before) return;
-    this.#versions.set(path, after);
-    this.#sequences.set(added, sequence);
+    const previousVersions = this.#versions.get(path);
+    const newVersion = { ...change, file };
+    const mergedVersions = addVersion(previousVersions, newVersion);
+    if (mergedVersions === previousVersions) return;
+    this.#versions.set(path, mergedVersions);
+    this.#sequences.set(newVersion, sequence);
     this.#adjustLiveCount(sequence, 1);
-    for (const one of before ?? []) if (!after.includes(one)) this.#drop(one);
+    for (const version of previousVersions ?? []) if (!mergedVersions.includes(version)) this.#drop(version);
   }
 
   #drop(version: ChangeEvent): void {
@@ -193,23 +196,22 @@ class LiveVersions {
     this.#sequences.delete(version);
   }
 
-  #adjustLiveCount(sequence: number, by: number): void {
-    this.#liveCounts.set(sequence, (this.#liveCounts.get(sequence) ?? 0) + by);
+  #adjustLiveCount(sequence: number, delta: number): void {
+    this.#liveCounts.set(sequence, (this.#liveCounts.get(sequence) ?? 0) + delta);
   }
 
   /** Whether the stream has this version or one that supersedes it. */
-  knows({ clock, file: { path } }: ChangeEvent): boolean {
-    return this.#versions.get(path)?.some((one) => dominatesOrEquals(one.clock, clock)) === true;
+  covers({ clock, file: { path } }: ChangeEvent): boolean {
+    return this.#versions.get(path)?.some((version) => dominatesOrEquals(version.clock, clock)) === true;
   }
 
   *contents(): Iterable<Content> {
     yield* this.#unknownBlobs;
     for (const versions of this.#versions.values())
-      for (const { file } of versions)
-        if (file.kind === 'file' && file.size > inlineBytesMax) yield [file.hash, file.size];
+      for (const { file } of versions) if (file.kind === 'file' && file.size > inlineBytesMax) yield file;
   }
 
-  replaced(): readonly number[] {
+  supersededSequences(): readonly number[] {
     return [...this.#liveCounts].filter(([, count]) => count === 0).map(([sequence]) => sequence);
   }
 }

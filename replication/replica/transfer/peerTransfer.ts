@@ -5,20 +5,14 @@
  */
 import { encodeCbor } from '../../../bus/codec.ts';
 import type { ActorWorld } from '../../../runtime/core/define.ts';
-import { delay } from '../../../timing/waiting.ts';
-import {
-  contentHash,
-  encodePieceList,
-  type FileMetadata,
-  hashOf,
-  pieceBytes,
-  releasePiece,
-  signBody,
-} from '../../messages/change.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
+import { type FileMetadata, signBody } from '../../messages/change.ts';
+import { contentHash, encodePieceList, hashOf, pieceBytes, releasePiece } from '../../messages/content.ts';
 import { isOnline } from '../../messages/regionState.ts';
 import type { PeerSource } from '../../server/peerProtocol.ts';
-import { tryRead, Yielder } from '../disk.ts';
+import { tryRead } from '../disk.ts';
 import { type FolderContext, hasDisk, type PeerTransfer, type ReplicaContext } from '../site.ts';
+import { Yielder } from '../yielder.ts';
 import { inactiveAfterMsDefault } from './garbageCollection.ts';
 import { addPendingUploads } from './pendingUploads.ts';
 
@@ -40,24 +34,26 @@ const reofferDelayMs = 30_000;
 
 type Content = Pick<FileMetadata, 'hash' | 'path' | 'size'>;
 /** Reads the piece that starts at this offset. */
-type ReadPiece = (at: number) => Uint8Array;
+type ReadPiece = (offset: number) => Uint8Array;
 
 /**
  * Returns the other active replicas. Returns an empty list unless all of them are online and support peer-to-peer
  * transfers.
  */
-export const peersOf = (
+export const availablePeers = (
   { clock }: ActorWorld,
-  { awayMs = inactiveAfterMsDefault, others }: ReplicaContext,
+  { inactiveAfterMs = inactiveAfterMsDefault, peers }: ReplicaContext,
 ): readonly string[] => {
   const nowMs = clock.now();
-  const all = [...others.values()].filter(({ atMs }) => atMs > nowMs - awayMs);
-  return all.every((one) => one.takes === true && isOnline(one, nowMs)) ? all.map((one) => one.region) : [];
+  const activePeers = [...peers.values()].filter(({ atMs }) => atMs > nowMs - inactiveAfterMs);
+  return activePeers.every((peer) => peer.takes === true && isOnline(peer, nowMs))
+    ? activePeers.map((peer) => peer.region)
+    : [];
 };
 
 /**
- * Transfers a file to the peers. Returns `refused` if it must be uploaded to the server instead, or `begun` if the time
- * slice ended and the next call must continue.
+ * Transfers a file to the peers. Returns `refused` if it must be uploaded to the server instead, or `inProgress` if the
+ * time slice ended and the next call must continue.
  */
 export const sendToPeers = async (
   world: ActorWorld,
@@ -66,7 +62,7 @@ export const sendToPeers = async (
   read: ReadPiece,
   endMs: number,
   signal: AbortSignal,
-): Promise<'handed' | 'begun' | 'refused'> => {
+): Promise<'delivered' | 'inProgress' | 'refused'> => {
   const { clock } = world;
   if (file.size < peerTransferBytesMin) return 'refused';
   const previousTransfer =
@@ -75,34 +71,34 @@ export const sendToPeers = async (
     previousTransfer?.state === 'refused' && clock.elapsed() - previousTransfer.startMs > reofferDelayMs;
   const isNew = previousTransfer === undefined || canReoffer;
   const hashes =
-    isNew && peersOf(world, context).length > 0
+    isNew && availablePeers(world, context).length > 0
       ? await computePieceHashes(world, context, file, read, endMs, signal)
       : [];
-  if (hashes === undefined) return 'begun';
+  if (hashes === undefined) return 'inProgress';
   const peerTransfer = isNew ? await offerToPeers(world, context, file, hashes) : previousTransfer;
   context.sending.peerTransfer = peerTransfer;
-  while (!isTransferOver(clock.elapsed(), peerTransfer)) {
-    if (clock.elapsed() >= endMs) return 'begun';
-    await delay(clock, pollMs, signal);
-  }
-  context.sending.early = undefined;
+  const polling = { intervalMs: pollMs, timeoutMs: endMs - clock.elapsed(), signal };
+  const isOver = await pollUntil(clock, () => isTransferOver(clock.elapsed(), peerTransfer), polling);
+  if (!isOver) return 'inProgress';
+  context.sending.streamingTransfer = undefined;
   if (peerTransfer.state === 'refused') return 'refused';
-  const old = context.sending.bases.get(file.hash)?.old;
+  const old = context.sending.deltaBases.get(file.hash)?.old;
   await addPendingUploads(context.replica, [{ ...file, ...(old && { old }) }]);
   context.background.lastServedMs = clock.elapsed();
   // A replica that needs the file later gets a new offer.
   context.sending.peerTransfer = undefined;
-  return 'handed';
+  return 'delivered';
 };
 
 /** Whether the transfer has completed or must fall back to the server. */
 const isTransferOver = (nowMs: number, peerTransfer: PeerTransfer): boolean => {
-  const { arrived, lastActiveMs, missing, startMs, state } = peerTransfer;
-  const isSlow = missing.size > 1 && nowMs - startMs > slowPieceMs * (1 + arrived / missing.size);
+  const { acknowledgedPieces, lastActiveMs, pendingPeers, startMs, state } = peerTransfer;
+  const isSlow = pendingPeers.size > 1 && nowMs - startMs > slowPieceMs * (1 + acknowledgedPieces / pendingPeers.size);
+  const isStalled = pendingPeers.size > 0 && nowMs - lastActiveMs > idleTimeoutMs;
   // If every peer ignores the file, it goes to the server for replicas that join later.
-  if (missing.size > 0 ? nowMs - lastActiveMs > idleTimeoutMs || isSlow : state === 'offered')
-    peerTransfer.state = 'refused';
-  return peerTransfer.state === 'refused' || missing.size === 0;
+  const isIgnoredByAll = pendingPeers.size === 0 && state === 'offered';
+  if (isSlow || isStalled || isIgnoredByAll) peerTransfer.state = 'refused';
+  return peerTransfer.state === 'refused' || pendingPeers.size === 0;
 };
 
 /**
@@ -111,27 +107,27 @@ const isTransferOver = (nowMs: number, peerTransfer: PeerTransfer): boolean => {
  */
 export const computePieceHashes = async (
   { clock }: ActorWorld,
-  { sending: { bases } }: ReplicaContext,
+  { sending: { deltaBases } }: ReplicaContext,
   { hash, size }: Content,
   read: ReadPiece,
   endMs: number,
   signal: AbortSignal,
 ): Promise<readonly string[] | undefined> => {
-  const known = bases.get(hash);
-  const hashes = [...(known?.hashes ?? [])];
+  const deltaBase = deltaBases.get(hash);
+  const hashes = [...(deltaBase?.hashes ?? [])];
   const yielder = new Yielder(clock, signal);
-  for (let at = hashes.length * pieceBytes; at < size; at += pieceBytes) {
+  for (let offset = hashes.length * pieceBytes; offset < size; offset += pieceBytes) {
     if (clock.elapsed() >= endMs) return undefined;
     await yielder.step();
-    const piece = tryRead(() => read(at));
+    const piece = tryRead(() => read(offset));
     // The file has changed since the scan.
     if (piece === undefined) return [];
     hashes.push(hashOf(piece));
     releasePiece(piece);
-    bases.set(hash, { ...known, hashes });
+    deltaBases.set(hash, { ...deltaBase, hashes });
   }
   if (contentHash(hashes) === hash) return hashes;
-  bases.delete(hash);
+  deltaBases.delete(hash);
   return [];
 };
 
@@ -143,12 +139,21 @@ const offerToPeers = async (
 ): Promise<PeerTransfer> => {
   const { coordinator } = context;
   const { clock } = world;
-  const missing = new Set(peersOf(world, context));
-  const offsets = new Map(hashes.map((hash, at) => [hash, at * pieceBytes]));
-  const state = missing.size === 0 || hashes.length === 0 || coordinator.serve === undefined ? 'refused' : 'offered';
+  const pendingPeers = new Set(availablePeers(world, context));
+  const offsets = new Map(hashes.map((hash, index) => [hash, index * pieceBytes]));
+  const state =
+    pendingPeers.size === 0 || hashes.length === 0 || coordinator.serve === undefined ? 'refused' : 'offered';
   if (state === 'offered') await coordinator.store(file.hash, encodePieceList(hashes));
   const startMs = clock.elapsed();
-  const peerTransfer: PeerTransfer = { file, offsets, missing, state, startMs, lastActiveMs: startMs, arrived: 0 };
+  const peerTransfer: PeerTransfer = {
+    file,
+    offsets,
+    pendingPeers,
+    state,
+    startMs,
+    lastActiveMs: startMs,
+    acknowledgedPieces: 0,
+  };
   if (state === 'refused') return peerTransfer;
   // Register the transfer first, because peers may request pieces as soon as they see the offer.
   context.sending.peerTransfer = peerTransfer;
@@ -167,18 +172,18 @@ export const announceOffer = async (
 
 /** Returns a reader for content in the folder or, if it was replaced or lost a conflict, in the archive. */
 export const createPieceReader = ({ disk, replica }: FolderContext, hash: string, size: number): ReadPiece => {
-  const source = replica.records.withContent(hash, size);
-  return (at) => {
-    const length = Math.min(pieceBytes, size - at);
-    return source === undefined ? disk.readArchived(hash, at, length) : disk.read(source.path, at, length);
+  const source = replica.records.findByContent(hash, size);
+  return (offset) => {
+    const length = Math.min(pieceBytes, size - offset);
+    return source === undefined ? disk.readArchived(hash, offset, length) : disk.read(source.path, offset, length);
   };
 };
 
 const readServedBlob = (context: FolderContext, name: string): Uint8Array | undefined => {
-  for (const [hash, { list, offsets, size }] of context.sending.served) {
-    if (hash === name && list !== undefined) return list.slice();
-    const at = offsets.get(name);
-    if (at !== undefined) return tryRead(() => createPieceReader(context, hash, size)(at));
+  for (const [hash, { pieceList, offsets, size }] of context.sending.servedBlobs) {
+    if (hash === name && pieceList !== undefined) return pieceList.slice();
+    const offset = offsets.get(name);
+    if (offset !== undefined) return tryRead(() => createPieceReader(context, hash, size)(offset));
   }
   return undefined;
 };
@@ -188,27 +193,28 @@ export const createPeerSource = ({ clock }: ActorWorld, context: ReplicaContext)
   find: (name) => {
     if (!hasDisk(context)) return undefined;
     const { disk, onProgress, replica, sending } = context;
-    const { early, peerTransfer } = sending;
-    const served = [peerTransfer, early].find((one) => one?.offsets.has(name));
-    const at = served?.offsets.get(name);
-    if (served === undefined || at === undefined) return readServedBlob(context, name);
-    const { path, size } = served.file;
+    const { streamingTransfer, peerTransfer } = sending;
+    const transfer = [peerTransfer, streamingTransfer].find((candidate) => candidate?.offsets.has(name));
+    const offset = transfer?.offsets.get(name);
+    if (transfer === undefined || offset === undefined) return readServedBlob(context, name);
+    const { path, size } = transfer.file;
     // Look the file up by hash, because it may have been moved.
-    const source = served === peerTransfer ? replica.records.withContent(peerTransfer.file.hash, size)?.path : path;
-    if (source === undefined) return undefined;
-    served.lastActiveMs = clock.elapsed();
-    context.background.lastServedMs = served.lastActiveMs;
-    const length = Math.min(pieceBytes, size - at);
-    onProgress?.({ doing: 'sending', path, bytes: at + length, of: size });
-    return tryRead(() => disk.read(source, at, length));
+    const sourcePath =
+      transfer === peerTransfer ? replica.records.findByContent(peerTransfer.file.hash, size)?.path : path;
+    if (sourcePath === undefined) return undefined;
+    transfer.lastActiveMs = clock.elapsed();
+    context.background.lastServedMs = transfer.lastActiveMs;
+    const length = Math.min(pieceBytes, size - offset);
+    onProgress?.({ doing: 'sending', path, bytes: offset + length, of: size });
+    return tryRead(() => disk.read(sourcePath, offset, length));
   },
   onStatus: (region, hash, outcome) => {
     const { peerTransfer } = context.sending;
-    if (peerTransfer?.file.hash !== hash || !peerTransfer.missing.has(region)) return;
+    if (peerTransfer?.file.hash !== hash || !peerTransfer.pendingPeers.has(region)) return;
     peerTransfer.lastActiveMs = clock.elapsed();
-    if (outcome === 'works') peerTransfer.arrived++;
+    if (outcome === 'works') peerTransfer.acknowledgedPieces++;
     else if (outcome === 'left') peerTransfer.state = 'refused';
-    else peerTransfer.missing.delete(region);
+    else peerTransfer.pendingPeers.delete(region);
     if (outcome === 'took' && peerTransfer.state === 'offered') peerTransfer.state = 'taken';
   },
 });

@@ -14,32 +14,32 @@ export interface PendingUpload extends Pick<FileMetadata, 'hash' | 'path' | 'siz
 const pendingUploadsKey = 'unstored';
 
 export const listPendingUploads = ({ records }: Replica): readonly PendingUpload[] =>
-  (records.value(pendingUploadsKey) ?? []) as readonly PendingUpload[];
+  (records.metadata(pendingUploadsKey) ?? []) as readonly PendingUpload[];
 
 /** Returns the listed files that are still in the folder, with their current paths. */
 export const listLocalPendingUploads = (replica: Replica): readonly PendingUpload[] =>
-  listPendingUploads(replica).flatMap((one) => {
-    const path = findLocalCopy(replica, one)?.path;
-    return path === undefined ? [] : [{ ...one, path }];
+  listPendingUploads(replica).flatMap((upload) => {
+    const path = findLocalCopy(replica, upload)?.path;
+    return path === undefined ? [] : [{ ...upload, path }];
   });
 
 /** Returns the local file that has this content. It may have been moved since it was listed. */
 export const findLocalCopy = ({ records }: Replica, { hash, size }: PendingUpload): FileRecord | undefined =>
-  records.withContent(hash, size);
+  records.findByContent(hash, size);
 
 /** Adds files to the list without changing existing entries. */
 export const addPendingUploads = (replica: Replica, files: readonly PendingUpload[]): Promise<void> =>
   replica.tables.write(() => {
-    const list = new Map(listPendingUploads(replica).map((one) => [one.hash, one]));
+    const uploadsByHash = new Map(listPendingUploads(replica).map((upload) => [upload.hash, upload]));
     for (const { hash, old, path, size } of files)
-      if (!list.has(hash))
-        list.set(hash, { hash, path, size, ...(old && { old: { hash: old.hash, size: old.size } }) });
-    replica.records.setValue(pendingUploadsKey, [...list.values()]);
+      if (!uploadsByHash.has(hash))
+        uploadsByHash.set(hash, { hash, path, size, ...(old && { old: { hash: old.hash, size: old.size } }) });
+    replica.records.setMetadata(pendingUploadsKey, [...uploadsByHash.values()]);
   });
 
 export const removePendingUploads = (replica: Replica, hashes: ReadonlySet<string>): Promise<void> =>
   replica.tables.write(() =>
-    replica.records.setValue(
+    replica.records.setMetadata(
       pendingUploadsKey,
       listPendingUploads(replica).filter(({ hash }) => !hashes.has(hash)),
     ),

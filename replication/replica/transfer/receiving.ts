@@ -12,7 +12,8 @@ import { checkNotEncrypted } from '../../server/coordinatorEncrypted.ts';
 import { clockConfirmedKey } from '../history/retention.ts';
 import { clockSkewMaxMs, type ReceivedChanges, type StreamPosition } from '../replica.ts';
 import { type ReplicaContext, strategyName } from '../site.ts';
-import { checkHostDisk, exchangeState, isReadOnlyReplica, refreshHostState } from '../status.ts';
+import { checkHostDisk, exchangeState, refreshHostState } from '../stateExchange.ts';
+import { isReadOnlyReplica } from '../status.ts';
 
 /** Number of messages fetched per round. Each can be up to 1 MB. */
 const messagesPerRound = 32;
@@ -28,9 +29,9 @@ const strategyEntryKey = 'strategy';
 export const joinShare = async (world: ActorWorld, context: ReplicaContext): Promise<void> => {
   const { coordinator, replica, strategy } = context;
   const { hasLostContents = false } = await coordinator.open();
-  // A position in no stream makes the next fetch report the loss and resend everything.
+  // An empty stream ID matches no stream, so the next fetch reports the loss and resends everything.
   if (hasLostContents && replica.position !== undefined)
-    await replica.tables.write(() => replica.records.setValue('position', { stream: '', sequence: 0 }));
+    await replica.tables.write(() => replica.records.setMetadata('position', { stream: '', sequence: 0 }));
   await refreshHostState(context);
   if (isReadOnlyReplica(context)) await checkJoinable(context);
   else {
@@ -42,11 +43,11 @@ export const joinShare = async (world: ActorWorld, context: ReplicaContext): Pro
         `another folder has joined as '${replica.region}': check that this folder's disk is mounted. If this is a new computer, move .isochron/ out of its folder, and choose another --region`,
       );
   }
-  context.link.full = undefined;
+  context.link.serverFullError = undefined;
   // The server may have been restored from a backup and be reusing sequence numbers.
-  context.collection.plan = undefined;
+  context.garbageCollection.plan = undefined;
   context.sending.uploads.clear();
-  context.background.verified.clear();
+  context.background.verifiedHashes.clear();
   const publishInitialState = async (): Promise<void> => {
     checkHostDisk(context);
     await checkClock(world, context);
@@ -55,7 +56,7 @@ export const joinShare = async (world: ActorWorld, context: ReplicaContext): Pro
   };
   await publishInitialState().catch((error: unknown) => {
     if (!(error instanceof ReplicationError) || error.code !== 'STORE_FULL') throw error;
-    context.link.full = error;
+    context.link.serverFullError = error;
   });
 };
 
@@ -81,16 +82,16 @@ const checkStrategy = ({ share, strategy }: JoinContext, { text }: Pick<ShareEnt
 
 /** Creates an entry if it does not exist, and returns the stored entry. */
 const getOrCreateEntry = async ({ coordinator }: ReplicaContext, key: string, text: string) => {
-  const found = await coordinator.entry(key);
-  if (found !== undefined) return found;
+  const existingEntry = await coordinator.entry(key);
+  if (existingEntry !== undefined) return existingEntry;
   let failure: unknown;
   // Another replica may create the entry first.
   await coordinator.setEntry(key, text, 0).catch((error: unknown) => {
     failure = error;
   });
-  const stored = await coordinator.entry(key);
-  if (stored === undefined) throw failure ?? new Error(`entry ${key} was deleted right after it was created`);
-  return stored;
+  const storedEntry = await coordinator.entry(key);
+  if (storedEntry === undefined) throw failure ?? new Error(`entry ${key} was deleted right after it was created`);
+  return storedEntry;
 };
 
 /** A clock step larger than this counts as a jump rather than a normal correction. */
@@ -102,7 +103,7 @@ const clockJumpMs = 60_000;
  */
 export const checkClockJump = async (world: ActorWorld, context: ReplicaContext): Promise<void> => {
   const { clock } = world;
-  if (Math.abs(clock.now() - clock.elapsed() - context.link.compared.ofMonotonicMs) > clockJumpMs)
+  if (Math.abs(clock.now() - clock.elapsed() - context.link.clockOffsets.fromMonotonicMs) > clockJumpMs)
     await checkClock(world, context);
 };
 
@@ -116,14 +117,14 @@ const checkClock = async ({ clock }: ActorWorld, context: ReplicaContext): Promi
   const beforeMs = clock.now();
   await coordinator.setEntry(key, String(Math.floor(beforeMs)));
   const aheadMs = beforeMs - ((await coordinator.entry(key))?.storedMs ?? beforeMs);
-  context.link.compared = { aheadMs, ofMonotonicMs: beforeMs - clock.elapsed() };
+  context.link.clockOffsets = { aheadMs, fromMonotonicMs: beforeMs - clock.elapsed() };
   if (aheadMs > clockSkewMaxMs)
     throw new ReplicationError(
       'CLOCK_AHEAD',
       `this machine's clock is ${Math.round(aheadMs / 60_000)} minutes ahead of the server's: nothing is sent until it is corrected`,
       { aheadMs },
     );
-  await replica.tables.write(() => replica.records.setValue(clockConfirmedKey, beforeMs));
+  await replica.tables.write(() => replica.records.setMetadata(clockConfirmedKey, beforeMs));
 };
 
 // ── Fetching
@@ -135,20 +136,20 @@ export const fetchMessages = async (world: ActorWorld, context: ReplicaContext):
   const position = await resolveStartPosition(world, context, state);
   const from = Math.max(position.sequence + 1, state.first);
   const to = Math.min(state.last, from + messagesPerRound - 1);
-  const stored = from > to ? [] : await coordinator.read(from, to);
+  const storedMessages = from > to ? [] : await coordinator.read(from, to);
   const messages: ReceivedChanges[] = [];
-  for (const message of stored) {
+  for (const message of storedMessages) {
     const received = await openRegionMessage(world, context, message);
     if (received !== undefined) messages.push(received);
   }
   context.link.received = { messages, position: { stream: state.id, sequence: Math.max(position.sequence, to) } };
   // Any remaining messages are fetched in the next round.
-  context.link.behindMs =
-    to < state.last ? (stored.at(-1)?.storedMs ?? context.link.behindMs ?? world.clock.now()) : undefined;
+  context.link.backlogSinceMs =
+    to < state.last ? (storedMessages.at(-1)?.storedMs ?? context.link.backlogSinceMs ?? world.clock.now()) : undefined;
   const isUnknownSender = ({ region }: ReceivedChanges): boolean =>
-    region !== context.replica.region && !context.others.has(region);
+    region !== context.replica.region && !context.peers.has(region);
   // Force a state exchange, because a previously unknown replica has joined.
-  if (to === state.last && messages.some(isUnknownSender)) context.published.atMs = Number.NEGATIVE_INFINITY;
+  if (to === state.last && messages.some(isUnknownSender)) context.lastPublished.atMs = Number.NEGATIVE_INFINITY;
   return { isMore: to < state.last };
 };
 
@@ -163,7 +164,7 @@ const resolveStartPosition = async (
 ): Promise<StreamPosition> => {
   const { position } = replica;
   if (position !== undefined && position.stream === state.id && position.sequence <= state.last) return position;
-  if (position !== undefined) await replica.queueAll();
+  if (position !== undefined) await replica.requeueOwnVersions();
   // A missing stream is reported once it has been recreated.
   if (position !== undefined && state.id !== '') {
     log.warn('share_data_lost', { share });
@@ -193,7 +194,7 @@ export const openRegionMessage = async (
     const reason = `message ${sequence} from ${region}: ${errorText(error)}`;
     const code = error instanceof ReplicationError ? error.code : 'CHANGE_INVALID';
     world.log.warn('message_refused', { region, sequence, code });
-    await context.replica.refuse({ region, path: `#${sequence}`, code, reason });
+    await context.replica.recordRejection({ region, path: `#${sequence}`, code, reason });
     return undefined;
   }
 };
@@ -202,8 +203,8 @@ const fetchRegionKey = async (
   { coordinator, link: { keys } }: ReplicaContext,
   region: string,
 ): Promise<Uint8Array | undefined> => {
-  const known = keys.get(region);
-  if (known !== undefined) return known;
+  const cachedKey = keys.get(region);
+  if (cachedKey !== undefined) return cachedKey;
   const entry = await coordinator.entry(regionEntryKey(region));
   if (entry === undefined) return undefined;
   const key = parsePublicKey(entry.text);
@@ -234,10 +235,10 @@ export const mergeFetchedChanges = async (world: ActorWorld, context: ReplicaCon
     replica.position?.sequence !== received.position.sequence ||
     replica.position.stream !== received.position.stream;
   const outcome = isNew ? await replica.receive(received.messages, received.position) : { changes: [], refused: 0 };
-  const byType = new Map<string, number>();
-  for (const { type } of outcome.changes) byType.set(type, (byType.get(type) ?? 0) + 1);
-  for (const [type, count] of byType) world.metrics.count('sync_events_total', { region, type }, count);
+  const countsByType = new Map<string, number>();
+  for (const { type } of outcome.changes) countsByType.set(type, (countsByType.get(type) ?? 0) + 1);
+  for (const [type, count] of countsByType) world.metrics.count('sync_events_total', { region, type }, count);
   if (outcome.refused > 0) world.metrics.count('sync_failures_total', { region }, outcome.refused);
   if (outcome.changes.length > 0) world.log.info('changes_received', { changes: outcome.changes.length });
-  return { isMore: false, conflicts: replica.records.undecided(1).length };
+  return { isMore: false, conflicts: replica.records.undecidedConflicts(1).length };
 };

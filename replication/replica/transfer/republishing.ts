@@ -2,7 +2,7 @@
  * Repopulates a server that was replaced or restored from a backup. Each replica resends its own changes, and the
  * remaining replicas resend those of members that have left.
  *
- * Such changes are signed by the republishing replica. Their vector clocks are unchanged, so older releases accept them
+ * Such changes are signed by the republishing replica. Their vector clocks are unchanged, so every version accepts them
  * and they cause no conflicts. Keeping every original signed message would double each database, and any member may
  * write any file anyway. Trade-off: a new replica sees the republisher as the file's author.
  */
@@ -22,18 +22,18 @@ const republishDelayMs = 60_000;
 export const republish = async (world: ActorWorld, context: ReplicaContext, signal: AbortSignal): Promise<void> => {
   const { clock } = world;
   const wake = (): void => void world.actor('replication').send({ type: 'changes.queued' });
-  const { link, others, replica } = context;
+  const { link, peers, replica } = context;
   const { records, region, tables } = replica;
-  const dataLostAtMs = records.value(serverLostKey) as number | undefined;
-  if (dataLostAtMs === undefined || link.behindMs !== undefined || records.queueSize > 0) return;
-  const isFirst = [...others.values()].every((one) => one.region > region || one.atMs < dataLostAtMs);
+  const dataLostAtMs = records.metadata(serverLostKey) as number | undefined;
+  if (dataLostAtMs === undefined || link.backlogSinceMs !== undefined || records.queue.size > 0) return;
+  const isFirst = [...peers.values()].every((peer) => peer.region > region || peer.atMs < dataLostAtMs);
   const remainingMs = dataLostAtMs + (isFirst ? firstReplicaDelayMs : republishDelayMs) - clock.now();
   if (remainingMs > 0 && remainingMs <= republishDelayMs) {
     clock.after(remainingMs, wake);
     return;
   }
-  const live = await fetchLiveVersions(world, context, signal);
-  await replica.queueOthers((version) => !live.knows(version));
-  await tables.write(() => records.removeValue(serverLostKey));
-  if (records.queueSize > 0) wake();
+  const liveVersions = await fetchLiveVersions(world, context, signal);
+  await replica.queueForRepublishing((version) => !liveVersions.covers(version));
+  await tables.write(() => records.removeMetadata(serverLostKey));
+  if (records.queue.size > 0) wake();
 };

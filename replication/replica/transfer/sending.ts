@@ -12,27 +12,26 @@
 import { encodeCborArray } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { ActorWorld } from '../../../runtime/core/define.ts';
+import { backoffMs } from '../../../timing/backoff.ts';
 import type { StepResult } from '../../machines.ts';
+import { type ChangeEvent, changeIdOf, type FileMetadata, signBody } from '../../messages/change.ts';
 import {
-  type ChangeEvent,
-  changeIdOf,
   contentHash,
   decodePieceList,
   encodePieceList,
-  type FileMetadata,
   hashOf,
   inlineBytesMax,
   isLarge,
   pieceBytes,
   releasePiece,
-  signBody,
   takeBatch,
-} from '../../messages/change.ts';
+} from '../../messages/content.ts';
 import { ReplicationError } from '../../messages/errors.ts';
-import { tryRead, Yielder } from '../disk.ts';
-import { type QueuedChange, retryMaxMs } from '../records.ts';
+import { tryRead } from '../disk.ts';
+import { type QueuedChange, retryMaxMs } from '../outgoingQueue.ts';
 import { clockSkewMaxMs } from '../replica.ts';
 import { hasDisk, type ReplicaContext } from '../site.ts';
+import { Yielder } from '../yielder.ts';
 import { mapInOrder, runTransfer } from './contents.ts';
 import { isRemovalPlanned } from './garbageCollection.ts';
 import { createPieceReader, peerTransferBytesMin, sendToPeers } from './peerTransfer.ts';
@@ -47,8 +46,8 @@ const retryMinMs = 1_000;
 const oldestFirstInterval = 4;
 const attemptsMax = 3;
 /**
- * The key under which a rejected file is reported in `Site.failures`. Sync rounds succeed while the file waits for its
- * retry, but `status` must still show the reason.
+ * The key under which a rejected file is reported in `ReplicaContext.failures`. Sync rounds succeed while the file
+ * waits for its retry, but `status` must still show the reason.
  */
 const rejectedFailureKey = 'file_refused';
 const deltaBasesMax = 1_000;
@@ -65,25 +64,25 @@ export const pushQueued = async (
   const { clock } = world;
   const { records } = context.replica;
   const endMs = clock.elapsed() + limitMs;
-  if (records.queueSize > 0) await checkClockJump(world, context);
+  if (records.queue.size > 0) await checkClockJump(world, context);
   else context.failures.delete(rejectedFailureKey);
-  for (let batch = 1; clock.elapsed() < endMs; batch++) {
-    const queued = records.next(clock.now(), changesPerBatch, batch % oldestFirstInterval === 0);
+  for (let batchNumber = 1; clock.elapsed() < endMs; batchNumber++) {
+    const queued = records.queue.ready(clock.now(), changesPerBatch, batchNumber % oldestFirstInterval === 0);
     if (queued.length === 0) return { isMore: false };
     if (await withdrawIgnored(context, queued)) continue;
-    if (context.link.full !== undefined) throw context.link.full;
-    const serverMs = clock.now() - context.link.compared.aheadMs;
+    if (context.link.serverFullError !== undefined) throw context.link.serverFullError;
+    const serverMs = clock.now() - context.link.clockOffsets.aheadMs;
     const futureDated = queued.filter(({ change }) => change.updatedAt.ms > serverMs + clockSkewMaxMs);
     if (futureDated.length > 0) {
-      await context.replica.redate(futureDated, serverMs);
+      await context.replica.resetTimestamps(futureDated, serverMs);
       continue;
     }
-    const ready = queued.filter(({ change }) => !hasContent(change));
-    if (ready.length > 0) await sendChanges(world, context, ready);
-    for (let rest = smallFirst(queued); rest.length > 0 && clock.elapsed() < endMs; ) {
+    const readyChanges = queued.filter(({ change }) => !hasContent(change));
+    if (readyChanges.length > 0) await sendChanges(world, context, readyChanges);
+    for (let remainingChanges = smallFirst(queued); remainingChanges.length > 0 && clock.elapsed() < endMs; ) {
       signal.throwIfAborted();
-      const batch = takeBatch(rest, ({ change }) => change.file);
-      rest = rest.slice(batch.length);
+      const batch = takeBatch(remainingChanges, ({ change }) => change.file);
+      remainingChanges = remainingChanges.slice(batch.length);
       if (!(await sendWithContents(world, context, batch, endMs, signal))) break;
     }
   }
@@ -97,11 +96,11 @@ const withdrawIgnored = async (
 ): Promise<boolean> => {
   // The ignore file may have just arrived from another replica.
   disk?.check();
-  const ignored = queued.filter(({ change: { file } }) => {
+  const ignoredChanges = queued.filter(({ change: { file } }) => {
     const { kind, path } = file;
     return disk?.isMasked(path) === false && kind !== 'deleted' && disk.isIgnored(path, kind === 'folder');
   });
-  return ignored.length > 0 && replica.withdraw(ignored);
+  return ignoredChanges.length > 0 && replica.withdraw(ignoredChanges);
 };
 
 /**
@@ -117,24 +116,24 @@ export const uploadMissing = async (
   const endMs = world.clock.elapsed() + limitMs;
   const { history, records } = context.replica;
   const missing = missingOnPeers(context);
-  if (records.queueSize === 0)
+  if (records.queue.size === 0)
     for (const hash of context.sending.uploads.keys()) if (!missing.has(hash)) context.sending.uploads.delete(hash);
   for (const [hash, size] of missing) {
-    const path = records.withContent(hash, size)?.path ?? history.withContent(hash)?.file.path;
+    const path = records.findByContent(hash, size)?.path ?? history.findByContent(hash)?.file.path;
     if (path === undefined) continue;
     // The server may have lost the previous version too, so do not use it as a delta base.
-    const base = context.sending.bases.get(hash);
-    if (base?.old !== undefined) context.sending.bases.set(hash, { hashes: base.hashes });
+    const base = context.sending.deltaBases.get(hash);
+    if (base?.old !== undefined) context.sending.deltaBases.set(hash, { hashes: base.hashes });
     const state = await uploadOrRollBack(world, context, { hash, path, size }, endMs, signal);
-    if (state === 'begun') return true;
+    if (state === 'inProgress') return true;
     context.sending.uploads.delete(hash);
   }
   return false;
 };
 
 /** Returns the sizes of the blobs that other replicas need but could not get from the server, by hash. */
-export const missingOnPeers = ({ others }: ReplicaContext): ReadonlyMap<string, number> =>
-  new Map([...others.values()].flatMap(({ lacks = {} }) => Object.entries(lacks)));
+export const missingOnPeers = ({ peers }: ReplicaContext): ReadonlyMap<string, number> =>
+  new Map([...peers.values()].flatMap(({ lacks = {} }) => Object.entries(lacks)));
 
 export const isServerFull = (error: unknown): boolean =>
   error instanceof ReplicationError && error.code === 'STORE_FULL';
@@ -142,11 +141,11 @@ export const isServerFull = (error: unknown): boolean =>
 /** Rolls back incomplete uploads by deleting their pieces, unless they have been used since. */
 export const rollBackUploads = async (context: ReplicaContext): Promise<void> => {
   const { coordinator, sending } = context;
-  const { unfinished, uploads } = sending;
-  const pieces = [...unfinished];
+  const { unfinishedPieces, uploads } = sending;
+  const pieces = [...unfinishedPieces];
   // Peers may be online by the next attempt, so allow a new offer.
   context.sending.peerTransfer = undefined;
-  unfinished.clear();
+  unfinishedPieces.clear();
   uploads.clear();
   for (const [name, revision] of pieces) await coordinator.removeContent(name, revision);
 };
@@ -159,24 +158,24 @@ const sendWithContents = async (
   endMs: number,
   signal: AbortSignal,
 ): Promise<boolean> => {
-  const uploading = queued.map(({ change }) => uploadOrRollBack(world, context, change.file, endMs, signal));
-  const states = await Promise.all(uploading).catch(async (error: unknown) => {
+  const uploads = queued.map(({ change }) => uploadOrRollBack(world, context, change.file, endMs, signal));
+  const states = await Promise.all(uploads).catch(async (error: unknown) => {
     // If the server is full, postpone only the large files, because smaller ones may still fit.
     const rejectedChanges = isServerFull(error) ? queued.filter(({ change }) => isLarge(change.file)) : [];
-    for (const one of rejectedChanges) await postpone(world, context, one);
+    for (const entry of rejectedChanges) await postpone(world, context, entry);
     if (rejectedChanges.length > 0) context.failures.set(rejectedFailureKey, errorText(error));
     throw error;
   });
-  const finished = queued.filter((_, i) => states[i] !== 'begun');
-  for (const { change } of finished)
-    for (const all of [context.sending.uploads, context.sending.bases]) all.delete(change.file.hash);
-  const ready = queued.filter(
-    (one, i) => states[i] === 'stored' || (states[i] === 'changed' && isContentLost(context, one)),
+  const finishedChanges = queued.filter((_, i) => states[i] !== 'inProgress');
+  for (const { change } of finishedChanges)
+    for (const cache of [context.sending.uploads, context.sending.deltaBases]) cache.delete(change.file.hash);
+  const readyChanges = queued.filter(
+    (entry, i) => states[i] === 'stored' || (states[i] === 'changed' && isContentLost(context, entry)),
   );
-  await sendChanges(world, context, ready);
-  if (ready.some(({ attempts }) => attempts > 0)) context.failures.delete(rejectedFailureKey);
-  for (const one of finished) if (!ready.includes(one)) await postpone(world, context, one);
-  return finished.length === queued.length;
+  await sendChanges(world, context, readyChanges);
+  if (readyChanges.some(({ attempts }) => attempts > 0)) context.failures.delete(rejectedFailureKey);
+  for (const entry of finishedChanges) if (!readyChanges.includes(entry)) await postpone(world, context, entry);
+  return finishedChanges.length === queued.length;
 };
 
 /**
@@ -184,19 +183,20 @@ const sendWithContents = async (
  * it.
  */
 const isContentLost = ({ replica }: ReplicaContext, { attempts, change }: QueuedChange): boolean => {
-  const known = replica.records.file(change.file.path);
-  if (attempts < attemptsMax || known === undefined) return false;
-  return known.disk === undefined || changeIdOf(known.versions[0]) !== changeIdOf(change);
+  const record = replica.records.file(change.file.path);
+  if (attempts < attemptsMax || record === undefined) return false;
+  return record.disk === undefined || changeIdOf(record.versions[0]) !== changeIdOf(change);
 };
 
 /** Returns the changes that have content, small files first. Changes to the same path keep their order. */
 const smallFirst = (queued: readonly QueuedChange[]): readonly QueuedChange[] => {
   const deferredPaths = new Set<string>();
-  const [small, large]: [QueuedChange[], QueuedChange[]] = [[], []];
-  for (const one of queued.filter(({ change }) => hasContent(change))) {
-    const { file } = one.change;
+  const small: QueuedChange[] = [];
+  const large: QueuedChange[] = [];
+  for (const entry of queued.filter(({ change }) => hasContent(change))) {
+    const { file } = entry.change;
     if (isLarge(file)) deferredPaths.add(file.path);
-    (deferredPaths.has(file.path) ? large : small).push(one);
+    (deferredPaths.has(file.path) ? large : small).push(entry);
   }
   return [...small, ...large];
 };
@@ -210,12 +210,12 @@ const sendChanges = async (
   context: ReplicaContext,
   queued: readonly QueuedChange[],
 ): Promise<void> => {
-  // A message exceeds the target by up to one change, and is then signed.
+  // Aim for at most half of the server's limit, because a message can exceed the target by one change and a signature.
   const targetBytes = Math.min(targetMessageBytes, (context.coordinator.maxPayload ?? Number.POSITIVE_INFINITY) / 2);
-  for (let at = 0; at < queued.length; ) {
-    const first = at;
-    for (let bytes = 0; at < queued.length && bytes < targetBytes; at++) bytes += queued[at]?.wire.length ?? 0;
-    await publish(world, context, queued.slice(first, at));
+  for (let index = 0; index < queued.length; ) {
+    const first = index;
+    for (let bytes = 0; index < queued.length && bytes < targetBytes; index++) bytes += queued[index]?.wire.length ?? 0;
+    await publish(world, context, queued.slice(first, index));
   }
 };
 
@@ -238,8 +238,8 @@ const postpone = async (
   { attempts, number }: QueuedChange,
 ): Promise<void> => {
   metrics.count('sync_failures_total', { region: replica.region });
-  const waitMs = Math.min(retryMaxMs, retryMinMs * 2 ** Math.min(attempts, 10));
-  await replica.tables.write(() => replica.records.postpone(number, clock.now() + waitMs));
+  const waitMs = backoffMs(attempts, { minMs: retryMinMs, maxMs: retryMaxMs });
+  await replica.tables.write(() => replica.records.queue.postpone(number, clock.now() + waitMs));
   clock.after(waitMs, () => void self.send({ type: 'changes.queued' }));
 };
 
@@ -250,26 +250,28 @@ const isStoredOnServer = async ({ coordinator }: ReplicaContext, hash: string, s
   const list = await coordinator.load(hash);
   if (list === undefined) return false;
   const pieces = decodePieceList(list);
-  for (let at = 0; at < pieces.length; at += lookupConcurrency) {
-    const found = await Promise.all(pieces.slice(at, at + lookupConcurrency).map((piece) => coordinator.has(piece)));
-    if (found.includes(false)) return false;
+  for (let index = 0; index < pieces.length; index += lookupConcurrency) {
+    const arePresent = await Promise.all(
+      pieces.slice(index, index + lookupConcurrency).map((piece) => coordinator.has(piece)),
+    );
+    if (arePresent.includes(false)) return false;
   }
   return true;
 };
 
 /** Remembers a large file's piece hashes and previous content, for delta uploads. */
 export const rememberDeltaBase = (
-  { replica, sending: { bases } }: ReplicaContext,
+  { replica, sending: { deltaBases } }: ReplicaContext,
   path: string,
   hash: string,
   hashes: readonly string[],
 ): void => {
-  const old = replica.records.file(path)?.disk;
-  const isChanged = old?.kind === 'file' && old.size > inlineBytesMax && old.hash !== hash;
+  const previous = replica.records.file(path)?.disk;
+  const isChanged = previous?.kind === 'file' && previous.size > inlineBytesMax && previous.hash !== hash;
   if (!isChanged && hashes.length === 1) return;
-  bases.set(hash, { hashes, ...(isChanged && { old: { hash: old.hash, size: old.size } }) });
+  deltaBases.set(hash, { hashes, ...(isChanged && { old: { hash: previous.hash, size: previous.size } }) });
   // Bound the cache, because files may change faster than they can be sent.
-  for (const first of bases.keys()) if (bases.size > deltaBasesMax) bases.delete(first);
+  for (const oldestHash of deltaBases.keys()) if (deltaBases.size > deltaBasesMax) deltaBases.delete(oldestHash);
 };
 
 /** Returns the piece hashes of some content, or undefined if the server does not have its piece list. */
@@ -295,19 +297,19 @@ export const storePiece = async (
   const store = () => coordinator.store(name, piece, deltaBase);
   await runTransfer(context, clock, 'sending', store, () => isFullPiece);
   const revision = await coordinator.revisionOf(name);
-  if (revision !== undefined) sending.unfinished.set(name, revision);
+  if (revision !== undefined) sending.unfinishedPieces.set(name, revision);
 };
 
 /**
  * Uploads the pieces that the server is missing. Returns `changed` if the file has been modified and a newer change
- * will follow, or `begun` if the time slice ended. Its pieces are not garbage-collected while the change is queued
+ * will follow, or `inProgress` if the time slice ended. Its pieces are not garbage-collected while the change is queued
  * (garbageCollection.ts).
  */
 const uploadOrRollBack = async (
-  ...[world, context, ...others]: Parameters<typeof uploadContent>
+  ...[world, context, ...args]: Parameters<typeof uploadContent>
 ): ReturnType<typeof uploadContent> => {
   try {
-    return await uploadContent(world, context, ...others);
+    return await uploadContent(world, context, ...args);
   } catch (error) {
     if (isServerFull(error)) await rollBackUploads(context);
     throw error;
@@ -320,59 +322,60 @@ const uploadContent = async (
   file: Pick<FileMetadata, 'hash' | 'path' | 'size'>,
   endMs: number,
   signal: AbortSignal,
-): Promise<'stored' | 'changed' | 'begun'> => {
+): Promise<'stored' | 'changed' | 'inProgress'> => {
   const { concurrency, coordinator, onProgress, replica, sending } = context;
-  const { peerTransfer, unfinished, uploads } = sending;
+  const { peerTransfer, unfinishedPieces, uploads } = sending;
   const { hash, path, size } = file;
   const hashes = uploads.get(hash) ?? [];
   const isPeerTransfer = peerTransfer?.file.hash === hash && peerTransfer.state !== 'refused';
   if (hashes.length === 0 && !isPeerTransfer && (await isStoredOnServer(context, hash, size))) return 'stored';
-  const source = replica.records.withContent(hash, size);
+  const source = replica.records.findByContent(hash, size);
   if (!hasDisk(context)) return 'changed';
   const read = createPieceReader(context, hash, size);
-  const base = context.sending.bases.get(hash);
+  const base = context.sending.deltaBases.get(hash);
   const isOffered = source !== undefined && hashes.length === 0;
   const peerOutcome = isOffered ? await sendToPeers(world, context, file, read, endMs, signal) : 'refused';
-  if (peerOutcome !== 'refused') return peerOutcome === 'handed' ? 'stored' : 'begun';
-  const old = base?.old === undefined ? [] : ((await fetchPieceList(context, base.old)) ?? []);
+  if (peerOutcome !== 'refused') return peerOutcome === 'delivered' ? 'stored' : 'inProgress';
+  const oldPieces = base?.old === undefined ? [] : ((await fetchPieceList(context, base.old)) ?? []);
   // While a garbage collection is pending, every piece must be checked on the server.
-  const storedPieces = new Set(isRemovalPlanned(context) ? [] : old);
+  const storedPieces = new Set(isRemovalPlanned(context) ? [] : oldPieces);
   const yielder = new Yielder(world.clock, signal);
-  const count = Math.ceil(size / pieceBytes);
+  const pieceCount = Math.ceil(size / pieceBytes);
   uploads.set(hash, hashes);
   let isChanged = false;
   await mapInOrder({
     concurrency: () => concurrency.sending,
     from: hashes.length,
-    to: () => count,
-    isOver: () => isChanged || world.clock.elapsed() >= endMs,
-    work: async (at) => {
-      const known = base?.hashes[at] ?? '';
+    to: () => pieceCount,
+    shouldStop: () => isChanged || world.clock.elapsed() >= endMs,
+    work: async (index) => {
+      const scannedHash = base?.hashes[index] ?? '';
       // The server may not have the pieces of a file that was transferred peer to peer.
-      if (storedPieces.has(known) && (size < peerTransferBytesMin || (await coordinator.has(known)))) return known;
+      if (storedPieces.has(scannedHash) && (size < peerTransferBytesMin || (await coordinator.has(scannedHash))))
+        return scannedHash;
       await yielder.step();
-      const piece = tryRead(() => read(at * pieceBytes));
+      const piece = tryRead(() => read(index * pieceBytes));
       const name = piece === undefined ? '' : hashOf(piece);
-      if (piece === undefined || (count === 1 && name !== hash)) isChanged = true;
-      else if (count === 1) {
-        const isFullPiece = piece.length === pieceBytes && old[at] === undefined;
-        const sending = () => coordinator.store(name, piece, old[at]);
-        await runTransfer(context, world.clock, 'sending', sending, () => isFullPiece);
-      } else if (!(await coordinator.has(name))) await storePiece(world, context, name, piece, old[at]);
+      if (piece === undefined || (pieceCount === 1 && name !== hash)) isChanged = true;
+      else if (pieceCount === 1) {
+        const isFullPiece = piece.length === pieceBytes && oldPieces[index] === undefined;
+        const store = () => coordinator.store(name, piece, oldPieces[index]);
+        await runTransfer(context, world.clock, 'sending', store, () => isFullPiece);
+      } else if (!(await coordinator.has(name))) await storePiece(world, context, name, piece, oldPieces[index]);
       if (piece !== undefined) releasePiece(piece);
       return name;
     },
-    take: async (name, at) => {
+    onResult: async (name, index) => {
       if (isChanged) return;
       hashes.push(name);
-      if (count > 1) await announcePiece(world, context, file, hashes);
-      onProgress?.({ doing: 'sending', path, bytes: Math.min(size, (at + 1) * pieceBytes), of: size });
+      if (pieceCount > 1) await announcePiece(world, context, file, hashes);
+      onProgress?.({ doing: 'sending', path, bytes: Math.min(size, (index + 1) * pieceBytes), of: size });
     },
   });
   if (isChanged) return 'changed';
-  if (hashes.length < count) return 'begun';
+  if (hashes.length < pieceCount) return 'inProgress';
   if (contentHash(hashes) !== hash) return 'changed';
-  if (count > 1) await coordinator.store(hash, encodePieceList(hashes));
-  for (const name of hashes) unfinished.delete(name);
+  if (pieceCount > 1) await coordinator.store(hash, encodePieceList(hashes));
+  for (const name of hashes) unfinishedPieces.delete(name);
   return 'stored';
 };

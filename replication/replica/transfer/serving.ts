@@ -3,7 +3,7 @@
  * other replicas report as missing, and they fetch the pieces from it (peerTransfer.ts).
  */
 import type { ActorWorld } from '../../../runtime/core/define.ts';
-import { encodePieceList, pieceBytes } from '../../messages/change.ts';
+import { encodePieceList, pieceBytes } from '../../messages/content.ts';
 import type { FolderContext } from '../site.ts';
 import { computePieceHashes, createPieceReader } from './peerTransfer.ts';
 import { fetchPieceList, missingOnPeers } from './sending.ts';
@@ -17,20 +17,20 @@ export const serveMissing = async (
 ): Promise<boolean> => {
   const endMs = world.clock.elapsed() + limitMs;
   const { history, records } = context.replica;
-  const { served } = context.sending;
+  const { servedBlobs } = context.sending;
   const missing = missingOnPeers(context);
-  for (const hash of served.keys()) if (!missing.has(hash)) served.delete(hash);
+  for (const hash of servedBlobs.keys()) if (!missing.has(hash)) servedBlobs.delete(hash);
   for (const [hash, size] of missing) {
-    const path = records.withContent(hash, size)?.path ?? history.withContent(hash)?.file.path;
-    if (path === undefined || served.has(hash)) continue;
+    const path = records.findByContent(hash, size)?.path ?? history.findByContent(hash)?.file.path;
+    if (path === undefined || servedBlobs.has(hash)) continue;
     const file = { hash, path, size };
     const pieces =
       (await fetchPieceList(context, file)) ??
       (await computePieceHashes(world, context, file, createPieceReader(context, hash, size), endMs, signal));
     if (pieces === undefined) return true;
     if (pieces.length === 0) continue;
-    const offsets = new Map(pieces.map((piece, at) => [piece, at * pieceBytes]));
-    served.set(hash, { size, offsets, list: size > pieceBytes ? encodePieceList(pieces) : undefined });
+    const offsets = new Map(pieces.map((piece, index) => [piece, index * pieceBytes]));
+    servedBlobs.set(hash, { size, offsets, pieceList: size > pieceBytes ? encodePieceList(pieces) : undefined });
   }
   return false;
 };

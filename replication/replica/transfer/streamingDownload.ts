@@ -6,7 +6,8 @@ import { encodeCbor } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { ActorWorld } from '../../../runtime/core/define.ts';
 import { delay } from '../../../timing/waiting.ts';
-import { decodePieceList, hashOf, pieceBytes, signBody } from '../../messages/change.ts';
+import { signBody } from '../../messages/change.ts';
+import { decodePieceList, hashOf, pieceBytes } from '../../messages/content.ts';
 import { pathProblem } from '../../messages/paths.ts';
 import type { Announcement } from '../../server/coordinator.ts';
 import type { PeerTransferStatus } from '../../server/peerProtocol.ts';
@@ -16,6 +17,7 @@ import { openRegionMessage } from './receiving.ts';
 import { placeholderNames, streamingStageName } from './streamingUpload.ts';
 
 const hashPattern = /^[0-9a-f]{64}$/;
+/** Announces an uploaded piece: the file's path, hash and size, followed by the piece's index and hash. */
 const pieceStoredSchema = z.tuple([
   z.string().refine((path) => pathProblem(path) === undefined),
   z.string().regex(hashPattern),
@@ -37,8 +39,8 @@ export const announcePiece = async (
   { hash, path, size }: IncomingFile['file'],
   hashes: readonly string[],
 ): Promise<void> => {
-  const at = hashes.length - 1;
-  const payload: z.infer<typeof pieceStoredSchema> = [path, hash, size, at, hashes[at] ?? ''];
+  const pieceIndex = hashes.length - 1;
+  const payload: z.infer<typeof pieceStoredSchema> = [path, hash, size, pieceIndex, hashes[pieceIndex] ?? ''];
   await coordinator.announce?.(
     region,
     signBody(share, region, encodeCbor(payload), (bytes) => identity.sign(bytes)),
@@ -55,19 +57,19 @@ export const handleAnnouncement = async (
   const received = await openRegionMessage(world, context, { region, data, sequence: 0, storedMs: world.clock.now() });
   if (received?.changes.length === 0) {
     // An empty announcement means that the sender's state has changed.
-    context.published.atMs = Number.NEGATIVE_INFINITY;
+    context.lastPublished.atMs = Number.NEGATIVE_INFINITY;
     return true;
   }
-  const offered = peerOfferSchema.safeParse(received?.changes);
-  if (offered.success) return handleOffer(context, region, ...offered.data);
-  const early = streamingOfferSchema.safeParse(received?.changes);
-  if (early.success) return handleStreamingOffer(context, region, ...early.data);
+  const peerOffer = peerOfferSchema.safeParse(received?.changes);
+  if (peerOffer.success) return handleOffer(context, region, ...peerOffer.data);
+  const streamingOffer = streamingOfferSchema.safeParse(received?.changes);
+  if (streamingOffer.success) return handleStreamingOffer(context, region, ...streamingOffer.data);
   const { data: payload } = pieceStoredSchema.safeParse(received?.changes);
   if (payload === undefined) return false;
-  const [path, hash, size, at, name] = payload;
-  const known = context.downloads.incoming.get(region);
-  if (at === 0) context.downloads.incoming.set(region, { file: { hash, path, size }, hashes: [name] });
-  else if (known?.file.hash === hash && known.hashes.length === at) known.hashes.push(name);
+  const [path, hash, size, pieceIndex, name] = payload;
+  const transfer = context.downloads.incoming.get(region);
+  if (pieceIndex === 0) context.downloads.incoming.set(region, { file: { hash, path, size }, hashes: [name] });
+  else if (transfer?.file.hash === hash && transfer.hashes.length === pieceIndex) transfer.hashes.push(name);
   return context.downloads.incoming.has(region);
 };
 
@@ -81,7 +83,7 @@ const handleOffer = async (
   const list = await context.coordinator.load(hash);
   if (list === undefined || hashOf(list) !== hash) return false;
   const hashes = [...decodePieceList(list)];
-  if (context.downloads.arrived.get(hash)?.length === hashes.length)
+  if (context.downloads.stagedPieces.get(hash)?.length === hashes.length)
     await context.coordinator.acknowledge?.(from, context.replica.region, hash, 'took');
   context.downloads.incoming.set(from, { file: { hash, path, size }, hashes, from });
   return true;
@@ -90,12 +92,12 @@ const handleOffer = async (
 const handleStreamingOffer = (context: ReplicaContext, from: string, path: string, size: number): boolean => {
   const hash = streamingStageName(from);
   // Anything staged under this name belongs to an earlier file.
-  context.downloads.arrived.delete(hash);
+  context.downloads.stagedPieces.delete(hash);
   context.downloads.incoming.set(from, {
     file: { hash, path, size },
     hashes: [...placeholderNames({ path, size })],
     from,
-    isEarly: true,
+    isStreaming: true,
   });
   return true;
 };
@@ -117,47 +119,47 @@ export const prefetch = async (
   const { clock } = world;
   const endMs = clock.elapsed() + limitMs;
   const hasNewPieces = ({ file, hashes }: IncomingFile): boolean =>
-    hashes.length > (context.downloads.arrived.get(file.hash)?.length ?? 0);
+    hashes.length > (context.downloads.stagedPieces.get(file.hash)?.length ?? 0);
   if (![...context.downloads.incoming.values()].some(hasNewPieces)) return false;
-  context.downloads.hasNews = false;
-  const isOver = (): boolean => context.downloads.hasNews || clock.elapsed() >= endMs;
-  const contents = new ContentFetcher(clock, context, isOver, signal);
-  for (let lastMs = clock.elapsed(); !isOver() && clock.elapsed() < lastMs + idleTimeoutMs; ) {
+  context.downloads.hasNewChanges = false;
+  const shouldStop = (): boolean => context.downloads.hasNewChanges || clock.elapsed() >= endMs;
+  const fetcher = new ContentFetcher(clock, context, shouldStop, signal);
+  for (let lastProgressMs = clock.elapsed(); !shouldStop() && clock.elapsed() < lastProgressMs + idleTimeoutMs; ) {
     for (const [region, transfer] of context.downloads.incoming)
-      if (await prefetchFile(world, context, contents, region, transfer)) lastMs = clock.elapsed();
+      if (await prefetchFile(world, context, fetcher, region, transfer)) lastProgressMs = clock.elapsed();
     await delay(clock, pollMs, signal);
   }
-  return isOver();
+  return shouldStop();
 };
 
 /** Prefetches one file. Returns whether any piece was downloaded. */
 const prefetchFile = async (
   { log }: ActorWorld,
   context: FolderContext,
-  contents: ContentFetcher,
+  fetcher: ContentFetcher,
   region: string,
   transfer: IncomingFile,
 ): Promise<boolean> => {
   const { coordinator, disk, downloads, replica } = context;
-  const { arrived, incoming } = downloads;
-  const { file, from, hashes, isEarly } = transfer;
+  const { stagedPieces, incoming } = downloads;
+  const { file, from, hashes, isStreaming } = transfer;
   const { hash, path, size } = file;
-  const count = arrived.get(hash)?.length ?? 0;
-  const end = async (outcome: PeerTransferStatus): Promise<void> => {
+  const previousCount = stagedPieces.get(hash)?.length ?? 0;
+  const finish = async (outcome: PeerTransferStatus): Promise<void> => {
     if (incoming.get(region) === transfer) incoming.delete(region);
-    if (from !== undefined && !isEarly) await coordinator.acknowledge?.(from, replica.region, hash, outcome);
+    if (from !== undefined && !isStreaming) await coordinator.acknowledge?.(from, replica.region, hash, outcome);
   };
   try {
-    const known = isEarly ? replica.records.file(path)?.disk : replica.records.withContent(hash, size);
-    const isNeeded = known === undefined && !disk.isIgnored(path);
-    const stagedCount = isNeeded ? await contents.addPieces(transfer, () => incoming.get(region) !== transfer) : 0;
-    if (!isNeeded) await end(known === undefined ? 'ignored' : 'took');
-    else if (from !== undefined && stagedCount === hashes.length) await end('took');
-    return stagedCount > count;
+    const localCopy = isStreaming ? replica.records.file(path)?.disk : replica.records.findByContent(hash, size);
+    const isNeeded = localCopy === undefined && !disk.isIgnored(path);
+    const stagedCount = isNeeded ? await fetcher.downloadPieces(transfer, () => incoming.get(region) !== transfer) : 0;
+    if (!isNeeded) await finish(localCopy === undefined ? 'ignored' : 'took');
+    else if (from !== undefined && stagedCount === hashes.length) await finish('took');
+    return stagedCount > previousCount;
   } catch (error) {
     // The file will be downloaded normally when its change arrives.
     log.info('not_loaded_ahead', { path, error: errorText(error) });
-    await end('left');
+    await finish('left');
   }
   return false;
 };

@@ -7,10 +7,11 @@
  */
 import { utf8 } from '../../../protocol/bytes.ts';
 import type { ActorWorld } from '../../../runtime/core/define.ts';
-import { type FileMetadata, hashOf, pieceBytes } from '../../messages/change.ts';
+import type { FileMetadata } from '../../messages/change.ts';
+import { hashOf, pieceBytes } from '../../messages/content.ts';
 import type { ReplicaContext } from '../site.ts';
 import { isReadOnlyReplica } from '../status.ts';
-import { announceOffer, peersOf } from './peerTransfer.ts';
+import { announceOffer, availablePeers } from './peerTransfer.ts';
 
 /** The stream is considered abandoned if no peer sends a request for this long. */
 const idleTimeoutMs = 5_000;
@@ -19,7 +20,7 @@ type StreamedFile = Pick<FileMetadata, 'path' | 'size'>;
 
 /** Returns placeholder names for the pieces, used until their hashes are known. */
 export const placeholderNames = ({ path, size }: StreamedFile): readonly string[] =>
-  Array.from({ length: Math.ceil(size / pieceBytes) }, (_, at) => hashOf(utf8(`${at} ${path}`)));
+  Array.from({ length: Math.ceil(size / pieceBytes) }, (_, index) => hashOf(utf8(`${index} ${path}`)));
 
 /** Returns the staging name for the file that a peer is streaming. */
 export const streamingStageName = (region: string): string => `early-${region}`;
@@ -32,15 +33,22 @@ export const offerStreaming = async (
 ): Promise<boolean> => {
   const { clock, log } = world;
   const { coordinator, replica, sending } = context;
-  const { early, peerTransfer } = sending;
+  const { streamingTransfer, peerTransfer } = sending;
   const isSendingToPeers = peerTransfer !== undefined && peerTransfer.state !== 'refused';
-  const isBusy = isSendingToPeers || (early !== undefined && clock.elapsed() < early.lastActiveMs + idleTimeoutMs);
-  if (isBusy || isReadOnlyReplica(context) || coordinator.serve === undefined || peersOf(world, context).length === 0)
+  const isBusy =
+    isSendingToPeers ||
+    (streamingTransfer !== undefined && clock.elapsed() < streamingTransfer.lastActiveMs + idleTimeoutMs);
+  if (
+    isBusy ||
+    isReadOnlyReplica(context) ||
+    coordinator.serve === undefined ||
+    availablePeers(world, context).length === 0
+  )
     return false;
   // A known file of the same size suggests a move or copy, whose content the peers already have.
   if (replica.records.hasSize(file.size)) return false;
-  const offsets = new Map(placeholderNames(file).map((name, at) => [name, at * pieceBytes]));
-  sending.early = { file, offsets, lastActiveMs: clock.elapsed() };
+  const offsets = new Map(placeholderNames(file).map((name, index) => [name, index * pieceBytes]));
+  sending.streamingTransfer = { file, offsets, lastActiveMs: clock.elapsed() };
   try {
     await announceOffer(world, context, [file.path, file.size]);
     return true;

@@ -8,12 +8,17 @@
  */
 import { errorText } from '../../../protocol/errors.ts';
 import type { ActorWorld } from '../../../runtime/core/define.ts';
-import { encodePieceList, hashOf, pieceBytes, releasePiece } from '../../messages/change.ts';
+import { backoffMs } from '../../../timing/backoff.ts';
+import { Timeout } from '../../../timing/timeout.ts';
+import { encodePieceList, hashOf, pieceBytes, releasePiece } from '../../messages/content.ts';
 import { isOnline } from '../../messages/regionState.ts';
-import { tryRead, Yielder } from '../disk.ts';
-import { type FileRecord, paginate, retryMaxMs } from '../records.ts';
+import { tryRead } from '../disk.ts';
+import { retryMaxMs } from '../outgoingQueue.ts';
+import { paginate } from '../pagination.ts';
+import type { FileRecord } from '../records.ts';
 import type { FolderContext, Upload } from '../site.ts';
 import { isReadOnlyReplica } from '../status.ts';
+import { Yielder } from '../yielder.ts';
 import { mapInOrder } from './contents.ts';
 import { computePieceHashes, peerTransferBytesMin } from './peerTransfer.ts';
 import {
@@ -36,103 +41,112 @@ const recipientExtraDelayMs = 5_000;
 const retryMinMs = 2_000;
 /** Number of pieces that are looked up on the server concurrently. */
 const lookupConcurrency = 16;
-/** Metadata key that is set once the large files transferred by older releases have been listed. */
+/** Metadata key that is set once the large files transferred by version 0.4 have been listed. */
 const backfilledKey = 'unstoredBackfilled';
-/** The key under which a failed upload is reported in `Site.failures`. */
+/** The key under which a failed upload is reported in `ReplicaContext.failures`. */
 const uploadFailureKey = 'upload_failed';
 
 /** Checks and uploads pending files for at most `limitMs`. Returns true if another round is needed immediately. */
 export const processPendingUploads = async (
   world: ActorWorld,
-  site: FolderContext,
+  context: FolderContext,
   limitMs: number,
   signal: AbortSignal,
 ): Promise<boolean> => {
   const { clock } = world;
-  const { background, downloads, replica } = site;
+  const { background, downloads, replica } = context;
   // Wait until the backlog has been read, because unread changes may replace these files.
-  if (site.link.behindMs !== undefined) return false;
-  await backfillPendingUploads(site, new Yielder(clock, signal));
+  if (context.link.backlogSinceMs !== undefined) return false;
+  await backfillPendingUploads(context, new Yielder(clock, signal));
   const endMs = clock.elapsed() + limitMs;
-  downloads.hasNews = false;
-  const slice = { world, site, signal, endMs, isOver: () => downloads.hasNews || clock.elapsed() >= endMs };
-  const finished = new Set<string>();
+  downloads.hasNewChanges = false;
+  const slice = {
+    world,
+    context,
+    signal,
+    endMs,
+    shouldStop: () => downloads.hasNewChanges || clock.elapsed() >= endMs,
+  };
+  const finishedHashes = new Set<string>();
   let nextMs = Number.POSITIVE_INFINITY;
   try {
     for (const file of listPendingUploads(replica)) {
       const nextCheckMs = await processUpload(slice, file);
-      if (nextCheckMs === 'finished') finished.add(file.hash);
+      if (nextCheckMs === 'finished') finishedHashes.add(file.hash);
       else nextMs = Math.min(nextMs, nextCheckMs);
       if (nextCheckMs === 0 || slice.isOver()) return true;
     }
   } finally {
-    if (finished.size > 0) await removePendingUploads(replica, finished);
-    for (const hash of finished) background.uploads.delete(hash);
-    if ([...background.uploads.values()].every(({ isRefused }) => !isRefused)) site.failures.delete(uploadFailureKey);
+    if (finishedHashes.size > 0) await removePendingUploads(replica, finishedHashes);
+    for (const hash of finishedHashes) background.uploads.delete(hash);
+    if ([...background.uploads.values()].every(({ isRejected }) => !isRejected))
+      context.failures.delete(uploadFailureKey);
   }
-  if (background.timer !== undefined) clock.cancel(background.timer);
+  background.timer?.cancel();
+  // The context outlives a restart of the actor, so the timer is recreated on the current actor's clock.
+  background.timer = new Timeout(clock);
   const wake = (): void => void world.actor('replication').send({ type: 'changes.queued' });
-  background.timer = Number.isFinite(nextMs) ? clock.after(Math.max(0, nextMs - clock.elapsed()), wake) : undefined;
+  if (Number.isFinite(nextMs)) background.timer.start(Math.max(0, nextMs - clock.elapsed()), wake);
   return false;
 };
 
 /**
- * Adds every existing large file to the upload list, once. Older releases left large files on the peers without
- * uploading them.
+ * Adds every existing large file to the upload list, once. Version 0.4 left large files on the peers without uploading
+ * them.
  */
 const backfillPendingUploads = async ({ replica }: FolderContext, yielder: Yielder): Promise<void> => {
   const { records, tables } = replica;
-  if (records.value(backfilledKey) !== undefined) return;
-  const large: PendingUpload[] = [];
-  for (const page of paginate((after, limit) => records.disksBelow('', after, limit))) {
+  if (records.metadata(backfilledKey) !== undefined) return;
+  const largeFiles: PendingUpload[] = [];
+  for (const page of paginate((after, limit) => records.diskRecordsBelow('', after, limit))) {
     await yielder.step();
     // Skip queued changes. They are sent with their content, or not at all if the replica is read-only.
-    large.push(
-      ...page.filter(({ path, size }) => size >= peerTransferBytesMin && records.queuedFor(path).length === 0),
+    largeFiles.push(
+      ...page.filter(({ path, size }) => size >= peerTransferBytesMin && records.queue.forPath(path).length === 0),
     );
   }
-  if (large.length > 0) await addPendingUploads(replica, large);
-  await tables.write(() => records.setValue(backfilledKey, true));
+  if (largeFiles.length > 0) await addPendingUploads(replica, largeFiles);
+  await tables.write(() => records.setMetadata(backfilledKey, true));
 };
 
 interface TimeSlice {
   readonly world: ActorWorld;
-  readonly site: FolderContext;
+  readonly context: FolderContext;
   readonly signal: AbortSignal;
   readonly endMs: number;
-  readonly isOver: () => boolean;
+  readonly shouldStop: () => boolean;
 }
 
 const untilNextEvent = Number.POSITIVE_INFINITY;
 
 /** Checks or uploads one file. Returns the monotonic time of its next check, or 0 if its upload was interrupted. */
 const processUpload = async (slice: TimeSlice, file: PendingUpload): Promise<number | 'finished'> => {
-  const { site, world } = slice;
-  const { background, replica } = site;
+  const { context, world } = slice;
+  const { background, replica } = context;
   const nowMs = world.clock.elapsed();
   const source = findLocalCopy(replica, file);
-  if (source === undefined) return isAboutToBeWritten(site, file) ? untilNextEvent : 'finished';
+  if (source === undefined) return isAboutToBeWritten(context, file) ? untilNextEvent : 'finished';
   const isAuthor = source.versions[0].region === replica.region;
   const isNew = !background.uploads.has(file.hash);
   const upload = background.uploads.get(file.hash) ?? {
-    next: 0,
+    nextPiece: 0,
     failures: 0,
-    isRefused: false,
+    isRejected: false,
     isUnreadable: false,
-    notBeforeMs: site.isOnce === true || isAuthor ? nowMs : nowMs + uploadDelayMs + recipientExtraDelayMs,
+    notBeforeMs: context.isOnce === true || isAuthor ? nowMs : nowMs + uploadDelayMs + recipientExtraDelayMs,
   };
   background.uploads.set(file.hash, upload);
   if (isUploadedByPeer(slice, file, source)) return untilNextEvent;
-  const startMs = Math.max(upload.notBeforeMs, site.isOnce === true ? 0 : background.lastServedMs + uploadDelayMs);
+  const startMs = Math.max(upload.notBeforeMs, context.isOnce === true ? 0 : background.lastServedMs + uploadDelayMs);
   if (!isNew && nowMs < startMs) return startMs;
-  if (upload.next === 0 && (await isFullyUploaded(site, file))) return 'finished';
+  if (upload.nextPiece === 0 && (await isFullyUploaded(context, file))) return 'finished';
   if (nowMs < startMs) return startMs;
-  if (isReadOnlyReplica(site)) return postpone(slice, upload);
+  if (isReadOnlyReplica(context)) return postpone(slice, upload);
   const outcome = await tryUpload(slice, file, source, upload);
   upload.isUnreadable = outcome === 'unreadable';
-  upload.isRefused = outcome === 'refused';
+  upload.isRejected = outcome === 'refused';
   if (outcome === 'stored') return 'finished';
-  return outcome === 'begun' ? 0 : postpone(slice, upload);
+  return outcome === 'inProgress' ? 0 : postpone(slice, upload);
 };
 
 /** Whether the file is about to be written. It is added to the upload list just before it is moved into the folder. */
@@ -142,51 +156,55 @@ const isAboutToBeWritten = ({ replica }: FolderContext, { hash, path }: PendingU
 };
 
 const postpone = ({ world: { clock } }: TimeSlice, upload: Upload): number => {
-  upload.next = 0;
-  upload.notBeforeMs = clock.elapsed() + Math.min(retryMaxMs, retryMinMs * 2 ** upload.failures++);
+  upload.nextPiece = 0;
+  upload.notBeforeMs = clock.elapsed() + backoffMs(upload.failures, { minMs: retryMinMs, maxMs: retryMaxMs });
+  upload.failures++;
   return upload.notBeforeMs;
 };
 
 /** Whether a running replica with a higher priority has announced that it is uploading the file. */
 const isUploadedByPeer = (
-  { site, world }: TimeSlice,
+  { context, world }: TimeSlice,
   { hash }: PendingUpload,
   { versions: [version] }: FileRecord,
 ): boolean => {
-  const localRegion = site.replica.region;
+  const localRegion = context.replica.region;
   const hasPriority = (region: string): boolean =>
-    isReadOnlyReplica(site) || region === version.region || (localRegion !== version.region && region < localRegion);
-  return [...site.others.values()].some(
-    (one) => isOnline(one, world.clock.now()) && one.uploading?.includes(hash) === true && hasPriority(one.region),
+    isReadOnlyReplica(context) || region === version.region || (localRegion !== version.region && region < localRegion);
+  return [...context.peers.values()].some(
+    (peer) => isOnline(peer, world.clock.now()) && peer.uploading?.includes(hash) === true && hasPriority(peer.region),
   );
 };
 
 /** Returns the pieces of the old version, and the subset that the server is known to have. */
-const fetchOldPieces = async (site: FolderContext, { old }: PendingUpload) => {
-  const pieces = (old && (await fetchPieceList(site, old))) ?? [];
-  return { pieces, stored: new Set(old !== undefined && site.background.verified.has(old.hash) ? pieces : []) };
+const fetchOldPieces = async (context: FolderContext, { old }: PendingUpload) => {
+  const pieces = (old && (await fetchPieceList(context, old))) ?? [];
+  return {
+    pieces,
+    stored: new Set(old !== undefined && context.background.verifiedHashes.has(old.hash) ? pieces : []),
+  };
 };
 
 /**
  * Checks whether the server has every piece. It only reads, so read-only replicas can use it. Uploads run in order, so
  * the last pieces are checked first.
  */
-const isFullyUploaded = async (site: FolderContext, file: PendingUpload): Promise<boolean> => {
-  const pieces = await fetchPieceList(site, file);
+const isFullyUploaded = async (context: FolderContext, file: PendingUpload): Promise<boolean> => {
+  const pieces = await fetchPieceList(context, file);
   if (pieces === undefined) return false;
-  const { stored } = await fetchOldPieces(site, file);
-  const unknown = pieces.filter((piece) => !stored.has(piece));
-  while (unknown.length > 0) {
-    const found = await Promise.all(
-      unknown.splice(-lookupConcurrency).map((piece) => site.coordinator.revisionOf(piece)),
+  const { stored } = await fetchOldPieces(context, file);
+  const uncheckedPieces = pieces.filter((piece) => !stored.has(piece));
+  while (uncheckedPieces.length > 0) {
+    const revisions = await Promise.all(
+      uncheckedPieces.splice(-lookupConcurrency).map((piece) => context.coordinator.revisionOf(piece)),
     );
-    if (found.includes(undefined)) return false;
+    if (revisions.includes(undefined)) return false;
   }
-  site.background.verified.add(file.hash);
+  context.background.verifiedHashes.add(file.hash);
   return true;
 };
 
-type Outcome = 'stored' | 'begun' | 'unreadable' | 'refused';
+type UploadOutcome = 'stored' | 'inProgress' | 'unreadable' | 'refused';
 
 /**
  * Uploads one file. If the server is full, only this upload fails: smaller files may still fit, and peers can still
@@ -197,61 +215,66 @@ const tryUpload = async (
   file: PendingUpload,
   source: FileRecord,
   upload: Upload,
-): Promise<Outcome> => {
-  const { site, world } = slice;
+): Promise<UploadOutcome> => {
+  const { context, world } = slice;
   try {
     return await uploadPieces(slice, file, source.path, upload);
   } catch (error) {
     if (!isServerFull(error)) throw error;
-    if (!upload.isRefused) site.onFailure?.(error);
-    upload.isRefused = true;
-    site.failures.set(uploadFailureKey, errorText(error));
-    site.moving.delete(source.path);
-    world.metrics.count('sync_failures_total', { region: site.replica.region });
+    if (!upload.isRejected) context.onFailure?.(error);
+    upload.isRejected = true;
+    context.failures.set(uploadFailureKey, errorText(error));
+    context.transfers.delete(source.path);
+    world.metrics.count('sync_failures_total', { region: context.replica.region });
     world.log.warn('upload_failed', { path: source.path, error: errorText(error) });
-    upload.next = 0;
-    await rollBackUploads(site);
+    upload.nextPiece = 0;
+    await rollBackUploads(context);
     return 'refused';
   }
 };
 
-const uploadPieces = async (slice: TimeSlice, file: PendingUpload, path: string, upload: Upload): Promise<Outcome> => {
-  const { endMs, isOver, signal, site, world } = slice;
-  const { concurrency, coordinator, disk, onProgress, sending } = site;
+const uploadPieces = async (
+  slice: TimeSlice,
+  file: PendingUpload,
+  path: string,
+  upload: Upload,
+): Promise<UploadOutcome> => {
+  const { endMs, shouldStop, signal, context, world } = slice;
+  const { concurrency, coordinator, disk, onProgress, sending } = context;
   const { hash, size } = file;
-  const read = (at: number): Uint8Array => disk.read(path, at, Math.min(pieceBytes, size - at));
-  const storedPieceList = await fetchPieceList(site, file);
-  const pieces = storedPieceList ?? (await computePieceHashes(world, site, file, read, endMs, signal));
-  if (pieces === undefined) return 'begun';
+  const read = (offset: number): Uint8Array => disk.read(path, offset, Math.min(pieceBytes, size - offset));
+  const storedPieceList = await fetchPieceList(context, file);
+  const pieces = storedPieceList ?? (await computePieceHashes(world, context, file, read, endMs, signal));
+  if (pieces === undefined) return 'inProgress';
   if (pieces.length === 0) return 'unreadable';
   if (storedPieceList === undefined) await coordinator.store(hash, encodePieceList(pieces));
-  const old = await fetchOldPieces(site, file);
+  const oldVersion = await fetchOldPieces(context, file);
   const yielder = new Yielder(world.clock, signal);
   let isReadable = true;
   await mapInOrder({
     concurrency: () => concurrency.sending,
-    from: upload.next,
+    from: upload.nextPiece,
     to: () => pieces.length,
-    isOver: () => !isReadable || isOver(),
-    work: async (at) => {
-      const name = pieces[at] ?? '';
-      if (old.stored.has(name) || (await coordinator.has(name))) return;
+    shouldStop: () => !isReadable || shouldStop(),
+    work: async (index) => {
+      const name = pieces[index] ?? '';
+      if (oldVersion.stored.has(name) || (await coordinator.has(name))) return;
       await yielder.step();
-      const piece = tryRead(() => read(at * pieceBytes));
+      const piece = tryRead(() => read(index * pieceBytes));
       // The file may have been edited since the last scan.
       if (piece === undefined || hashOf(piece) !== name) isReadable = false;
-      else await storePiece(world, site, name, piece, old.pieces[at]);
+      else await storePiece(world, context, name, piece, oldVersion.pieces[index]);
       if (piece !== undefined) releasePiece(piece);
     },
-    take: (_, at) => {
-      upload.next = at + 1;
-      onProgress?.({ doing: 'sending', path, bytes: Math.min(size, upload.next * pieceBytes), of: size });
+    onResult: (_, index) => {
+      upload.nextPiece = index + 1;
+      onProgress?.({ doing: 'sending', path, bytes: Math.min(size, upload.nextPiece * pieceBytes), of: size });
     },
   });
   if (!isReadable) return 'unreadable';
-  if (upload.next < pieces.length) return 'begun';
-  for (const name of pieces) sending.unfinished.delete(name);
+  if (upload.nextPiece < pieces.length) return 'inProgress';
+  for (const name of pieces) sending.unfinishedPieces.delete(name);
   // Verify the result, because another replica's rollback or a server restore may have removed pieces.
-  upload.next = 0;
-  return (await isFullyUploaded(site, file)) ? 'stored' : 'begun';
+  upload.nextPiece = 0;
+  return (await isFullyUploaded(context, file)) ? 'stored' : 'inProgress';
 };

@@ -2,13 +2,14 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { hashOf, pieceBytes } from '../../../replication/messages/change.ts';
+import { hashOf, pieceBytes } from '../../../replication/messages/content.ts';
 import { type RunningRegion, startRegion } from '../../../replication/process/region.ts';
-import { natsCoordinator } from '../../../replication/server/coordinator.ts';
+import { natsCoordinator } from '../../../replication/server/natsCoordinator.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { connectJetStream, type JetStreamAccess } from '../../../storage/jetstream/connection.ts';
 import { relayTo } from '../../support/faults/relay.ts';
+import { realWorld } from '../../support/replication/realWorld.ts';
 import { replicatedFolders } from '../../support/replication/replicatedFolders.ts';
 import { treeOf } from '../../support/trees.ts';
 import { until } from '../../support/until.ts';
@@ -30,17 +31,17 @@ const startHere = (region: string, share: string, awayMs: number): Promise<Runni
     region,
     share,
     strategy: 'lww',
-    collectMs: 100,
-    awayMs,
+    collectIntervalMs: 100,
+    inactiveAfterMs: awayMs,
     clock: createClock(),
     random: createRandom(),
-    coordinator: () => natsCoordinator(access, share),
+    coordinator: () => natsCoordinator(access, share, realWorld),
   });
 
 test('unused data is collected once every replica has acknowledged the plan or timed out, and a new replica gets the current state', async () => {
   const share = 'cleared';
   const [eu, us] = [folderOf(`${share}/eu`), folderOf(`${share}/us`)];
-  const server = natsCoordinator(access, share);
+  const server = natsCoordinator(access, share, realWorld);
   // A state entry from an older release, which has no read position.
   const silent = { region: 'old', atMs: 0, files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
   await server.setEntry('state.old', JSON.stringify(silent));
@@ -55,7 +56,7 @@ test('unused data is collected once every replica has acknowledged the plan or t
   const cleared = (count: number) =>
     until(`${count} contents to be left`, async () => {
       sync();
-      return (await server.contents()).length === count ? true : undefined;
+      return (await server.listBlobs()).length === count ? true : undefined;
     });
   writeFileSync(join(eu, 'same'), createRandom().bytes(10_000));
   for (let i = 0; i < 3; i++) {
@@ -64,7 +65,7 @@ test('unused data is collected once every replica has acknowledged the plan or t
       readFileSync(join(us, 'changed')).equals(readFileSync(join(eu, 'changed'))) ? true : undefined,
     );
   }
-  expect((await server.contents()).length).toBeGreaterThan(2);
+  expect((await server.listBlobs()).length).toBeGreaterThan(2);
   await cleared(2);
   expect(clock.elapsed() - silentFromMs).toBeGreaterThan(awayMs);
   const { first, last } = await server.state();
@@ -83,7 +84,7 @@ test('large blobs are transferred over a slow link without a reconnect', async (
     replicas: 1,
     open: () => connectJetStream({ servers: relay.url, node: 'test' }),
   };
-  const [slow, fast] = [natsCoordinator(slowAccess, 'slow'), natsCoordinator(access, 'slow')];
+  const [slow, fast] = [natsCoordinator(slowAccess, 'slow', realWorld), natsCoordinator(access, 'slow', realWorld)];
   const news: unknown[] = [];
   slow.watch((one) => void news.push(one));
   const [there, here] = [createRandom().bytes(pieceBytes), createRandom().bytes(pieceBytes)];

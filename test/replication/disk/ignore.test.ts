@@ -3,7 +3,12 @@ import { spawnSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { parseIgnore, readIgnore, restrictToSubfolders, selectedSubfolders } from '../../../replication/disk/ignore.ts';
+import {
+  EffectiveRules,
+  parseIgnore,
+  restrictToSubfolders,
+  selectedSubfolders,
+} from '../../../replication/disk/ignore.ts';
 import { scanChanged } from '../../../replication/replica/scanning.ts';
 import { createSeededRandom, integerBelow } from '../../../runtime/world/random.ts';
 import { clock, createMemoryServer, memberOf, pairOf } from '../../support/replication/members.ts';
@@ -69,7 +74,7 @@ it.each<[string, string, readonly string[], readonly string[]]>([
 it('reports lines that can never match, and applies the others', () => {
   const text = '*.log\n[draft\n[[:letter:]]\n[[:constructor:]]\nend\\\n/\n*.tmp';
   expect(ignored(text, ['a.log', 'a.tmp', 'a'])).toEqual(['a.log', 'a.tmp']);
-  const { faults } = parseIgnore({ '.isochronignore': text, '.isochron/ignore': '[' });
+  const { problems: faults } = parseIgnore({ '.isochronignore': text, '.isochron/ignore': '[' });
   expect(faults.map(({ path, reason }) => `${path} ${reason}`)).toEqual([
     '.isochronignore:2 can never match: it has an unclosed [',
     '.isochronignore:3 can never match: [:letter:] is not a character class',
@@ -92,13 +97,13 @@ it('an invalid line is reported until it is corrected', async () => {
   const root = temporaryDirectory();
   mkdirSync(join(root, '.isochron'));
   const { site, world } = memberOf('eu', createMemoryServer(), root);
-  const { disk, replica, touched } = site;
+  const { disk, replica, dirtyPaths: touched } = site;
   const look = async (text: string) => {
     writeFileSync(join(root, '.isochronignore'), text);
     touched.add('.isochronignore');
     await clock.advance(1_000);
     await scanChanged(world, { ...site, disk: disk! }, new AbortController().signal);
-    return replica.records.refused(10).map(({ path }) => path);
+    return replica.records.rejections.list(10).map(({ path }) => path);
   };
   expect(await look('*.log\n[draft\n')).toEqual(['.isochronignore:2']);
   expect(await look('*.log\n')).toEqual([]);
@@ -153,16 +158,16 @@ describe('an unreadable ignore file blocks syncing, because it may list secrets'
   ])('%s', (_what, make) => {
     const root = temporaryDirectory();
     make(join(root, '.isochronignore'));
-    const { faults, isIgnored } = readIgnore(root);
-    expect([isIgnored('plan.txt', false), isIgnored('.isochronignore', false)]).toEqual([true, false]);
-    expect(faults).toMatchObject([{ path: '.isochronignore', reason: /this folder is not synced until/ }]);
+    const rules = new EffectiveRules(root, undefined);
+    expect([rules.isIgnored('plan.txt', false), rules.isIgnored('.isochronignore', false)]).toEqual([true, false]);
+    expect(rules.problems).toMatchObject([{ path: '.isochronignore', reason: /this folder is not synced until/ }]);
   });
 
   it('UTF-16, as PowerShell writes it, can be read', () => {
     const root = temporaryDirectory();
     writeFileSync(join(root, '.isochronignore'), '\ufeff*.key\r\n', 'utf16le');
-    expect(readIgnore(root).isIgnored('secret.key', false)).toBe(true);
-    expect(readIgnore(root).isIgnored('plan.txt', false)).toBe(false);
+    expect(new EffectiveRules(root, undefined).isIgnored('secret.key', false)).toBe(true);
+    expect(new EffectiveRules(root, undefined).isIgnored('plan.txt', false)).toBe(false);
   });
 });
 
@@ -183,8 +188,8 @@ describe('selective sync with --only', () => {
     return root;
   };
   const taken = (root: string, among: readonly string[]): readonly string[] => {
-    const { isIgnored } = readIgnore(root);
-    return among.filter((path) => !isIgnored(path.replace(/\/$/, ''), path.endsWith('/')));
+    const rules = new EffectiveRules(root, undefined);
+    return among.filter((path) => !rules.isIgnored(path.replace(/\/$/, ''), path.endsWith('/')));
   };
 
   it('keeps the selection alongside local patterns until it is reset', () => {

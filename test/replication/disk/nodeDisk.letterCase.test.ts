@@ -70,5 +70,5 @@ it('a case-only rename is synced, and two names that differ only in case are rep
   await both();
   expect([namesIn(linux), namesIn(mac)]).toEqual([['README', 'readme'], ['README']]);
   expect(readFileSync(join(mac, 'README'), 'utf8')).toBe('text');
-  expect(us.site.replica.records.refused(9)).toMatchObject([{ path: 'readme', code: 'PATH_INVALID' }]);
+  expect(us.site.replica.records.rejections.list(9)).toMatchObject([{ path: 'readme', code: 'PATH_INVALID' }]);
 });

@@ -35,7 +35,7 @@ test.each(['created', 'edited'])(
     await disk.stage(remote.hash, 0, utf8('remote'));
     await disk.flushStaged(remote.hash);
     expect(disk.install(remote, remote.hash, undefined)).toBeUndefined();
-    expect(disk.adjust(remote)).toBeUndefined();
+    expect(disk.updateMetadata(remote)).toBeUndefined();
     expect(disk.makeLink(remote, 'target')).toBeUndefined();
     expect(disk.remove('a.txt', remote.stamp ?? '', undefined)).toBe(false);
     expect(readFileSync(file, 'utf8')).toBe('local edit');

@@ -168,7 +168,7 @@ const hostOf = async (name: string, roomMb: number) => {
     dir,
     file,
     clock: createClock(),
-    lookMs: 100,
+    capacityCheckIntervalMs: 100,
     addresses: () => [`127.0.0.1:${file.port}`],
     tell: (text) => void reports.push(text),
   });

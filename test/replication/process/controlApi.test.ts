@@ -28,7 +28,7 @@ const startControlApi = (folder: string) => {
     tables.close();
   };
   onTestFinished(stop);
-  const site = { replica, share: 'files', others: new Map(), failures: new Map() };
+  const site = { replica, share: 'files', peers: new Map(), failures: new Map() };
   const answering = serveControlApi(folder, site, { clock, onChanged: () => undefined, signal: ended.signal });
   return { answering, stop };
 };
@@ -60,7 +60,7 @@ it('an offline read request does not modify the folder or need its lock', async 
   // Another process holds the database but is not listening yet. The files are as after a kill.
   const tables = new NodeTables(databasePathIn(folder), clock);
   onTestFinished(() => tables.close());
-  await openReplica('eu', tables.open, clock).queueAll();
+  await openReplica('eu', tables.open, clock).requeueOwnVersions();
   const own = join(folder, '.isochron');
   const seen = () => readdirSync(own).map((name) => [name, readFileSync(join(own, name), 'hex')]);
   const before = seen();

@@ -3,7 +3,7 @@ import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it, onTestFinished } from 'vitest';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
-import { watchFolder } from '../../../replication/process/region.ts';
+import { watchFolder } from '../../../replication/process/watcher.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Watches a folder and scans the reported paths, as a replica does. Returns a function that waits for a path. */

@@ -12,7 +12,7 @@ const replicaWithConflicts = async (...paths: readonly string[]) => {
   const { replica } = us.site;
   for (const path of paths) await write(eu, path);
   await exchange(eu);
-  await replica.tables.write(() => paths.map((path) => replica.declare(contentlessMetadata(path, 'deleted'))));
+  await replica.tables.write(() => paths.map((path) => replica.overrideVersions(contentlessMetadata(path, 'deleted'))));
   await exchange(us, eu);
   return eu;
 };
@@ -32,7 +32,7 @@ it('a decision is dropped if the file gets another version before the commit', a
   await site.replica.write([{ file: contentlessMetadata('a', 'folder'), stamp: 'later' }]);
   await effects.compareNextFile();
   await effects.keepWinner({ index: 1 });
-  expect(site.replica.records.undecided(-1).map(({ path }) => path)).toEqual(['a']);
+  expect(site.replica.records.undecidedConflicts(-1).map(({ path }) => path)).toEqual(['a']);
 });
 
 it('a failed commit leaves its conflicts to be decided again', async () => {

@@ -19,7 +19,7 @@ const withPhotos = async () => {
   const pair = resolvingPair();
   const points: string[] = [];
   const { history } = pair.eu.site.replica;
-  Object.assign(pair.eu.site, { disk: new NodeDisk(pair.here, { history, points: () => points }) });
+  Object.assign(pair.eu.site, { disk: new NodeDisk(pair.here, { history, listMountPoints: () => points }) });
   for (const path of [...photos, 'letter']) write(pair.here, path);
   await pair.exchangeAll();
   const failures = (): string => [...pair.eu.site.failures.values()].join();
@@ -123,7 +123,13 @@ it.each([
 it('an unused confirmation does not apply to a later mass deletion', async () => {
   const deletionGuard = new DeletionGuard(false);
   const evaluate = (gone: number) =>
-    deletionGuard.evaluate({ all: 1_000, gone, isWhole: true, nowMs: 0, countVanished: async () => gone });
+    deletionGuard.evaluate({
+      fileCount: 1_000,
+      missingCount: gone,
+      isFullScan: true,
+      nowMs: 0,
+      countVanished: async () => gone,
+    });
   deletionGuard.allow();
   expect([await evaluate(0), await evaluate(1_000)]).toEqual([0, 1_000]);
   deletionGuard.allow();
@@ -133,11 +139,11 @@ it('an unused confirmation does not apply to a later mass deletion', async () =>
 it('accepting a disk changes the rules, so that its pending files are written', () => {
   const folder = realpathSync(temporaryDirectory());
   mkdirSync(join(folder, 'photos'));
-  const disk = new NodeDisk(folder, { points: () => [join(folder, 'photos')] });
+  const disk = new NodeDisk(folder, { listMountPoints: () => [join(folder, 'photos')] });
   disk.check();
-  const { rules } = disk;
+  const { rulesRevision: rules } = disk;
   expect(disk.isIgnored('photos/a')).toBe(true);
   disk.acceptDisk('photos');
   expect(disk.isIgnored('photos/a')).toBe(false);
-  expect(disk.rules).not.toBe(rules);
+  expect(disk.rulesRevision).not.toBe(rules);
 });

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { DeletionGuard } from '../../../replication/replica/deletionGuard.ts';
 
 const scan = (guard: DeletionGuard, gone: number, all: number, nowMs = 0) =>
-  guard.evaluate({ gone, all, nowMs, isWhole: true, countVanished: async () => gone });
+  guard.evaluate({ missingCount: gone, fileCount: all, nowMs, isFullScan: true, countVanished: async () => gone });
 
 test.each([
   [9, 9, 0],

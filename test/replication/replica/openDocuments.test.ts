@@ -36,7 +36,7 @@ it.each([
   ['~$plan.pptx', microsoft('x'.repeat(32), 55, 0x20), 'x'.repeat(32)],
   ['~$plan.docx', 'short', ''],
 ])('the owner of %s with content %j is %j', (lock, data, by) => {
-  expect(parseLockOwner(lock, Buffer.from(data)).by).toBe(by);
+  expect(parseLockOwner(lock, Buffer.from(data)).userName).toBe(by);
 });
 
 it.each([
@@ -111,6 +111,6 @@ it.each([
     writeFileSync(join(folder, name), libreOffice(host));
     utimesSync(join(folder, name), (nowMs - ageMs) / 1_000, (nowMs - ageMs) / 1_000);
   }
-  locks.listed('', readdirSync(folder));
-  expect(locks.all(nowMs).map((one) => one.isLeft)).toEqual([isLeft, isLeft]);
+  locks.recordListing('', readdirSync(folder));
+  expect(locks.list(nowMs).map((one) => one.isStale)).toEqual([isLeft, isLeft]);
 });

@@ -29,12 +29,12 @@ it('queries for pending writes, conflicts and directories use indexes', () => {
     return [];
   };
   const records = new RegionRecords({ rows: explain } as Partial<Tables> as Tables);
-  records.due('', 1);
-  records.undecided(1);
+  records.pendingWrites('', 1);
+  records.undecidedConflicts(1);
   records.conflicts(1);
-  records.withContent('hash', 1);
+  records.findByContent('hash', 1);
   records.hasSize(1);
-  records.isLiveBelow('folder');
+  records.hasLiveFilesBelow('folder');
   expect(plans.filter((plan) => !plan.startsWith('USE TEMP'))).toEqual([
     'SEARCH file USING INDEX file_due (due=? AND path>?)',
     expect.stringContaining('INDEX file_conflict (conflict=?)'),
@@ -48,10 +48,10 @@ it('queries for pending writes, conflicts and directories use indexes', () => {
   const history = new VersionHistory({ rows: explain, change } as Partial<Tables> as Tables, records, 'eu', {
     now: () => 0,
   });
-  history.named('name');
-  history.withContent('hash');
-  history.of('folder', 1);
-  history.at('folder', 1);
+  history.findByName('name');
+  history.findByContent('hash');
+  history.list('folder', 1);
+  history.versionsAt('folder', 1);
   expect(plans.filter((plan) => plan.startsWith('SCAN'))).toEqual([]);
   expect(plans.length).toBeGreaterThan(3);
   tables.close();

@@ -19,8 +19,8 @@ import { resolveAllConflicts } from '../../../replication/replica/conflicts.ts';
 import { unpackBranches } from '../../../replication/replica/git/repositories.ts';
 import { scanAll } from '../../../replication/replica/scanning.ts';
 import type { FolderContext } from '../../../replication/replica/site.ts';
-import { listConflicts, resolveManually } from '../../../replication/replica/status.ts';
 import { fetchMessages, mergeFetchedChanges } from '../../../replication/replica/transfer/receiving.ts';
+import { listConflicts, resolveManually } from '../../../replication/replica/versionQueries.ts';
 import { clock, resolvingPair } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { treeOf } from '../../support/trees.ts';
@@ -253,7 +253,7 @@ it('a kill while a repository is being moved leaves no packed branch at the old 
   // The branch is deleted before `packed-refs`. Its deletion was recorded, but not that of its directory.
   rmSync(join(there, 'old/.git/refs'), { recursive: true });
   const [deletion] = us.site.replica.records.file('old/.git/refs/heads/topic')!.versions;
-  await us.site.replica.markWritten([[deletion, { file: deletion.file, stamp: '' }]]);
+  await us.site.replica.markWritten([{ version: deletion, scannedFile: { file: deletion.file, stamp: '' } }]);
   await exchangeAll();
   expect([readdirSync(here), readdirSync(there)].flat()).not.toContain('old');
   expect(treeOf(there)['new/.git/refs/heads/topic']).toBe(`${'1'.repeat(40)}\n`);

@@ -14,12 +14,12 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join as pathOf } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
-import { pieceBytes } from '../../../replication/messages/change.ts';
-import type { QueuedChange } from '../../../replication/replica/records.ts';
+import { pieceBytes } from '../../../replication/messages/content.ts';
+import type { QueuedChange } from '../../../replication/replica/outgoingQueue.ts';
 import { scanAll } from '../../../replication/replica/scanning.ts';
 import type { FolderContext } from '../../../replication/replica/site.ts';
-import { listConflicts } from '../../../replication/replica/status.ts';
 import { pushQueued } from '../../../replication/replica/transfer/sending.ts';
+import { listConflicts } from '../../../replication/replica/versionQueries.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';
 import { diskError, failDisk } from '../../support/faults/disks.ts';
 import {
@@ -115,24 +115,25 @@ it('the error for an unsyncable file is cleared once the file is gone', async ()
   const eu = memberOf('eu', createMemoryServer(), folder);
   const name = Buffer.concat([Buffer.from(`${folder}/caf`), Buffer.from([0xe9])]);
   writeFileSync(name, 'x');
-  const restoreDisk = failDisk(eu.site.replica.records, 'refuse');
+  const restoreDisk = failDisk(eu.site.replica.records.rejections, 'add');
   await exchange(eu);
   restoreDisk();
   // The second scan finds the file again.
   await exchange(eu);
-  expect(eu.site.replica.records.refused(9)).toMatchObject([{ reason: 'its name is not valid UTF-8' }]);
+  expect(eu.site.replica.records.rejections.list(9)).toMatchObject([{ reason: 'its name is not valid UTF-8' }]);
   rmSync(name);
   await exchange(eu);
-  expect(eu.site.replica.records.refused(9)).toEqual([]);
+  expect(eu.site.replica.records.rejections.list(9)).toEqual([]);
 });
 
 it('setting the clock back does not delay queued changes', async () => {
   const eu = memberOf('eu', createMemoryServer());
   const { records, tables } = eu.site.replica;
   await write(eu, 'a');
-  const ready = (): readonly QueuedChange[] => records.next(clock.now(), 1, false);
+  const ready = (): readonly QueuedChange[] => records.queue.ready(clock.now(), 1, false);
   const [queued] = ready();
-  const postpone = (byMs: number) => tables.write(() => records.postpone(queued?.number ?? 0, clock.now() + byMs));
+  const postpone = (byMs: number) =>
+    tables.write(() => records.queue.postpone(queued?.number ?? 0, clock.now() + byMs));
   await postpone(1_000);
   expect(ready()).toHaveLength(0);
   await postpone(86_400_000);
@@ -186,7 +187,7 @@ it('malformed entries and messages from another client do not stop syncing', asy
   await coordinator.publish('asia', 'id', new Uint8Array(100));
   await exchange(us);
   expect(us.site.replica.records.file('a')).toBeDefined();
-  expect(us.site.replica.records.refused(9)).toMatchObject([{ region: 'asia', code: 'SIGNATURE_INVALID' }]);
+  expect(us.site.replica.records.rejections.list(9)).toMatchObject([{ region: 'asia', code: 'SIGNATURE_INVALID' }]);
 });
 
 it('replicas converge when one edits and deletes a file that another deleted concurrently', async () => {
@@ -233,7 +234,7 @@ it('a clock that jumps hours ahead while connected is detected before anything i
   await expect(pushQueued(ahead, eu.site, 1_000, new AbortController().signal)).rejects.toMatchObject({
     code: 'CLOCK_AHEAD',
   });
-  expect(eu.site.replica.records.queueSize).toBe(1);
+  expect(eu.site.replica.records.queue.size).toBe(1);
 });
 
 it('a new replica gets the files of departed members, even after the server was replaced', {

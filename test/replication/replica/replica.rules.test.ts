@@ -51,7 +51,8 @@ test.each([
     const { clock } = await edit('first', 1);
     const remote = changeOf('us', 2_000, fileOf('remote'), { ...clock, us: 1 });
     await receive(remote);
-    if (isWritten) await replica.markWritten([[remote, { file: remote.file, stamp: 'remote' }]]);
+    if (isWritten)
+      await replica.markWritten([{ version: remote, scannedFile: { file: remote.file, stamp: 'remote' } }]);
     await edit('local');
     expect(record().conflict).toBe(conflict);
   },
@@ -61,7 +62,7 @@ test('a version that arrives while its predecessor is being written is still due
   const { replica, receive, record } = open();
   const first = changeOf('us', 1);
   await receive(first, changeOf('us', 2, fileOf('newer'), { us: 2 }));
-  await replica.markWritten([[first, { file: first.file, stamp: 'first' }]]);
+  await replica.markWritten([{ version: first, scannedFile: { file: first.file, stamp: 'first' } }]);
   expect(record().writing).toBe('due');
 });
 

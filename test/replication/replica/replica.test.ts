@@ -4,12 +4,12 @@ import { utf8 } from '../../../protocol/bytes.ts';
 import { createSigner, ed25519Public, ed25519Verify } from '../../../protocol/crypto.ts';
 import {
   contentlessMetadata,
-  hashOf,
   signBody,
   toWire,
   verifyBody,
   type WireChange,
 } from '../../../replication/messages/change.ts';
+import { hashOf } from '../../../replication/messages/content.ts';
 import type { ScannedFile } from '../../../replication/replica/comparing.ts';
 import { openReplica, type Replica } from '../../../replication/replica/replica.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
@@ -50,8 +50,8 @@ it.each<[string, string, (good: WireChange) => unknown]>([
   const received = { region: 'eu', changes: [corrupt(bad), good], storedMs: clock.now() };
   const { changes, refused } = await us.receive([received], { stream: 'one', sequence: 1 });
   expect(changes.map(({ file }) => file.path)).toEqual(['good']);
-  expect([refused, us.records.refused(10).map((one) => one.code)]).toEqual([1, [code]]);
-  expect(us.records.due('', 10).map(({ path }) => path)).toEqual(['good']);
+  expect([refused, us.records.rejections.list(10).map((one) => one.code)]).toEqual([1, [code]]);
+  expect(us.records.pendingWrites('', 10).map(({ path }) => path)).toEqual(['good']);
 });
 
 describe('a message', () => {
@@ -74,7 +74,7 @@ describe('a message', () => {
 
 const deletionOf = (path: string): ScannedFile => ({ file: contentlessMetadata(path, 'deleted'), stamp: '' });
 const queuedIn = ({ records }: ReturnType<typeof replicaOf>) =>
-  records.next(clock.now(), 10, false).map(({ change }) => `${change.type} ${change.file.path}`);
+  records.queue.ready(clock.now(), 10, false).map(({ change }) => `${change.type} ${change.file.path}`);
 
 it('changes are sent by priority, and only the latest unsent change of each file is kept', async () => {
   const eu = replicaOf('eu');
@@ -89,12 +89,12 @@ it('changes are sent by priority, and only the latest unsent change of each file
 it('a deletion waits until its possible replacement has been sent', async () => {
   const eu = replicaOf('eu');
   await eu.write([found('report', '1')]);
-  await eu.markSent(eu.records.next(clock.now(), 10, false), 1);
+  await eu.markSent(eu.records.queue.ready(clock.now(), 10, false), 1);
   await eu.write([found('report.gz', '1')]);
   await clock.advance(10_000);
   await eu.write([deletionOf('report')]);
   expect(queuedIn(eu)).toEqual(['CREATE report.gz']);
-  await eu.markSent(eu.records.next(clock.now(), 10, false), 2);
+  await eu.markSent(eu.records.queue.ready(clock.now(), 10, false), 2);
   expect(queuedIn(eu)).toEqual(['DELETE report']);
 });
 
@@ -103,8 +103,8 @@ it('git refs wait until their objects have been sent', async () => {
   const paths = ['site/.git/HEAD', 'site/.git/objects/12/34', 'site/.git/refs/heads/main', 'site/index.html'];
   await eu.write(paths.map((path) => found(path, '1')));
   expect(queuedIn(eu)).toEqual(['CREATE site/.git/objects/12/34', 'CREATE site/index.html']);
-  await eu.markSent(eu.records.next(clock.now(), 10, false), 1);
+  await eu.markSent(eu.records.queue.ready(clock.now(), 10, false), 1);
   expect(queuedIn(eu)).toEqual(['CREATE site/.git/refs/heads/main']);
-  await eu.markSent(eu.records.next(clock.now(), 10, false), 2);
+  await eu.markSent(eu.records.queue.ready(clock.now(), 10, false), 2);
   expect(queuedIn(eu)).toEqual(['CREATE site/.git/HEAD']);
 });

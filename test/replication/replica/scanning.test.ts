@@ -20,7 +20,7 @@ import { expect, it } from 'vitest';
 import type { Disk } from '../../../replication/replica/disk.ts';
 import { scanAll } from '../../../replication/replica/scanning.ts';
 import type { FolderContext } from '../../../replication/replica/site.ts';
-import { listConflicts } from '../../../replication/replica/status.ts';
+import { listConflicts } from '../../../replication/replica/versionQueries.ts';
 import { applyPendingWrites } from '../../../replication/replica/writing.ts';
 import { diskError } from '../../support/faults/disks.ts';
 import { clock, exchange, type Member, pairOf, resolvingPair } from '../../support/replication/members.ts';
@@ -123,7 +123,7 @@ it('an unreadable local file is not rescanned continuously while another replica
     throw diskError('EACCES');
   };
   await exchangeAll();
-  expect([...eu.site.touched]).toEqual([]);
+  expect([...eu.site.dirtyPaths]).toEqual([]);
   expect(read(here, 'plan')).toBe('by eu');
   disk.read = readPart;
   await exchangeAll();
@@ -135,8 +135,8 @@ it('a file blocked by a named pipe is reported in the status', async () => {
   execFileSync('mkfifo', [join(here, 'events')]);
   write(there, 'events', 'a list of them');
   await exchangeAll();
-  expect([...eu.site.touched]).toEqual([]);
-  expect(eu.site.replica.records.refused(1)).toMatchObject([
+  expect([...eu.site.dirtyPaths]).toEqual([]);
+  expect(eu.site.replica.records.rejections.list(1)).toMatchObject([
     { path: 'events', reason: expect.stringContaining('pipe') },
   ]);
   rmSync(join(here, 'events'));
@@ -176,7 +176,7 @@ it('a failure to replace a file does not undo the edit on its author', async () 
   write(there, 'plan', 'new');
   await exchangeAll();
   expect([read(here, 'plan'), read(there, 'plan')]).toEqual(['old', 'new']);
-  expect(eu.site.replica.records.refused(1)).toMatchObject([{ path: 'plan', code: 'EACCES' }]);
+  expect(eu.site.replica.records.rejections.list(1)).toMatchObject([{ path: 'plan', code: 'EACCES' }]);
   disk.install = install;
   await exchangeAll();
   expect([read(here, 'plan'), read(there, 'plan')]).toEqual(['new', 'new']);

@@ -16,7 +16,7 @@ const siteOf = (others: readonly string[]) => {
   return {
     replica: openReplica('eu', tablesIn(clock), clock),
     share: 'files',
-    others: new Map(others.map((region) => [region, { ...idleState, region, atMs, queued: 3 }])),
+    peers: new Map(others.map((region) => [region, { ...idleState, region, atMs, queued: 3 }])),
     failures: new Map([['link_failed', 'the NATS server is not responding']]),
   };
 };
@@ -37,14 +37,14 @@ it('shows a replica that has been offline for minutes, and why this one is not s
 });
 
 it('lists transfers, old versions and problems with suggested fixes', async () => {
-  const site = { ...siteOf([]), moving: new Map<string, TransferProgress>() };
+  const site = { ...siteOf([]), transfers: new Map<string, TransferProgress>() };
   const { records, tables } = site.replica;
   const file = { kind: 'file', size: 9_000_000, hash: 'a', modifiedMs: 1, isExecutable: false } as const;
   void site.replica.write([{ file: { ...file, path: 'film.mp4' }, stamp: '1' }]);
   void tables.write(() => {
-    records.refuse({ region: 'us', path: 'report', code: 'ENOSPC', reason: 'ENOSPC: no space left', at: 0 });
+    records.rejections.add({ region: 'us', path: 'report', code: 'ENOSPC', reason: 'ENOSPC: no space left', at: 0 });
     const reason = "cannot be read: EACCES: permission denied, open '/work/plan'";
-    records.refuse({ region: 'eu', path: 'plan', code: 'UNREADABLE', reason, at: 0 });
+    records.rejections.add({ region: 'eu', path: 'plan', code: 'UNREADABLE', reason, at: 0 });
     const about = { untilMs: 1, region: 'us', type: 'UPDATE', name: 'a~1', stamp: '' } as const;
     site.replica.history.record({ ...about, file: { ...file, path: 'a' } });
   });

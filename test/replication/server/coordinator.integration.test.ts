@@ -7,14 +7,16 @@ import { Objm } from '@nats-io/obj';
 import { TimeoutError } from 'nats';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
-import { hashOf } from '../../../replication/messages/change.ts';
+import { hashOf } from '../../../replication/messages/content.ts';
 import { startRegion } from '../../../replication/process/region.ts';
-import { type Coordinator, natsCoordinator } from '../../../replication/server/coordinator.ts';
+import type { Coordinator } from '../../../replication/server/coordinator.ts';
 import { rethrowWithAdvice } from '../../../replication/server/explain.ts';
+import { natsCoordinator } from '../../../replication/server/natsCoordinator.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import { lastingCli, type Running } from '../../support/cli.ts';
+import { realWorld } from '../../support/replication/realWorld.ts';
 import { foldersIn } from '../../support/replication/replicatedFolders.ts';
 import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
 import { treeOf } from '../../support/trees.ts';
@@ -46,7 +48,7 @@ const loaded = async (share: Coordinator, hash: string): Promise<string | undefi
 
 /** Opens a share and a separate raw connection. */
 const opened = async (name: string) => {
-  const share = natsCoordinator(access(), name);
+  const share = natsCoordinator(access(), name, realWorld);
   const connection = await access().open();
   onTestFinished(async () => {
     await share.close();
@@ -97,7 +99,7 @@ test('a blob is complete even if the acknowledgement of its last message was los
     };
     return connection;
   };
-  const share = natsCoordinator({ replicas: 1, open }, 'unanswered');
+  const share = natsCoordinator({ replicas: 1, open }, 'unanswered', realWorld);
   await share.open();
   const content = createRandom().bytes(partBytes);
   const hash = hashOf(content);
@@ -109,7 +111,7 @@ test('a blob is complete even if the acknowledgement of its last message was los
 
 test('entries and blobs are listed, even when the share is empty', async () => {
   const { share, bounds } = await opened('listed');
-  const listed = async () => [await share.keys('state.'), await share.contents()];
+  const listed = async () => [await share.keys('state.'), await share.listBlobs()];
   expect(bounds).toEqual([1, 0]);
   expect(await listed()).toEqual([[], []]);
   await share.setEntry('state.us', '{}');
@@ -181,14 +183,14 @@ test('blobs share identical parts, and deleting one keeps the parts that others 
 
   await remove(hashes[0]);
   await remove(hashes[2]);
-  expect(await share.unnamed()).toEqual([]);
-  await share.removeUnnamed([]);
+  expect(await share.listOrphanedUploads()).toEqual([]);
+  await share.removeOrphanedUploads([]);
   expect(await parts()).toBe(all + 2);
   expect([await loaded(share, hashes[1]), await loaded(share, hashes[3])]).toEqual([hashes[1], hashes[3]]);
   expect(hashOf((await share.load(hashes[3], versions[0])) ?? new Uint8Array())).toBe(hashes[3]);
   await remove(hashes[1]);
   await remove(hashes[3]);
-  await share.removeUnnamed([]);
+  await share.removeOrphanedUploads([]);
   expect(await parts()).toBe(0);
 });
 
@@ -221,12 +223,12 @@ test('parts left by a killed upload are collected, unless the upload completes i
   const hash = hashOf(content);
   const { seq } = await js.publish('$O.replication-killed.C.slow', content);
   await js.publish('$O.replication-killed.C.killed', content);
-  expect(await share.unnamed()).toEqual(['killed', 'slow']);
+  expect(await share.listOrphanedUploads()).toEqual(['killed', 'slow']);
   const about = { name: hash, nuid: 'slow', size: content.length, chunks: 1, metadata: { parts: String(seq) } };
   await js.publish(`$O.replication-killed.M.${Buffer.from(hash).toString('base64')}`, JSON.stringify(about));
-  expect(await share.unnamed()).toEqual(['killed']);
-  await share.removeUnnamed(['killed', 'slow']);
-  expect(await share.unnamed()).toEqual([]);
+  expect(await share.listOrphanedUploads()).toEqual(['killed']);
+  await share.removeOrphanedUploads(['killed', 'slow']);
+  expect(await share.listOrphanedUploads()).toEqual([]);
   expect(await loaded(share, hash)).toBe(hash);
 
   await js.publish('$O.replication-killed.C.killed', content);
@@ -235,14 +237,14 @@ test('parts left by a killed upload are collected, unless the upload completes i
     region: 'eu',
     share: 'killed',
     strategy: 'lww',
-    collectMs: 100,
+    collectIntervalMs: 100,
     clock: createClock(),
     random: createRandom(),
-    coordinator: () => natsCoordinator(access(), 'killed'),
+    coordinator: () => natsCoordinator(access(), 'killed', realWorld),
   });
   await until('the server to be cleared', async () => {
     region.system.actor('replication').send({ type: 'operator.sync' });
-    return (await share.unnamed()).length === 0 ? true : undefined;
+    return (await share.listOrphanedUploads()).length === 0 ? true : undefined;
   });
   await region.stop();
 });

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { concatBytes, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
-import { hashOf, partBytes, pieceBytes } from '../../../replication/messages/change.ts';
+import { hashOf, partBytes, pieceBytes } from '../../../replication/messages/content.ts';
 import { Sealer } from '../../../replication/messages/seal.ts';
 import { withEncryption } from '../../../replication/process/credentials.ts';
 import {
@@ -61,8 +61,8 @@ describe('sealed data', () => {
     expect(toHex(sealer.seal('entry state.eu', utf8('text')))).toBe(
       '0909090909090909090909094087c514a6a3f0e3720d6d8a5a37af84556206f4',
     );
-    expect(sealer.nameOf(hash)).toBe(name);
-    expect(sealer.hashOf(name)).toBe(hash);
+    expect(sealer.encryptName(hash)).toBe(name);
+    expect(sealer.decryptName(name)).toBe(hash);
     expect(toHex(sealer.sealContent(hash, utf8('content')))).toBe(
       '45c57edf23e64320dbd4aec79ac253ed5ea10b3ef935ac59d0a3686e7b01862eec6840c5dc4f50e924866372c706db9fcdfd7c28768add168dda4637c4d9f54f6902fa',
     );
@@ -104,7 +104,7 @@ describe('sealed data', () => {
   });
 
   it('rejects a blob name that no replica created', () => {
-    for (const other of [hash, name.replace('d', 'e'), 'photo', '']) expect(sealer.hashOf(other)).toBeUndefined();
+    for (const other of [hash, name.replace('d', 'e'), 'photo', '']) expect(sealer.decryptName(other)).toBeUndefined();
   });
 });
 
@@ -115,12 +115,12 @@ it('replicas exchange small and large files, and identical content is stored onc
   writeFileSync(join(here, 'small'), 'small');
   await exchange(eu, us, eu);
   expect(treeOf(there)).toEqual(treeOf(here));
-  expect(us.site.others.get('eu')).toMatchObject({ files: 4, queued: 0 });
+  expect(us.site.peers.get('eu')).toMatchObject({ files: 4, queued: 0 });
   // One blob for both medium files, two pieces of the large file, and its piece list.
-  const hashes = await eu.site.coordinator.contents();
+  const hashes = await eu.site.coordinator.listBlobs();
   expect(hashes).toContain(hashOf(utf8('medium '.repeat(1_000))));
   expect(hashes).toHaveLength(4);
-  const names = await meeting.link(reachable).contents();
+  const names = await meeting.link(reachable).listBlobs();
   expect(names.filter((name) => hashes.includes(name))).toEqual([]);
   const [hash = ''] = hashes;
   await eu.site.coordinator.removeContent(hash, (await eu.site.coordinator.revisionOf(hash)) ?? 0);
@@ -139,7 +139,9 @@ it('data substituted by the server is rejected, and syncing continues', async ()
   writeFileSync(join(here, 'b'), 'two');
   await exchange(eu, us);
   expect(treeOf(there)).toEqual({ a: 'one', b: 'two' });
-  expect(us.site.replica.records.refused(9).map(({ code }) => code)).toEqual(Array(3).fill('SIGNATURE_INVALID'));
+  expect(us.site.replica.records.rejections.list(9).map(({ code }) => code)).toEqual(
+    Array(3).fill('SIGNATURE_INVALID'),
+  );
 
   await server.setEntry('encrypted.state.us', (await server.entry('encrypted.state.eu'))?.text ?? '');
   expect(await us.site.coordinator.entry('state.us')).toBeUndefined();

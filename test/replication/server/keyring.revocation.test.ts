@@ -35,9 +35,9 @@ test('members switch to a key that the removed replica lacks, and can still read
   await member.apply(rotation);
   expect(await verdictOf(() => removed.apply(rotation))).toBe('KEY_DIFFERS');
   for (const { keyring } of [member, open('us', member.saved)]) {
-    expect(removed.keyring.open('message', keyring.present.seal('message', utf8('new')))).toBeUndefined();
-    expect(keyring.open('message', removed.keyring.present.seal('message', utf8('old')))).toMatchObject({
-      isPresent: false,
+    expect(removed.keyring.open('message', keyring.currentSealer.seal('message', utf8('new')))).toBeUndefined();
+    expect(keyring.open('message', removed.keyring.currentSealer.seal('message', utf8('old')))).toMatchObject({
+      usesCurrentKey: false,
     });
   }
 });

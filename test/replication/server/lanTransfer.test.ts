@@ -1,8 +1,9 @@
 /** Tests direct LAN transfers between replicas. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { pieceBytes } from '../../../replication/messages/change.ts';
+import { pieceBytes } from '../../../replication/messages/content.ts';
 import { LanPeers, localPeerAddresses, PeerListener } from '../../../replication/server/lanTransfer.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
+import { realWorld } from '../../support/replication/realWorld.ts';
 
 const contents: Readonly<Record<string, Uint8Array>> = {
   piece: new Uint8Array(pieceBytes).fill(1),
@@ -11,18 +12,18 @@ const contents: Readonly<Record<string, Uint8Array>> = {
 };
 
 const openListener = () => {
-  const door = new PeerListener((name) => contents[name]?.slice());
-  const neighbours = new LanPeers();
+  const listener = new PeerListener((name) => contents[name]?.slice(), realWorld);
+  const neighbours = new LanPeers(realWorld.clock);
   onTestFinished(async () => {
     neighbours.close();
-    await door.close();
+    await listener.close();
   });
-  return { door, neighbours };
+  return { listener, neighbours };
 };
 
 it('several blobs are fetched concurrently and intact, and a missing one is undefined', async () => {
-  const { door, neighbours } = openListener();
-  const resolveEndpoint = vi.fn(() => door.open());
+  const { listener, neighbours } = openListener();
+  const resolveEndpoint = vi.fn(() => listener.open());
   const names = ['piece', 'small', 'none', 'rest', 'piece'];
   const loaded = await Promise.all(names.map((name) => neighbours.load('eu', name, resolveEndpoint)));
   expect(loaded.map((one, i) => one !== undefined && Buffer.compare(one, contents[names[i]!]!))).toEqual([
@@ -36,31 +37,33 @@ it('several blobs are fetched concurrently and intact, and a missing one is unde
 });
 
 it('the client reconnects after the peer has restarted', async () => {
-  const { door, neighbours } = openListener();
-  expect(await neighbours.load('eu', 'small', () => door.open())).toEqual(contents.small);
-  await door.close();
-  await vi.waitFor(async () => expect(await neighbours.load('eu', 'small', () => door.open())).toEqual(contents.small));
+  const { listener, neighbours } = openListener();
+  expect(await neighbours.load('eu', 'small', () => listener.open())).toEqual(contents.small);
+  await listener.close();
+  await vi.waitFor(async () =>
+    expect(await neighbours.load('eu', 'small', () => listener.open())).toEqual(contents.small),
+  );
 });
 
 it('after the key expires, a removed member loses its connection and a current member reconnects', async () => {
   const clock = createVirtualClock({ startMs: 0 });
-  const door = new PeerListener((name) => contents[name]?.slice(), clock);
-  const [removed, member] = [new LanPeers(), new LanPeers()];
+  const listener = new PeerListener((name) => contents[name]?.slice(), { ...realWorld, clock });
+  const [removed, member] = [new LanPeers(realWorld.clock), new LanPeers(realWorld.clock)];
   onTestFinished(async () => {
     for (const one of [removed, member]) one.close();
-    await door.close();
+    await listener.close();
   });
-  const where = await door.open();
+  const where = await listener.open();
   expect(await removed.load('eu', 'small', async () => where)).toEqual(contents.small);
-  expect(await member.load('eu', 'small', () => door.open())).toEqual(contents.small);
+  expect(await member.load('eu', 'small', () => listener.open())).toEqual(contents.small);
   await clock.advance(60_000);
-  await vi.waitFor(async () => expect(await member.load('eu', 'small', () => door.open())).toEqual(contents.small));
+  await vi.waitFor(async () => expect(await member.load('eu', 'small', () => listener.open())).toEqual(contents.small));
   expect(await removed.load('eu', 'small', async () => where)).toBe(undefined);
 });
 
 it('a client without the key or without an endpoint gets nothing', async () => {
-  const { door, neighbours } = openListener();
-  const [port, key = '', ...addresses] = (await door.open()).split(' ');
+  const { listener, neighbours } = openListener();
+  const [port, key = '', ...addresses] = (await listener.open()).split(' ');
   const other = [port, '00'.repeat(key.length / 2), ...addresses].join(' ');
   expect(await neighbours.load('other key', 'small', async () => other)).toBe(undefined);
   expect(await neighbours.load('old', 'small', async () => '')).toBe(undefined);

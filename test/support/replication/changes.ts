@@ -1,12 +1,8 @@
 /** Builds small files and their changes, for tests of the merge rules without a disk. */
 import { utf8 } from '../../../protocol/bytes.ts';
-import {
-  type ChangeEvent,
-  contentlessMetadata,
-  type FileMetadata,
-  hashOf,
-} from '../../../replication/messages/change.ts';
+import { type ChangeEvent, contentlessMetadata, type FileMetadata } from '../../../replication/messages/change.ts';
 import type { VectorClock } from '../../../replication/messages/clocks.ts';
+import { hashOf } from '../../../replication/messages/content.ts';
 
 /** Without a text, the file has been deleted. */
 export const fileOf = (text: string | undefined, path = 'a.txt'): FileMetadata => {

@@ -3,7 +3,7 @@ import { onTestFinished } from 'vitest';
 import { MemoryHub } from '../../../bus/memory.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
-import { hashOf } from '../../../replication/messages/change.ts';
+import { hashOf } from '../../../replication/messages/content.ts';
 import type { ScannedFile } from '../../../replication/replica/comparing.ts';
 import { resolveAllConflicts } from '../../../replication/replica/conflicts.ts';
 import { mirrorRemoteLocks } from '../../../replication/replica/openDocuments.ts';
@@ -15,7 +15,7 @@ import {
   type FolderContext,
   type ReplicaContext,
 } from '../../../replication/replica/site.ts';
-import { exchangeState } from '../../../replication/replica/status.ts';
+import { exchangeState } from '../../../replication/replica/stateExchange.ts';
 import { fetchMessages, joinShare, mergeFetchedChanges } from '../../../replication/replica/transfer/receiving.ts';
 import { republish } from '../../../replication/replica/transfer/republishing.ts';
 import { pushQueued, uploadMissing } from '../../../replication/replica/transfer/sending.ts';

@@ -112,7 +112,7 @@ export class MemoryServer {
           if (found !== undefined) found.revision = ++this.#revision;
           return found !== undefined;
         }),
-      contents: () => handle(() => [...this.#contents.keys()]),
+      listBlobs: () => handle(() => [...this.#contents.keys()]),
       revisionOf: (hash) => handle(() => this.#contents.get(hash)?.revision),
       removeContent: (hash, revision) =>
         handle(() => {
@@ -121,8 +121,8 @@ export class MemoryServer {
       store: (hash, content) =>
         handle(() => void this.#contents.set(hash, { content: content.slice(), revision: ++this.#revision })),
       // Uploads are atomic here, so there are no orphaned parts.
-      unnamed: () => handle(() => []),
-      removeUnnamed: () => handle(() => undefined),
+      listOrphanedUploads: () => handle(() => []),
+      removeOrphanedUploads: () => handle(() => undefined),
       load: (hash) => handle(() => this.#contents.get(hash)?.content.slice()),
       close: async () => undefined,
     };

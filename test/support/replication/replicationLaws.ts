@@ -1,7 +1,7 @@
 /** Properties of clocks and versions. `npm test` checks a few hundred histories, and `npm run test:long` 100,000. */
 import fc from 'fast-check';
 import { expect } from 'vitest';
-import { type ChangeEvent, changeIdOf, hashOf } from '../../../replication/messages/change.ts';
+import { type ChangeEvent, changeIdOf } from '../../../replication/messages/change.ts';
 import {
   compareClocks,
   compareTimes,
@@ -13,6 +13,7 @@ import {
   nextTime,
   type VectorClock,
 } from '../../../replication/messages/clocks.ts';
+import { hashOf } from '../../../replication/messages/content.ts';
 import { addVersion, forkChanges, losersOf, type Versions } from '../../../replication/messages/versions.ts';
 
 // ── Random histories of one file

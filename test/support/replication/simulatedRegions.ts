@@ -49,7 +49,14 @@ interface Region {
 
 const minuteMs = 60_000;
 const clockErrorMs = 10 * minuteMs;
-const changing: ReadonlySet<string> = new Set(['stage', 'install', 'makeFolder', 'makeLink', 'remove', 'adjust']);
+const changing: ReadonlySet<string> = new Set([
+  'stage',
+  'install',
+  'makeFolder',
+  'makeLink',
+  'remove',
+  'updateMetadata',
+]);
 
 /** Returns the fault-injecting disk for one incarnation of a replica. */
 const diskOf = (region: Region, replica: Replica, fraction: () => number, die: () => void): Disk => {
@@ -105,8 +112,8 @@ export const simulate = async ({ files, hours, regions, seed, shareKey, strategy
       share: 'files',
       // There is no file watcher here, so only full scans detect changes.
       rescanMinMs: minuteMs / 2,
-      collectMs: 5 * minuteMs,
-      awayMs: 60 * minuteMs,
+      collectIntervalMs: 5 * minuteMs,
+      inactiveAfterMs: 60 * minuteMs,
     });
     region.system = await createSystem({
       tree: replicationTree(site, () => undefined),

@@ -3,7 +3,7 @@
 import { mkdirSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
-import { listConflicts, resolveManually } from '../../../../replication/replica/status.ts';
+import { listConflicts, resolveManually } from '../../../../replication/replica/versionQueries.ts';
 import { clock, resolvingPair } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
 

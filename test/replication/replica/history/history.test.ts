@@ -15,7 +15,7 @@ import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import { NodeDisk } from '../../../../replication/disk/nodeDisk.ts';
-import { hashOf, pieceBytes } from '../../../../replication/messages/change.ts';
+import { hashOf, pieceBytes } from '../../../../replication/messages/content.ts';
 import type { RegionState } from '../../../../replication/messages/regionState.ts';
 import { replicationTree } from '../../../../replication/replica/actors.ts';
 import { resolveAllConflicts } from '../../../../replication/replica/conflicts.ts';
@@ -25,7 +25,7 @@ import { retentionKey } from '../../../../replication/replica/history/retention.
 import { previewRestore, type RestoreRequest } from '../../../../replication/replica/history/rewinding.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';
 import type { FolderContext } from '../../../../replication/replica/site.ts';
-import { listOldVersions, resolveManually } from '../../../../replication/replica/status.ts';
+import { listOldVersions, resolveManually } from '../../../../replication/replica/versionQueries.ts';
 import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import type { ProgramWorld } from '../../../../runtime/world/programWorld.ts';
 import {
@@ -195,7 +195,7 @@ it('a restore waits while another replica is making progress, then withdraws its
   const about = { untilMs: atMs + 1, region: 'us', type: 'DELETE', name: undefined, stamp: undefined } as const;
   const file = { path: 'film', kind: 'file', size: 3 * pieceBytes, hash, modifiedMs: 1, isExecutable: false } as const;
   await eu.site.replica.tables.write(() => eu.site.replica.history.record({ ...about, file }));
-  eu.site.others.set('us', {} as RegionState);
+  eu.site.peers.set('us', {} as RegionState);
   const hashes: string[] = [];
   eu.site.downloads.incoming.set('us', { file, hashes });
   const done = restore(eu, { path: 'film', atMs });
@@ -327,12 +327,12 @@ it('archived files without a history row are reindexed, after a power cut or an 
   new NodeDisk(there);
   expect(existsSync(before)).toBe(false);
   await exchange(us);
-  const paths = history.of('', 9).map(({ file }) => file.path);
+  const paths = history.list('', 9).map(({ file }) => file.path);
   expect(paths.sort()).toEqual(['letters/old.txt', 'letters/plan.txt', 'no-ending', long]);
 
   rmSync(join(kept, 'letters'), { recursive: true });
   await exchange(us);
-  expect(history.of('letters', 9).map(({ file }) => file.path)).toEqual(['letters/old.txt']);
+  expect(history.list('letters', 9).map(({ file }) => file.path)).toEqual(['letters/old.txt']);
   await restore(us, { path: 'letters/old.txt', atMs: 0 });
   expect(readFileSync(join(there, 'letters/old.txt'), 'utf8')).toBe('old');
 });
@@ -348,7 +348,7 @@ it('a version is kept for the configured period, which for a conflict starts whe
       await exchange(us);
     }
   };
-  await us.site.replica.tables.write(() => us.site.replica.records.setValue(retentionKey, 3 * 24 * hourMs));
+  await us.site.replica.tables.write(() => us.site.replica.records.setMetadata(retentionKey, 3 * 24 * hourMs));
   write(here, 'plan', 'one');
   await exchangeAll();
   write(there, 'plan', 'of us');

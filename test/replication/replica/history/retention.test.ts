@@ -15,12 +15,12 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import { NodeDisk } from '../../../../replication/disk/nodeDisk.ts';
-import { hashOf } from '../../../../replication/messages/change.ts';
+import { hashOf } from '../../../../replication/messages/content.ts';
 import { resolveAllConflicts } from '../../../../replication/replica/conflicts.ts';
 import type { Replica } from '../../../../replication/replica/replica.ts';
 import { scanChanged } from '../../../../replication/replica/scanning.ts';
 import type { FolderContext } from '../../../../replication/replica/site.ts';
-import { listOldVersions, loadConflict, resolveManually } from '../../../../replication/replica/status.ts';
+import { listOldVersions, loadConflict, resolveManually } from '../../../../replication/replica/versionQueries.ts';
 import { diskError } from '../../../support/faults/disks.ts';
 import { exchange, pairOf } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
@@ -121,7 +121,7 @@ it('a full disk evicts the oldest archived files, except those that a conflict n
     await exchangeAll();
   }
   const kept = (): readonly (string | undefined)[] =>
-    ['x', 'a', 'b'].filter((name) => us.site.replica.history.withContent(hashOf(utf8(name.repeat(10_000)))));
+    ['x', 'a', 'b'].filter((name) => us.site.replica.history.findByContent(hashOf(utf8(name.repeat(10_000)))));
   expect(kept()).toEqual(['x', 'a', 'b']);
 
   write(here, 'c');
@@ -133,7 +133,7 @@ it('a full disk evicts the oldest archived files, except those that a conflict n
   await exchangeAll();
   expect(Object.keys(treeOf(there))).toEqual(['c', 'd', 'x', copy]);
   expect(kept()).toEqual(['x']);
-  expect(us.site.replica.records.refused(9)).toMatchObject([{ path: 'e', code: 'ENOSPC' }]);
+  expect(us.site.replica.records.rejections.list(9)).toMatchObject([{ path: 'e', code: 'ENOSPC' }]);
 
   // Eviction candidates must not be recomputed for each file that does not fit.
   const looks = vi.spyOn(disk.archive, 'names');

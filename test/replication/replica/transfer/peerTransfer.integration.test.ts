@@ -3,7 +3,7 @@
 import { closeSync, existsSync, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, test } from 'vitest';
-import { hashOf } from '../../../../replication/messages/change.ts';
+import { hashOf } from '../../../../replication/messages/content.ts';
 import { replicatedFolders } from '../../../support/replication/replicatedFolders.ts';
 import { until } from '../../../support/until.ts';
 

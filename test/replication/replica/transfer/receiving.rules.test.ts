@@ -41,7 +41,7 @@ test.each([
   const data = signBody(share, signedAs, encodeCbor([]), signer.sign);
   const opened = await openRegionMessage(world, context, { region: sender, data, sequence: 1, storedMs: 0 });
   expect(opened !== undefined).toBe(isAccepted);
-  expect(replica.records.refused(-1)).toMatchObject(isAccepted ? [] : [{ code: 'SIGNATURE_INVALID' }]);
+  expect(replica.records.rejections.list(-1)).toMatchObject(isAccepted ? [] : [{ code: 'SIGNATURE_INVALID' }]);
 });
 
 test.each([

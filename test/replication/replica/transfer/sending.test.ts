@@ -5,9 +5,9 @@ import { join as pathOf } from 'node:path';
 import type { NatsConnection } from 'nats';
 import { expect, it, vi } from 'vitest';
 import { NodeDisk } from '../../../../replication/disk/nodeDisk.ts';
-import { hashOf, pieceBytes } from '../../../../replication/messages/change.ts';
+import { hashOf, pieceBytes } from '../../../../replication/messages/content.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';
-import { exchangeState } from '../../../../replication/replica/status.ts';
+import { exchangeState } from '../../../../replication/replica/stateExchange.ts';
 import { createPeerSource } from '../../../../replication/replica/transfer/peerTransfer.ts';
 import { listPendingUploads } from '../../../../replication/replica/transfer/pendingUploads.ts';
 import { fetchMessages, joinShare, mergeFetchedChanges } from '../../../../replication/replica/transfer/receiving.ts';
@@ -97,7 +97,7 @@ it('a replica prefetches a large file during its upload, and small files overtak
   await ahead;
   await applyPendingWrites(us.world, site, 1_000, signal);
   expect([existsSync(pathOf(there, 'small')), existsSync(pathOf(there, 'a large one'))]).toEqual([true, false]);
-  const [hash = ''] = site.downloads.arrived.keys();
+  const [hash = ''] = site.downloads.stagedPieces.keys();
   const count = site.disk.stagedBytes(hash) / pieceBytes;
   expect(count).toBeGreaterThan(0);
 
@@ -131,7 +131,7 @@ it('a local duplicate that disappears while being copied does not corrupt the do
   const disk = us.site.disk as NodeDisk;
   // Part of the file was downloaded earlier.
   const { hash } = eu.site.replica.records.file('disk')!.versions[0].file;
-  us.site.downloads.arrived.set(
+  us.site.downloads.stagedPieces.set(
     hash,
     [1, 2, 3].map((n) => hashOf(piecesOf(n))),
   );
@@ -162,7 +162,7 @@ it.each([10_000, 2 * pieceBytes])('a file of %i bytes is not downloaded until th
   const load = vi.spyOn(us.site.coordinator, 'load');
   setFree(1);
   await exchange(eu, us);
-  expect(us.site.replica.records.refused(9)).toMatchObject([{ path: 'film', code: 'ENOSPC' }]);
+  expect(us.site.replica.records.rejections.list(9)).toMatchObject([{ path: 'film', code: 'ENOSPC' }]);
   // Only the piece list is downloaded.
   expect(load).toHaveBeenCalledTimes(size > pieceBytes ? 1 : 0);
   setFree(undefined);
@@ -244,7 +244,7 @@ it.each([
     writeFileSync(pathOf(here, 'film.mov'), piecesOf(1, 2, 3, 4, 5, 6, 7, 8, 9));
     await scanAll(world, { ...site, disk: new NodeDisk(here) }, signal);
     await joinShare(world, site);
-    site.sending.bases.clear();
+    site.sending.deltaBases.clear();
     const { coordinator } = site;
     const link: Coordinator = {
       ...coordinator,
@@ -256,10 +256,10 @@ it.each([
     };
     Object.assign(site, { coordinator: link });
     const state = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
-    site.others.set('us', { region: 'us', atMs: clock.now(), takes: true, ...state });
+    site.peers.set('us', { region: 'us', atMs: clock.now(), takes: true, ...state });
     while ((await pushQueued(world, site, 1_000, signal)).isMore);
-    expect(site.replica.records.queueSize).toBe(0);
-    expect(await coordinator.contents()).toHaveLength(count);
+    expect(site.replica.records.queue.size).toBe(0);
+    expect(await coordinator.listBlobs()).toHaveLength(count);
     expect(listPendingUploads(site.replica)).toHaveLength(outcome === 'took' ? 1 : 0);
   },
 );
@@ -281,7 +281,7 @@ it('the sender keeps waiting for a peer that reports progress without requesting
     );
   Object.assign(site, { coordinator: { ...coordinator, serve: () => () => undefined, announce: async () => {} } });
   const state = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
-  site.others.set('us', { region: 'us', atMs: clock.now(), takes: true, ...state });
+  site.peers.set('us', { region: 'us', atMs: clock.now(), takes: true, ...state });
   let isOver = false;
   const pushed = pushQueued(eu.world, site, 60_000, signal).finally(() => {
     isOver = true;
@@ -295,7 +295,7 @@ it('the sender keeps waiting for a peer that reports progress without requesting
   while (!isOver) await clock.advance(100);
   await pushed;
   // The server has only the piece list.
-  expect(await coordinator.contents()).toHaveLength(1);
+  expect(await coordinator.listBlobs()).toHaveLength(1);
 });
 
 it('malformed requests and replies are harmless to both peers', async () => {

@@ -3,7 +3,7 @@
 import { closeSync, openSync, renameSync, writeFileSync, writeSync } from 'node:fs';
 import { join as pathOf } from 'node:path';
 import { expect, it } from 'vitest';
-import { pieceBytes } from '../../../../replication/messages/change.ts';
+import { pieceBytes } from '../../../../replication/messages/content.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';
 import type { FolderContext } from '../../../../replication/replica/site.ts';
 import { createPeerSource } from '../../../../replication/replica/transfer/peerTransfer.ts';
@@ -43,8 +43,8 @@ const peerPair = async () => {
       lender.onStatus(region, hash, outcome),
   });
   const state = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
-  from.site.others.set('us', { region: 'us', atMs: clock.now(), takes: true, ...state });
-  to.site.others.set('eu', { region: 'eu', atMs: clock.now(), ...state });
+  from.site.peers.set('us', { region: 'us', atMs: clock.now(), takes: true, ...state });
+  to.site.peers.set('eu', { region: 'eu', atMs: clock.now(), ...state });
   const onAnnouncement = async (one: Parameters<typeof handleAnnouncement>[2]): Promise<void> => {
     if (await handleAnnouncement(to.world, to.site, one)) while (await prefetch(to.world, to.site, 60_000, signal));
   };
@@ -85,7 +85,7 @@ it('a moved large file is not streamed again', async () => {
   writeFileSync(pathOf(here, 'film.mov'), content());
   await scanAll(from.world, from.site, signal);
   await settled();
-  from.site.sending.early = undefined;
+  from.site.sending.streamingTransfer = undefined;
   renameSync(pathOf(here, 'film.mov'), pathOf(here, 'holiday.mov'));
   await scanAll(from.world, from.site, signal);
   await settled();
@@ -110,5 +110,5 @@ it('streamed pieces of one file are kept while the next file is hashed', async (
   });
   await scanAll(from.world, from.site, signal);
   await settled();
-  expect(from.site.sending.early?.file.path).toBe('film.mov');
+  expect(from.site.sending.streamingTransfer?.file.path).toBe('film.mov');
 });

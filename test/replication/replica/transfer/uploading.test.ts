@@ -3,11 +3,12 @@ import { closeSync, openSync, renameSync, rmSync, writeFileSync, writeSync } fro
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { statusLines } from '../../../../cli/replication/reporter.ts';
-import { pieceBytes } from '../../../../replication/messages/change.ts';
+import { pieceBytes } from '../../../../replication/messages/content.ts';
 import { ReplicationError } from '../../../../replication/messages/errors.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';
 import type { FolderContext } from '../../../../replication/replica/site.ts';
-import { buildRegionStatus, exchangeState, publishStopped } from '../../../../replication/replica/status.ts';
+import { exchangeState, publishStopped } from '../../../../replication/replica/stateExchange.ts';
+import { buildRegionStatus } from '../../../../replication/replica/status.ts';
 import { ContentFetcher, mapInOrder } from '../../../../replication/replica/transfer/contents.ts';
 import { createPeerSource } from '../../../../replication/replica/transfer/peerTransfer.ts';
 import { listPendingUploads, removePendingUploads } from '../../../../replication/replica/transfer/pendingUploads.ts';
@@ -56,7 +57,7 @@ const transferredPair = async () => {
     },
   });
   const handOver = async (): Promise<void> => {
-    eu.site.others.set('us', { ...statusOf(us), takes: true });
+    eu.site.peers.set('us', { ...statusOf(us), takes: true });
     await scanAll(eu.world, eu.site as FolderContext, signal);
     await pushQueued(eu.world, eu.site, 60_000, signal);
     await exchangeState(eu.world, eu.site);
@@ -68,7 +69,7 @@ const transferredPair = async () => {
   };
   writeFileSync(join(here, 'film.mov'), film());
   await handOver();
-  expect(await eu.site.coordinator.contents()).toHaveLength(1);
+  expect(await eu.site.coordinator.listBlobs()).toHaveLength(1);
   /** Returns the tree that a new replica gets from the server alone. */
   const fromServer = async () => {
     const folder = temporaryDirectory();
@@ -83,7 +84,7 @@ it('the author uploads after the peer-to-peer transfer, and both replicas show t
 }, async () => {
   const { eu, us, here, fromServer } = await transferredPair();
   await upload(eu);
-  expect(await eu.site.coordinator.contents()).toHaveLength(1);
+  expect(await eu.site.coordinator.listBlobs()).toHaveLength(1);
   for (const one of [eu, us])
     expect(statusOf(one)).toMatchObject({ unstored: 1, unstoredFiles: [{ path: 'film.mov' }] });
   const { replica, share } = eu.site;
@@ -114,7 +115,7 @@ it('a file that an older release left only on the peers is uploaded', { tags: 's
   const { eu, here, fromServer } = await transferredPair();
   const { replica } = eu.site;
   await removePendingUploads(replica, new Set(listPendingUploads(replica).map(({ hash }) => hash)));
-  await replica.tables.write(() => replica.records.removeValue('unstoredBackfilled'));
+  await replica.tables.write(() => replica.records.removeMetadata('unstoredBackfilled'));
   await uploadLater(eu);
   expect(await fromServer()).toEqual(treeOf(here));
 });
@@ -148,7 +149,7 @@ it('a moved file is uploaded from its new path, and a deleted file is not upload
   await scanAll(eu.world, eu.site as FolderContext, signal);
   await uploadLater(eu);
   expect(listPendingUploads(eu.site.replica)).toEqual([]);
-  expect(await eu.site.coordinator.contents()).toHaveLength(1);
+  expect(await eu.site.coordinator.listBlobs()).toHaveLength(1);
 });
 
 it('an upload that does not fit frees its space, names the cause, and is retried', { tags: 'slow' }, async () => {
@@ -156,12 +157,12 @@ it('an upload that does not fit frees its space, names the cause, and is retried
   const { coordinator } = eu.site;
   const { store } = coordinator;
   coordinator.store = async (...given) => {
-    if ((await coordinator.contents()).length > 3) throw new ReplicationError('STORE_FULL', 'no room left');
+    if ((await coordinator.listBlobs()).length > 3) throw new ReplicationError('STORE_FULL', 'no room left');
     return store(...given);
   };
   await uploadLater(eu);
   expect(statusOf(eu)).toMatchObject({ unstored: 1, failures: ['no room left'], moving: [] });
-  expect(await coordinator.contents()).toHaveLength(1);
+  expect(await coordinator.listBlobs()).toHaveLength(1);
   coordinator.store = store;
   await uploadLater(eu);
   expect(statusOf(eu)).toMatchObject({ unstored: 0, failures: [] });
@@ -186,7 +187,14 @@ it('a piece that fails while an earlier one is awaited causes no unhandled rejec
   process.on('unhandledRejection', unhandled);
   onTestFinished(() => void process.off('unhandledRejection', unhandled));
   const work = (at: number) => (at === 0 ? new Promise(setImmediate) : Promise.reject(new Error(`piece ${at}`)));
-  const turns = { concurrency: () => 3, from: 0, to: () => 3, isOver: () => false, take: () => undefined, work };
+  const turns = {
+    concurrency: () => 3,
+    from: 0,
+    to: () => 3,
+    shouldStop: () => false,
+    onResult: () => undefined,
+    work,
+  };
   await expect(mapInOrder(turns)).rejects.toThrow('piece 1');
   expect(unhandled).not.toHaveBeenCalled();
 });

@@ -1,0 +1,58 @@
+/** Temporary copies of a replica's database, for dry runs and for queries that must not take its lock. */
+
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { privateDirName } from '../messages/paths.ts';
+import { isDiskFull } from '../replica/disk.ts';
+import { regionDatabaseName } from '../replica/records.ts';
+import { databasePathIn } from './regionFile.ts';
+
+/**
+ * Copies the database to a temporary directory for reading, even while a replica is running. This works on a full or
+ * read-only disk and never blocks a replica from starting.
+ */
+export const copyDatabaseToTemp = (folder: string): string => {
+  let failure: unknown;
+  for (const dir of tempDirs)
+    try {
+      return copyDatabaseInto(folder, mkdtempSync(join(dir, 'isochron-ask-')));
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+      failure = error;
+    }
+  throw failure;
+};
+
+/**
+ * Candidate temporary directories. The default one may be on the same full disk, so Linux falls back to shared memory.
+ */
+const tempDirs = [tmpdir(), '/dev/shm'].filter((dir, index) => index === 0 || existsSync(dir));
+
+const copyDatabaseInto = (folder: string, tempDir: string): string => {
+  const from = databasePathIn(folder)(regionDatabaseName);
+  const to = databasePathIn(tempDir)(regionDatabaseName);
+  const readFingerprint = (): string =>
+    databaseSuffixes
+      .map((suffix) => statSync(`${from}${suffix}`, { bigint: true, throwIfNoEntry: false }))
+      .map((stats) => `${stats?.size} ${stats?.mtimeNs}`)
+      .join();
+  try {
+    mkdirSync(join(tempDir, privateDirName));
+    // Copy again if a running replica wrote to the database during the copy.
+    for (let lastFingerprint = ''; lastFingerprint !== readFingerprint(); ) {
+      lastFingerprint = readFingerprint();
+      for (const suffix of databaseSuffixes) {
+        rmSync(`${to}${suffix}`, { force: true });
+        if (existsSync(`${from}${suffix}`)) copyFileSync(`${from}${suffix}`, `${to}${suffix}`);
+      }
+    }
+    return tempDir;
+  } catch (error) {
+    rmSync(tempDir, { recursive: true, force: true });
+    throw error;
+  }
+};
+
+/** Suffixes of the database file and of the journals that a killed process may have left. */
+const databaseSuffixes = ['', '-wal', '-journal'];

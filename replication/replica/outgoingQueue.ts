@@ -1,0 +1,140 @@
+/**
+ * The `queue` table, a transactional outbox of the local changes that the server has not stored yet.
+ * transfer/sending.ts explains the order in which they are sent.
+ */
+
+import { decodeCbor } from '../../bus/codec.ts';
+import type { Row } from '../../storage/store.ts';
+import { type ChangeEvent, type ChangeType, fromWire, priorityOf, type WireChange } from '../messages/change.ts';
+import { deletionOrder, gitOrder, isGitObject, repositoryOf } from '../messages/paths.ts';
+import { type BatchingTables, buildInsertStatements } from './batchInsert.ts';
+import { pathRangeOf } from './pagination.ts';
+
+export interface QueuedChange {
+  /** The row ID, which increases with each queued change. */
+  readonly number: number;
+  readonly change: ChangeEvent;
+  /** The encoded change. */
+  readonly wire: Uint8Array;
+  readonly atMs: number;
+  readonly attempts: number;
+}
+
+/** Maximum retry backoff for a change that could not be sent. */
+export const retryMaxMs = 60_000;
+
+/** A file detected up to this long before a deletion may be its replacement, as with `gzip` or `git gc`. */
+export const replacementWindowMs = 60_000;
+const attemptsMax = 3;
+
+/**
+ * Returns SQL that selects the detection time of the latest queued change of this type. Changes with no attempts left
+ * are skipped.
+ */
+const lastDetectedAtSql = (type: ChangeType, extraCondition = ''): string =>
+  `coalesce((SELECT at FROM queue AS other WHERE other.priority = ${priorityOf(type)} ${extraCondition} AND other.attempts < ${attemptsMax} ORDER BY other.number DESC LIMIT 1), 0)`;
+const queuedEarlierSql = 'AND other.number < queue.number';
+
+/**
+ * SQL condition that allows a queued deletion to be sent only when no possible replacement is still queued. Git refs
+ * have METADATA priority and are requeued with every commit, so refs queued after the deletion also count.
+ */
+const noPendingReplacementSql = [
+  lastDetectedAtSql('CREATE', queuedEarlierSql),
+  lastDetectedAtSql('UPDATE', queuedEarlierSql),
+  lastDetectedAtSql('METADATA'),
+]
+  .map((detectedAtSql) => `${detectedAtSql} < queue.at - ${replacementWindowMs}`)
+  .join(' AND ');
+
+/** Returns the queue priority of a change. Git refs are sent after the objects that they point to. */
+const queuePriorityOf = ({ file: { path }, type }: ChangeEvent): number =>
+  type === 'DELETE' || isGitObject(path) || repositoryOf(path) === undefined
+    ? priorityOf(type)
+    : priorityOf('METADATA');
+const queueInsert = buildInsertStatements('queue', ['path', 'priority', 'change', 'at', 'attempts', 'next_at']);
+
+const toQueuedChange = ([number, change, at, attempts]: Row): QueuedChange => ({
+  number: number as number,
+  change: fromWire(decodeCbor(change as Uint8Array) as WireChange),
+  wire: change as Uint8Array,
+  atMs: at as number,
+  attempts: attempts as number,
+});
+
+export class OutgoingQueue {
+  readonly #tables: BatchingTables;
+  readonly #encode: (change: ChangeEvent) => Uint8Array;
+
+  constructor(tables: BatchingTables, encode: (change: ChangeEvent) => Uint8Array) {
+    this.#tables = tables;
+    this.#encode = encode;
+  }
+
+  add(change: ChangeEvent, nowMs: number): void {
+    const { path } = change.file;
+    this.#tables.insert(queueInsert, path, queuePriorityOf(change), this.#encode(change), Math.floor(nowMs), 0, 0);
+  }
+
+  /**
+   * Returns the changes that are ready to send, in priority order. With `isOldestFirst` they are ordered by age
+   * instead, which prevents starvation.
+   */
+  ready(nowMs: number, limit: number, isOldestFirst: boolean): readonly QueuedChange[] {
+    const order = isOldestFirst ? 'number' : 'priority, number';
+    // Ignore retry times beyond the maximum backoff, in case the clock was set back.
+    const sql = `SELECT number, change, at, attempts FROM queue WHERE next_at NOT BETWEEN ? AND ? AND (priority > ${priorityOf('DELETE')} OR ${noPendingReplacementSql}) ORDER BY ${order} LIMIT ? OFFSET ?`;
+    const now = Math.floor(nowMs);
+    // Blocked changes must not hold up those behind them, so page past them.
+    for (let offset = 0; ; offset += limit) {
+      const queued = this.#tables.rows(sql, now + 1, now + retryMaxMs, limit, offset).map(toQueuedChange);
+      const ready = this.#withoutBlocked(queued);
+      if (ready.length > 0 || limit < 0 || queued.length < limit) return ready;
+    }
+  }
+
+  /** Filters out blocked git changes. Refs wait for objects, and deletions wait for all writes in their repository. */
+  #withoutBlocked(queued: readonly QueuedChange[]): readonly QueuedChange[] {
+    const lowestOrders = new Map<string, number>();
+    return queued.filter(({ change: { file, type } }) => {
+      const repository = repositoryOf(file.path);
+      if (repository === undefined) return true;
+      const lowestOrder = lowestOrders.get(repository) ?? this.#lowestQueuedGitOrder(repository);
+      lowestOrders.set(repository, lowestOrder);
+      return (type === 'DELETE' ? deletionOrder : gitOrder(file.path)) <= lowestOrder;
+    });
+  }
+
+  /** Returns the lowest `gitOrder` among a repository's queued changes. */
+  #lowestQueuedGitOrder(repository: string): number {
+    const sql = 'SELECT path FROM queue WHERE path > ? AND path < ? AND priority > 0';
+    const orders = this.#tables.rows(sql, ...pathRangeOf(repository)).map(([path]) => gitOrder(path as string));
+    return orders.reduce((lowest, order) => Math.min(lowest, order), deletionOrder);
+  }
+
+  forPath(path: string): readonly QueuedChange[] {
+    return this.#tables
+      .rows('SELECT number, change, at, attempts FROM queue WHERE path = ? ORDER BY number', path)
+      .map(toQueuedChange);
+  }
+
+  remove(queued: readonly Pick<QueuedChange, 'number'>[]): void {
+    const numbers = JSON.stringify(queued.map(({ number }) => number));
+    this.#tables.change('DELETE FROM queue WHERE number IN (SELECT value FROM json_each(?))', numbers);
+  }
+
+  postpone(number: number, untilMs: number): void {
+    const sql = 'UPDATE queue SET attempts = attempts + 1, next_at = ? WHERE number = ?';
+    this.#tables.change(sql, Math.floor(untilMs), number);
+  }
+
+  get size(): number {
+    return Number(this.#tables.rows('SELECT count(*) FROM queue')[0]?.[0] ?? 0);
+  }
+
+  /** The time at which the oldest unsent change was queued. */
+  get oldestMs(): number | undefined {
+    const [row] = this.#tables.rows('SELECT at FROM queue ORDER BY number LIMIT 1');
+    return row?.[0] as number | undefined;
+  }
+}

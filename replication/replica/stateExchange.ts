@@ -1,0 +1,131 @@
+/** Publishes a replica's state on the server, and reads the states of its peers and of the host. */
+
+import type { ActorWorld } from '../../runtime/core/define.ts';
+import type { World } from '../../runtime/world/world.ts';
+import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
+import { parseRegionState, type RegionState } from '../messages/regionState.ts';
+import { announceStateChange, localLocks } from './openDocuments.ts';
+import type { ReplicaContext } from './site.ts';
+import { buildRegionState, isReadOnlyReplica } from './status.ts';
+import { listLocalPendingUploads } from './transfer/pendingUploads.ts';
+
+/** Refreshes the host's status, if `isochron replicate serve` runs the server. */
+export const refreshHostState = async (context: ReplicaContext): Promise<void> => {
+  const host = await context.coordinator.askHost?.({ ask: 'state' });
+  if (host === undefined) return;
+  context.host = host;
+  context.onHost?.(host);
+};
+
+/**
+ * Prevents writes while the host's disk is full, because a failed write can block nats-server, including reads.
+ * @throws ReplicationError `STORE_FULL`
+ */
+export const checkHostDisk = ({ host }: ReplicaContext): void => {
+  if (host?.isDiskFull === true) throw hostDiskFullError();
+};
+
+/** Minimum interval between routine state exchanges. */
+const publishIntervalMs = 2_000;
+export const stateKeyPrefix = 'state.';
+
+/**
+ * Publishes this replica's state and reads those of the others. No upload may be in flight during the call, because
+ * garbage collection relies on that (transfer/garbageCollection.ts).
+ * @throws ReplicationError `REGION_TAKEN` if another folder has published under this region name
+ */
+export const exchangeState = async (world: ActorWorld, context: ReplicaContext, isFirst = false): Promise<void> => {
+  const { clock } = world;
+  const { coordinator, replica } = context;
+  const everyMs = Math.min(publishIntervalMs, context.collectIntervalMs ?? publishIntervalMs);
+  const urgentState = buildUrgentState(context, clock.now());
+  const hasUrgentChange = JSON.stringify(urgentState) !== context.lastPublished.urgentJson;
+  if (!isFirst && !hasUrgentChange && clock.elapsed() < context.lastPublished.atMs + everyMs) return;
+  // Set this first, so that an announcement received during this exchange triggers another one.
+  if (!isFirst) context.lastPublished.atMs = clock.elapsed();
+  if (!isFirst) await refreshHostState(context);
+  checkHostDisk(context);
+  const localUpdateCount = (replica.records.metadata('turn') ?? 0) as number;
+  let serverUpdateCount = 0;
+  const keys = await coordinator.keys(stateKeyPrefix);
+  // Drop the replicas that have been removed from the share.
+  for (const region of context.peers.keys())
+    if (!keys.includes(`${stateKeyPrefix}${region}`)) context.peers.delete(region);
+  for (const key of keys) {
+    const entry = await coordinator.entry(key);
+    const peerState = parseRegionState(entry?.text);
+    if (peerState?.region === replica.region) serverUpdateCount = peerState.turn ?? 0;
+    if (peerState === undefined || peerState.region === replica.region) continue;
+    const atMs = entry === undefined ? peerState.atMs : entry.storedMs + context.link.clockOffsets.aheadMs;
+    context.peers.set(peerState.region, { ...peerState, atMs });
+  }
+  if (serverUpdateCount > localUpdateCount)
+    throw new ReplicationError(
+      'REGION_TAKEN',
+      `the server has newer state for '${replica.region}' than this folder: it was copied, or restored from a backup. Move .isochron/ out of it, and choose another --region`,
+    );
+  await replica.tables.write(() => {
+    replica.records.setMetadata('turn', serverUpdateCount + 1);
+    // A gap of one update is normal, because the last write may not have arrived. A larger gap means that the server
+    // has lost data, so everything is resent.
+    if (serverUpdateCount < localUpdateCount - 1) replica.records.setMetadata('position', { stream: '', sequence: 0 });
+  });
+  const state = {
+    ...buildRegionState(context, clock.now()),
+    ...buildProgressState(context),
+    ...urgentState,
+    turn: serverUpdateCount + 1,
+  };
+  if (isReadOnlyReplica(context)) state.queued = 0;
+  await coordinator.setEntry(`${stateKeyPrefix}${replica.region}`, JSON.stringify(state));
+  context.lastPublished.urgentJson = JSON.stringify(urgentState);
+  if (hasUrgentChange && !isReadOnlyReplica(context)) await announceStateChange(world, context);
+};
+
+/** Marks the published state as stopped, so that other replicas do not wait for this one. */
+export const publishStopped = async (world: Pick<World, 'identity'>, context: ReplicaContext): Promise<void> => {
+  const { coordinator, replica } = context;
+  const key = `${stateKeyPrefix}${replica.region}`;
+  const state = parseRegionState((await coordinator.entry(key))?.text);
+  // A different `turn` counter means that a copy of this folder published the state.
+  if (state === undefined || state.turn !== replica.records.metadata('turn')) return;
+  await coordinator.setEntry(key, JSON.stringify({ ...state, isStopped: true }));
+  if (isReadOnlyReplica(context)) return;
+  await announceStateChange(world, context);
+  // The announcement is still in the send buffer. A round trip flushes it before the connection closes.
+  await coordinator.entry(key);
+};
+
+/** Maximum number of hashes per list in one state update. */
+const hashesMax = 100;
+
+/** Returns the part of the state that other replicas act on, which is published as soon as it changes. */
+const buildUrgentState = (context: ReplicaContext, nowMs: number): Partial<RegionState> => {
+  const missingBlobs = [...context.downloads.missing].slice(0, hashesMax);
+  const uploading = (isReadOnlyReplica(context) ? [] : listLocalPendingUploads(context.replica))
+    .map(({ hash }) => hash)
+    .filter((hash) => context.background.uploads.get(hash)?.isUnreadable !== true)
+    .slice(0, hashesMax);
+  return {
+    locks: [...localLocks(context, nowMs)],
+    ...(missingBlobs.length === 0 ? {} : { lacks: Object.fromEntries(missingBlobs) }),
+    ...(uploading.length === 0 ? {} : { uploading }),
+  };
+};
+
+const buildProgressState = (context: ReplicaContext): Partial<RegionState> => {
+  const { garbageCollection, coordinator, disk, peers, replica } = context;
+  const { plan } = garbageCollection;
+  const pendingCount = (isReadOnlyReplica(context) ? 0 : replica.records.queue.size) + replica.records.counts().due;
+  const planIds = [...peers.values()].flatMap((peer) =>
+    peer.mark === undefined || peer.keepsShared !== true ? [] : [[peer.region, peer.mark] as const],
+  );
+  return {
+    keepsShared: true,
+    learnsKeys: true,
+    ...(disk !== undefined && coordinator.fetchFromPeer !== undefined && { takes: true }),
+    sequence: replica.position?.sequence ?? 0,
+    ...(plan === undefined ? {} : { mark: plan.id }),
+    ...(pendingCount > 0 ? {} : { seen: Object.fromEntries(planIds) }),
+  };
+};

@@ -1,0 +1,141 @@
+/** Implements the control requests that show conflicts and old versions, and resolve a conflict manually. */
+
+import { type ChangeEvent, changeIdOf } from '../messages/change.ts';
+import { ReplicationError } from '../messages/errors.ts';
+import { tablesListSuffix } from '../messages/gitFiles.ts';
+import { joinPath } from '../messages/paths.ts';
+import { losersOf } from '../messages/versions.ts';
+import { describeReftableConflict } from './git/reftables.ts';
+import { describeBranchConflict } from './git/repositories.ts';
+import { loadContent } from './history/restoring.ts';
+import type { RestoreContext } from './history/rewinding.ts';
+import { noLimit } from './pagination.ts';
+import type { FileRecord } from './records.ts';
+import type { Replica } from './replica.ts';
+import type { Conflict, VersionView } from './status.ts';
+
+/** Control characters that indicate binary data. ESC is allowed because log files contain it. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern detects control characters
+const binaryPattern = /[\u0000-\u0007\u000e-\u001a\u001c-\u001f]/;
+
+const inlineText = (data: Uint8Array | undefined): { text?: string } => {
+  try {
+    const text = data === undefined ? undefined : new TextDecoder('utf-8', { fatal: true }).decode(data);
+    return text === undefined || binaryPattern.test(text) ? {} : { text };
+  } catch {
+    return {};
+  }
+};
+
+const describeConflict = (
+  replica: Replica,
+  record: FileRecord,
+  contents?: readonly (Uint8Array | undefined)[],
+): Conflict => {
+  const { path, versions } = record;
+  const git = describeBranchConflict(replica, record);
+  const reftable = describeReftableConflict(replica, record);
+  return {
+    path,
+    ...(git === undefined ? {} : { git }),
+    ...(reftable === undefined ? {} : { reftable }),
+    versions: [versions[0], ...losersOf(versions)].map((version, index) => ({
+      region: version.region,
+      id: changeIdOf(version),
+      atMs: version.updatedAt.ms,
+      kind: version.file.kind,
+      size: version.file.size,
+      isWinner: index === 0,
+      ...inlineText(contents?.[index] ?? version.file.data),
+    })),
+  };
+};
+
+const resultsMax = 1_000;
+export const listConflicts = (replica: Replica): readonly Conflict[] =>
+  replica.records.conflicts(resultsMax).map((record) => describeConflict(replica, record));
+
+/**
+ * Finds the conflict for a file, or for a branch of the git repository at this path.
+ * @throws ReplicationError `CONFLICT_UNKNOWN`
+ */
+const findConflict = (replica: Replica, path: string): FileRecord => {
+  const record = replica.records.file(path);
+  if (record !== undefined && record.conflict !== 'none') return record;
+  const tableListPaths = [path, joinPath(path, '.git')].map((directory) => directory + tablesListSuffix);
+  const branch = replica.records
+    .conflicts(resultsMax)
+    .find(
+      (conflict) =>
+        tableListPaths.includes(conflict.path) || describeBranchConflict(replica, conflict)?.repository === path,
+    );
+  if (branch === undefined) throw new ReplicationError('CONFLICT_UNKNOWN', `${path} has no conflict`);
+  return branch;
+};
+
+/**
+ * Returns one conflict with the text of each version, including text that is not inlined.
+ * @throws ReplicationError `CONFLICT_UNKNOWN`
+ */
+export const loadConflict = async (context: RestoreContext, path: string): Promise<Conflict> => {
+  const record = findConflict(context.replica, path);
+  const versions = [record.versions[0], ...losersOf(record.versions)];
+  return describeConflict(
+    context.replica,
+    record,
+    await Promise.all(versions.map(({ file }) => loadContent(context, file))),
+  );
+};
+
+/**
+ * Resolves a conflict on all replicas in favour of the version from `regionOrId`, or of the current winner. The other
+ * versions remain as conflict copies.
+ * @throws ReplicationError `CONFLICT_UNKNOWN`
+ */
+export const resolveManually = (replica: Replica, path: string, regionOrId: string | undefined): Promise<ChangeEvent> =>
+  replica.tables.write(() => {
+    const record = findConflict(replica, path);
+    const { versions } = record;
+    const winner =
+      regionOrId === undefined
+        ? versions[0]
+        : versions.find((version) => version.region === regionOrId || changeIdOf(version) === regionOrId);
+    if (winner === undefined) {
+      const regions = versions.map(({ region }) => region).join(', ');
+      throw new ReplicationError(
+        'CONFLICT_UNKNOWN',
+        `${path} has no version from '${regionOrId}', only from ${regions}`,
+      );
+    }
+    replica.copyLosers(versions, winner);
+    replica.overrideVersions(winner.file);
+    replica.deleteConflictCopy(winner);
+    return winner;
+  });
+
+/** Returns the old versions below a path. With `name`, only paths that contain all its words are included. */
+export const listOldVersions = ({ history, records }: Replica, path: string, name = ''): readonly VersionView[] =>
+  history.list(path, resultsMax, name).map(({ file, name: archiveName, region, type, untilMs }) => ({
+    path: file.path,
+    untilMs,
+    region,
+    type,
+    size: file.size,
+    hash: file.hash,
+    modifiedMs: file.modifiedMs,
+    isHere:
+      archiveName !== undefined || file.data !== undefined || records.findByContent(file.hash, file.size) !== undefined,
+  }));
+
+/** Returns the text of an old version, or of the current file if `hash` is omitted. Binary content has no text. */
+export const loadVersionText = async (
+  context: RestoreContext,
+  path: string,
+  hash?: string,
+): Promise<{ readonly text?: string }> => {
+  const { history, records } = context.replica;
+  const current = records.file(path)?.versions[0].file;
+  const file =
+    hash === undefined ? current : history.list(path, noLimit).find((version) => version.file.hash === hash)?.file;
+  return file === undefined || file.kind === 'deleted' ? { text: '' } : inlineText(await loadContent(context, file));
+};

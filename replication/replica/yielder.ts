@@ -1,0 +1,34 @@
+/** Cooperative multitasking for scans and transfers, which share one thread with the other actors. */
+
+import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
+
+/** Default interval at which long loops yield to the event loop, in ms. */
+const yieldIntervalMs = 25;
+
+/** Cooperative yielding for long loops that must not block the event loop. */
+export class Yielder {
+  readonly #clock: Clock;
+  readonly #signal: AbortSignal;
+  readonly #everyMs: number;
+  #lastYieldMs: number;
+
+  /** @param everyMs maximum time between yields */
+  constructor(clock: Clock, signal: AbortSignal, everyMs = yieldIntervalMs) {
+    this.#clock = clock;
+    this.#signal = signal;
+    this.#everyMs = everyMs;
+    this.#lastYieldMs = clock.elapsed();
+  }
+
+  /**
+   * Yields if the interval has elapsed. Call it after each unit of work.
+   * @throws the signal's abort reason
+   */
+  async step(): Promise<void> {
+    this.#signal.throwIfAborted();
+    if (this.#clock.elapsed() - this.#lastYieldMs < this.#everyMs) return;
+    await delay(this.#clock, 0, this.#signal);
+    this.#lastYieldMs = this.#clock.elapsed();
+  }
+}

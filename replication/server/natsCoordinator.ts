@@ -1,0 +1,451 @@
+/**
+ * The JetStream implementation of `Coordinator`, with one stream, key-value bucket and object store per share.
+ * coordinator.ts describes the stored format.
+ */
+
+import {
+  DiscardPolicy,
+  JetStreamApiCodes,
+  JetStreamApiError,
+  type JetStreamManager,
+  jetstream,
+  jetstreamManager,
+  type StoredMsg,
+  type StreamInfo,
+} from '@nats-io/jetstream';
+import { Kvm } from '@nats-io/kv';
+import { type Msg, type NatsConnection, TimeoutError } from 'nats';
+import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
+import type { World } from '../../runtime/world/world.ts';
+import { isBrokerFailure } from '../../storage/broker.ts';
+import { type JetStreamAccess, jetStreamOptions } from '../../storage/jetstream/connection.ts';
+import {
+  deleteMessages,
+  ignoreMissing,
+  isWriteConflict,
+  publishIdempotent,
+} from '../../storage/jetstream/jetStream.ts';
+import { fetchLeaderInfo } from '../../storage/jetstream/leaderInfo.ts';
+import { bucketConfig, Provisioner, type StreamPlan } from '../../storage/jetstream/provisioning.ts';
+import { QuorumWatch } from '../../storage/jetstream/quorumWatch.ts';
+import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
+import type { AccessLevel } from '../messages/hosting.ts';
+import { type BlobStoreHandles, type InfoOptions, mapConcurrently, NatsBlobStore } from './contentsNats.ts';
+import type {
+  Announcement,
+  AnnouncementKind,
+  Coordinator,
+  CoordinatorEvent,
+  RequestHost,
+  ShareEntry,
+  StoredMessage,
+  StreamState,
+} from './coordinator.ts';
+import { invitationPrefix } from './coordinatorEncrypted.ts';
+import {
+  isStalled,
+  mayIndicateFullDisk,
+  noQuorumError,
+  rethrowStreamCreationError,
+  rethrowWithAdvice,
+  stalledError,
+} from './explain.ts';
+import { askHost } from './hostLink.ts';
+import { LanPeers, PeerListener } from './lanTransfer.ts';
+import { type PeerSource, type PeerTransferStatus, peerRequestHandler, requestFromPeer } from './peerProtocol.ts';
+
+/** Request timeout. The server may have to write to a slow disk. */
+const timeoutMs = 10_000;
+/**
+ * The tick length of the `QuorumWatch`, chosen so that it switches servers after 11 s without a quorum. On a slow link,
+ * the reply to a probe may be queued behind six seconds of file contents, which must not count as a partition.
+ */
+const quorumTickMs = 1_400;
+/** The stream's deduplication window, in ns. */
+const deduplicationWindowNs = 120_000_000_000;
+/** The fraction of the account's storage that file contents reserve, if the account requires `max_bytes`. */
+const contentStorageFraction = 0.5;
+
+const toStoredMessage = ({ data, seq, subject, time }: StoredMsg): StoredMessage => ({
+  sequence: seq,
+  region: subject.slice(subject.lastIndexOf('.') + 1),
+  data,
+  storedMs: time.getTime(),
+});
+
+/** The parts of the World that direct LAN transfers need. */
+type CoordinatorWorld = Pick<World, 'clock' | 'random'>;
+
+class NatsCoordinator extends NatsBlobStore implements Coordinator {
+  readonly askHost: RequestHost | undefined;
+  readonly #access: JetStreamAccess;
+  readonly #share: string;
+  readonly #world: CoordinatorWorld;
+  readonly #lanPeers: LanPeers;
+  #connection: NatsConnection | undefined;
+  #opening: Promise<BlobStoreHandles> | undefined;
+  #provisioner: Provisioner | undefined;
+  #quorum: QuorumWatch | undefined;
+  #hasLostContents = false;
+  #connectionId = '';
+
+  constructor(access: JetStreamAccess, share: string, world: CoordinatorWorld, isHosted: boolean) {
+    super(`replication-${share}`);
+    this.#access = access;
+    this.#share = share;
+    this.#world = world;
+    this.#lanPeers = new LanPeers(world.clock);
+    if (isHosted) this.askHost = async (request) => askHost((await this.handles()).connection, request);
+  }
+
+  get maxPayload(): number | undefined {
+    return this.#connection?.info?.max_payload;
+  }
+
+  async open(): Promise<StreamState> {
+    // Reopen the buckets, because the server may have lost its data.
+    this.#opening = undefined;
+    await this.handles();
+    const state = { ...(await this.state()), hasLostContents: this.#hasLostContents };
+    this.#hasLostContents = false;
+    return state;
+  }
+
+  async state(): Promise<StreamState> {
+    try {
+      const { created, state } = await this.fetchStreamInfo(this.stream);
+      return { id: created, first: state.messages === 0 ? state.last_seq + 1 : state.first_seq, last: state.last_seq };
+    } catch (error) {
+      if (!(error instanceof JetStreamApiError) || error.code !== JetStreamApiCodes.StreamNotFound)
+        return this.rethrowExplained(error);
+      return { id: '', first: 1, last: 0 };
+    }
+  }
+
+  async read(from: number, to: number): Promise<readonly StoredMessage[]> {
+    const { manager } = await this.handles();
+    const sequences = Array.from({ length: to - from + 1 }, (_, i) => from + i);
+    const messages = await mapConcurrently(sequences, (seq) => manager.streams.getMessage(this.stream, { seq }));
+    await this.#checkDeleted(sequences.filter((_, i) => messages[i] === null));
+    return messages.filter((message) => message !== null).map(toStoredMessage);
+  }
+
+  /**
+   * Verifies that missing messages were really deleted. Before 2.11, a server also replies "not found" if it cannot
+   * read a message or has not replicated it yet.
+   */
+  async #checkDeleted(missing: readonly number[]): Promise<void> {
+    if (missing.length === 0) return;
+    const { state } = await this.fetchStreamInfo(this.stream, { deleted_details: true });
+    const deleted = new Set(state.deleted);
+    const unreadableSeq = missing.find((seq) => seq >= state.first_seq && !deleted.has(seq));
+    if (unreadableSeq !== undefined)
+      throw new BusUnavailableError(`the NATS server is temporarily unable to read message ${unreadableSeq}`);
+  }
+
+  async publish(region: string, id: string, data: Uint8Array): Promise<number> {
+    const { js } = await this.handles();
+    return publishIdempotent(js, `replication.${this.#share}.${region}`, data, id).catch((error) =>
+      this.rethrowExplained(error),
+    );
+  }
+
+  async deleteMessages(sequences: readonly number[]): Promise<void> {
+    await deleteMessages((await this.handles()).manager, this.stream, sequences);
+  }
+
+  async announce(region: string, data: Uint8Array, kind: AnnouncementKind = 'announced'): Promise<void> {
+    const { connection } = await this.handles();
+    connection.publish(`replication.${this.#share}.${region}.${kind}`, data);
+  }
+
+  serve(region: string, peerSource: PeerSource): () => void {
+    const peerListener = new PeerListener((name) => peerSource.find(name), this.#world);
+    const handler = peerRequestHandler(peerSource, peerListener);
+    let stop = (): void => undefined;
+    let isStopped = false;
+    const start = ({ connection }: BlobStoreHandles): void => {
+      if (!isStopped) stop = listen(connection, this.#peerSubject(region), handler);
+    };
+    this.handles().then(start, () => undefined);
+    return () => {
+      isStopped = true;
+      stop();
+      void peerListener.close();
+    };
+  }
+
+  async fetchFromPeer(from: string, hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined> {
+    return requestFromPeer((await this.handles()).connection, this.#peerSubject(from), hash, deltaBase, this.#lanPeers);
+  }
+
+  async acknowledge(from: string, region: string, hash: string, outcome: PeerTransferStatus): Promise<void> {
+    const { connection } = await this.handles();
+    connection.publish(this.#peerSubject(from), `${outcome} ${hash} ${region}`);
+  }
+
+  #peerSubject(region: string): string {
+    return `replication.${this.#share}.${region}.asked`;
+  }
+
+  watch(
+    listener: (event: CoordinatorEvent) => void,
+    onAnnouncement?: (announcement: Announcement) => void,
+  ): () => void {
+    const cleanups: (() => void)[] = [];
+    let isStopped = false;
+    this.handles()
+      .then(async ({ connection }) => {
+        if (isStopped) return;
+        const changesSubject = `replication.${this.#share}.*`;
+        cleanups.push(...watchMessagesAndStatus(connection, changesSubject, listener));
+        if (onAnnouncement !== undefined)
+          for (const kind of announcementKinds)
+            cleanups.push(
+              listen(connection, `${changesSubject}.${kind}`, (message) => onAnnouncement(toAnnouncement(message))),
+            );
+        await connection.flush();
+        // Trigger a fetch for any messages sent before the subscription was active.
+        listener('message');
+      })
+      .catch(() => listener('away'));
+    return () => {
+      isStopped = true;
+      for (const stop of cleanups) stop();
+    };
+  }
+
+  // ── Entries ───────────────────────────────────────────────────────────────
+
+  async entry(key: string): Promise<ShareEntry | undefined> {
+    const entry = await (await this.handles()).entries.get(key);
+    if (entry === null || entry.operation !== 'PUT') return undefined;
+    return { text: entry.string(), revision: entry.revision, storedMs: entry.created.getTime() };
+  }
+
+  async keys(prefix: string): Promise<readonly string[]> {
+    const keys = await this.subjectSuffixes(`KV_${this.stream}`, `$KV.${this.stream}.`, prefix);
+    const entries = await Promise.all(keys.map((key) => this.entry(key)));
+    return keys.filter((_, index) => entries[index] !== undefined);
+  }
+
+  async setEntry(key: string, text: string, expectedRevision?: number): Promise<void> {
+    const { entries } = await this.handles();
+    const write = (): Promise<number> => {
+      if (expectedRevision === undefined) return entries.put(key, text);
+      return expectedRevision === 0 ? entries.create(key, text) : entries.update(key, text, expectedRevision);
+    };
+    await write().catch((error) => this.rethrowExplained(error));
+  }
+
+  async removeEntry(key: string, revision: number): Promise<boolean> {
+    if ((await this.entry(key))?.revision !== revision) return false;
+    const { manager, entries } = await this.handles();
+    // An invitation is written only once, so it needs no tombstone. Deleting its message also erases the share keys in
+    // it from the server's disk.
+    if (key.startsWith(invitationPrefix))
+      return manager.streams.deleteMessage(`KV_${this.stream}`, revision).catch(ignoreMissing);
+    // Without a tombstone, the value that this one replaced would return after a server crash.
+    return entries.delete(key, { previousSeq: revision }).then(
+      () => true,
+      (error: unknown) => (isWriteConflict(error) ? false : this.rethrowExplained(error)),
+    );
+  }
+
+  async close(): Promise<void> {
+    this.#lanPeers.close();
+    await this.#opening?.catch(() => undefined);
+    if (this.#connection?.isClosed() === false) await this.#connection.close();
+  }
+
+  protected async fetchStreamInfo(stream: string, options?: InfoOptions): Promise<StreamInfo> {
+    const { connection, manager } = await this.handles();
+    const info = await fetchLeaderInfo(connection, manager, stream, options).catch((error: unknown) => {
+      throw isBrokerFailure(error, 'unavailable') ? noQuorumError(error) : error;
+    });
+    if (this.#quorum?.isInDoubt) throw noQuorumError();
+    return info;
+  }
+
+  protected async rethrowExplained(error: unknown): Promise<never> {
+    // In a cluster, the usual cause of a timeout is an election or a partition, and not a stalled server.
+    if (error instanceof TimeoutError && this.#access.replicas > 1) throw noQuorumError(error);
+    if (error instanceof TimeoutError || (this.askHost !== undefined && mayIndicateFullDisk(error)))
+      await this.#diagnose(error);
+    const connectionId = connectionIdOf(this.#connection);
+    const hasReconnected = connectionId !== this.#connectionId;
+    this.#connectionId = connectionId;
+    if (error instanceof TimeoutError && hasReconnected)
+      throw new BusUnavailableError('the connection to the NATS server was briefly interrupted', { cause: error });
+    return rethrowWithAdvice(error, this.#connection, this.askHost !== undefined);
+  }
+
+  /**
+   * Diagnoses a failure over a new connection. A deadlocked stream blocks every connection that has used it, and only a
+   * new connection detects revoked credentials.
+   * @throws ReplicationError `STORE_FULL`, `LOGIN_OVER`; BusUnavailableError
+   */
+  async #diagnose(error: unknown): Promise<void> {
+    const isHosted = this.askHost !== undefined;
+    const connection = await this.#connect();
+    try {
+      if (isHosted && (await askHost(connection, { ask: 'state' })).isDiskFull === true) throw hostDiskFullError();
+      if (error instanceof TimeoutError && (await isStalled(connection, this.#access, this.contentStream)))
+        throw stalledError(isHosted);
+    } finally {
+      await connection.close();
+    }
+  }
+
+  /** @throws ReplicationError `LOGIN_OVER` */
+  #connect(): Promise<NatsConnection> {
+    return this.#access.open().catch((error: unknown) => {
+      if (this.askHost === undefined) throw error;
+      if (error instanceof BusUnavailableError)
+        throw new BusUnavailableError(
+          `${error.message}. If it has a new address, start this folder once with --nats tls://<new address>`,
+          { cause: error },
+        );
+      if (!(error instanceof BusDeniedError)) throw error;
+      throw new ReplicationError(
+        'LOGIN_OVER',
+        `the server rejects this folder because it has been removed from '${this.#share}'. Its local files are kept`,
+      );
+    });
+  }
+
+  /** Opens the connection and buckets once. After a failure, the next call retries. */
+  protected handles(): Promise<BlobStoreHandles> {
+    this.#opening ??= this.#open().catch((error: unknown) => {
+      this.#opening = undefined;
+      return this.rethrowExplained(error);
+    });
+    return this.#opening;
+  }
+
+  async #open(): Promise<BlobStoreHandles> {
+    if (this.#connection?.isClosed() !== false) {
+      this.#connection = await this.#connect();
+      this.#provisioner = new Provisioner(this.#connection, this.#access, this.#access.clock, timeoutMs);
+      this.#quorum = this.#watchQuorum(this.#connection);
+    }
+    const connection = this.#connection;
+    for (const { config } of this.#streamPlans()) this.#quorum?.add(config.name);
+    this.#connectionId = connectionIdOf(connection);
+    const js = jetstream(connection, jetStreamOptions(this.#access, timeoutMs));
+    const manager = await js.jetstreamManager(true);
+    const accessLevel = await this.#fetchAccessLevel(connection, manager);
+    const provisioner = this.#provisioner;
+    const [, wereContentsMissing, wereChangesMissing] = await Promise.all(
+      this.#streamPlans().map((plan) => provisioner?.ensure({ ...plan, timeoutMs })),
+    ).catch(rethrowStreamCreationError);
+    this.#hasLostContents ||= wereContentsMissing === true && wereChangesMissing === false;
+    const entries = await new Kvm(js).open(this.stream, { allow_direct: false });
+    // Disable rollups, because a client that may write one entry could otherwise delete all others with a `Nats-Rollup`
+    // header. Update the stream only if needed: an update rewrites its metadata file, which can fail on a full disk.
+    const bucket = `KV_${this.stream}`;
+    if (accessLevel === 'write' && (await manager.streams.info(bucket)).config.allow_rollup_hdrs)
+      await manager.streams.update(bucket, { allow_rollup_hdrs: false });
+    return { connection, js, manager, entries };
+  }
+
+  #watchQuorum(connection: NatsConnection): QuorumWatch | undefined {
+    const { clock, onQuorumChange: onChange } = this.#access;
+    if (clock === undefined) return undefined;
+    const manager = jetstreamManager(connection, jetStreamOptions(this.#access, timeoutMs));
+    const quorum = new QuorumWatch({ connection, manager, clock, onChange, tickMs: quorumTickMs });
+    const probeAfterReconnects = async (): Promise<void> => {
+      for await (const { type } of connection.status()) if (type === 'reconnect') quorum.reconnected();
+    };
+    void probeAfterReconnects();
+    return quorum;
+  }
+
+  #streamPlans(): readonly StreamPlan[] {
+    const changes = {
+      name: this.stream,
+      description: `changes of the files in '${this.#share}'`,
+      subjects: [`replication.${this.#share}.*`],
+      duplicate_window: deduplicationWindowNs,
+    };
+    // This is the stream of an object store (NATS ADR-20).
+    const contents = {
+      name: this.contentStream,
+      subjects: [`$O.${this.stream}.C.>`, `$O.${this.stream}.M.>`],
+      discard: DiscardPolicy.New,
+      allow_direct: true,
+      allow_rollup_hdrs: true,
+    };
+    const { maxBytes } = this.#access;
+    return [
+      { config: bucketConfig(this.stream) },
+      { config: contents, maxBytes, share: contentStorageFraction },
+      { config: changes },
+    ];
+  }
+
+  /** Returns this replica's access level, or undefined if `isochron replicate serve` does not run the server. */
+  async #fetchAccessLevel(connection: NatsConnection, manager: JetStreamManager): Promise<AccessLevel | undefined> {
+    if (this.askHost === undefined) return undefined;
+    const { may: accessLevel } = await askHost(connection, { ask: 'state' });
+    if (accessLevel === 'write') return accessLevel;
+    const streamExists = await manager.streams.info(this.stream).then(
+      () => true,
+      (error: unknown) => !(error instanceof JetStreamApiError && error.code === JetStreamApiCodes.StreamNotFound),
+    );
+    if (streamExists) return accessLevel;
+    throw new ReplicationError(
+      'SHARE_MISSING',
+      `'${this.#share}' is still empty, and this folder has read-only access: syncing starts automatically when a writer joins`,
+    );
+  }
+}
+
+/** Identifies the current connection, to detect reconnects. Requests sent before a reconnect get no reply. */
+const connectionIdOf = (connection: NatsConnection | undefined): string =>
+  `${connection?.info?.server_id} ${connection?.info?.client_id}`;
+
+/**
+ * Subject suffixes of ephemeral messages: a piece is on the server (`announced`), or a file is available from its
+ * sender (`offered`).
+ */
+const announcementKinds = ['announced', 'offered'] as const;
+const toAnnouncement = ({ data, subject }: Msg): Announcement => ({ region: subject.split('.').at(-2) ?? '', data });
+
+/** Calls the listener until the returned function is called. */
+const listen = (connection: NatsConnection, subject: string, listener: (message: Msg) => void): (() => void) => {
+  const callback = (error: Error | null, message: Msg): void => {
+    if (error === null) listener(message);
+  };
+  const subscription = connection.subscribe(subject, { callback });
+  return () => {
+    if (!subscription.isClosed()) subscription.unsubscribe();
+  };
+};
+
+const watchMessagesAndStatus = (
+  connection: NatsConnection,
+  subject: string,
+  listener: (event: CoordinatorEvent) => void,
+): readonly (() => void)[] => {
+  const statuses = connection.status();
+  const run = async (): Promise<void> => {
+    for await (const { type } of statuses) {
+      if (type === 'disconnect') listener('away');
+      if (type === 'reconnect') listener('back');
+    }
+  };
+  void run();
+  return [listen(connection, subject, () => listener('message')), () => (statuses as { stop?: () => void }).stop?.()];
+};
+
+/**
+ * Creates the coordinator for a share. `access.open` is called on first use, and again after a failure.
+ * @param isHosted whether `isochron replicate serve` runs the server
+ */
+export const natsCoordinator = (
+  access: JetStreamAccess,
+  share: string,
+  world: CoordinatorWorld,
+  isHosted = false,
+): Coordinator => new NatsCoordinator(access, share, world, isHosted);
