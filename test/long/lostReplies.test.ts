@@ -4,11 +4,12 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
-import { natsCoordinator } from '../../replication/server/coordinator.ts';
+import { natsCoordinator } from '../../replication/server/natsCoordinator.ts';
 import { JetStreamLog } from '../../storage/jetstream/changeLog.ts';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { forMs } from '../support/faults/lift.ts';
 import { type Relay, relayTo } from '../support/faults/relay.ts';
+import { realWorld } from '../support/replication/realWorld.ts';
 import { type PlainServer, startJetStream } from '../support/servers/jetStreamServer.ts';
 import { lastingDirectory } from '../support/temporary.ts';
 
@@ -66,7 +67,7 @@ test('the delivery log stores each acknowledged write exactly once', async () =>
 });
 
 test('the log of a synced folder stores each acknowledged write exactly once', async () => {
-  const coordinator = natsCoordinator({ replicas: 1, open: connect }, 'photos');
+  const coordinator = natsCoordinator({ replicas: 1, open: connect }, 'photos', realWorld);
   const { last: before } = await coordinator.open();
   const acknowledged = await writeDuring(async (number) => {
     const publish = () => coordinator.publish('north', `change ${number}`, utf8(String(number)));

@@ -3,8 +3,8 @@
 // @module-tag nats
 import { expect, onTestFinished, test } from 'vitest';
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
-import { hashOf } from '../../../replication/messages/change.ts';
-import { natsCoordinator } from '../../../replication/server/coordinator.ts';
+import { hashOf } from '../../../replication/messages/content.ts';
+import { natsCoordinator } from '../../../replication/server/natsCoordinator.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
@@ -18,6 +18,7 @@ import { JetStreamLog } from '../../../storage/jetstream/changeLog.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
+import { realWorld } from '../../support/replication/realWorld.ts';
 import { startJetStream } from '../../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -77,7 +78,7 @@ test('an evicted dead letter does not take the place of a removed one', async ()
 test('the removed entries and contents of a synced folder stay removed', async () => {
   const { open, crash } = await setUp();
   const openShare = async () => {
-    const share = natsCoordinator({ replicas: 1, open }, 'files');
+    const share = natsCoordinator({ replicas: 1, open }, 'files', realWorld);
     onTestFinished(() => share.close());
     await share.open();
     return share;
@@ -95,7 +96,7 @@ test('the removed entries and contents of a synced folder stay removed', async (
   await crash();
   const restarted = await openShare();
   expect(await restarted.keys('')).toEqual(['state.eu']);
-  expect(await restarted.contents()).toEqual([hashOf(kept)]);
+  expect(await restarted.listBlobs()).toEqual([hashOf(kept)]);
 });
 
 test('the change log of erased shares stays deleted', async () => {
