@@ -74,7 +74,7 @@ export const processPendingUploads = async (
       const nextCheckMs = await processUpload(slice, file);
       if (nextCheckMs === 'finished') finishedHashes.add(file.hash);
       else nextMs = Math.min(nextMs, nextCheckMs);
-      if (nextCheckMs === 0 || slice.isOver()) return true;
+      if (nextCheckMs === 0 || slice.shouldStop()) return true;
     }
   } finally {
     if (finishedHashes.size > 0) await removePendingUploads(replica, finishedHashes);
