@@ -18,8 +18,33 @@ export const openNodeSource = async (path: string, world: SourceWorld, signal: A
     const source = await openSource(world, signal);
     if (typeof source?.frames !== 'function' || typeof source.close !== 'function' || !source.counts?.damaged)
       throw new TypeError('openSource must return a CsiSource, with format, counts, frames and close');
-    return source;
+    return withSourceErrors(path, source);
   } catch (error) {
     throw new SourceError('SOURCE_MISSING', `${path}: ${errorText(error)}`);
   }
+};
+
+/** Any other kind of error would crash the sampler, and restart the node's key and token actors with it. */
+const withSourceErrors = (path: string, source: CsiSource): CsiSource => {
+  const toSourceError = (error: unknown) => new SourceError('SOURCE_ENDED', `${path}: ${errorText(error)}`);
+  return {
+    format: source.format,
+    get counts() {
+      return source.counts;
+    },
+    async *frames(signal) {
+      try {
+        yield* source.frames(signal);
+      } catch (error) {
+        throw toSourceError(error);
+      }
+    },
+    async close() {
+      try {
+        await source.close();
+      } catch (error) {
+        throw toSourceError(error);
+      }
+    },
+  };
 };

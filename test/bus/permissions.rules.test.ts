@@ -23,7 +23,7 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
       'membership.status',
       'membership.push',
       'presence.status',
-      'mat.verify',
+      'mat.state', 'mat.verify',
       'delivery.request',
       'delivery.batch',
       'delivery.confirm',
@@ -36,7 +36,7 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
   [['host'], ['health.counters']],
   [
     ['validator', 'device'],
-    ['membership.offer', 'presence.ping', 'health.get', 'keys.derive', 'keys.get', 'mat.issue'],
+    ['membership.offer', 'presence.ping', 'health.get', 'keys.derive', 'keys.get', 'mat.issue', 'app.*'],
   ],
   [
     ['host', 'operator', 'viewer'],

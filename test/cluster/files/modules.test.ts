@@ -41,12 +41,14 @@ test('an actors module in a project with another installation is rejected', asyn
 const openSource = (file: string) =>
   openNodeSource(file, { clock: createVirtualClock() }, new AbortController().signal);
 
-test('a module supplies a radio source', async () => {
+test('a module supplies a radio source, whose errors count as a lost radio', async () => {
   const { configFile, file } = writeModule(
-    'export const openSource = () => ({ format: "array", counts: { damaged: {} }, async *frames() {}, close() {} })',
+    'export const openSource = () => ({ format: "array", counts: { damaged: {} }, async *frames() { yield { channel: 6 }; throw new Error("unplugged") }, close() {} })',
   );
   await checkSourceModule(configFile, 'module.mjs');
-  expect(await openSource(file)).toMatchObject({ format: 'array' });
+  const frames = (await openSource(file)).frames(new AbortController().signal)[Symbol.asyncIterator]();
+  expect((await frames.next()).value).toEqual({ channel: 6 });
+  await expect(frames.next()).rejects.toMatchObject({ code: 'SOURCE_ENDED', message: `${file}: unplugged` });
 });
 
 test('a missing radio module and an invalid source are explained', async () => {
