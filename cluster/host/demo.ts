@@ -4,7 +4,6 @@
  */
 import { join, relative } from 'node:path';
 import { clusterPaths, type NodeConfigJson, nodeConfigSchema } from '../files/clusterFiles.ts';
-import type { TemporaryCluster } from '../files/makeCluster.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
 import { readValidatedJson } from '../files/read.ts';
 import { jsonText, makeDirectory, readableFile, writeFileAtomic } from '../files/write.ts';
@@ -24,7 +23,7 @@ const readmeText = 'Files in this folder are synced through the cluster with the
 export const addDemo = (
   dir: string,
   nodes: readonly string[],
-  { validators, devices }: Pick<TemporaryCluster, 'validators' | 'devices'>,
+  { validators, devices }: { readonly validators: number; readonly devices: number },
 ): void => {
   // Every radio link has a device at one end.
   const hasRadios = devices > 0 && nodes.length <= radioNodesMax;
@@ -39,6 +38,7 @@ export const addDemo = (
     writeFileAtomic(readableFile(file, jsonText({ ...readValidatedJson(file, nodeConfigSchema), ...additions })));
   }
   for (const name of folderNodes) makeDirectory(demoFolder(dir, name));
-  const [first] = folderNodes;
-  if (first !== undefined) writeFileAtomic(readableFile(join(demoFolder(dir, first), 'README.txt'), readmeText));
+  const [firstNode] = folderNodes;
+  if (firstNode !== undefined)
+    writeFileAtomic(readableFile(join(demoFolder(dir, firstNode), 'README.txt'), readmeText));
 };
