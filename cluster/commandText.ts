@@ -6,7 +6,7 @@ import { controlCharacters } from '../protocol/text.ts';
 import { resolveCompiledModule } from '../runtime/isolation/builtModule.ts';
 
 /** Matches words that need no quoting. A leading `=` is excluded because zsh expands it. */
-const safeWord = /^(?!=)[A-Za-z0-9_@%+=:,./-]+$/;
+const safeWordPattern = /^(?!=)[A-Za-z0-9_@%+=:,./-]+$/;
 
 const octalEscape = (text: string): string =>
   Array.from(Buffer.from(text), (byte) => `\\${byte.toString(8).padStart(3, '0')}`).join('');
@@ -17,9 +17,9 @@ const octalEscape = (text: string): string =>
  * nothing.
  */
 export const shellQuote = (word: string): string => {
-  if (safeWord.test(word)) return word;
-  const quoted = word.replaceAll("'", String.raw`'\''`);
-  return `'${quoted.replace(controlCharacters, (character) => `'$'${octalEscape(character)}''`)}'`;
+  if (safeWordPattern.test(word)) return word;
+  const escapedWord = word.replaceAll("'", String.raw`'\''`);
+  return `'${escapedWord.replace(controlCharacters, (character) => `'$'${octalEscape(character)}''`)}'`;
 };
 
 const localBin = `${sep}node_modules${sep}.bin${sep}`;

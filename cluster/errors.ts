@@ -35,8 +35,8 @@ export class ClusterUnavailableError extends IsochronError {
 export class ElsewhereError extends ClusterUnavailableError {
   constructor(names: readonly string[], action: ServiceAction) {
     const commands = names.map((name) => serviceCommand(action, name));
-    const where = names.length === 1 ? 'its machine' : 'their machines, one at a time';
-    super(`no 'isochron up' manages ${formatNameList(names)}; run this on ${where}: ${commands.join('; ')}`);
+    const location = names.length === 1 ? 'its machine' : 'their machines, one at a time';
+    super(`no 'isochron up' manages ${formatNameList(names)}; run this on ${location}: ${commands.join('; ')}`);
   }
 }
 
@@ -55,9 +55,9 @@ export class ClusterStoppedError extends ClusterUnavailableError {
 
 /** The cluster has no such `<id>`. Exit code 4. */
 export class UnknownIdError extends IsochronError {
-  constructor(id: string, known: readonly string[] = []) {
-    const suggestion = closestKnownId(id, known);
-    const hint = known.length === 0 ? '' : `; known: ${formatNameList(known)}`;
+  constructor(id: string, knownIds: readonly string[] = []) {
+    const suggestion = closestKnownId(id, knownIds);
+    const hint = knownIds.length === 0 ? '' : `; known: ${formatNameList(knownIds)}`;
     super(
       'UNKNOWN_ID',
       404,
@@ -69,27 +69,27 @@ export class UnknownIdError extends IsochronError {
   }
 }
 
-const listedMax = 20;
+const listedNamesMax = 20;
 
 const formatNameList = (names: readonly string[]): string =>
-  names.length <= listedMax
+  names.length <= listedNamesMax
     ? names.join(', ')
-    : `${names.slice(0, listedMax).join(', ')} and ${names.length - listedMax} more`;
+    : `${names.slice(0, listedNamesMax).join(', ')} and ${names.length - listedNamesMax} more`;
 
 /** Suggestions tolerate one typo per this many characters. */
 const charsPerTypo = 4;
 
 /** Returns the closest known ID. A full path as printed by `tree` is first shortened to its node and name. */
-const closestKnownId = (id: string, known: readonly string[]): string | undefined => {
+const closestKnownId = (id: string, knownIds: readonly string[]): string | undefined => {
   const parts = id.split('/');
   const name = parts.at(-1) ?? '';
-  const short = parts.length > 2 ? `${parts[0]}/${name}` : id;
-  const [best] = known
-    .map((one) => ({ one, errors: editDistance(short, one) }))
-    .filter(({ errors }) => errors <= Math.ceil(name.length / charsPerTypo))
-    .sort((a, b) => a.errors - b.errors);
+  const shortId = parts.length > 2 ? `${parts[0]}/${name}` : id;
+  const [closest] = knownIds
+    .map((candidate) => ({ candidate, distance: editDistance(shortId, candidate) }))
+    .filter(({ distance }) => distance <= Math.ceil(name.length / charsPerTypo))
+    .sort((a, b) => a.distance - b.distance);
   // An actor's name may have been given without its node.
-  return known.find((candidate) => candidate.endsWith(`/${id}`)) ?? best?.one;
+  return knownIds.find((candidate) => candidate.endsWith(`/${id}`)) ?? closest?.candidate;
 };
 
 /** An actor is not running because its node or supervisor is down. Exit code 3. */

@@ -20,9 +20,9 @@ const readIdentityFromProc = (pid: number): ProcessIdentity | undefined => {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   if (fields[stateFieldIndex] === 'Z') return undefined;
   const bootFile = '/proc/sys/kernel/random/boot_id';
-  const boot = existsSync(bootFile) ? readFileSync(bootFile, 'utf8').trim() : '';
+  const bootId = existsSync(bootFile) ? readFileSync(bootFile, 'utf8').trim() : '';
   return {
-    start: `${boot} ${fields[startTimeFieldIndex]}`,
+    start: `${bootId} ${fields[startTimeFieldIndex]}`,
     args: readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0'),
   };
 };

@@ -35,12 +35,12 @@ interface DiscoveryContext extends ConnectionContext {
   /** The servers that the bus currently tries. */
   readonly servers: readonly string[];
   /** Looks up the current server addresses. */
-  readonly find: () => Promise<readonly string[]>;
+  readonly discoverServers: () => Promise<readonly string[]>;
 }
 
 /** While the node is disconnected, periodically looks up the servers and tries any new addresses. */
 export const rediscoverServers = async (
-  { bus, clock, find, log, reconnect, servers }: DiscoveryContext,
+  { bus, clock, discoverServers, log, reconnect, servers }: DiscoveryContext,
   signal: AbortSignal,
 ): Promise<void> => {
   let knownServers = servers;
@@ -48,12 +48,12 @@ export const rediscoverServers = async (
   while (!signal.aborted) {
     await sleepUnlessAborted(clock, discoveryIntervalMs, signal);
     if (!isDisconnected()) continue;
-    const found = await find();
-    const isNew = found.some((url) => !knownServers.includes(url));
+    const discoveredServers = await discoverServers();
+    const isNew = discoveredServers.some((url) => !knownServers.includes(url));
     if (!isNew || !isDisconnected() || signal.aborted) continue;
-    knownServers = found;
-    log.info('servers_found', { servers: found.map(withoutCredentials).join(', ') });
-    reconnect(found);
+    knownServers = discoveredServers;
+    log.info('servers_found', { servers: discoveredServers.map(withoutCredentials).join(', ') });
+    reconnect(discoveredServers);
   }
 };
 
@@ -81,10 +81,10 @@ const reconnectBackoffMaxMs = 30 * 60_000;
 interface ProbeContext extends ConnectionContext {
   readonly random: Pick<Random, 'fraction'>;
   /** The members to probe: the other validators, because each has a server. */
-  readonly others: () => readonly string[];
+  readonly peerNames: () => readonly string[];
   readonly servers: () => readonly string[];
   /** Checks whether a server is running at a URL. Set for a node whose own server may have lost its routes. */
-  readonly answers?: ((url: string) => Promise<boolean>) | undefined;
+  readonly isServerUp?: ((url: string) => Promise<boolean>) | undefined;
 }
 
 /**
@@ -93,15 +93,17 @@ interface ProbeContext extends ConnectionContext {
  * been down while the route secret changed, so the node must fetch the new secret through another server.
  */
 export const monitorReachability = async (context: ProbeContext, signal: AbortSignal): Promise<void> => {
-  const { answers, bus, clock, log, others, random, reconnect, servers } = context;
+  const { isServerUp, bus, clock, log, peerNames, random, reconnect, servers } = context;
   const wasBlockedSince = watchEventLoopLag(clock, signal);
-  let turn = Math.floor(random.fraction() * others().length);
-  let [failures, backoffMs, nextMs] = [0, reconnectBackoffMinMs, 0];
+  let peerIndex = Math.floor(random.fraction() * peerNames().length);
+  let failures = 0;
+  let reconnectDelayMs = reconnectBackoffMinMs;
+  let nextReconnectMs = 0;
   while (!signal.aborted) {
-    const names = others();
-    const everyMs = Math.max(probeIntervalMs, names.length * probeIntervalPerMemberMs);
-    await sleepUnlessAborted(clock, failures > 0 ? probeRetryMs : everyMs * (0.5 + random.fraction()), signal);
-    const name = names[turn % names.length];
+    const names = peerNames();
+    const intervalMs = Math.max(probeIntervalMs, names.length * probeIntervalPerMemberMs);
+    await sleepUnlessAborted(clock, failures > 0 ? probeRetryMs : intervalMs * (0.5 + random.fraction()), signal);
+    const name = names[peerIndex % names.length];
     const status = bus.status();
     if (name === undefined || status.type !== 'connected' || signal.aborted) {
       failures = 0;
@@ -109,61 +111,65 @@ export const monitorReachability = async (context: ProbeContext, signal: AbortSi
     }
     const startMs = clock.elapsed();
     const outcome = await probe(context, name);
-    const isIsolated = outcome === 'gone' && answers !== undefined;
-    const isSuspect = (outcome === 'unheard' || outcome === 'silent' || isIsolated) && !wasBlockedSince(startMs);
+    const isIsolated = outcome === 'noResponders' && isServerUp !== undefined;
+    const isSuspect = (outcome === 'unreachable' || outcome === 'timeout' || isIsolated) && !wasBlockedSince(startMs);
     failures = isSuspect ? failures + 1 : 0;
     // A member that replied but could not reach this node is probed again. One that did not reply may be hung, so move
     // on to the next.
-    if (outcome !== 'unheard') turn++;
-    if (outcome === 'heard' && clock.elapsed() > nextMs) backoffMs = reconnectBackoffMinMs;
-    if (failures < failuresMax || clock.elapsed() < nextMs) continue;
-    const next = moveCurrentToEnd(servers(), status.server);
+    if (outcome !== 'unreachable') peerIndex++;
+    if (outcome === 'reachable' && clock.elapsed() > nextReconnectMs) reconnectDelayMs = reconnectBackoffMinMs;
+    if (failures < failuresMax || clock.elapsed() < nextReconnectMs) continue;
+    const reorderedServers = moveCurrentToEnd(servers(), status.server);
     // If no other server responds, the other validators are down and reconnecting would not help.
-    if (isIsolated && !(await Promise.all(next.slice(0, -1).map(answers))).includes(true)) continue;
+    if (isIsolated && !(await Promise.all(reorderedServers.slice(0, -1).map(isServerUp))).includes(true)) continue;
     log.warn('not_heard', { by: name, server: status.server, advice: 'reconnecting' });
-    nextMs = clock.elapsed() + backoffMs;
-    backoffMs = Math.min(reconnectBackoffMaxMs, 2 * backoffMs);
+    nextReconnectMs = clock.elapsed() + reconnectDelayMs;
+    reconnectDelayMs = Math.min(reconnectBackoffMaxMs, 2 * reconnectDelayMs);
     failures = 0;
-    reconnect(next);
+    reconnect(reorderedServers);
   }
 };
 
-const isUrlOf = (server: string, url: string): boolean => url.endsWith(`/${server}`);
+const isServerUrl = (server: string, url: string): boolean => url.endsWith(`/${server}`);
 
 /** Moves the current server, which failed to deliver the pings, to the end of the list. */
-const moveCurrentToEnd = (servers: readonly string[], current: string): readonly string[] => {
-  const isCurrent = (url: string): boolean => isUrlOf(current, url);
+const moveCurrentToEnd = (servers: readonly string[], currentServer: string): readonly string[] => {
+  const isCurrent = (url: string): boolean => isServerUrl(currentServer, url);
   return [...servers.filter((url) => !isCurrent(url)), ...servers.filter(isCurrent)];
 };
 
-type ProbeResult = 'heard' | 'unheard' | 'silent' | 'gone' | 'unknown';
+/** Whether the peer could reach this node, or why the peer itself did not reply. */
+type ProbeResult = 'reachable' | 'unreachable' | 'timeout' | 'noResponders' | 'unknown';
 
 const probe = async ({ bus, clock }: Pick<ProbeContext, 'bus' | 'clock'>, name: string): Promise<ProbeResult> => {
   const startMs = clock.elapsed();
   try {
     const { heard } = await askVerb(bus, name, 'presence.ping', { back: true }, { timeoutMs: probeTimeoutMs });
     if (heard === undefined) return 'unknown';
-    return heard ? 'heard' : clock.elapsed() - startMs > negativeReplyWithinMs ? 'unknown' : 'unheard';
+    if (heard) return 'reachable';
+    return clock.elapsed() - startMs > negativeReplyWithinMs ? 'unknown' : 'unreachable';
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
-    return error.code === 'ASK_TIMEOUT' ? 'silent' : error.code === 'NO_RESPONDERS' ? 'gone' : 'unknown';
+    if (error.code === 'ASK_TIMEOUT') return 'timeout';
+    return error.code === 'NO_RESPONDERS' ? 'noResponders' : 'unknown';
   }
 };
 
 /** Returns a function that reports whether the event loop has been blocked since a given time. */
 const watchEventLoopLag = (clock: Clock, signal: AbortSignal): ((sinceMs: number) => boolean) => {
-  let [lastMs, lateAtMs] = [clock.elapsed(), Number.NEGATIVE_INFINITY];
+  let lastCheckMs = clock.elapsed();
+  let blockedAtMs = Number.NEGATIVE_INFINITY;
   every(
     clock,
     lagCheckIntervalMs,
     () => {
       const nowMs = clock.elapsed();
-      if (nowMs - lastMs > lagCheckIntervalMs + eventLoopLagMs) lateAtMs = nowMs;
-      lastMs = nowMs;
+      if (nowMs - lastCheckMs > lagCheckIntervalMs + eventLoopLagMs) blockedAtMs = nowMs;
+      lastCheckMs = nowMs;
     },
     signal,
   );
-  return (sinceMs) => lateAtMs >= sinceMs;
+  return (sinceMs) => blockedAtMs >= sinceMs;
 };
 
 // ── Network partitions ──
@@ -173,21 +179,22 @@ const pingTimeoutMs = 1_000;
 /**
  * Moves the bus to the server on which JetStream has found a quorum, unless another validator is reachable. A validator
  * that stayed on its cut-off server could hold the delivery lease while no other validator can reach it.
- * @param healthy the `host:port` of the server with the quorum
+ * @param quorumServer the `host:port` of the server with the quorum
  */
-export const followQuorum = async (context: Omit<ProbeContext, 'random'>, healthy: string): Promise<void> => {
-  const { bus, log, others, reconnect, servers } = context;
-  const names = others();
+export const followQuorum = async (context: Omit<ProbeContext, 'random'>, quorumServer: string): Promise<void> => {
+  const { bus, log, peerNames, reconnect, servers } = context;
+  const names = peerNames();
   const pings = names.map((name) => askVerb(bus, name, 'presence.ping', {}, { timeoutMs: pingTimeoutMs }));
-  const isHeard = await Promise.any(pings).then(
+  const isPeerReachable = await Promise.any(pings).then(
     () => true,
     () => false,
   );
   const status = bus.status();
-  const first = servers().find((url) => isUrlOf(healthy, url));
-  if (isHeard || status.type !== 'connected' || status.server === healthy || first === undefined) return;
+  const quorumUrl = servers().find((url) => isServerUrl(quorumServer, url));
+  if (isPeerReachable || status.type !== 'connected' || status.server === quorumServer || quorumUrl === undefined)
+    return;
   log.warn('not_heard', { by: names.join(), server: status.server, advice: 'reconnecting' });
-  reconnect([...new Set([first, ...moveCurrentToEnd(servers(), status.server)])]);
+  reconnect([...new Set([quorumUrl, ...moveCurrentToEnd(servers(), status.server)])]);
 };
 
 // ── Running all of these for a node ──
@@ -213,19 +220,21 @@ export const maintainConnection = (connection: NodeConnection, signal: AbortSign
   const { config, hasServer, mayFind, onQuorumRegained, reconnect, system, world } = connection;
   const { bus, clock, log, random } = world;
   let { servers } = connection;
-  const find = async (): Promise<readonly string[]> => {
+  const discoverServers = async (): Promise<readonly string[]> => {
     servers = await resolveServers(config, currentSnapshot(system)?.snapshot, () => undefined);
     return servers;
   };
-  const others = (): readonly string[] =>
+  const peerNames = (): readonly string[] =>
     (system.facts.get(membersFact)?.all ?? []).flatMap(({ name, role }) =>
       role === 'validator' && name !== config.name ? [name] : [],
     );
   const context = { bus, clock, log, reconnect };
-  if (mayFind) void rediscoverServers({ ...context, servers, find }, signal);
-  const isServerUp = async (url: string): Promise<boolean> =>
+  if (mayFind) void rediscoverServers({ ...context, servers, discoverServers }, signal);
+  const probeServer = async (url: string): Promise<boolean> =>
     (await probeServerInfo(url, clock, greetingTimeoutMs)) !== undefined;
-  const answers = hasServer ? isServerUp : undefined;
-  void monitorReachability({ ...context, answers, random, others, servers: () => servers }, signal);
-  onQuorumRegained((healthy) => void followQuorum({ ...context, others, servers: () => servers }, healthy));
+  const isServerUp = hasServer ? probeServer : undefined;
+  void monitorReachability({ ...context, isServerUp, random, peerNames, servers: () => servers }, signal);
+  onQuorumRegained(
+    (quorumServer) => void followQuorum({ ...context, peerNames, servers: () => servers }, quorumServer),
+  );
 };

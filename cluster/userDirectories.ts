@@ -10,13 +10,13 @@ export const userStateDirectory = (env: Env): string => userDirectory(env, 'XDG_
 /** Returns `$XDG_CACHE_HOME/isochron`, by default below `~/.cache`. */
 export const userCacheDirectory = (env: Env): string => userDirectory(env, 'XDG_CACHE_HOME', '.cache');
 
-const userDirectory = (env: Env, variable: string, belowHome: string): string => {
-  const given = env[variable];
-  return join(given?.startsWith('/') ? given : join(homeOf(env), belowHome), 'isochron');
+const userDirectory = (env: Env, variable: string, defaultSubpath: string): string => {
+  const configuredPath = env[variable];
+  return join(configuredPath?.startsWith('/') ? configuredPath : join(homeDirectory(env), defaultSubpath), 'isochron');
 };
 
 /** Returns the home directory. A container user may have none, so this falls back to `/`, as login(1) does. */
-const homeOf = ({ HOME: home }: Env): string => {
+const homeDirectory = ({ HOME: home }: Env): string => {
   if (home?.startsWith('/')) return home;
   try {
     return userInfo().homedir;

@@ -47,7 +47,7 @@ import { readBytes } from './files/read.ts';
 import { installCertificates } from './files/servers/certificateFiles.ts';
 import { jetStreamServers, readServerFile } from './files/servers/serverFile.ts';
 import { jsonText, readableFile, secretFile, writeFilesAtomic } from './files/write.ts';
-import { logLevelOf } from './host/nodeHealth.ts';
+import { readLogLevel } from './host/nodeHealth.ts';
 
 /** Rejections for the same reason within this window count as one burst, which produces two log lines. */
 const burstWindowMs = 5_000;
@@ -88,7 +88,7 @@ interface NodeWorldOptions {
  */
 export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNode> => {
   const { files, random, env } = options;
-  const level = logLevelOf(env);
+  const level = readLogLevel(env);
   const tracing = await openTracing(version);
   const clock = withUntracedTimers(options.clock, tracing);
   const paths = nodePaths(files.dir);
@@ -106,7 +106,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
   const tables = new NodeTables(paths.tables, clock, log);
   const metrics = createMetrics(nodeMetrics);
   const natsBus = await connectNats({
-    ...busOptionsOf(files, { clock, random, metrics, refusals: rejectionLog }),
+    ...buildBusOptions(files, { clock, random, metrics, refusals: rejectionLog }),
     servers: nats,
     seed: files.natsSeed,
     whenAway: 'wait',
@@ -134,7 +134,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     openTables: tables.open,
     backups: openBackups(paths.backups, clock),
     identity: buildNodeIdentity(files),
-    config: { ...nodeConfigOf(files, clock, env), start: createNodeStart(files, random) },
+    config: { ...buildNodeConfig(files, clock, env), start: createNodeStart(files, random) },
     deriveKeys: files.deriveKeys,
   };
   const close = async (): Promise<void> => {
@@ -241,7 +241,7 @@ const logClockBehind = (log: Log, clock: Clock, validFrom: Date): void =>
 
 // ── Parts shared with the in-memory cluster ──
 
-export const nodeConfigOf = (files: NodeFiles, clock: Clock, env: Env): NodeConfig => ({
+export const buildNodeConfig = (files: NodeFiles, clock: Clock, env: Env): NodeConfig => ({
   hardware: resolveHardwareConfig(files, env),
   parameters: files.parameters,
   startedAtMs: clock.elapsed(),
@@ -254,7 +254,9 @@ const startIdBytes = 8;
 const locationCharsMax = 120;
 
 const createNodeStart = ({ dir }: NodeFiles, random: Random): NodeStart => {
-  const addresses = Object.values(networkInterfaces()).flatMap((all = []) => all.filter(({ internal }) => !internal));
+  const addresses = Object.values(networkInterfaces()).flatMap((interfaceAddresses = []) =>
+    interfaceAddresses.filter(({ internal }) => !internal),
+  );
   const address = addresses.find(({ family }) => family === 'IPv4') ?? addresses[0];
   return {
     number: toHex(random.bytes(startIdBytes)),
@@ -275,17 +277,17 @@ const resolveHardwareConfig = ({ config, dir }: NodeFiles, env: Env): HardwareCo
 };
 
 /** Returns the bus options that are common to NATS and the in-memory bus. */
-export const busOptionsOf = (
+export const buildBusOptions = (
   { config: { cluster, name: node, role }, snapshot }: NodeFiles,
   {
     refusals: rejectionLog,
-    ...parts
+    ...services
   }: Pick<NodeWorld, 'clock' | 'random' | 'metrics'> & { readonly refusals: BurstLog },
 ): BusOptions => ({
   cluster,
   node,
   role,
-  ...parts,
+  ...services,
   validators: validatorNamesOf(snapshot).filter((name) => name !== node),
   service: { version, description: `Isochron ${role} ${node}` },
   onRefused: ({ reason, subject, error }) =>
@@ -307,15 +309,16 @@ export const buildNodeIdentity = (files: NodeFiles): NodeIdentity => {
 /** Returns a getter for the token key share. It rereads the file when it changes, so a new share needs no restart. */
 const createKeyShareGetter = ({ dir, groupShare }: NodeFiles): NodeIdentity['groupShare'] => {
   const file = nodePaths(dir).matShare;
-  const changedMs = (): number => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
-  let [share, readMs] = [groupShare, changedMs()];
+  const readModifiedMs = (): number => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  let share = groupShare;
+  let lastModifiedMs = readModifiedMs();
   return () => {
-    if (share === undefined || changedMs() === readMs) return share;
-    readMs = changedMs();
+    if (share === undefined || readModifiedMs() === lastModifiedMs) return share;
+    lastModifiedMs = readModifiedMs();
     try {
-      const next = readBytes(file);
-      readShareHeader(next);
-      share = next;
+      const newShare = readBytes(file);
+      readShareHeader(newShare);
+      share = newShare;
     } catch (error) {
       if (!(error instanceof IsochronError)) throw error;
       // The file is damaged, but the share in memory still works. `doctor` and the next start report the file.
@@ -342,8 +345,8 @@ export const followTokenKey = (files: NodeFiles, { identity, log }: NodeWorld, s
       log.error('token_share_not_stored', { reason: messageOf(error) });
       return;
     }
-    const current = identity.groupShare();
-    if (current === undefined || toHex(readShareHeader(current).groupKey) !== newGroupKey) return;
+    const currentShare = identity.groupShare();
+    if (currentShare === undefined || toHex(readShareHeader(currentShare).groupKey) !== newGroupKey) return;
     activeGroupKey = newGroupKey;
     log.info('token_key_changed', { seq: membership.snapshot.seq });
     system.supervisor(identity.name).command('command.restart', 'identity');

@@ -8,6 +8,7 @@ import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import type { Tables } from '../../storage/store.ts';
 import { runCommand } from './storage/commands.ts';
 
+/** In a stored event, `did` is the action, `who` is the user or holder who took it, and `more` has the details. */
 type NewEvent = Pick<DeliveryEvent, 'did'> & { readonly [F in keyof DeliveryEvent]?: DeliveryEvent[F] | undefined };
 
 /**
@@ -45,20 +46,21 @@ export const listEvents = (
  * Maximum number of events retained (less than 100 MB in total). Holders generate many events automatically, so their
  * events have a separate limit and cannot displace those of operators.
  */
-const retention = { holders: 200_000, people: 100_000 };
+const retention = { holders: 200_000, operators: 100_000 };
 
 /** Deletes the oldest events that exceed the limits. */
 export const trimEvents = async (
   { tables }: { readonly tables: Tables },
-  { holders, people }: typeof retention = retention,
+  { holders, operators }: typeof retention = retention,
 ): Promise<void> => {
-  const lastOf = (sql: string, count: number): number => Number(tables.row(sql, count)?.[0] ?? 0);
+  const findCutoffMs = (sql: string, count: number): number => Number(tables.row(sql, count)?.[0] ?? 0);
   const holderEventsSql = 'SELECT at FROM event WHERE who = client_id ORDER BY at DESC LIMIT 1 OFFSET ?';
   const operatorEventsSql = 'SELECT at FROM event WHERE who <> client_id ORDER BY at DESC LIMIT 1 OFFSET ?';
-  const [holdersAt, peopleAt] = [lastOf(holderEventsSql, holders), lastOf(operatorEventsSql, people)];
-  if (holdersAt + peopleAt === 0) return;
+  const holderCutoffMs = findCutoffMs(holderEventsSql, holders);
+  const operatorCutoffMs = findCutoffMs(operatorEventsSql, operators);
+  if (holderCutoffMs + operatorCutoffMs === 0) return;
   await tables.write(() => {
-    runCommand(tables, 'event.trimHolders', holdersAt);
-    runCommand(tables, 'event.trimPeople', peopleAt);
+    runCommand(tables, 'event.trimHolders', holderCutoffMs);
+    runCommand(tables, 'event.trimPeople', operatorCutoffMs);
   });
 };

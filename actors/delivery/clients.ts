@@ -38,10 +38,10 @@ export const registerClient = async (
   const publicKey = fromBase64(request.public_key);
   // The key agreement throws if the key is not a point on the curve.
   curve.agree(new Uint8Array(32).fill(1), publicKey);
-  const before = records.client(clientId);
-  const isSame = before !== undefined && equalBytes(before.publicKey, publicKey);
-  if (before !== undefined && !isSame) assertReplaceable(server, request, before);
-  if (before === undefined && records.wasRemoved(clientId)) {
+  const existingClient = records.client(clientId);
+  const isSameKey = existingClient !== undefined && equalBytes(existingClient.publicKey, publicKey);
+  if (existingClient !== undefined && !isSameKey) assertReplaceable(server, request, existingClient);
+  if (existingClient === undefined && records.wasRemoved(clientId)) {
     const hint = 'an administrator can register that name again with --replace';
     if (approval === undefined || !request.replace)
       throw new DeliveryError(
@@ -49,44 +49,66 @@ export const registerClient = async (
         `'${clientId}' was removed; ${hint}`,
       );
   }
-  const signed =
-    approval && server.approvals.check(approval, clientId, publicKey, before?.publicKey ?? new Uint8Array());
+  const signedKey =
+    approval && server.approvals.check(approval, clientId, publicKey, existingClient?.publicKey ?? new Uint8Array());
   const isConfirmed =
-    before?.isApproved === true && !isSignedByFormerAdmin(server, before) && records.isSignedKey(before);
-  if (isSame && (signed === undefined || isConfirmed)) return { client_id: clientId };
-  const did = before === undefined ? 'registered' : isSame ? 'key confirmed' : 'key replaced';
+    existingClient?.isApproved === true &&
+    !isSignedByFormerAdmin(server, existingClient) &&
+    records.isSignedKey(existingClient);
+  if (isSameKey && (signedKey === undefined || isConfirmed)) return { client_id: clientId };
+  const keyAction = isSameKey ? 'key confirmed' : 'key replaced';
+  const action = existingClient === undefined ? 'registered' : keyAction;
+  // Each transaction fails one batch of deliveries, and the last one also stores the key.
   for (let isDone: boolean | undefined = false; !isDone; ) {
-    const failed: Delivery[] = [];
+    const failedDeliveries: Delivery[] = [];
     isDone = await tables.write(() => {
-      if (!isUnchanged(records.client(clientId), before)) return undefined;
-      const other = records.otherWith(publicKey, clientId);
-      if (other !== undefined)
-        throw new DeliveryError('CLIENT_EXISTS', `${other} already uses this key; each holder needs a separate key`, {
-          other,
-        });
-      const sent = isSame ? [] : records.list({ clientId, status: 'DELIVERED' }, failBatchSize);
+      if (!isUnchanged(records.client(clientId), existingClient)) return undefined;
+      const keyOwner = records.findOtherClientWithKey(publicKey, clientId);
+      if (keyOwner !== undefined)
+        throw new DeliveryError(
+          'CLIENT_EXISTS',
+          `${keyOwner} already uses this key; each holder needs a separate key`,
+          {
+            other: keyOwner,
+          },
+        );
+      const unconfirmedDeliveries = isSameKey ? [] : records.list({ clientId, status: 'DELIVERED' }, failBatchSize);
       const reason = 'the client has another key now';
-      failed.push(...sent.map((one) => transitionDelivery(server, one, { type: 'share.rejected', reason })));
-      if (sent.length === failBatchSize) return false;
-      records.putClient({ clientId, publicKey, isApproved: signed !== undefined }, server.now());
-      if (signed !== undefined) records.putSignedKey(signed);
+      failedDeliveries.push(
+        ...unconfirmedDeliveries.map((delivery) =>
+          transitionDelivery(server, delivery, { type: 'share.rejected', reason }),
+        ),
+      );
+      if (unconfirmedDeliveries.length === failBatchSize) return false;
+      records.putClient({ clientId, publicKey, isApproved: signedKey !== undefined }, server.now());
+      if (signedKey !== undefined) records.putSignedKey(signedKey);
       recordEvent(server, {
-        did,
+        did: action,
         client_id: clientId,
         who: by,
-        more: signed === undefined ? '' : `signed by ${signed.admin}`,
+        more: signedKey === undefined ? '' : `signed by ${signedKey.admin}`,
       });
       return true;
     });
-    for (const delivery of failed) reportDelivery(server, delivery);
+    for (const delivery of failedDeliveries) reportDelivery(server, delivery);
     // Another request has registered this client in the meantime, so start again.
     if (isDone === undefined) return registerClient(server, request);
   }
-  const logged = { registered: 'new client', 'key confirmed': 'key approved', 'key replaced': did }[did];
-  world.log.info('audit', { verb: 'delivery.register', by, about: clientId, did: logged, admin: signed?.admin });
-  if (did !== 'key replaced') return { client_id: clientId };
-  const held = listClientBackups(server, clientId, 'CONFIRMED');
-  return { client_id: clientId, ...(held.length === 0 ? {} : { held }), ...records.namesOf(held) };
+  const loggedAction = { registered: 'new client', 'key confirmed': 'key approved', 'key replaced': action }[action];
+  world.log.info('audit', {
+    verb: 'delivery.register',
+    by,
+    about: clientId,
+    did: loggedAction,
+    admin: signedKey?.admin,
+  });
+  if (action !== 'key replaced') return { client_id: clientId };
+  const heldBackupIds = listClientBackups(server, clientId, 'CONFIRMED');
+  return {
+    client_id: clientId,
+    ...(heldBackupIds.length === 0 ? {} : { held: heldBackupIds }),
+    ...records.displayNames(heldBackupIds),
+  };
 };
 
 /** Lists the active backups for which a client has a delivery with the given status. */
@@ -103,10 +125,11 @@ const listClientBackups = (server: ServerContext, clientId: string, status: 'CON
 const assertReplaceable = (
   { records }: ServerContext,
   request: VerbRequest<'delivery.register'>,
-  before: RegisteredClient,
+  existingClient: RegisteredClient,
 ): void => {
   const { approval, client_id: clientId, replace = false } = request;
-  const isUnclaimed = approval !== undefined && !before.isApproved && records.list({ clientId }, 1).length === 0;
+  const isUnclaimed =
+    approval !== undefined && !existingClient.isApproved && records.list({ clientId }, 1).length === 0;
   if (!replace && !isUnclaimed)
     throw new DeliveryError(
       'CLIENT_EXISTS',
@@ -119,8 +142,14 @@ const assertReplaceable = (
     );
 };
 
-const isUnchanged = (now: RegisteredClient | undefined, before: RegisteredClient | undefined): boolean =>
-  now === before || (now !== undefined && before !== undefined && equalBytes(now.publicKey, before.publicKey));
+const isUnchanged = (
+  currentClient: RegisteredClient | undefined,
+  existingClient: RegisteredClient | undefined,
+): boolean =>
+  currentClient === existingClient ||
+  (currentClient !== undefined &&
+    existingClient !== undefined &&
+    equalBytes(currentClient.publicKey, existingClient.publicKey));
 
 /** Maximum number of deliveries marked as failed in one transaction. The limit keeps the node responsive. */
 const failBatchSize = 200;
@@ -138,31 +167,29 @@ export const removeClient = async (
       throw new DeliveryError('CLIENT_UNKNOWN', `no client is registered as '${clientId}'`);
     const reason = 'the client was removed';
     for (const status of ['PENDING', 'DELIVERED'] as const)
-      for (const one of records.list({ clientId, status }, -1))
-        transitionDelivery(server, one, { type: 'delivery.cancelled', reason });
+      for (const delivery of records.list({ clientId, status }, -1))
+        transitionDelivery(server, delivery, { type: 'delivery.cancelled', reason });
     if (!records.wasRemoved(clientId)) records.removeClient(clientId, now());
     recordEvent(server, { did: 'removed', client_id: clientId, who: by });
     // Cancel any outstanding proof requests to this client.
     runCommand(tables, 'proof.unask', clientId);
-    const [held, waiting] = [
-      listClientBackups(server, clientId, 'CONFIRMED'),
-      listClientBackups(server, clientId, 'FAILED'),
-    ];
-    return { client_id: clientId, held, waiting, ...records.namesOf([...held, ...waiting]) };
+    const held = listClientBackups(server, clientId, 'CONFIRMED');
+    const waiting = listClientBackups(server, clientId, 'FAILED');
+    return { client_id: clientId, held, waiting, ...records.displayNames([...held, ...waiting]) };
   });
   // A resharing may have been waiting only for this client.
   await advanceReshares(server);
   return reply;
 };
 
-const holderStateOf = (
+const toHolderState = (
   keyLength: number,
   registeredAt: number,
-  isFormer: boolean,
+  hasFormerSigner: boolean,
 ): Pick<Holder, 'state' | 'is_former'> => {
   if (keyLength === 0) return { state: 'removed' };
   if (registeredAt < 0) return { state: 'registered' };
-  return isFormer ? { state: 'registered', is_former: true } : { state: 'approved' };
+  return hasFormerSigner ? { state: 'registered', is_former: true } : { state: 'approved' };
 };
 
 const pageSize = 500;
@@ -181,7 +208,7 @@ export const listHolders = (
   { approvals, now, tables }: ServerContext,
   { after = '' }: VerbRequest<'delivery.holders'>,
 ): VerbReply<'delivery.holders'> => {
-  const found = tables
+  const holders = tables
     .rows(holdersSql, now() - overdueMs, after)
     .map(([name, registeredAt, keyLength, admin, generation, ...counts]): Holder => {
       const [held = 0, waiting = 0, overdue = 0, seenAt] = counts.map(Number);
@@ -191,11 +218,11 @@ export const listHolders = (
         held,
         waiting,
         overdue,
-        ...holderStateOf(Number(keyLength), Number(registeredAt), Number(generation) < approvals.generation),
+        ...toHolderState(Number(keyLength), Number(registeredAt), Number(generation) < approvals.generation),
         ...(typeof admin === 'string' ? { admin } : {}),
         ...(seenAt ? { seen_at: seenAt } : {}),
       };
     });
-  const last = found.length === pageSize ? found.at(-1)?.client_id : undefined;
-  return { holders: found, ...(last === undefined ? {} : { next: last }) };
+  const lastClientId = holders.length === pageSize ? holders.at(-1)?.client_id : undefined;
+  return { holders, ...(lastClientId === undefined ? {} : { next: lastClientId }) };
 };

@@ -41,13 +41,13 @@ const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
     world.self.send({ type: 'delivery.used' });
   };
   const lock = new ReadWriteLock();
-  const found = loadedServices.get(world) ?? {
+  const loadedService = loadedServices.get(world) ?? {
     service,
     lock,
     primary: service.openPrimary(world, onUsed, (work) => lock.withWriteLock(work)),
   };
-  loadedServices.set(world, found);
-  return found;
+  loadedServices.set(world, loadedService);
+  return loadedService;
 };
 
 const logFailure = ({ log }: NodeActorWorld, error: unknown): void =>
@@ -74,9 +74,9 @@ export const deliveries = defineNodeActor({
     handOver: async () => {
       isDrained.set(world, true);
       // Every restart repeats the drain, so a crash here would loop. Without the service there is no lease to release.
-      const loaded = await loadService(world).catch((error: unknown) => void logFailure(world, error));
+      const loadedService = await loadService(world).catch((error: unknown) => void logFailure(world, error));
       // The operator may have resumed this node while the service was loading.
-      if (isDrained.of(world)) await loaded?.primary.handOver();
+      if (isDrained.of(world)) await loadedService?.primary.handOver();
     },
     resumeServing: () => {
       isDrained.set(world, false);
@@ -149,7 +149,7 @@ const instrumentedHandler =
     const { clock, log, metrics } = world;
     const payload = request.payload as { readonly client_id?: string };
     if ('audited' in deliveryVerbs[verb])
-      audit(log, request as BusRequest<{ by?: string }>, { about: auditSubjectOf(request) });
+      audit(log, request as BusRequest<{ by?: string }>, { about: describeAuditSubject(request) });
     const startMs = clock.elapsed();
     try {
       if (snapshot.value === 'draining' && !methodsWhileDraining.has(verb)) throw drainingError();
@@ -201,7 +201,7 @@ const methodsWhileDraining: ReadonlySet<string> = new Set([
 ]);
 
 /** Describes the subject of an operator's request for the audit log. */
-const auditSubjectOf = ({ payload }: BusRequest): string => {
+const describeAuditSubject = ({ payload }: BusRequest): string => {
   const { backup, backup_id, client_id, delivery_id, to } = payload as Readonly<
     Record<string, string | string[] | undefined>
   >;
@@ -216,24 +216,24 @@ const auditSubjectOf = ({ payload }: BusRequest): string => {
  * would undo their changes.
  */
 export class ReadWriteLock {
-  readonly #running = new Set<Promise<unknown>>();
-  #exclusive: Promise<unknown> | undefined;
+  readonly #readers = new Set<Promise<unknown>>();
+  #writer: Promise<unknown> | undefined;
 
   async withReadLock<T>(work: () => Promise<T>): Promise<T> {
-    while (this.#exclusive !== undefined) await this.#exclusive;
-    const running = work();
-    this.#running.add(running);
-    return running.finally(() => this.#running.delete(running));
+    while (this.#writer !== undefined) await this.#writer;
+    const reader = work();
+    this.#readers.add(reader);
+    return reader.finally(() => this.#readers.delete(reader));
   }
 
   /** Runs `work` after all work in progress, and before any work that is submitted later. */
   withWriteLock<T>(work: () => Promise<T>): Promise<T> {
-    const result = Promise.allSettled([this.#exclusive, ...this.#running]).then(work);
-    const end = (): void => {
-      if (this.#exclusive === exclusive) this.#exclusive = undefined;
+    const result = Promise.allSettled([this.#writer, ...this.#readers]).then(work);
+    const release = (): void => {
+      if (this.#writer === writer) this.#writer = undefined;
     };
-    const exclusive: Promise<void> = result.then(end, end);
-    this.#exclusive = exclusive;
+    const writer: Promise<void> = result.then(release, release);
+    this.#writer = writer;
     return result;
   }
 }

@@ -39,9 +39,9 @@ const emptyBytes = new Uint8Array();
 /** Stores a share's metadata. Call it inside `tables.write`. */
 export const putSealMetadata = (
   { tables }: ServerContext,
-  one: Pick<SealedShare, 'deliveryId' | keyof SealMetadata>,
+  share: Pick<SealedShare, 'deliveryId' | keyof SealMetadata>,
 ): void => {
-  const cells = [one.deliveryId, one.publicKey, one.digest, one.origin];
+  const cells = [share.deliveryId, share.publicKey, share.digest, share.origin];
   runCommand(tables, 'sealing.put', ...cells);
 };
 
@@ -54,15 +54,15 @@ interface DealingOrigin {
 /** Stores a secret whose shares are sealed for its holders. Call it inside `tables.write`. */
 export const storeDealing = (
   server: ServerContext,
-  dealt: Omit<Dealt, 'shares'>,
+  dealing: Omit<Dealt, 'shares'>,
   { by, manifest }: DealingOrigin,
 ): void => {
   const { now, records, tables } = server;
-  const { backupId, deliveries, points, sealed, threshold } = dealt;
+  const { backupId, deliveries, points, sealed, threshold } = dealing;
   records.addBackup(backupId, threshold, deliveries.length, now());
-  for (const [at, one] of deliveries.entries()) {
-    records.addSealed({ ...one, backupId, share: at + 1 }, now(), now() + stateTimeoutMs('PENDING'));
-    putSealMetadata(server, one);
+  for (const [index, share] of deliveries.entries()) {
+    records.addSealed({ ...share, backupId, share: index + 1 }, now(), now() + stateTimeoutMs('PENDING'));
+    putSealMetadata(server, share);
   }
   runCommand(tables, 'dealing.add', backupId, points, sealed);
   runCommand(tables, 'manifest.add', backupId, manifest);
@@ -92,8 +92,8 @@ export const handleSecretRequest = (
   const dealing = readDealing(tables, backupId);
   const manifest = String(tables.row('SELECT envelope FROM manifest WHERE backup_id = ?', backupId)?.[0] ?? '');
   const holderSet = readHolderSet(tables, 'next_id', backupId);
-  const [running] = queryReshares(tables, 'WHERE backup_id = ?', backupId);
-  const { clients = [], reshareId = '', threshold = 0 } = running ?? {};
+  const [activeReshare] = queryReshares(tables, 'WHERE backup_id = ?', backupId);
+  const { clients = [], reshareId = '', threshold = 0 } = activeReshare ?? {};
   const isSigned = readHolderSet(tables, 'reshare_id', reshareId) !== undefined;
   return {
     threshold: readThreshold(tables, backupId),
@@ -101,7 +101,7 @@ export const handleSecretRequest = (
     sealed: toBase64(sha256(dealing?.sealed ?? new Uint8Array())),
     ...(manifest === '' ? {} : { manifest: JSON.parse(manifest) }),
     ...(holderSet === undefined ? {} : { circle: JSON.parse(holderSet) }),
-    ...(running && { reshare: { reshare_id: reshareId, threshold, to: [...clients], signed: isSigned } }),
+    ...(activeReshare && { reshare: { reshare_id: reshareId, threshold, to: [...clients], signed: isSigned } }),
   };
 };
 
@@ -118,48 +118,53 @@ export const handleDeposit = async (
   { backup_id: backupId, by, from, manifest, shares }: VerbRequest<'delivery.deposit'>,
 ): Promise<VerbReply<'delivery.deposit'>> => {
   const { records, tables, world } = server;
-  const received = shares.map((share) => fromBase64(share));
-  const text = manifest === undefined ? undefined : JSON.stringify(manifest);
-  const opened = text === undefined ? undefined : openManifest(server, backupId, text);
-  const { missing, whole: complete } = await tables.write(() => {
+  const receivedShares = shares.map((share) => fromBase64(share));
+  const receivedManifest = manifest === undefined ? undefined : JSON.stringify(manifest);
+  const verifiedManifest =
+    receivedManifest === undefined ? undefined : verifyManifest(server, backupId, receivedManifest);
+  const { missing, completedManifest } = await tables.write(() => {
     // The secret is already complete, so the client must have missed the reply to its last part.
-    if (records.hasBackup(backupId)) return { missing: 0, whole: undefined };
+    if (records.hasBackup(backupId)) return { missing: 0, completedManifest: undefined };
     const uploadedParts = new Map(readUploadedParts(tables, backupId));
-    const known = text ?? fromUtf8(uploadedParts.get(manifestIndex) ?? emptyBytes);
-    if (known === '')
+    const manifestText = receivedManifest ?? fromUtf8(uploadedParts.get(manifestIndex) ?? emptyBytes);
+    if (manifestText === '')
       throw new DeliveryError('WRONG_STATE', 'the first part of this secret is missing; send all parts again');
-    const { document } = opened ?? openManifest(server, backupId, known);
+    const { document } = verifiedManifest ?? verifyManifest(server, backupId, manifestText);
     checkRecipients(server, document);
-    const parts: [number, Uint8Array][] = received.map((share, at) => [from + at, share]);
-    for (const [at, share] of parts) {
-      if (!equalBytes(sha256(share), fromBase64(document.shares[at]?.seal ?? '')))
-        throw new ShareError('shares', `share ${at + 1} does not match the signed manifest`);
-      uploadedParts.set(at, share);
+    const parts: [number, Uint8Array][] = receivedShares.map((share, index) => [from + index, share]);
+    for (const [index, share] of parts) {
+      if (!equalBytes(sha256(share), fromBase64(document.shares[index]?.seal ?? '')))
+        throw new ShareError('shares', `share ${index + 1} does not match the signed manifest`);
+      uploadedParts.set(index, share);
     }
-    const missing = document.shares.filter((_, at) => !uploadedParts.has(at)).length;
+    const missing = document.shares.filter((_, index) => !uploadedParts.has(index)).length;
     if (missing === 0)
-      return { missing, whole: completeDeposit(server, document, { by, manifest: known }, uploadedParts) };
-    const stored = text === undefined ? parts : [[manifestIndex, utf8(text)] as const, ...parts];
-    for (const row of stored) runCommand(tables, 'arriving.put', backupId, ...row, server.now());
-    return { missing, whole: undefined };
+      return {
+        missing,
+        completedManifest: completeDeposit(server, document, { by, manifest: manifestText }, uploadedParts),
+      };
+    const rows = receivedManifest === undefined ? parts : [[manifestIndex, utf8(receivedManifest)] as const, ...parts];
+    for (const row of rows) runCommand(tables, 'arriving.put', backupId, ...row, server.now());
+    return { missing, completedManifest: undefined };
   });
-  if (complete === undefined) return { missing };
+  if (completedManifest === undefined) return { missing };
   reportSecretShared(
     server,
     backupId,
-    complete.threshold,
-    complete.shares.map(({ client_id }) => client_id),
+    completedManifest.threshold,
+    completedManifest.shares.map(({ client_id }) => client_id),
   );
   world.log.info('audit', { verb: 'delivery.deposit', by, about: backupId, did: 'new backup' });
   return { missing };
 };
 
-const openManifest = ({ world }: ServerContext, backupId: string, text: string): VerifiedDocument<Manifest> => {
+const verifyManifest = ({ world }: ServerContext, backupId: string, text: string): VerifiedDocument<Manifest> => {
   const { config, identity } = world;
   const trust = { cluster: identity.cluster, systemKey: config.systemKey };
-  const opened = verifyDocument('manifest', JSON.parse(text), trust);
-  if (opened.document.backup_id !== backupId) throw new ShareError('manifest', 'it belongs to another secret');
-  return opened;
+  const verifiedManifest = verifyDocument('manifest', JSON.parse(text), trust);
+  if (verifiedManifest.document.backup_id !== backupId)
+    throw new ShareError('manifest', 'it belongs to another secret');
+  return verifiedManifest;
 };
 
 /**
@@ -171,14 +176,14 @@ const checkRecipients = (server: ServerContext, { admin_proof, shares, threshold
   if (threshold > names.length)
     throw new ShareError('threshold', `expected at most ${names.length} (the number of shares), got ${threshold}`);
   validateRecipients(server, names, admin_proof !== undefined || requiresSealing(server));
-  const changed = shares.find(
+  const mismatchedShare = shares.find(
     ({ client_id, public_key }) =>
       !equalBytes(server.records.client(client_id)?.publicKey ?? emptyBytes, fromBase64(public_key)),
   );
-  if (changed !== undefined)
+  if (mismatchedShare !== undefined)
     throw new DeliveryError(
       'KEY_MISMATCH',
-      `'${changed.client_id}' is registered with another key; share the secret again`,
+      `'${mismatchedShare.client_id}' is registered with another key; share the secret again`,
     );
 };
 
@@ -188,39 +193,39 @@ const readUploadedParts = (tables: Tables, backupId: string): readonly (readonly
 const completeDeposit = (
   server: ServerContext,
   manifest: Manifest,
-  shared: DealingOrigin,
+  origin: DealingOrigin,
   uploadedParts: ReadonlyMap<number, Uint8Array>,
 ): Manifest => {
   const { backup_id: backupId, points, sealed, shares, threshold } = manifest;
   const deliveries = deliveriesOf(
     manifest,
-    shares.map((_, at) => uploadedParts.get(at) ?? emptyBytes),
+    shares.map((_, index) => uploadedParts.get(index) ?? emptyBytes),
   );
-  const dealt = { backupId, deliveries, threshold, points: fromBase64(points), sealed: fromBase64(sealed) };
-  storeDealing(server, dealt, shared);
+  const dealing = { backupId, deliveries, threshold, points: fromBase64(points), sealed: fromBase64(sealed) };
+  storeDealing(server, dealing, origin);
   runCommand(server.tables, 'arriving.end', backupId);
   return manifest;
 };
 
 /** Deletes abandoned uploads. Call it inside `tables.write`. */
 export const deleteAbandonedUploads = ({ now, tables }: ServerContext): void => {
-  const since = now() - uploadTimeoutMs;
-  if (tables.row('SELECT 1 FROM arriving WHERE at < ? LIMIT 1', since) === undefined) return;
-  runCommand(tables, 'arriving.trim', since);
+  const cutoffMs = now() - uploadTimeoutMs;
+  if (tables.row('SELECT 1 FROM arriving WHERE at < ? LIMIT 1', cutoffMs) === undefined) return;
+  runCommand(tables, 'arriving.trim', cutoffMs);
 };
 
 // ── Keys ────────────────────────────────────────────────────────────────────
 
 export const listClientKeys = ({ records, tables }: ServerContext, { clients }: VerbRequest<'delivery.keys'>) => {
-  const found = clients.flatMap((clientId): ClientKey[] => {
+  const keys = clients.flatMap((clientId): ClientKey[] => {
     const client = records.client(clientId);
     if (client === undefined) return [];
     const { isApproved, publicKey } = client;
     const signed = readKeySignature(tables, clientId, publicKey);
-    const about = { client_id: clientId, public_key: toBase64(publicKey), approved: isApproved };
-    return [{ ...about, ...(signed === undefined ? {} : { signed }) }];
+    const clientKey = { client_id: clientId, public_key: toBase64(publicKey), approved: isApproved };
+    return [{ ...clientKey, ...(signed === undefined ? {} : { signed }) }];
   });
-  return { clients: found };
+  return { clients: keys };
 };
 
 /** Returns the administrator's signature for a client, or undefined if there is none for this key. */
@@ -242,17 +247,19 @@ export const reseal = async (
   const { records, tables } = server;
   const publicKey = fromBase64(public_key);
   return tables.write(() => {
-    const found = records.delivery(deliveryId);
-    const before = readSealMetadata(tables, deliveryId);
-    if (found === undefined || before === undefined)
+    const delivery = records.delivery(deliveryId);
+    const metadata = readSealMetadata(tables, deliveryId);
+    if (delivery === undefined || metadata === undefined)
       throw new DeliveryError('DELIVERY_UNKNOWN', `no client-sealed delivery with ID ${deliveryId} exists`);
-    const client = records.client(found.clientId);
+    const client = records.client(delivery.clientId);
     if (client === undefined || !equalBytes(client.publicKey, publicKey))
-      throw new DeliveryError('KEY_MISMATCH', `'${found.clientId}' is registered with another key`);
-    if (found.status === 'CONFIRMED' || found.status === 'DELIVERED')
-      throw new DeliveryError('WRONG_STATE', `delivery ${deliveryId} is ${found.status}`, { status: found.status });
-    records.setSealed(found, fromBase64(share), sealedAt);
-    putSealMetadata(server, { ...before, deliveryId, publicKey });
+      throw new DeliveryError('KEY_MISMATCH', `'${delivery.clientId}' is registered with another key`);
+    if (delivery.status === 'CONFIRMED' || delivery.status === 'DELIVERED')
+      throw new DeliveryError('WRONG_STATE', `delivery ${deliveryId} is ${delivery.status}`, {
+        status: delivery.status,
+      });
+    records.setSealed(delivery, fromBase64(share), sealedAt);
+    putSealMetadata(server, { ...metadata, deliveryId, publicKey });
     return { delivery_id: deliveryId };
   });
 };
@@ -261,11 +268,10 @@ export const reseal = async (
 export const preserveResealedShares = ({ tables }: ServerContext, draft: Tables): void => {
   const sql = `SELECT public_key, digest, origin, encrypted_share, sealed_at, sealing.delivery_id
     FROM sealing JOIN delivery USING (delivery_id) WHERE encrypted_share IS NOT NULL`;
-  for (const [publicKey = null, digest = null, origin = null, share = null, sealedAt = null, id = null] of tables.rows(
-    sql,
-  )) {
-    const before = readSealMetadata(draft, String(id));
-    if (before === undefined || equalBytes(before.publicKey, publicKey as Uint8Array)) continue;
+  for (const row of tables.rows(sql)) {
+    const [publicKey = null, digest = null, origin = null, share = null, sealedAt = null, id = null] = row;
+    const metadata = readSealMetadata(draft, String(id));
+    if (metadata === undefined || equalBytes(metadata.publicKey, publicKey as Uint8Array)) continue;
     runCommand(draft, 'sealing.put', id, publicKey, digest, origin);
     draft.change('UPDATE delivery SET encrypted_share = ?, sealed_at = ? WHERE delivery_id = ?', share, sealedAt, id);
   }
@@ -276,9 +282,9 @@ export const preserveResealedShares = ({ tables }: ServerContext, draft: Tables)
  * @throws DeliveryError if the holder's key has changed since it was sealed
  */
 export const readSealedShare = ({ tables }: ServerContext, delivery: Delivery, publicKey: Uint8Array) => {
-  const sealing = readSealMetadata(tables, delivery.deliveryId);
-  if (sealing === undefined || delivery.encryptedShare === null) return undefined;
-  if (!equalBytes(sealing.publicKey, publicKey)) {
+  const metadata = readSealMetadata(tables, delivery.deliveryId);
+  if (metadata === undefined || delivery.encryptedShare === null) return undefined;
+  if (!equalBytes(metadata.publicKey, publicKey)) {
     const reason = `this share was sealed for a previous key of '${delivery.clientId}', and no server can open it`;
     const hint =
       "the secret's owner can seal it again with isochron delivery status, or the holders can reshare the secret";
@@ -288,8 +294,8 @@ export const readSealedShare = ({ tables }: ServerContext, delivery: Delivery, p
 };
 
 export const systemKeyFields = ({ tables, world }: ServerContext, { deliveryId }: Pick<Delivery, 'deliveryId'>) => {
-  const sealing = readSealMetadata(tables, deliveryId);
-  return sealing === undefined
+  const metadata = readSealMetadata(tables, deliveryId);
+  return metadata === undefined
     ? {}
-    : { system_key: world.config.systemKey, system_key_proof: toBase64(sealing.origin) };
+    : { system_key: world.config.systemKey, system_key_proof: toBase64(metadata.origin) };
 };

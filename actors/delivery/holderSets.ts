@@ -15,9 +15,9 @@ interface ReshareRequest {
   readonly backupId: string;
   readonly threshold: number;
   readonly to: readonly string[];
-  readonly kept: ResharableSecret;
+  readonly secret: ResharableSecret;
   /** The resharing that is already in progress, if any. */
-  readonly running: { readonly reshareId: string; readonly nextId: string | null } | undefined;
+  readonly activeReshare: { readonly reshareId: string; readonly nextId: string | null } | undefined;
 }
 
 /** Verifies a signed holder set. A signature from before an administrator handover is rejected. */
@@ -25,11 +25,12 @@ export const verifyHolderSet = (
   { approvals, world }: Pick<ServerContext, 'approvals' | 'world'>,
   holderSet: unknown,
 ): VerifiedDocument<SignedHolderSet> => {
-  const opened = verifyDocument('circle', holderSet, {
+  const verifiedSet = verifyDocument('circle', holderSet, {
     cluster: world.identity.cluster,
     systemKey: world.config.systemKey,
   });
-  if (opened.admin !== undefined && (opened.admin.generation ?? 0) >= approvals.generation) return opened;
+  if (verifiedSet.admin !== undefined && (verifiedSet.admin.generation ?? 0) >= approvals.generation)
+    return verifiedSet;
   throw new DeliveryError('APPROVAL_NEEDED', 'the current administrator must sign the list of new holders');
 };
 
@@ -39,28 +40,32 @@ export const checkHolderSet = (
   holderSet: SignedHolderSet,
   request: ReshareRequest,
 ): void => {
-  const { backupId, kept, running, threshold, to } = request;
+  const { backupId, secret, activeReshare, threshold, to } = request;
   const matches =
     holderSet.backup_id === backupId &&
     holderSet.threshold === threshold &&
-    (running === undefined || (running.nextId === null && running.reshareId === holderSet.reshare_id)) &&
-    equalBytes(fromBase64(holderSet.points), kept.points) &&
-    equalBytes(fromBase64(holderSet.sealed), sha256(kept.sealed)) &&
+    (activeReshare === undefined ||
+      (activeReshare.nextId === null && activeReshare.reshareId === holderSet.reshare_id)) &&
+    equalBytes(fromBase64(holderSet.points), secret.points) &&
+    equalBytes(fromBase64(holderSet.sealed), sha256(secret.sealed)) &&
     holderSet.to.map(({ client_id }) => client_id).join(' ') === to.join(' ');
   if (!matches) throw new DeliveryError('WRONG_STATE', 'the resharing has changed since it was signed; try again');
-  const changed = holderSet.to.find(
+  const mismatchedHolder = holderSet.to.find(
     ({ client_id, public_key }) =>
       !equalBytes(records.client(client_id)?.publicKey ?? new Uint8Array(), fromBase64(public_key)),
   );
-  if (changed !== undefined)
-    throw new DeliveryError('KEY_MISMATCH', `'${changed.client_id}' is registered with another key: try again`);
+  if (mismatchedHolder !== undefined)
+    throw new DeliveryError(
+      'KEY_MISMATCH',
+      `'${mismatchedHolder.client_id}' is registered with another key: try again`,
+    );
 };
 
-export const readHolderSet = (tables: Tables, where: 'reshare_id' | 'next_id', id: string): string | undefined => {
-  const sql = {
+export const readHolderSet = (tables: Tables, column: 'reshare_id' | 'next_id', id: string): string | undefined => {
+  const sqlByColumn = {
     reshare_id: 'SELECT envelope FROM circle WHERE reshare_id = ?',
     next_id: 'SELECT envelope FROM circle WHERE next_id = ?',
   };
-  const row = tables.row(sql[where], id);
+  const row = tables.row(sqlByColumn[column], id);
   return row && String(row[0]);
 };

@@ -29,16 +29,16 @@ export class ServerKeys {
   #previousDiskKey: Uint8Array | undefined;
   /** Whether this node's deliveries are lost and no operator has resolved that yet. */
   readonly isLost: boolean;
-  #current: ServerKey | undefined;
-  #sinceMs = 0;
+  #signingKey: ServerKey | undefined;
+  #signingKeySinceMs = 0;
 
   private constructor(world: KeyWorld, tables: Tables, diskKey: Uint8Array) {
     this.#world = world;
     this.#tables = tables;
     this.#diskKey = diskKey;
     this.isLost = readMeta(tables, dataLostEntry) !== undefined;
-    const former = readMeta(tables, previousDiskKeyEntry);
-    this.#previousDiskKey = former && decrypt(diskKey, former, previousDiskKeyEntry);
+    const encryptedPreviousKey = readMeta(tables, previousDiskKeyEntry);
+    this.#previousDiskKey = encryptedPreviousKey && decrypt(diskKey, encryptedPreviousKey, previousDiskKeyEntry);
   }
 
   /** Loads the keys, or creates them if there are none. */
@@ -55,18 +55,18 @@ export class ServerKeys {
    * Shares the disk key with these validators, so that each can become the primary. A validator that has left still
    * knows the key, so it is replaced in that case.
    */
-  async share(validators: readonly Pick<Member, 'kexKey'>[]): Promise<void> {
-    const wanted = new Map(validators.map(({ kexKey }) => [sealedDiskKeyEntry(kexKey), kexKey]));
-    const stored = this.#tables
+  async shareDiskKey(validators: readonly Pick<Member, 'kexKey'>[]): Promise<void> {
+    const kexKeyByEntry = new Map(validators.map(({ kexKey }) => [sealedDiskKeyEntry(kexKey), kexKey]));
+    const storedEntries = this.#tables
       .rows(`SELECT name FROM meta WHERE name LIKE '${sealedDiskKeyPrefix}%'`)
       .map(([name]) => name);
-    const missing = [...wanted].filter(([name]) => !stored.includes(name));
-    const departedValidators = stored.filter((name) => typeof name === 'string' && !wanted.has(name));
-    if (departedValidators.length > 0) return this.rotateDiskKey([...wanted.values()]);
-    if (missing.length === 0) return;
-    const sealed = missing.map(([, kexKey]) => this.#sealDiskKey(kexKey, this.#diskKey));
+    const missingEntries = [...kexKeyByEntry].filter(([name]) => !storedEntries.includes(name));
+    const departedValidators = storedEntries.filter((name) => typeof name === 'string' && !kexKeyByEntry.has(name));
+    if (departedValidators.length > 0) return this.rotateDiskKey([...kexKeyByEntry.values()]);
+    if (missingEntries.length === 0) return;
+    const sealedKeyRows = missingEntries.map(([, kexKey]) => this.#sealDiskKey(kexKey, this.#diskKey));
     await this.#tables.write(() => {
-      for (const row of sealed) runCommand(this.#tables, 'meta.add', ...row);
+      for (const row of sealedKeyRows) runCommand(this.#tables, 'meta.add', ...row);
     });
   }
 
@@ -79,24 +79,26 @@ export class ServerKeys {
    * Generates a new disk key and shares it with the owners of the given public keys. By default, it is shared with the
    * validators that have the current disk key.
    */
-  async rotateDiskKey(given?: readonly Uint8Array[]): Promise<void> {
+  async rotateDiskKey(recipients?: readonly Uint8Array[]): Promise<void> {
     while (this.#previousDiskKey !== undefined) await this.finishDiskKeyRotation();
     const names = this.#tables
       .rows(`SELECT name FROM meta WHERE name LIKE '${sealedDiskKeyPrefix}%'`)
       .flat()
       .map(String);
-    const current = names.map((name) => fromHex(name.slice(sealedDiskKeyPrefix.length)));
-    const kexKeys = given ?? (current.length === 0 ? [ownKeyExchange(this.#world).publicKey] : current);
-    const [before, next] = [this.#diskKey, this.#world.random.bytes(32)];
-    const sealed = kexKeys.map((kexKey) => this.#sealDiskKey(kexKey, next));
-    const former = this.#sealWith(next, before, previousDiskKeyEntry);
+    const currentRecipients = names.map((name) => fromHex(name.slice(sealedDiskKeyPrefix.length)));
+    const kexKeys =
+      recipients ?? (currentRecipients.length === 0 ? [ownKeyExchange(this.#world).publicKey] : currentRecipients);
+    const oldKey = this.#diskKey;
+    const newKey = this.#world.random.bytes(32);
+    const sealedKeyRows = kexKeys.map((kexKey) => this.#sealDiskKey(kexKey, newKey));
+    const encryptedPreviousKey = this.#sealWith(newKey, oldKey, previousDiskKeyEntry);
     await this.#tables.write(() => {
       for (const name of names) runCommand(this.#tables, 'meta.remove', name);
-      for (const row of [...sealed, [previousDiskKeyEntry, former] as const])
+      for (const row of [...sealedKeyRows, [previousDiskKeyEntry, encryptedPreviousKey] as const])
         runCommand(this.#tables, 'meta.add', ...row);
     });
-    this.#previousDiskKey = before;
-    this.#diskKey = next;
+    this.#previousDiskKey = oldKey;
+    this.#diskKey = newKey;
     await this.finishDiskKeyRotation();
   }
 
@@ -108,25 +110,26 @@ export class ServerKeys {
     if (this.#previousDiskKey === undefined) return;
     const records = new DeliveryRecords(this.#tables);
     let reencryptedCount = 0;
-    const reencrypt = (text: Uint8Array, location: string): Uint8Array | undefined => {
-      if (this.#previousDiskKey === undefined || !canDecrypt(this.#previousDiskKey, text, location)) return undefined;
+    const reencrypt = (ciphertext: Uint8Array, location: string): Uint8Array | undefined => {
+      if (this.#previousDiskKey === undefined || !canDecrypt(this.#previousDiskKey, ciphertext, location))
+        return undefined;
       reencryptedCount += 1;
-      return this.encrypt(decrypt(this.#previousDiskKey, text, location), location);
+      return this.encrypt(decrypt(this.#previousDiskKey, ciphertext, location), location);
     };
     await this.#tables.write(() => {
       for (const [publicKey, seed] of this.#tables.rows('SELECT public_key, seed FROM server_key')) {
-        const next = reencrypt(seed as Uint8Array, 'server_key');
-        if (next !== undefined) runCommand(this.#tables, 'serverKey.keep', next, publicKey ?? null);
+        const newCiphertext = reencrypt(seed as Uint8Array, 'server_key');
+        if (newCiphertext !== undefined) runCommand(this.#tables, 'serverKey.keep', newCiphertext, publicKey ?? null);
       }
     });
     for (let after: number | undefined = 0; after !== undefined; )
       after = await this.#tables.write((): number | undefined => {
         const shares = records.storedShares(after);
-        for (const [number, deliveryId, share] of shares) {
-          const next = reencrypt(share, deliveryId);
-          if (next !== undefined) records.updateStoredShare(number, next);
+        for (const { number, deliveryId, ciphertext } of shares) {
+          const newCiphertext = reencrypt(ciphertext, deliveryId);
+          if (newCiphertext !== undefined) records.updateStoredShare(number, newCiphertext);
         }
-        return shares.at(-1)?.[0];
+        return shares.at(-1)?.number;
       });
     if (reencryptedCount > 0) return;
     await this.#tables.write(() => runCommand(this.#tables, 'meta.remove', previousDiskKeyEntry));
@@ -134,22 +137,26 @@ export class ServerKeys {
   }
 
   /** Encrypts data for storage. `location` is authenticated, so that the ciphertext cannot be moved elsewhere. */
-  encrypt(text: Uint8Array, location: string): Uint8Array {
-    return this.#sealWith(this.#diskKey, text, location);
+  encrypt(plaintext: Uint8Array, location: string): Uint8Array {
+    return this.#sealWith(this.#diskKey, plaintext, location);
   }
 
-  #sealWith(key: Uint8Array, text: Uint8Array, location: string): Uint8Array {
+  #sealWith(key: Uint8Array, plaintext: Uint8Array, location: string): Uint8Array {
     const nonce = this.#world.random.bytes(nonceBytes);
-    return concatBytes(nonce, aesGcmSeal(key, nonce, text, utf8(location)));
+    return concatBytes(nonce, aesGcmSeal(key, nonce, plaintext, utf8(location)));
   }
 
   /**
    * Decrypts stored data.
    * @throws DecryptionError if it was modified, moved, or encrypted by another node
    */
-  open(ciphertext: Uint8Array, location: string): Uint8Array {
-    const isFormer = this.#previousDiskKey !== undefined && !canDecrypt(this.#diskKey, ciphertext, location);
-    return decrypt(isFormer && this.#previousDiskKey ? this.#previousDiskKey : this.#diskKey, ciphertext, location);
+  decrypt(ciphertext: Uint8Array, location: string): Uint8Array {
+    const usesPreviousKey = this.#previousDiskKey !== undefined && !canDecrypt(this.#diskKey, ciphertext, location);
+    return decrypt(
+      usesPreviousKey && this.#previousDiskKey ? this.#previousDiskKey : this.#diskKey,
+      ciphertext,
+      location,
+    );
   }
 
   /** @throws StoreError if this node's deliveries were lost and no backup has been restored */
@@ -171,23 +178,24 @@ export class ServerKeys {
    * Returns a function that decrypts the shares in a backup, or undefined if no key works. It tries the current disk
    * key, and the disk keys that this node's key or one of the given keys can decrypt.
    */
-  openerOf(
+  createBackupDecryptor(
     backup: Tables,
-    given: readonly Agreer[],
+    extraKeys: readonly Agreer[],
   ): ((ciphertext: Uint8Array, location: string) => Uint8Array) | undefined {
-    const others = [ownKeyExchange(this.#world), ...given].map((one) => () => unsealDiskKey(backup, one));
-    const key = firstWorkingKey(backup, [() => this.#diskKey, ...others]);
-    return key && ((text, location) => decrypt(key, text, location));
+    const candidates = [ownKeyExchange(this.#world), ...extraKeys].map((agreer) => () => unsealDiskKey(backup, agreer));
+    const key = firstWorkingKey(backup, [() => this.#diskKey, ...candidates]);
+    return key && ((ciphertext, location) => decrypt(key, ciphertext, location));
   }
 
-  get signing(): ServerKey {
-    if (this.#current === undefined) throw new Error('the delivery server has no signing key yet');
-    return this.#current;
+  get signingKey(): ServerKey {
+    if (this.#signingKey === undefined) throw new Error('the delivery server has no signing key yet');
+    return this.#signingKey;
   }
 
   /** Rotates the signing key if it has reached the end of its lifetime, or unconditionally if `isForced` is set. */
   async renew(now: number, isForced = false): Promise<boolean> {
-    if (!isForced && this.#current !== undefined && now < this.#sinceMs + signingKeyLifetimeMs) return false;
+    if (!isForced && this.#signingKey !== undefined && now < this.#signingKeySinceMs + signingKeyLifetimeMs)
+      return false;
     const seed = this.#world.random.bytes(32);
     const untilMs = now + signingKeyLifetimeMs + overlapMs;
     const key = this.#createSigningKey(seed, untilMs);
@@ -196,8 +204,8 @@ export class ServerKeys {
       runCommand(this.#tables, 'serverKey.trim', now);
       runCommand(this.#tables, 'serverKey.add', key.publicKey, ciphertext, now, untilMs);
     });
-    this.#current = key;
-    this.#sinceMs = now;
+    this.#signingKey = key;
+    this.#signingKeySinceMs = now;
     return true;
   }
 
@@ -206,8 +214,8 @@ export class ServerKeys {
     const [row] = this.#tables.rows(sql, now);
     if (row === undefined) return;
     const [ciphertext, since, until] = row as unknown as readonly [Uint8Array, number, number];
-    this.#current = this.#createSigningKey(this.open(ciphertext, 'server_key'), until);
-    this.#sinceMs = since;
+    this.#signingKey = this.#createSigningKey(this.decrypt(ciphertext, 'server_key'), until);
+    this.#signingKeySinceMs = since;
   }
 
   #createSigningKey(seed: Uint8Array, untilMs: number): ServerKey {
@@ -261,14 +269,15 @@ const firstWorkingKey = (
   tables: Tables,
   candidates: readonly (() => Uint8Array | undefined)[],
 ): Uint8Array | undefined => {
-  const ciphertext = `SELECT seed, 'server_key' FROM server_key UNION ALL
+  const samplesSql = `SELECT seed, 'server_key' FROM server_key UNION ALL
     SELECT * FROM (SELECT kept_share, delivery_id FROM delivery WHERE kept_share IS NOT NULL LIMIT 1)`;
-  const samples = tables.rows(ciphertext) as unknown as readonly (readonly [Uint8Array, string])[];
-  for (const find of candidates) {
+  const samples = tables.rows(samplesSql) as unknown as readonly (readonly [Uint8Array, string])[];
+  for (const unseal of candidates) {
     try {
-      const key = find();
+      const key = unseal();
       if (key === undefined) continue;
-      if (samples.length === 0 || samples.some(([text, location]) => canDecrypt(key, text, location))) return key;
+      if (samples.length === 0 || samples.some(([ciphertext, location]) => canDecrypt(key, ciphertext, location)))
+        return key;
     } catch {
       // This candidate was sealed for another key, so try the next one.
     }
@@ -279,9 +288,9 @@ const firstWorkingKey = (
 /** Finds the disk key. `isFormer` is true if only one of this validator's previous `kex.key` files decrypts it. */
 const findDiskKey = async (world: KeyWorld, tables: Tables) => {
   if (readMeta(tables, 'disk_key') === undefined) await createDiskKey(world, tables);
-  const find = (agreer: Agreer) => () => unsealDiskKey(tables, agreer);
-  const own = firstWorkingKey(tables, [find(ownKeyExchange(world))]);
-  const diskKey = own ?? firstWorkingKey(tables, (await readKeyFiles(world.backups)).map(find));
+  const unsealWith = (agreer: Agreer) => () => unsealDiskKey(tables, agreer);
+  const keyFromOwnSecret = firstWorkingKey(tables, [unsealWith(ownKeyExchange(world))]);
+  const diskKey = keyFromOwnSecret ?? firstWorkingKey(tables, (await readKeyFiles(world.backups)).map(unsealWith));
   if (diskKey === undefined && isDiskKeyShared(tables))
     throw new DeliveryError(
       'DELIVERY_AWAY',
@@ -293,18 +302,18 @@ const findDiskKey = async (world: KeyWorld, tables: Tables) => {
       `${deliveryTablesName}.sqlite was encrypted for another kex.key; copy that key file into backups/`,
     );
   if (world.store.get(hasKeyMarker) !== true) world.store.put(hasKeyMarker, true);
-  return { diskKey, isFormer: own === undefined };
+  return { diskKey, isFormer: keyFromOwnSecret === undefined };
 };
 
 /** Reads the `*.key` files next to the backups, which are keys of other validators or previous keys of this one. */
 export const readKeyFiles = async (backups: Backups | undefined): Promise<readonly Agreer[]> => {
-  const given: Agreer[] = [];
-  for (const file of backups?.names().filter((one) => one.endsWith('.key')) ?? []) {
-    const pieces: Uint8Array[] = [];
-    for await (const piece of backups?.read(file) ?? []) pieces.push(piece);
-    given.push(createAgreer(fromHex(fromUtf8(concatBytes(...pieces)).trim(), 32, file)));
+  const keys: Agreer[] = [];
+  for (const file of backups?.names().filter((name) => name.endsWith('.key')) ?? []) {
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of backups?.read(file) ?? []) chunks.push(chunk);
+    keys.push(createAgreer(fromHex(fromUtf8(concatBytes(...chunks)).trim(), 32, file)));
   }
-  return given;
+  return keys;
 };
 
 const createDiskKey = async ({ backups, random, store }: KeyWorld, tables: Tables): Promise<void> => {
@@ -323,8 +332,8 @@ const createDiskKey = async ({ backups, random, store }: KeyWorld, tables: Table
  * shared with it.
  */
 const unsealDiskKey = (tables: Tables, { publicKey, agree }: Agreer): Uint8Array | undefined => {
-  const shared = readMeta(tables, sealedDiskKeyEntry(publicKey));
-  if (shared !== undefined) return openSealed(shared, { publicKey, agree }, { info: diskKeyContext });
+  const sealedKey = readMeta(tables, sealedDiskKeyEntry(publicKey));
+  if (sealedKey !== undefined) return openSealed(sealedKey, { publicKey, agree }, { info: diskKeyContext });
   const peer = isDiskKeyShared(tables) ? undefined : readMeta(tables, 'disk_key');
   return peer && hkdfSha256(agree(peer), peer, diskKeyContext, 32);
 };

@@ -23,7 +23,10 @@ const idPrefixLength = 8;
 
 export const liveDeliveryName = (deliveryId: string): string => `delivery-${deliveryId.slice(0, idPrefixLength)}`;
 
-/** The row holds the deadline. A second timer could fail a delivery whose confirmation is just being committed. */
+/**
+ * Timeouts are disabled, because the database row holds the deadline. A second timer could fail a delivery whose
+ * confirmation is just being committed.
+ */
 const machineWithoutTimers = deliveryMachine.provide({
   delays: { requestTimeout: Number.MAX_SAFE_INTEGER, confirmationTimeout: Number.MAX_SAFE_INTEGER },
 });
@@ -58,7 +61,7 @@ export class LiveDeliveries {
   readonly #system: System;
   readonly #node: string;
   /** The live deliveries, keyed by actor name and ordered from least to most recently changed. */
-  readonly #live = new Map<string, LiveDelivery>();
+  readonly #entries = new Map<string, LiveDelivery>();
 
   constructor(system: System, node: string) {
     this.#system = system;
@@ -66,7 +69,7 @@ export class LiveDeliveries {
   }
 
   get deliveryIds(): readonly string[] {
-    return Array.from(this.#live.values(), ({ deliveryId }) => deliveryId);
+    return Array.from(this.#entries.values(), ({ deliveryId }) => deliveryId);
   }
 
   /**
@@ -75,33 +78,36 @@ export class LiveDeliveries {
    */
   update({ deliveryId, status, events: readEvents }: StoredProgress): boolean {
     const name = liveDeliveryName(deliveryId);
-    const known = this.#live.get(name);
-    if (known === undefined ? !this.#evictIfFull() : known.deliveryId !== deliveryId) return false;
+    const existingEntry = this.#entries.get(name);
+    // Names contain only a prefix of the id, so the entry may belong to another delivery.
+    if (existingEntry !== undefined && existingEntry.deliveryId !== deliveryId) return false;
+    if (existingEntry === undefined && !this.#evictIfFull()) return false;
     const events = readEvents();
     const id = this.#system.idOf(name);
-    const hasChanged = known?.events.length !== events.length;
+    const hasChanged = existingEntry?.events.length !== events.length;
     if (hasChanged) {
-      this.#live.delete(name);
-      this.#live.set(name, { deliveryId, status, events, changedMs: this.#system.clock.elapsed() });
+      this.#entries.delete(name);
+      this.#entries.set(name, { deliveryId, status, events, changedMs: this.#system.clock.elapsed() });
     }
     if (!this.#system.has(id)) this.#start(name);
     // A restored database may have a shorter history, which the actor must replay from the beginning.
-    else if (events.length < (known?.events.length ?? 0)) this.#runningSupervisor()?.command('command.restart', name);
+    else if (events.length < (existingEntry?.events.length ?? 0))
+      this.#runningSupervisor()?.command('command.restart', name);
     // An actor that is restarting replays all events when it is up.
-    else if (this.#system.child(id).current !== undefined) this.#send(id, events.slice(known?.events.length));
+    else if (this.#system.child(id).current !== undefined) this.#send(id, events.slice(existingEntry?.events.length));
     return hasChanged;
   }
 
   remove(deliveryId: string): void {
     const name = liveDeliveryName(deliveryId);
-    this.#live.delete(name);
+    this.#entries.delete(name);
     if (this.#system.has(this.#system.idOf(name))) this.#runningSupervisor()?.command('command.stop', name);
   }
 
   /** Removes the actors of deliveries that finished a while ago. */
   removeFinished(): void {
-    for (const live of [...this.#live.values()])
-      if (isFinished(live) && this.#ageOf(live) >= finishedRetentionMs) this.remove(live.deliveryId);
+    for (const entry of [...this.#entries.values()])
+      if (isFinished(entry) && this.#idleMs(entry) >= finishedRetentionMs) this.remove(entry.deliveryId);
   }
 
   /** Removes all actors, because another validator serves the deliveries now. */
@@ -111,24 +117,24 @@ export class LiveDeliveries {
 
   /** Returns true if there is capacity for another actor, or if an existing actor can be evicted. */
   canAdd(): boolean {
-    const [oldest] = this.#live.values();
-    return this.#live.size < liveDeliveriesMax || (oldest !== undefined && this.#isEvictable(oldest));
+    const [oldest] = this.#entries.values();
+    return this.#entries.size < liveDeliveriesMax || (oldest !== undefined && this.#isEvictable(oldest));
   }
 
   #evictIfFull(): boolean {
     if (!this.canAdd()) return false;
-    if (this.#live.size < liveDeliveriesMax) return true;
-    const replaceable = [...this.#live.values()].filter((live) => this.#isEvictable(live));
-    const replaced = replaceable.find(isFinished) ?? replaceable[0];
-    if (replaced !== undefined) this.remove(replaced.deliveryId);
+    if (this.#entries.size < liveDeliveriesMax) return true;
+    const evictableEntries = [...this.#entries.values()].filter((entry) => this.#isEvictable(entry));
+    const victim = evictableEntries.find(isFinished) ?? evictableEntries[0];
+    if (victim !== undefined) this.remove(victim.deliveryId);
     return true;
   }
 
-  #isEvictable(live: LiveDelivery): boolean {
-    return this.#ageOf(live) >= evictAfterMs;
+  #isEvictable(entry: LiveDelivery): boolean {
+    return this.#idleMs(entry) >= evictAfterMs;
   }
 
-  #ageOf({ changedMs }: LiveDelivery): number {
+  #idleMs({ changedMs }: LiveDelivery): number {
     return this.#system.clock.elapsed() - changedMs;
   }
 
@@ -143,7 +149,7 @@ export class LiveDeliveries {
     const id = system.idOf(name);
     // The listener is dropped together with the child.
     system.notices.hear(id, ({ type }) => {
-      if (type === 'started') this.#send(id, this.#live.get(name)?.events ?? []);
+      if (type === 'started') this.#send(id, this.#entries.get(name)?.events ?? []);
     });
     parent.addFromTemplate(name, {});
   }
@@ -156,8 +162,8 @@ export class LiveDeliveries {
   #runningSupervisor() {
     const id = this.#system.idOf(recentDeliveries.name);
     if (!this.#system.has(id) || this.#system.child(id).current?.unit === undefined) return undefined;
-    const found = this.#system.supervisor(id);
-    return ['running', 'restarting'].includes(found.state.phase) ? found : undefined;
+    const parent = this.#system.supervisor(id);
+    return ['running', 'restarting'].includes(parent.state.phase) ? parent : undefined;
   }
 }
 

@@ -3,7 +3,7 @@ import { applyDeliveryEvent, type ShareEvent, timerOf } from '../../machines/del
 import type { DeliveryStep } from '../../protocol/delivery/verbs.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { liveDeliveries, liveDeliveriesMax } from './liveDeliveries.ts';
-import type { Delivery, DeliveryRecords, Filter } from './storage/records.ts';
+import type { Delivery, DeliveryFilter, DeliveryRecords } from './storage/records.ts';
 
 interface ProgressSource {
   readonly world: NodeActorWorld;
@@ -11,8 +11,8 @@ interface ProgressSource {
 }
 
 /** Finds an event that leads from one stored step to the next. The history stores only the states. */
-const eventBetween = (before: DeliveryStep, { status, error }: DeliveryStep): ShareEvent => {
-  const timer = timerOf(before.status);
+const eventBetween = (previousStep: DeliveryStep, { status, error }: DeliveryStep): ShareEvent => {
+  const timer = timerOf(previousStep.status);
   const candidates: readonly ShareEvent[] = [
     ...(timer === undefined ? [] : [timer.event]),
     { type: 'share.requested' },
@@ -22,25 +22,29 @@ const eventBetween = (before: DeliveryStep, { status, error }: DeliveryStep): Sh
     { type: 'retry.forced' },
   ];
   const leadsToStep = (event: ShareEvent): boolean => {
-    const next = applyDeliveryEvent(before.status, { retryCount: before.retry_count, lastError: '' }, event);
-    return next.value === status && next.context.lastError === error;
+    const nextState = applyDeliveryEvent(
+      previousStep.status,
+      { retryCount: previousStep.retry_count, lastError: '' },
+      event,
+    );
+    return nextState.value === status && nextState.context.lastError === error;
   };
   return candidates.find(leadsToStep) ?? { type: 'delivery.cancelled', reason: error };
 };
 
-const eventsOf = (history: readonly DeliveryStep[]): readonly ShareEvent[] =>
+const reconstructEvents = (history: readonly DeliveryStep[]): readonly ShareEvent[] =>
   history.slice(1).map((step, index) => eventBetween(history[index] ?? step, step));
 
 /** Updates the delivery's live actor. Call it after the change has been committed. */
 export const updateLiveDelivery = ({ world, records }: ProgressSource, delivery: Delivery): void => {
   const { deliveryId, status } = delivery;
-  const events = (): readonly ShareEvent[] => eventsOf(records.history(delivery));
+  const events = (): readonly ShareEvent[] => reconstructEvents(records.history(delivery));
   if (liveDeliveries.of(world)?.update({ deliveryId, status, events }))
     void world.self.send({ type: 'delivery.changed', deliveryId, status });
 };
 
 /** Starts live actors for the newest matching deliveries, as far as capacity allows. */
-export const startLiveDeliveries = (source: ProgressSource, filter: Filter): void => {
+export const startLiveDeliveries = (source: ProgressSource, filter: DeliveryFilter): void => {
   if (liveDeliveries.of(source.world)?.canAdd() !== true) return;
   for (const delivery of source.records.list(filter, liveDeliveriesMax).toReversed())
     updateLiveDelivery(source, delivery);
@@ -52,15 +56,15 @@ export const startLiveDeliveries = (source: ProgressSource, filter: Filter): voi
  */
 export const refreshLiveDeliveries = (source: ProgressSource): void => {
   const { records, world } = source;
-  const live = liveDeliveries.of(world);
-  if (live === undefined) return;
-  live.removeFinished();
-  for (const deliveryId of live.deliveryIds) {
+  const liveActors = liveDeliveries.of(world);
+  if (liveActors === undefined) return;
+  liveActors.removeFinished();
+  for (const deliveryId of liveActors.deliveryIds) {
     const delivery = records.delivery(deliveryId);
-    if (delivery === undefined) live.remove(deliveryId);
+    if (delivery === undefined) liveActors.remove(deliveryId);
     else updateLiveDelivery(source, delivery);
   }
   for (const status of ['DELIVERED', 'PENDING'] as const)
     for (const delivery of records.list({ status }, liveDeliveriesMax))
-      if (live.deliveryIds.length < liveDeliveriesMax) updateLiveDelivery(source, delivery);
+      if (liveActors.deliveryIds.length < liveDeliveriesMax) updateLiveDelivery(source, delivery);
 };

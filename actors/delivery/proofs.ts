@@ -13,7 +13,7 @@ import { recordEvent } from './auditLog.ts';
 import { retirementReason } from './resharing.ts';
 import type { ServerContext } from './serverContext.ts';
 import { runCommand } from './storage/commands.ts';
-import { type Delivery, deliveryRecordOf, overdueCondition } from './storage/records.ts';
+import { type Delivery, overdueCondition, toDeliveryRecord } from './storage/records.ts';
 
 /** A proof is overdue after this long, which allows for a two-week holiday. */
 export const overdueMs: number = 14 * 86_400_000;
@@ -31,13 +31,13 @@ export const requestProofs = async (
     throw new DeliveryError('BACKUP_UNKNOWN', `there is no backup ${backupId}`);
   const isActiveSql = `? IN ('', backup_id) AND backup_id NOT IN (SELECT backup_id FROM retired)
     AND client_id IN (SELECT client_id FROM client WHERE public_key <> x'')`;
-  const count = (status: string): number =>
-    Number(tables.row(`SELECT count(*) FROM delivery WHERE ${status} AND ${isActiveSql}`, backupId)?.[0]);
+  const countDeliveries = (statusCondition: string): number =>
+    Number(tables.row(`SELECT count(*) FROM delivery WHERE ${statusCondition} AND ${isActiveSql}`, backupId)?.[0]);
   await tables.write(() => {
     runCommand(tables, 'proof.ask', now(), backupId);
     recordEvent(server, { did: 'proofs asked', backup_id: backupId, who: by });
   });
-  return { asked: count("status = 'CONFIRMED'"), waiting: count("status <> 'CONFIRMED'") };
+  return { asked: countDeliveries("status = 'CONFIRMED'"), waiting: countDeliveries("status <> 'CONFIRMED'") };
 };
 
 /**
@@ -55,12 +55,12 @@ export const countOverdue = ({ now, tables }: ServerContext): number =>
   Number(tables.row(`SELECT count(*) FROM proof WHERE ${overdueCondition}`, now() - overdueMs)?.[0]);
 
 /** Returns the operator's view of a delivery. */
-export const listEntryOf = (server: ServerContext, delivery: Delivery): DeliveryRecord => {
+export const toListEntry = (server: ServerContext, delivery: Delivery): DeliveryRecord => {
   const { tables } = server;
   const [askedAt, provenAt] =
     tables.row('SELECT asked_at, proven_at FROM proof WHERE delivery = ?', delivery.number) ?? [];
   return {
-    ...deliveryRecordOf(delivery),
+    ...toDeliveryRecord(delivery),
     ...(typeof askedAt === 'number' ? { asked_at: askedAt } : {}),
     ...(typeof provenAt === 'number' ? { proven_at: provenAt } : {}),
     ...(retirementReason(server, delivery.backupId) === undefined ? {} : { is_replaced: true }),

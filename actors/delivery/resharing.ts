@@ -38,9 +38,9 @@ export interface Reshare {
   readonly nextId: string | null;
 }
 
-export const queryReshares = (tables: Tables, where = '', ...ids: readonly string[]): readonly Reshare[] =>
+export const queryReshares = (tables: Tables, whereClause = '', ...ids: readonly string[]): readonly Reshare[] =>
   tables
-    .rows(`SELECT backup_id, reshare_id, threshold, clients, next_id FROM reshare ${where}`, ...ids)
+    .rows(`SELECT backup_id, reshare_id, threshold, clients, next_id FROM reshare ${whereClause}`, ...ids)
     .map(([backupId, reshareId, threshold, clients, nextId]) => ({
       backupId: String(backupId),
       reshareId: String(reshareId),
@@ -63,7 +63,7 @@ export const retirementReason = ({ tables }: ServerContext, backupId: string): s
 // ── Operator requests ──
 
 /** @throws DeliveryError, ShareError */
-export const reshare = async (
+export const handleReshare = async (
   server: ServerContext,
   { backup_id: backupId, by, cancel = false, circle: holderSet, threshold, to }: VerbRequest<'delivery.reshare'>,
 ): Promise<VerbReply<'delivery.reshare'>> => {
@@ -77,9 +77,9 @@ export const reshare = async (
 };
 
 const readReshareProgress = ({ tables }: ServerContext, backupId: string): VerbReply<'delivery.reshare'> => {
-  const [one] = queryReshares(tables, 'WHERE backup_id = ?', backupId);
-  const about = { backup_id: backupId };
-  if (one === undefined) {
+  const [resharing] = queryReshares(tables, 'WHERE backup_id = ?', backupId);
+  const identity = { backup_id: backupId };
+  if (resharing === undefined) {
     const row = tables.row('SELECT next_id FROM retired WHERE backup_id = ?', backupId);
     if (row === undefined)
       throw new DeliveryError(
@@ -87,30 +87,35 @@ const readReshareProgress = ({ tables }: ServerContext, backupId: string): VerbR
         `no resharing of backup ${backupId} is in progress; start one with --threshold and --to`,
       );
     return row[0] === null
-      ? { ...about, state: 'cancelled' }
-      : { ...about, state: 'replaced', next_backup_id: String(row[0]), ...listUnprovenHolders(tables, String(row[0])) };
+      ? { ...identity, state: 'cancelled' }
+      : {
+          ...identity,
+          state: 'replaced',
+          next_backup_id: String(row[0]),
+          ...listUnprovenHolders(tables, String(row[0])),
+        };
   }
   const contributions = tables.rows(
     'SELECT client_id, sealed IS NULL FROM part WHERE reshare_id = ? ORDER BY rowid',
-    one.reshareId,
+    resharing.reshareId,
   );
   const namesWithStatus = (isRefused: number): string[] =>
     contributions.filter(([, refused]) => refused === isRefused).map(([name]) => String(name));
   return {
-    ...about,
-    threshold: one.threshold,
-    to: [...one.clients],
+    ...identity,
+    threshold: resharing.threshold,
+    to: [...resharing.clients],
     needed: readThreshold(tables, backupId),
     taken: namesWithStatus(0),
     refused: namesWithStatus(1),
     from: listEligibleHolders(tables, backupId),
-    ...(one.nextId === null
+    ...(resharing.nextId === null
       ? { state: 'splitting' }
-      : { state: 'delivering', next_backup_id: one.nextId, ...listUnprovenHolders(tables, one.nextId) }),
+      : { state: 'delivering', next_backup_id: resharing.nextId, ...listUnprovenHolders(tables, resharing.nextId) }),
   };
 };
 
-/** Lists the holders that confirmed their shares with an older client. The proofs of older clients can be forged. */
+/** Lists the holders that confirmed their shares with a client of release 0.3, whose proofs can be forged. */
 const listUnprovenHolders = (tables: Tables, nextId: string): { unproven?: string[] } => {
   const sql = `SELECT client_id FROM delivery WHERE backup_id = ? AND status = 'CONFIRMED'
     AND number NOT IN (SELECT delivery FROM evidence) ORDER BY number`;
@@ -148,8 +153,8 @@ const beginReshare = async (
     throw new ShareError('threshold', `expected ${sharesMin} to ${to.length} (the number of shares), got ${threshold}`);
   // The new holders need keys signed by an administrator. Otherwise an operator could add themselves as a holder.
   validateRecipients(server, to, true);
-  const signed = holderSet === undefined ? undefined : verifyHolderSet(server, holderSet);
-  const reshareId = signed?.document.reshare_id ?? newId(server);
+  const signedHolderSet = holderSet === undefined ? undefined : verifyHolderSet(server, holderSet);
+  const reshareId = signedHolderSet?.document.reshare_id ?? newId(server);
   await tables.write(() => {
     const retiredReason = retirementReason(server, backupId);
     if (retiredReason !== undefined) throw new DeliveryError('WRONG_STATE', retiredReason);
@@ -160,10 +165,10 @@ const beginReshare = async (
         `backup ${backupId} was made by an earlier version, whose shares cannot be split; recover the secret with 'isochron delivery combine', and share it again with 'isochron delivery create'`,
       );
     const clients = to.join(' ');
-    const [running] = queryReshares(tables, 'WHERE backup_id = ?', backupId);
-    if (signed !== undefined)
-      checkHolderSet(server, signed.document, { backupId, kept: dealing, threshold, to, running });
-    if (running === undefined) {
+    const [activeReshare] = queryReshares(tables, 'WHERE backup_id = ?', backupId);
+    if (signedHolderSet !== undefined)
+      checkHolderSet(server, signedHolderSet.document, { backupId, secret: dealing, threshold, to, activeReshare });
+    if (activeReshare === undefined) {
       runCommand(tables, 'reshare.begin', backupId, reshareId, threshold, clients);
       recordEvent(server, {
         did: 'new shares begun',
@@ -171,12 +176,12 @@ const beginReshare = async (
         who: by,
         more: `any ${threshold} of ${to.join(', ')}`,
       });
-    } else if (running.threshold !== threshold || running.clients.join(' ') !== clients)
+    } else if (activeReshare.threshold !== threshold || activeReshare.clients.join(' ') !== clients)
       throw new DeliveryError(
         'WRONG_STATE',
-        `a resharing of backup ${backupId} is already in progress, for any ${running.threshold} of ${running.clients.join(', ')}; use --cancel to stop it`,
+        `a resharing of backup ${backupId} is already in progress, for any ${activeReshare.threshold} of ${activeReshare.clients.join(', ')}; use --cancel to stop it`,
       );
-    if (signed !== undefined) runCommand(tables, 'circle.put', reshareId, JSON.stringify(holderSet));
+    if (signedHolderSet !== undefined) runCommand(tables, 'circle.put', reshareId, JSON.stringify(holderSet));
   });
 };
 
@@ -191,12 +196,13 @@ const cancelReshare = async (
   by: string | undefined,
 ): Promise<VerbReply<'delivery.reshare'>> => {
   const nextId = await server.tables.write(() => {
-    const [one] = queryReshares(server.tables, 'WHERE backup_id = ?', backupId);
-    if (one === undefined) throw new DeliveryError('WRONG_STATE', `no resharing of backup ${backupId} is in progress`);
-    endReshare(server, one);
-    if (one.nextId !== null) retireBackup(server, one.nextId, null);
+    const [resharing] = queryReshares(server.tables, 'WHERE backup_id = ?', backupId);
+    if (resharing === undefined)
+      throw new DeliveryError('WRONG_STATE', `no resharing of backup ${backupId} is in progress`);
+    endReshare(server, resharing);
+    if (resharing.nextId !== null) retireBackup(server, resharing.nextId, null);
     recordEvent(server, { did: 'new shares given up', backup_id: backupId, who: by });
-    return one.nextId;
+    return resharing.nextId;
   });
   return { backup_id: backupId, state: 'cancelled', ...(nextId === null ? {} : { next_backup_id: nextId }) };
 };
@@ -227,28 +233,30 @@ export const inviteHolder = (
   reshareId: string,
 ): Delivery | undefined => {
   const { curve, now, records, tables, world } = server;
-  const [one] = queryReshares(tables, 'WHERE reshare_id = ?', reshareId);
-  if (one === undefined) return undefined;
-  const { held, points } = contributorShare(server, client, one);
-  const signed = readHolderSet(tables, 'reshare_id', reshareId);
+  const [resharing] = queryReshares(tables, 'WHERE reshare_id = ?', reshareId);
+  if (resharing === undefined) return undefined;
+  const { heldDelivery, points } = contributorShare(server, client, resharing);
+  const signedHolderSet = readHolderSet(tables, 'reshare_id', reshareId);
   const holderSet = {
-    ...(signed === undefined ? {} : { signed }),
+    ...(signedHolderSet === undefined ? {} : { signed: signedHolderSet }),
     reshare_id: reshareId,
-    backup_id: one.backupId,
-    threshold: one.threshold,
-    place: held.share,
-    to: one.clients.map((name) => {
-      const to = records.client(name);
-      if (to !== undefined) return { client_id: name, public_key: to.publicKey };
+    backup_id: resharing.backupId,
+    threshold: resharing.threshold,
+    place: heldDelivery.share,
+    to: resharing.clients.map((name) => {
+      const recipient = records.client(name);
+      if (recipient !== undefined) return { client_id: name, public_key: recipient.publicKey };
       throw new DeliveryError('WRONG_STATE', `${name} was removed; an operator must restart the resharing`);
     }),
   };
-  const text = encodeInvitation(holderSet, commitmentAt(points, held.share));
+  const invitation = encodeInvitation(holderSet, commitmentAt(points, heldDelivery.share));
   const sealedAt = now();
   const ids = { deliveryId: reshareId, backupId: reshareId };
-  const context = { ...ids, clientId: client.clientId, share: held.share, timestamp: sealedAt };
-  const encryptedShare = sealShare(curve, client.publicKey, text, context, (length) => world.random.bytes(length));
-  return { ...held, ...ids, sealedAt, encryptedShare };
+  const context = { ...ids, clientId: client.clientId, share: heldDelivery.share, timestamp: sealedAt };
+  const encryptedShare = sealShare(curve, client.publicKey, invitation, context, (length) =>
+    world.random.bytes(length),
+  );
+  return { ...heldDelivery, ...ids, sealedAt, encryptedShare };
 };
 
 /**
@@ -260,11 +268,11 @@ const contributorShare = (
   { clientId }: RegisteredClient,
   { backupId, nextId }: Reshare,
 ) => {
-  const held = records.deliveryTo(clientId, backupId);
-  if (held?.status !== 'CONFIRMED')
+  const heldDelivery = records.deliveryTo(clientId, backupId);
+  if (heldDelivery?.status !== 'CONFIRMED')
     throw new DeliveryError('DELIVERY_UNKNOWN', `'${clientId}' has no share of backup ${backupId} to split`);
   if (nextId !== null) throw new DeliveryError('WRONG_STATE', 'enough holders have already contributed');
-  return { held, points: readDealing(tables, backupId)?.points ?? new Uint8Array() };
+  return { heldDelivery, points: readDealing(tables, backupId)?.points ?? new Uint8Array() };
 };
 
 /** @throws DeliveryError if the parts were not derived from this client's share */
@@ -272,44 +280,47 @@ export const contribute = async (server: ServerContext, request: Contribution): 
   const { signers, tables, world } = server;
   const { reshare_id: reshareId } = request;
   const points = fromBase64(request.points);
-  const parts = request.parts.map((one) => fromBase64(one));
+  const parts = request.parts.map((part) => fromBase64(part));
   const client = signers.check('contribute', request, [reshareId, points, ...parts]);
-  const now = (): Reshare => {
-    const [found] = queryReshares(tables, 'WHERE reshare_id = ?', reshareId);
-    if (found === undefined) throw new DeliveryError('WRONG_STATE', 'this resharing has finished or was cancelled');
-    return found;
+  const requireReshare = (): Reshare => {
+    const [activeReshare] = queryReshares(tables, 'WHERE reshare_id = ?', reshareId);
+    if (activeReshare === undefined)
+      throw new DeliveryError('WRONG_STATE', 'this resharing has finished or was cancelled');
+    return activeReshare;
   };
-  const one = now();
-  const { held, points: expected } = contributorShare(server, client, one);
-  if (parts.length !== one.clients.length)
+  const resharing = requireReshare();
+  const { heldDelivery, points: commitments } = contributorShare(server, client, resharing);
+  if (parts.length !== resharing.clients.length)
     throw new DeliveryError(
       'WRONG_STATE',
       'these parts are for a different set of holders; request the list of holders again',
     );
-  const isValid = areValidCommitments(points, one.threshold, commitmentAt(expected, held.share));
+  const isValid = areValidCommitments(points, resharing.threshold, commitmentAt(commitments, heldDelivery.share));
   const marks = fromBase64(request.marks ?? '');
   await tables.write(() => {
-    contributorShare(server, client, now());
+    // Check again inside the transaction, because the resharing may have advanced in the meantime.
+    contributorShare(server, client, requireReshare());
     // The first valid contribution wins, because a holder that missed the reply may send another one.
     const sealed = isValid ? concatBytes(...parts) : null;
-    runCommand(tables, 'part.put', reshareId, held.share, client.clientId, points, sealed);
-    if (marks.length === parts.length * systemKeyMacBytes) runCommand(tables, 'mark.put', reshareId, held.share, marks);
+    runCommand(tables, 'part.put', reshareId, heldDelivery.share, client.clientId, points, sealed);
+    if (marks.length === parts.length * systemKeyMacBytes)
+      runCommand(tables, 'mark.put', reshareId, heldDelivery.share, marks);
     const { clientId } = client;
     recordEvent(server, {
       did: isValid ? 'contributed' : 'refused',
-      backup_id: one.backupId,
+      backup_id: resharing.backupId,
       client_id: clientId,
       who: clientId,
     });
   });
-  if (isValid) world.log.info('backup_part', { backupId: one.backupId, clientId: client.clientId });
+  if (isValid) world.log.info('backup_part', { backupId: resharing.backupId, clientId: client.clientId });
   else
     throw new DeliveryError(
       'PROOF_INVALID',
       `the contribution from '${client.clientId}' was not derived from its share`,
     );
   const taken = Number(tables.row('SELECT count(sealed) FROM part WHERE reshare_id = ?', reshareId)?.[0]);
-  const needed = readThreshold(tables, one.backupId);
+  const needed = readThreshold(tables, resharing.backupId);
   await advanceReshares(server);
   return { taken, needed };
 };
@@ -321,62 +332,68 @@ export const contribute = async (server: ServerContext, request: Contribution): 
  * confirmed.
  */
 export const advanceReshares = async (server: ServerContext): Promise<void> => {
-  for (const one of queryReshares(server.tables))
-    if (one.nextId === null) await createNewShares(server, one);
-    else await retireIfConfirmed(server, one, one.nextId);
+  for (const resharing of queryReshares(server.tables))
+    if (resharing.nextId === null) await createNewShares(server, resharing);
+    else await retireIfConfirmed(server, resharing, resharing.nextId);
 };
 
-const createNewShares = async (server: ServerContext, one: Reshare): Promise<void> => {
+const createNewShares = async (server: ServerContext, resharing: Reshare): Promise<void> => {
   const { keys, now, records, tables, world } = server;
-  const parts = readValidParts(tables, one);
-  const dealing = readDealing(tables, one.backupId);
-  if (dealing === undefined || parts.length < readThreshold(tables, one.backupId)) return;
-  const points = await sumCommitments(server, one, parts);
+  const parts = readValidParts(tables, resharing);
+  const dealing = readDealing(tables, resharing.backupId);
+  if (dealing === undefined || parts.length < readThreshold(tables, resharing.backupId)) return;
+  const points = await sumCommitments(server, resharing, parts);
   if (points === undefined) return;
-  const next: ResharableSecret = { points, sealed: dealing.sealed };
-  const total = one.clients.length;
-  const holderSet = readHolderSet(tables, 'reshare_id', one.reshareId);
+  const newSecret: ResharableSecret = { points, sealed: dealing.sealed };
+  const total = resharing.clients.length;
+  const holderSet = readHolderSet(tables, 'reshare_id', resharing.reshareId);
   const marks = new Map(
     tables
-      .rows('SELECT place, marks FROM mark WHERE reshare_id = ?', one.reshareId)
+      .rows('SELECT place, marks FROM mark WHERE reshare_id = ?', resharing.reshareId)
       .map(([place, bytes]) => [Number(place), bytes as Uint8Array]),
   );
-  const backupId = resharedBackupId(one.threshold, total, next);
-  const added = one.clients.map((clientId, at) => {
+  const backupId = resharedBackupId(resharing.threshold, total, newSecret);
+  const newDeliveries = resharing.clients.map((clientId, index) => {
     const deliveryId = newId(server);
-    const about = { reshare_id: one.reshareId, backup_id: one.backupId, total, index: at + 1, sealed: dealing.sealed };
-    const signed = holderSet === undefined ? {} : { circle: holderSet, system_key: world.config.systemKey };
+    const header = {
+      reshare_id: resharing.reshareId,
+      backup_id: resharing.backupId,
+      total,
+      index: index + 1,
+      sealed: dealing.sealed,
+    };
+    const signatureFields = holderSet === undefined ? {} : { circle: holderSet, system_key: world.config.systemKey };
     const holderParts = parts.map(({ sealed, ...part }) => {
-      const mark = marks.get(part.place)?.subarray(at * systemKeyMacBytes, (at + 1) * systemKeyMacBytes);
-      return { ...part, sealed: partAt(sealed, at), ...(mark && { mark }) };
+      const mark = marks.get(part.place)?.subarray(index * systemKeyMacBytes, (index + 1) * systemKeyMacBytes);
+      return { ...part, sealed: partAt(sealed, index), ...(mark && { mark }) };
     });
     return {
       deliveryId,
       clientId,
       backupId,
-      share: at + 1,
-      keptShare: keys.encrypt(encodeSubShareBundle({ ...about, ...signed, parts: holderParts }), deliveryId),
+      share: index + 1,
+      keptShare: keys.encrypt(encodeSubShareBundle({ ...header, ...signatureFields, parts: holderParts }), deliveryId),
     };
   });
-  const isDone = await tables.write(() => {
-    if (queryReshares(tables, 'WHERE reshare_id = ?', one.reshareId)[0]?.nextId !== null) return false;
-    records.addBackup(backupId, one.threshold, total, now());
-    for (const delivery of added) records.add(delivery, now(), now() + stateTimeoutMs('PENDING'));
-    runCommand(tables, 'dealing.add', backupId, next.points, next.sealed);
-    runCommand(tables, 'reshare.deliver', backupId, one.reshareId);
-    runCommand(tables, 'circle.deliver', backupId, one.reshareId);
-    records.nameBackup(backupId, records.namesOf([one.backupId]).names?.[one.backupId] ?? '');
-    runCommand(tables, 'part.deliver', one.reshareId);
+  const isStored = await tables.write(() => {
+    if (queryReshares(tables, 'WHERE reshare_id = ?', resharing.reshareId)[0]?.nextId !== null) return false;
+    records.addBackup(backupId, resharing.threshold, total, now());
+    for (const delivery of newDeliveries) records.add(delivery, now(), now() + stateTimeoutMs('PENDING'));
+    runCommand(tables, 'dealing.add', backupId, newSecret.points, newSecret.sealed);
+    runCommand(tables, 'reshare.deliver', backupId, resharing.reshareId);
+    runCommand(tables, 'circle.deliver', backupId, resharing.reshareId);
+    records.nameBackup(backupId, records.displayNames([resharing.backupId]).names?.[resharing.backupId] ?? '');
+    runCommand(tables, 'part.deliver', resharing.reshareId);
     return true;
   });
-  if (!isDone) return;
+  if (!isStored) return;
   startLiveDeliveries(server, { backupId });
   world.metrics.count('delivery_steps_total', { status: 'PENDING' }, total);
   world.log.info('backup_shared', {
     backupId,
-    threshold: one.threshold,
-    clients: one.clients.join(' '),
-    from: one.backupId,
+    threshold: resharing.threshold,
+    clients: resharing.clients.join(' '),
+    from: resharing.backupId,
   });
 };
 
@@ -384,16 +401,16 @@ const createNewShares = async (server: ServerContext, one: Reshare): Promise<voi
  * Sums the commitment points of the parts. If that fails, it marks the parts as rejected so that new ones are needed,
  * and returns undefined.
  */
-const sumCommitments = async ({ tables, world }: ServerContext, one: Reshare, parts: readonly SubShare[]) => {
+const sumCommitments = async ({ tables, world }: ServerContext, resharing: Reshare, parts: readonly SubShare[]) => {
   const points: Uint8Array[] = [];
   try {
-    while (points.length < one.threshold) {
+    while (points.length < resharing.threshold) {
       points.push(combineCommitments(parts, points.length));
       await delay(world.clock, 0);
     }
     return concatBytes(...points);
   } catch {
-    await tables.write(() => runCommand(tables, 'part.refuse', one.reshareId));
+    await tables.write(() => runCommand(tables, 'part.refuse', resharing.reshareId));
     return undefined;
   }
 };
@@ -408,22 +425,22 @@ const readValidParts = (tables: Tables, { backupId, reshareId }: Reshare): reado
     )
     .map(([place, client_id, points, sealed]) => ({ place, client_id, points, sealed }) as SubShare);
 
-const partAt = (sealed: Uint8Array, at: number): Uint8Array =>
-  sealed.subarray(at * resharePartBytes, (at + 1) * resharePartBytes);
+const partAt = (sealed: Uint8Array, index: number): Uint8Array =>
+  sealed.subarray(index * resharePartBytes, (index + 1) * resharePartBytes);
 
-const retireIfConfirmed = async (server: ServerContext, one: Reshare, nextId: string): Promise<void> => {
+const retireIfConfirmed = async (server: ServerContext, resharing: Reshare, nextId: string): Promise<void> => {
   const { tables, world } = server;
   // Holders that were removed are not waited for.
   const sql = `SELECT count(*) FILTER (WHERE status = 'CONFIRMED'), count(*) FROM delivery
     WHERE backup_id = ? AND (status = 'CONFIRMED' OR client_id IN (SELECT client_id FROM client WHERE public_key <> x''))`;
-  const isDone = await tables.write(() => {
-    const [confirmed = 0, all = 0] = (tables.row(sql, nextId) ?? []).map(Number);
-    const isRunning = queryReshares(tables, 'WHERE reshare_id = ?', one.reshareId).length > 0;
-    if (!isRunning || confirmed < all || confirmed < one.threshold) return false;
-    endReshare(server, one);
-    retireBackup(server, one.backupId, nextId);
-    recordEvent(server, { did: 'replaced', backup_id: one.backupId, who: 'validators', more: `by ${nextId}` });
+  const isRetired = await tables.write(() => {
+    const [confirmedCount = 0, totalCount = 0] = (tables.row(sql, nextId) ?? []).map(Number);
+    const isRunning = queryReshares(tables, 'WHERE reshare_id = ?', resharing.reshareId).length > 0;
+    if (!isRunning || confirmedCount < totalCount || confirmedCount < resharing.threshold) return false;
+    endReshare(server, resharing);
+    retireBackup(server, resharing.backupId, nextId);
+    recordEvent(server, { did: 'replaced', backup_id: resharing.backupId, who: 'validators', more: `by ${nextId}` });
     return true;
   });
-  if (isDone) world.log.info('backup_replaced', { backupId: one.backupId, next: nextId });
+  if (isRetired) world.log.info('backup_replaced', { backupId: resharing.backupId, next: nextId });
 };

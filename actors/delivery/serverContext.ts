@@ -56,7 +56,7 @@ export const openServerContext = async (world: NodeActorWorld, tables: Tables): 
     cluster: identity.cluster,
     curve,
     clock,
-    clientOf: (clientId) => records.client(clientId),
+    findClient: (clientId) => records.client(clientId),
   });
   metrics.gauge('delivery_curve_native', curve.name === 'native' ? 1 : 0);
   log.info('delivery_opened', { curve: curve.name });
@@ -73,37 +73,37 @@ export const requiresSealing = ({ world }: ServerContext): boolean =>
  */
 export const validateRecipients = (
   server: ServerContext,
-  to: readonly string[],
+  recipients: readonly string[],
   isStrict: boolean,
 ): readonly string[] => {
-  const duplicateName = to.find((name, at) => to.indexOf(name) < at);
+  const duplicateName = recipients.find((name, index) => recipients.indexOf(name) < index);
   if (duplicateName !== undefined) throw new ShareError('to', `client '${duplicateName}' is listed twice`);
-  const clients = to.map((name) => server.records.client(name));
-  const unknown = to.filter((_, at) => clients[at] === undefined);
-  if (unknown.length > 0)
-    throw new DeliveryError('CLIENT_UNKNOWN', `register these clients first: ${unknown.join(', ')}`, {
-      clients: unknown,
+  const clients = recipients.map((name) => server.records.client(name));
+  const unknownNames = recipients.filter((_, index) => clients[index] === undefined);
+  if (unknownNames.length > 0)
+    throw new DeliveryError('CLIENT_UNKNOWN', `register these clients first: ${unknownNames.join(', ')}`, {
+      clients: unknownNames,
     });
   assertDistinctKeys(clients);
   for (const client of clients) if (client !== undefined) assertConfirmed(server, client);
-  const unapproved = to.filter((_, at) => clients[at]?.isApproved === false);
-  if (isStrict && unapproved.length > 0) {
-    const names = unapproved.join(', ');
+  const unapprovedNames = recipients.filter((_, index) => clients[index]?.isApproved === false);
+  if (isStrict && unapprovedNames.length > 0) {
+    const names = unapprovedNames.join(', ');
     const reason = `no administrator has signed the key of ${names}; register them again on the machine that has keys/admin.nk`;
-    throw new DeliveryError('APPROVAL_NEEDED', reason, { clients: unapproved });
+    throw new DeliveryError('APPROVAL_NEEDED', reason, { clients: unapprovedNames });
   }
-  return unapproved;
+  return unapprovedNames;
 };
 
 /** Rejects two clients with the same key, because its owner could decrypt both shares. */
 const assertDistinctKeys = (clients: readonly (RegisteredClient | undefined)[]): void => {
-  const names = new Map<string, string>();
-  for (const { clientId, publicKey } of clients.filter((one) => one !== undefined)) {
+  const clientIdByKey = new Map<string, string>();
+  for (const { clientId, publicKey } of clients.filter((client) => client !== undefined)) {
     const key = toHex(publicKey);
-    const other = names.get(key);
-    if (other !== undefined)
-      throw new ShareError('to', `${other} and ${clientId} have the same key: one of them must generate a new key`);
-    names.set(key, clientId);
+    const keyOwner = clientIdByKey.get(key);
+    if (keyOwner !== undefined)
+      throw new ShareError('to', `${keyOwner} and ${clientId} have the same key: one of them must generate a new key`);
+    clientIdByKey.set(key, clientId);
   }
 };
 
@@ -114,7 +114,7 @@ const assertDistinctKeys = (clients: readonly (RegisteredClient | undefined)[]):
 export const isSignedByFormerAdmin = (
   { approvals, records }: ServerContext,
   { clientId, isApproved }: RegisteredClient,
-): boolean => isApproved && records.generationOf(clientId) < approvals.generation;
+): boolean => isApproved && records.signerGeneration(clientId) < approvals.generation;
 
 /**
  * @throws DeliveryError if the client's key must be confirmed by the current administrator before it gets new shares
@@ -137,26 +137,26 @@ export const transitionDelivery = (
   sent?: DeliveryChange['sent'],
 ): Delivery => {
   const { status, retryCount, lastError } = delivery;
-  const next = applyDeliveryEvent(status, { retryCount, lastError }, event);
-  if (next.value === status) throw new DeliveryError('WRONG_STATE', rejectionText(delivery, event), { status });
+  const nextState = applyDeliveryEvent(status, { retryCount, lastError }, event);
+  if (nextState.value === status) throw new DeliveryError('WRONG_STATE', rejectionText(delivery, event), { status });
   const now = server.now();
-  const { context, value: reached } = next;
+  const { context, value: newStatus } = nextState;
   server.records.move(
     delivery,
-    { status: reached, context, dueAt: now + stateTimeoutMs(reached), ...(sent && { sent }) },
+    { status: newStatus, context, dueAt: now + stateTimeoutMs(newStatus), ...(sent && { sent }) },
     now,
   );
-  const did = auditActionNames[reached];
+  const action = auditActionNames[newStatus];
   const { backupId: backup_id, clientId } = delivery;
-  if (did !== undefined)
+  if (action !== undefined)
     recordEvent(server, {
-      did,
+      did: action,
       backup_id,
       client_id: clientId,
       who: clientId,
-      more: reached === 'FAILED' ? context.lastError : '',
+      more: newStatus === 'FAILED' ? context.lastError : '',
     });
-  return { ...delivery, status: reached, ...context, ...(sent && { ...sent, deliveredAt: now }) };
+  return { ...delivery, status: newStatus, ...context, ...(sent && { ...sent, deliveredAt: now }) };
 };
 
 const rejectionText = ({ deliveryId, retryCount, status }: Delivery, { type }: ShareEvent): string =>

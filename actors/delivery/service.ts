@@ -14,13 +14,13 @@ import { listEvents, recordEvent, trimEvents } from './auditLog.ts';
 import { listHolders, registerClient, removeClient } from './clients.ts';
 import { deleteAbandonedUploads, handleDeposit, handleSecretRequest, listClientKeys, reseal } from './deposits.ts';
 import { refreshLiveDeliveries } from './liveProgress.ts';
-import { countOverdue, listEntryOf, overdueMs, requestProofs } from './proofs.ts';
-import { advanceReshares, contribute, reshare } from './resharing.ts';
+import { countOverdue, overdueMs, requestProofs, toListEntry } from './proofs.ts';
+import { advanceReshares, contribute, handleReshare } from './resharing.ts';
 import { reportDelivery, type ServerContext, stateTimeoutMs, transitionDelivery } from './serverContext.ts';
 import { createBackup, handleConfirmation, handleStatusQuery, sendShare, sendShares } from './shareTransfer.ts';
 import { backUpIfDue, restoreDeliveries } from './storage/backups.ts';
 import { runCommand } from './storage/commands.ts';
-import { type Delivery, deliveryRecordOf, type Filter } from './storage/records.ts';
+import { type Delivery, type DeliveryFilter, toDeliveryRecord } from './storage/records.ts';
 import { listExposedSecrets } from './storage/upgrade.ts';
 
 type ServedVerb = Exclude<keyof typeof deliveryVerbs, 'delivery.follow' | 'delivery.ready' | 'delivery.upgrade'>;
@@ -41,7 +41,7 @@ export const handlers: {
   'delivery.confirm': handleConfirmation,
   'delivery.status': handleStatusQuery,
   'delivery.contribute': contribute,
-  'delivery.reshare': reshare,
+  'delivery.reshare': handleReshare,
   'delivery.secret': handleSecretRequest,
   'delivery.verify': requestProofs,
   'delivery.remove': removeClient,
@@ -65,29 +65,37 @@ const listDeliveries = (server: ServerContext, request: VerbRequest<'delivery.li
   const { approvals, records } = server;
   const { client_id: clientId, id, limit = listLimitDefault } = request;
   const counts = records.counts();
-  const recordOf = (delivery: Delivery): DeliveryRecord => listEntryOf(server, delivery);
-  const one = id === undefined ? undefined : records.delivery(id);
-  if (one !== undefined) {
-    const named = records.namesOf([one.backupId]);
-    return { counts, deliveries: [recordOf(one)], ...named, history: [...records.history(one)] };
+  const toEntry = (delivery: Delivery): DeliveryRecord => toListEntry(server, delivery);
+  const requestedDelivery = id === undefined ? undefined : records.delivery(id);
+  if (requestedDelivery !== undefined) {
+    const nameFields = records.displayNames([requestedDelivery.backupId]);
+    return {
+      counts,
+      deliveries: [toEntry(requestedDelivery)],
+      ...nameFields,
+      history: [...records.history(requestedDelivery)],
+    };
   }
   if (id !== undefined && !records.hasBackup(id))
     throw new DeliveryError('DELIVERY_UNKNOWN', `there is no delivery or backup with ID ${id}`);
-  const filter: Filter = { backupId: id, clientId, status: request.status, before: request.before };
+  const filter: DeliveryFilter = { backupId: id, clientId, status: request.status, before: request.before };
   const overdueCutoff = request.overdue ? server.now() - overdueMs : undefined;
-  const found = records.list({ ...filter, askedBefore: overdueCutoff }, Math.min(limit, deliveriesListedMax));
-  const next = found.length === limit ? found.at(-1)?.number : undefined;
-  const about = {
+  const deliveries = records.list(
+    { ...filter, proofRequestedBefore: overdueCutoff },
+    Math.min(limit, deliveriesListedMax),
+  );
+  const next = deliveries.length === limit ? deliveries.at(-1)?.number : undefined;
+  const page = {
     counts,
     overdue: countOverdue(server),
-    deliveries: found.map(recordOf),
-    ...records.namesOf(found.map(({ backupId }) => backupId)),
+    deliveries: deliveries.map(toEntry),
+    ...records.displayNames(deliveries.map(({ backupId }) => backupId)),
     ...(next === undefined ? {} : { next }),
   };
-  if (clientId === undefined) return about;
-  const known = records.client(clientId);
-  const key = known === undefined ? {} : { public_key: toBase64(known.publicKey) };
-  return { ...about, client: { ...key, challenge: approvals.challenge } };
+  if (clientId === undefined) return page;
+  const client = records.client(clientId);
+  const key = client === undefined ? {} : { public_key: toBase64(client.publicKey) };
+  return { ...page, client: { ...key, challenge: approvals.challenge } };
 };
 
 const listLimitDefault = 100;
@@ -97,14 +105,14 @@ const retryDelivery = async (
   server: ServerContext,
   { by, delivery_id: deliveryId }: VerbRequest<'delivery.retry'>,
 ): Promise<DeliveryRecord> => {
-  const retried = await server.tables.write((): Delivery => {
-    const found = server.records.delivery(deliveryId);
-    if (found === undefined) throw new DeliveryError('DELIVERY_UNKNOWN', `there is no delivery ${deliveryId}`);
-    recordEvent(server, { did: 'retried', backup_id: found.backupId, client_id: found.clientId, who: by });
-    return transitionDelivery(server, found, { type: 'retry.forced' });
+  const retriedDelivery = await server.tables.write((): Delivery => {
+    const delivery = server.records.delivery(deliveryId);
+    if (delivery === undefined) throw new DeliveryError('DELIVERY_UNKNOWN', `there is no delivery ${deliveryId}`);
+    recordEvent(server, { did: 'retried', backup_id: delivery.backupId, client_id: delivery.clientId, who: by });
+    return transitionDelivery(server, delivery, { type: 'retry.forced' });
   });
-  reportDelivery(server, retried);
-  return deliveryRecordOf(retried);
+  reportDelivery(server, retriedDelivery);
+  return toDeliveryRecord(retriedDelivery);
 };
 
 /** @throws DeliveryError */
@@ -122,56 +130,59 @@ const nameBackup = async (server: ServerContext, { backup_id, by, name }: VerbRe
 
 interface TableFault {
   readonly problem: string;
-  readonly find: string;
+  readonly countSql: string;
   readonly repair: Parameters<typeof runCommand>[1];
 }
 
 const faults: readonly TableFault[] = [
   {
     problem: 'confirmed shares that are still stored',
-    find: "SELECT count(*) FROM delivery WHERE status = 'CONFIRMED' AND kept_share IS NOT NULL",
+    countSql: "SELECT count(*) FROM delivery WHERE status = 'CONFIRMED' AND kept_share IS NOT NULL",
     repair: 'repair.confirmed',
   },
   {
     problem: 'history of deliveries that do not exist',
-    find: 'SELECT count(*) FROM history WHERE delivery NOT IN (SELECT number FROM delivery)',
+    countSql: 'SELECT count(*) FROM history WHERE delivery NOT IN (SELECT number FROM delivery)',
     repair: 'repair.history',
   },
   {
     problem: 'wrong totals',
-    find: 'SELECT count(*) FROM tally WHERE count <> (SELECT count(*) FROM delivery WHERE delivery.status = tally.status)',
+    countSql:
+      'SELECT count(*) FROM tally WHERE count <> (SELECT count(*) FROM delivery WHERE delivery.status = tally.status)',
     repair: 'repair.tally',
   },
 ];
 
-const repair = async (server: ServerContext, { check = false }: VerbRequest<'delivery.repair'>) => {
+const repair = async (server: ServerContext, { check: isDryRun = false }: VerbRequest<'delivery.repair'>) => {
   const { tables } = server;
-  const found: VerbReply<'delivery.repair'>['found'] = [];
+  const problems: VerbReply<'delivery.repair'>['found'] = [];
   const damage = await tables.findDamage();
-  if (damage !== undefined) found.push({ problem: `the database file is damaged: ${damage}`, count: 1, mended: false });
-  for (const { problem, find, repair: repairCommand } of faults) {
-    const count = Number(tables.rows(find)[0]?.[0]);
+  if (damage !== undefined)
+    problems.push({ problem: `the database file is damaged: ${damage}`, count: 1, mended: false });
+  for (const { problem, countSql, repair: repairCommand } of faults) {
+    const count = Number(tables.rows(countSql)[0]?.[0]);
     if (count === 0) continue;
-    if (!check) await tables.write(() => runCommand(tables, repairCommand));
-    found.push({ problem, count, mended: !check });
+    if (!isDryRun) await tables.write(() => runCommand(tables, repairCommand));
+    problems.push({ problem, count, mended: !isDryRun });
   }
-  const unreadable = await countUnreadableShares(server);
-  if (unreadable > 0) found.push({ problem: 'shares that this node cannot read', count: unreadable, mended: false });
-  return { found };
+  const unreadableCount = await countUnreadableShares(server);
+  if (unreadableCount > 0)
+    problems.push({ problem: 'shares that this node cannot read', count: unreadableCount, mended: false });
+  return { found: problems };
 };
 
 const countUnreadableShares = async ({ keys, records, world }: ServerContext): Promise<number> => {
   let count = 0;
   for (let after: number | undefined = 0; after !== undefined; await delay(world.clock, 0)) {
     const shares = records.storedShares(after);
-    for (const [, deliveryId, share] of shares) {
+    for (const { deliveryId, ciphertext } of shares) {
       try {
-        keys.open(share, deliveryId);
+        keys.decrypt(ciphertext, deliveryId);
       } catch {
         count += 1;
       }
     }
-    after = shares.at(-1)?.[0];
+    after = shares.at(-1)?.number;
   }
   return count;
 };
@@ -183,24 +194,24 @@ const profile = ({ curve, records, tables, world }: ServerContext): VerbReply<'d
   const pageBytes = Number(tables.rows('PRAGMA page_size')[0]?.[0]);
   const family = world.metrics.families().find(({ name }) => name === 'delivery_work_seconds');
   const series = family?.kind === 'histogram' ? family.series : [];
-  const kept = Number(tables.row('SELECT count(*) FROM delivery WHERE kept_share IS NOT NULL')?.[0]);
+  const decryptableShares = Number(tables.row('SELECT count(*) FROM delivery WHERE kept_share IS NOT NULL')?.[0]);
   return {
     seen: listExposedSecrets({ tables }),
-    kept,
+    kept: decryptableShares,
     curve: curve.name,
     counts: records.counts(),
     bytes: pages * pageBytes,
-    steps: series.map((one) => ({
-      step: one.labels.work ?? '',
-      count: one.count,
-      mean: one.count === 0 ? 0 : one.sum / one.count,
-      p99: p99Of(one),
+    steps: series.map((histogram) => ({
+      step: histogram.labels.work ?? '',
+      count: histogram.count,
+      mean: histogram.count === 0 ? 0 : histogram.sum / histogram.count,
+      p99: estimateP99(histogram),
     })),
   };
 };
 
 /** Returns the upper bound of the bucket that contains the 99th percentile, or 0 if it is above all buckets. */
-const p99Of = ({ buckets, count }: HistogramSeries): number =>
+const estimateP99 = ({ buckets, count }: HistogramSeries): number =>
   buckets.find((bucket) => bucket.count >= 0.99 * count)?.le ?? 0;
 
 // ── Maintenance ──
@@ -213,7 +224,7 @@ export const runMaintenance = async (server: ServerContext): Promise<void> => {
   keys.checkLoss();
   if (await keys.renew(now())) world.log.info('delivery_key_replaced');
   await keys.finishDiskKeyRotation();
-  for (let expired = expireBatchSize; expired === expireBatchSize; ) expired = await expireBatch(server);
+  for (let expiredCount = expireBatchSize; expiredCount === expireBatchSize; ) expiredCount = await expireBatch(server);
   await server.tables.write(() => deleteAbandonedUploads(server));
   await advanceReshares(server);
   refreshLiveDeliveries(server);
@@ -235,17 +246,17 @@ export const clearGauges = ({ metrics }: ServerContext['world']): void => {
 
 const expireBatch = async (server: ServerContext): Promise<number> => {
   const { records, now, tables } = server;
-  const failed: Delivery[] = [];
+  const failedDeliveries: Delivery[] = [];
   const count = await tables.write(() => {
-    const expiredDeliveries = records.due(now(), expireBatchSize);
+    const expiredDeliveries = records.listExpired(now(), expireBatchSize);
     for (const delivery of expiredDeliveries) {
       const timer = timerOf(delivery.status);
-      if (timer !== undefined) failed.push(transitionDelivery(server, delivery, timer.event));
-      // Older versions deleted the delivery at this point. It is now retained, because it records who holds a share.
+      if (timer !== undefined) failedDeliveries.push(transitionDelivery(server, delivery, timer.event));
+      // Release 0.2 deleted the delivery at this point. It is now retained, because it records who holds a share.
       else records.extendExpiry(delivery, now() + stateTimeoutMs(delivery.status));
     }
     return expiredDeliveries.length;
   });
-  for (const delivery of failed) reportDelivery(server, delivery);
+  for (const delivery of failedDeliveries) reportDelivery(server, delivery);
   return count;
 };

@@ -1,6 +1,6 @@
 /**
  * The transfer of a share to its holder: the client requests the share and then proves that it has read it. Shares are
- * sealed for their holders before they are stored. Shares stored by older versions are sealed when they are sent.
+ * sealed for their holders before they are stored. Shares stored by 0.2 and 0.3 are sealed when they are sent.
  */
 import { fromBase64, toBase64 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
@@ -40,10 +40,10 @@ import {
   validateRecipients,
 } from './serverContext.ts';
 import { runCommand } from './storage/commands.ts';
-import { type Delivery, deliveryRecordOf, type RegisteredClient } from './storage/records.ts';
+import { type Delivery, type RegisteredClient, toDeliveryRecord } from './storage/records.ts';
 
 /**
- * Handles the RPC method used by older clients, which send the secret itself. Each share is sealed for its holder
+ * Handles the RPC method of 0.2 and 0.3 clients, which send the secret itself. Each share is sealed for its holder
  * immediately, so this node stores nothing that it can decrypt. However, the node does see the secret.
  * @throws DecryptionError, ShareError, DeliveryError
  */
@@ -58,12 +58,12 @@ export const createBackup = async (
   }
   const unapproved = validateRecipients(server, to, approved);
   const recipients = to.flatMap((name) => records.client(name) ?? []);
-  const text = decryptSecret(server, fromBase64(secret));
+  const plaintext = decryptSecret(server, fromBase64(secret));
   const random = (length: number): Uint8Array => world.random.bytes(length);
   const options = { systemKey: world.config.systemKey, now: now(), random };
-  const dealt = await dealSecret(text, threshold, recipients, options).finally(() => text.fill(0));
-  const { backupId, deliveries } = dealt;
-  await tables.write(() => storeDealing(server, dealt, { by, manifest: '' }));
+  const dealing = await dealSecret(plaintext, threshold, recipients, options).finally(() => plaintext.fill(0));
+  const { backupId, deliveries } = dealing;
+  await tables.write(() => storeDealing(server, dealing, { by, manifest: '' }));
   world.log.info('audit', { verb: 'delivery.create', by, about: backupId, did: 'new backup' });
   reportSecretShared(server, backupId, threshold, to);
   return {
@@ -74,10 +74,10 @@ export const createBackup = async (
 };
 
 /** Decrypts the secret. The client seals it for this node because the bus may be unencrypted. */
-const decryptSecret = ({ world }: ServerContext, sealed: Uint8Array): Uint8Array => {
+const decryptSecret = ({ world }: ServerContext, ciphertext: Uint8Array): Uint8Array => {
   const { facts, identity } = world;
   const publicKey = facts.get(membersFact)?.byName(identity.name)?.kexKey ?? new Uint8Array();
-  return openSealed(sealed, { publicKey, agree: (key) => identity.agree(key) }, { info: backupInfo });
+  return openSealed(ciphertext, { publicKey, agree: (key) => identity.agree(key) }, { info: backupInfo });
 };
 
 // ── Sending a share ──
@@ -85,9 +85,9 @@ const decryptSecret = ({ world }: ServerContext, sealed: Uint8Array): Uint8Array
 /** @throws DeliveryError */
 export const sendShare = async (server: ServerContext, request: ShareRequest): Promise<ShareReply> => {
   const publicKey = fromBase64(request.client_public_key);
-  const check = (): RegisteredClient =>
+  const verifySignature = (): RegisteredClient =>
     server.signers.check('request', request, [request.backup_id, publicKey], publicKey);
-  const client = authenticate(server, check, publicKey, request.backup_id);
+  const client = authenticate(server, verifySignature, publicKey, request.backup_id);
   const { delivery, isNew, reply } = await server.tables.write(() =>
     sealAndSign(server, client, request.backup_id, request.nonce),
   );
@@ -103,15 +103,15 @@ export const sendShare = async (server: ServerContext, request: ShareRequest): P
  */
 const authenticate = (
   { records, world }: ServerContext,
-  check: () => RegisteredClient,
+  verifySignature: () => RegisteredClient,
   publicKey: Uint8Array,
   backupId: string,
 ): RegisteredClient => {
   try {
-    return check();
+    return verifySignature();
   } catch (error) {
     const isUnknown = error instanceof DeliveryError && error.code === 'CLIENT_UNKNOWN';
-    const name = isUnknown ? records.nameOf(publicKey, backupId) : undefined;
+    const name = isUnknown ? records.findClientIdByKey(publicKey, backupId) : undefined;
     if (name === undefined) throw error;
     const details = { client_id: name, cluster: world.identity.cluster };
     throw new DeliveryError('CLIENT_UNKNOWN', `this key is registered as '${name}'`, details);
@@ -130,31 +130,31 @@ const batchBytesMax = 600_000;
  */
 export const sendShares = async (server: ServerContext, request: BatchRequest): Promise<BatchReply> => {
   const publicKey = fromBase64(request.client_public_key);
-  const check = (): RegisteredClient =>
+  const verifySignature = (): RegisteredClient =>
     server.signers.check('batch', request, [publicKey, ...request.backup_ids], publicKey);
-  const client = authenticate(server, check, publicKey, request.backup_ids[0] ?? '');
+  const client = authenticate(server, verifySignature, publicKey, request.backup_ids[0] ?? '');
   let bytes = 0;
   const sendNext = (backupId: string): ReturnType<typeof sealAndSign> => {
     if (bytes > batchBytesMax)
       throw new DeliveryError('BATCH_FULL', 'the share did not fit in the reply; request it again');
-    const one = sealAndSign(server, client, backupId, request.nonce);
-    bytes += one.delivery.encryptedShare?.length ?? 0;
-    return one;
+    const transfer = sealAndSign(server, client, backupId, request.nonce);
+    bytes += transfer.delivery.encryptedShare?.length ?? 0;
+    return transfer;
   };
-  const sent = await Promise.allSettled(
+  const results = await Promise.allSettled(
     request.backup_ids.map((backupId) => server.tables.write(() => sendNext(backupId))),
   );
   const shares: BatchReply['shares'] = [];
   const refused: BatchReply['refused'] = [];
-  for (const [at, one] of sent.entries()) {
-    const backup_id = request.backup_ids[at] ?? '';
-    if (one.status === 'fulfilled') {
-      if (one.value.isNew) reportDelivery(server, one.value.delivery);
-      shares.push({ ...(await one.value.reply), backup_id });
-    } else if (one.reason instanceof DeliveryError) {
-      const { code, message } = one.reason;
+  for (const [index, result] of results.entries()) {
+    const backup_id = request.backup_ids[index] ?? '';
+    if (result.status === 'fulfilled') {
+      if (result.value.isNew) reportDelivery(server, result.value.delivery);
+      shares.push({ ...(await result.value.reply), backup_id });
+    } else if (result.reason instanceof DeliveryError) {
+      const { code, message } = result.reason;
       refused.push({ backup_id, code, message });
-    } else throw one.reason;
+    } else throw result.reason;
   }
   return { shares, refused };
 };
@@ -165,11 +165,11 @@ export const sendShares = async (server: ServerContext, request: BatchRequest): 
  * waking a thread for each.
  */
 const sealAndSign = (server: ServerContext, client: RegisteredClient, backupId: string, nonce: string) => {
-  const sent = prepareShareForClient(server, client, backupId);
-  const reply = Promise.resolve().then(() => signReply(server, sent.delivery, nonce));
+  const transfer = prepareShareForClient(server, client, backupId);
+  const reply = Promise.resolve().then(() => signReply(server, transfer.delivery, nonce));
   // This promise is dropped if the transaction or another reply fails, so its rejection must not count as unhandled.
   reply.catch(() => undefined);
-  return { ...sent, reply };
+  return { ...transfer, reply };
 };
 
 /**
@@ -181,23 +181,26 @@ const prepareShareForClient = (
   client: RegisteredClient,
   backupId: string,
 ): { delivery: Delivery; isNew: boolean } => {
-  const found = server.records.deliveryTo(client.clientId, backupId);
-  if (found === undefined) {
+  const storedDelivery = server.records.deliveryTo(client.clientId, backupId);
+  if (storedDelivery === undefined) {
     const delivery = inviteHolder(server, client, backupId);
     if (delivery === undefined) throw unknownDeliveryError(server, client, backupId);
     return { delivery, isNew: false };
   }
-  if (found.status === 'DELIVERED') return { delivery: found, isNew: false };
-  if (found.status === 'CONFIRMED') {
+  if (storedDelivery.status === 'DELIVERED') return { delivery: storedDelivery, isNew: false };
+  if (storedDelivery.status === 'CONFIRMED') {
     const reshareId = findOpenReshareId(server, backupId);
     throw new DeliveryError(
       'WRONG_STATE',
       `'${client.clientId}' has confirmed this share, so the server no longer has it`,
-      { status: 'CONFIRMED', delivery_id: found.deliveryId, ...(reshareId && { reshare_id: reshareId }) },
+      { status: 'CONFIRMED', delivery_id: storedDelivery.deliveryId, ...(reshareId && { reshare_id: reshareId }) },
     );
   }
   assertConfirmed(server, client);
-  const attempt = found.status === 'FAILED' ? transitionDelivery(server, found, { type: 'retry.requested' }) : found;
+  const attempt =
+    storedDelivery.status === 'FAILED'
+      ? transitionDelivery(server, storedDelivery, { type: 'retry.requested' })
+      : storedDelivery;
   return {
     delivery: transitionDelivery(server, attempt, { type: 'share.requested' }, sealForClient(server, attempt, client)),
     isNew: true,
@@ -218,12 +221,12 @@ const unknownDeliveryError = (
 
 const sealForClient = (server: ServerContext, delivery: Delivery, { publicKey }: RegisteredClient) => {
   const { curve, keys, world } = server;
-  const sealed = readSealedShare(server, delivery, publicKey);
-  if (sealed !== undefined) return sealed;
+  const presealedShare = readSealedShare(server, delivery, publicKey);
+  if (presealedShare !== undefined) return presealedShare;
   const { deliveryId, keptShare } = delivery;
-  const share = keys.open(keptShare ?? new Uint8Array(), deliveryId);
+  const share = keys.decrypt(keptShare ?? new Uint8Array(), deliveryId);
   const sealedAt = server.now();
-  const context = contextOf({ ...delivery, sealedAt });
+  const context = toShareContext({ ...delivery, sealedAt });
   const encryptedShare = sealShare(curve, publicKey, share, context, (length) => world.random.bytes(length));
   // The holder assembles a reshared share from parts that are sealed for it, so the server does not know its proof.
   return { encryptedShare, sealedAt, proof: isSubShareBundle(share) ? null : confirmationProof(share, deliveryId) };
@@ -232,13 +235,13 @@ const sealForClient = (server: ServerContext, delivery: Delivery, { publicKey }:
 const signReply = async (server: ServerContext, delivery: Delivery, nonce: string): Promise<ShareReply> => {
   const { keys, world } = server;
   const { encryptedShare, deliveryId, share } = delivery;
-  const sealed = encryptedShare ?? new Uint8Array();
-  const context = contextOf(delivery);
-  const { publicKey, untilMs, proof, signAside } = keys.signing;
-  const signature = await signAside(replyBytes(world.identity.cluster, context, nonce, sealed));
+  const ciphertext = encryptedShare ?? new Uint8Array();
+  const context = toShareContext(delivery);
+  const { publicKey, untilMs, proof, signAside } = keys.signingKey;
+  const signature = await signAside(replyBytes(world.identity.cluster, context, nonce, ciphertext));
   return {
     delivery_id: deliveryId,
-    encrypted_share: toBase64(sealed),
+    encrypted_share: toBase64(ciphertext),
     signature: toBase64(signature),
     timestamp: context.timestamp,
     share,
@@ -250,7 +253,7 @@ const signReply = async (server: ServerContext, delivery: Delivery, nonce: strin
   };
 };
 
-const contextOf = ({ deliveryId, clientId, backupId, share, sealedAt }: Delivery): ShareContext => ({
+const toShareContext = ({ deliveryId, clientId, backupId, share, sealedAt }: Delivery): ShareContext => ({
   deliveryId,
   clientId,
   backupId,
@@ -267,27 +270,29 @@ export const handleConfirmation = async (
 ): Promise<ConfirmationReply> => {
   const { delivery_id: deliveryId, received_successfully: isReceived, reason = '' } = confirmation;
   const proof = fromBase64(confirmation.proof ?? '');
-  const about = [deliveryId, Uint8Array.of(isReceived ? 1 : 0), proof, reason];
-  const client = server.signers.check('confirm', confirmation, about);
+  const signedValues = [deliveryId, Uint8Array.of(isReceived ? 1 : 0), proof, reason];
+  const client = server.signers.check('confirm', confirmation, signedValues);
   const { delivery, isNew } = await server.tables.write(() => {
-    const found = requireClientDelivery(server, client, deliveryId);
-    const sealing = readSealMetadata(server.tables, deliveryId);
-    const evidence =
-      sealing === undefined && confirmation.evidence !== undefined
-        ? isValidEvidence(server, found, confirmation.evidence)
+    const storedDelivery = requireClientDelivery(server, client, deliveryId);
+    const sealMetadata = readSealMetadata(server.tables, deliveryId);
+    const isEvidenceValid =
+      sealMetadata === undefined && confirmation.evidence !== undefined
+        ? isValidEvidence(server, storedDelivery, confirmation.evidence)
         : undefined;
     const isProven =
-      evidence ?? (sealing === undefined ? isExpectedProof(found, proof) : isValidProof(sealing.digest, proof));
-    if (evidence === true) runCommand(server.tables, 'evidence.put', found.number, server.now());
+      isEvidenceValid ??
+      (sealMetadata === undefined ? isExpectedProof(storedDelivery, proof) : isValidProof(sealMetadata.digest, proof));
+    if (isEvidenceValid === true) runCommand(server.tables, 'evidence.put', storedDelivery.number, server.now());
     // The client lost the first reply, or was asked for a new proof.
-    if (found.status === 'CONFIRMED' && isProven) {
-      recordProof(server, found);
-      return { delivery: found, isNew: false };
+    if (storedDelivery.status === 'CONFIRMED' && isProven) {
+      recordProof(server, storedDelivery);
+      return { delivery: storedDelivery, isNew: false };
     }
-    if (found.status === 'CONFIRMED' && isReceived)
+    if (storedDelivery.status === 'CONFIRMED' && isReceived)
       throw new DeliveryError('WRONG_STATE', `this share differs from the one that '${client.clientId}' confirmed`);
-    const delivery = transitionDelivery(server, found, confirmationEventOf(isReceived, isProven, reason));
-    if (sealing === undefined && found.proof === null && isProven) server.records.setProof(found, proof);
+    const delivery = transitionDelivery(server, storedDelivery, toConfirmationEvent(isReceived, isProven, reason));
+    if (sealMetadata === undefined && storedDelivery.proof === null && isProven)
+      server.records.setProof(storedDelivery, proof);
     return { delivery, isNew: true };
   });
   if (isNew) reportDelivery(server, delivery);
@@ -309,13 +314,13 @@ const isValidEvidence = (
 };
 
 /**
- * Checks a proof against the stored one. Older clients send no evidence for a reshared share, so their first proof is
+ * Checks a proof against the stored one. Clients of 0.3 send no evidence for a reshared share, so their first proof is
  * accepted and later proofs must match it.
  */
-const isExpectedProof = ({ proof: expected }: Delivery, proof: Uint8Array): boolean =>
-  expected === null ? proof.length > 0 : equalBytes(expected, proof);
+const isExpectedProof = ({ proof: expectedProof }: Delivery, proof: Uint8Array): boolean =>
+  expectedProof === null ? proof.length > 0 : equalBytes(expectedProof, proof);
 
-const confirmationEventOf = (isReceived: boolean, isProven: boolean, reason: string) => {
+const toConfirmationEvent = (isReceived: boolean, isProven: boolean, reason: string) => {
   if (!isReceived) return { type: 'share.rejected', reason: reason || 'the client could not read it' } as const;
   if (isProven) return { type: 'share.proven' } as const;
   return { type: 'share.rejected', reason: 'the client sent a wrong proof' } as const;
@@ -325,7 +330,7 @@ const confirmationEventOf = (isReceived: boolean, isProven: boolean, reason: str
 export const handleStatusQuery = async (server: ServerContext, query: StatusQuery): Promise<DeliveryRecord> => {
   const client = server.signers.check('status', query, [query.delivery_id]);
   // Reading inside a write transaction ensures that the reply contains only durable data.
-  return server.tables.write(() => deliveryRecordOf(requireClientDelivery(server, client, query.delivery_id)));
+  return server.tables.write(() => toDeliveryRecord(requireClientDelivery(server, client, query.delivery_id)));
 };
 
 /** @throws DeliveryError */
@@ -334,7 +339,7 @@ const requireClientDelivery = (
   { clientId }: RegisteredClient,
   deliveryId: string,
 ): Delivery => {
-  const found = records.delivery(deliveryId);
-  if (found?.clientId === clientId) return found;
+  const delivery = records.delivery(deliveryId);
+  if (delivery?.clientId === clientId) return delivery;
   throw new DeliveryError('DELIVERY_UNKNOWN', `'${clientId}' has no delivery ${deliveryId}`);
 };

@@ -19,9 +19,9 @@ import type { KeyApproval, RegisteredClient } from './storage/records.ts';
 export class RequestVerifier {
   readonly #options: RequestVerifierOptions;
   readonly #openedMs: number;
-  #window = 0;
-  #current = emptyWindow();
-  #previous = emptyWindow();
+  #windowIndex = 0;
+  #currentWindow = emptyWindow();
+  #previousWindow = emptyWindow();
 
   constructor(options: RequestVerifierOptions) {
     this.#options = options;
@@ -36,11 +36,11 @@ export class RequestVerifier {
   check(
     kind: SignedKind,
     request: SignedRequest,
-    about: readonly (string | Uint8Array)[],
+    signedValues: readonly (string | Uint8Array)[],
     publicKey?: Uint8Array,
   ): RegisteredClient {
     const { client_id, nonce, timestamp, signature } = request;
-    const { clock, cluster, curve, clientOf } = this.#options;
+    const { clock, cluster, curve, findClient } = this.#options;
     const now = Math.floor(clock.now());
     const openForMs = clock.elapsed() - this.#openedMs;
     // Reject requests signed before this process started. They could be replays, because nonces are not persisted.
@@ -48,11 +48,11 @@ export class RequestVerifier {
       const reason = "the request signature has expired or the signer's clock is wrong; sign it again";
       throw new DeliveryError('REQUEST_EXPIRED', reason, { now });
     }
-    const client = clientOf(client_id);
+    const client = findClient(client_id);
     if (client === undefined) throw new DeliveryError('CLIENT_UNKNOWN', `no client is registered as '${client_id}'`);
     if (publicKey !== undefined && !equalBytes(publicKey, client.publicKey))
       throw new DeliveryError('KEY_MISMATCH', `'${client_id}' is registered with another key`);
-    if (!curve.verify(client.publicKey, requestBytes(cluster, kind, request, about), fromBase64(signature)))
+    if (!curve.verify(client.publicKey, requestBytes(cluster, kind, request, signedValues), fromBase64(signature)))
       throw new DeliveryError(
         'SIGNATURE_INVALID',
         `this request was not signed with the key registered for '${client_id}'`,
@@ -66,23 +66,23 @@ export class RequestVerifier {
    * cannot use up a client's quota.
    */
   #recordNonce(clientId: string, nonce: string): void {
-    const window = Math.floor(this.#options.clock.elapsed() / windowMs);
-    if (window !== this.#window) {
-      this.#previous = window === this.#window + 1 ? this.#current : emptyWindow();
-      this.#current = emptyWindow();
-      this.#window = window;
+    const windowIndex = Math.floor(this.#options.clock.elapsed() / windowMs);
+    if (windowIndex !== this.#windowIndex) {
+      this.#previousWindow = windowIndex === this.#windowIndex + 1 ? this.#currentWindow : emptyWindow();
+      this.#currentWindow = emptyWindow();
+      this.#windowIndex = windowIndex;
     }
     const key = `${clientId} ${nonce}`;
-    if (this.#current.nonces.has(key) || this.#previous.nonces.has(key))
+    if (this.#currentWindow.nonces.has(key) || this.#previousWindow.nonces.has(key))
       throw new DeliveryError('REQUEST_REPEATED', 'duplicate request: this nonce has already been used');
-    const count = (this.#current.counts.get(clientId) ?? 0) + 1;
+    const count = (this.#currentWindow.counts.get(clientId) ?? 0) + 1;
     if (count > requestsMax)
       throw new DeliveryError(
         'RATE_LIMITED',
         `'${clientId}' has exceeded the rate limit of ${requestsMax} requests a minute; retry later`,
       );
-    this.#current.nonces.add(key);
-    this.#current.counts.set(clientId, count);
+    this.#currentWindow.nonces.add(key);
+    this.#currentWindow.counts.set(clientId, count);
   }
 }
 
@@ -90,7 +90,7 @@ interface RequestVerifierOptions {
   readonly cluster: string;
   readonly curve: Curve;
   readonly clock: Pick<Clock, 'elapsed' | 'now'>;
-  readonly clientOf: (clientId: string) => RegisteredClient | undefined;
+  readonly findClient: (clientId: string) => RegisteredClient | undefined;
 }
 
 type SignedRequest = SignedFields & { readonly signature: string };
@@ -112,7 +112,7 @@ export class ApprovalVerifier {
   readonly #world: NodeActorWorld;
   /** Every signature covers this random challenge, so it cannot be replayed to another validator or after a restart. */
   #challenge: Uint8Array;
-  readonly #used = new Set<string>();
+  readonly #usedSignatures = new Set<string>();
 
   constructor(world: NodeActorWorld) {
     this.#world = world;
@@ -130,36 +130,39 @@ export class ApprovalVerifier {
   }
 
   /**
-   * Verifies an administrator's statement that a client has this key instead of `replaced`. Each signature can be used
-   * once.
+   * Verifies an administrator's statement that a client has this key instead of `previousKey`. Each signature can be
+   * used once.
    * @throws DeliveryError, MembershipError
    */
   check(
     { signature, admin_proof }: Approval,
     clientId: string,
     publicKey: Uint8Array,
-    replaced: Uint8Array,
+    previousKey: Uint8Array,
   ): KeyApproval {
     const { identity, random } = this.#world;
     const { generation = 0, peerId } = this.#authorization(admin_proof);
     const challenge = this.#challenge;
-    const signed = approvalBytes(identity.cluster, clientId, publicKey, replaced, challenge);
-    if (this.#used.has(signature) || !ed25519Verify(decodeNkeyPublic(peerId), signed, fromBase64(signature))) {
+    const signedBytes = approvalBytes(identity.cluster, clientId, publicKey, previousKey, challenge);
+    if (
+      this.#usedSignatures.has(signature) ||
+      !ed25519Verify(decodeNkeyPublic(peerId), signedBytes, fromBase64(signature))
+    ) {
       const reason = `the request to register this key for '${clientId}' lacks a valid administrator signature`;
       throw new DeliveryError('APPROVAL_NEEDED', reason);
     }
-    this.#used.add(signature);
-    if (this.#used.size === usedSignaturesMax) {
-      this.#used.clear();
+    this.#usedSignatures.add(signature);
+    if (this.#usedSignatures.size === usedSignaturesMax) {
+      this.#usedSignatures.clear();
       this.#challenge = random.bytes(challengeBytes);
     }
-    // Older clients omit the proof if it is the one in the membership.
+    // Clients of release 0.3 omit the proof if it is the one in the membership.
     const proof = admin_proof ?? findAdminProof(this.#world, peerId);
     const adminProof = proof === undefined ? null : JSON.stringify(proof);
     return {
       clientId,
       publicKey,
-      replaced,
+      replaced: previousKey,
       challenge,
       signature: fromBase64(signature),
       adminProof,
@@ -171,15 +174,19 @@ export class ApprovalVerifier {
   /** Returns the administrator's authorisation: the one in the membership, or a later one signed by the system key. */
   #authorization(proof: unknown): AdminProof {
     const { config, facts, identity } = this.#world;
-    const current = facts.get(membersFact)?.adminProof;
-    const given = proof === undefined ? current : verifyAdminProof(proof, { systemKey: config.systemKey });
-    const isExpired = given === undefined || Number(given.validToNs / 1_000_000n) < clusterNow(this.#world);
-    if (isExpired || given.clusterId !== identity.cluster || (given.generation ?? 0) < (current?.generation ?? 0)) {
+    const membershipProof = facts.get(membersFact)?.adminProof;
+    const adminProof = proof === undefined ? membershipProof : verifyAdminProof(proof, { systemKey: config.systemKey });
+    const isExpired = adminProof === undefined || Number(adminProof.validToNs / 1_000_000n) < clusterNow(this.#world);
+    if (
+      isExpired ||
+      adminProof.clusterId !== identity.cluster ||
+      (adminProof.generation ?? 0) < (membershipProof?.generation ?? 0)
+    ) {
       const reason =
         "this administrator's authorisation has expired or was replaced; membership renew creates a new one";
       throw new DeliveryError('APPROVAL_NEEDED', reason);
     }
-    return given;
+    return adminProof;
   }
 }
 

@@ -77,14 +77,14 @@ export class ServerUntrustedError extends IsochronError {
   }
 }
 
-/** The key file, written by an older version, lacks the system key that is needed to verify administrators. */
+/** The key file, written by release 0.2 or 0.3, lacks the system key that is needed to verify administrators. */
 export class SystemKeyUnknownError extends IsochronError {
   constructor() {
-    const where = "systemKey in the cluster directory's isochron.json";
+    const location = "systemKey in the cluster directory's isochron.json";
     super(
       'SYSTEM_KEY_UNKNOWN',
       403,
-      `this key does not include the cluster's system key, so the list of new holders cannot be verified: ask an administrator for it (${where}), and pass it with --system-key`,
+      `this key does not include the cluster's system key, so the list of new holders cannot be verified: ask an administrator for it (${location}), and pass it with --system-key`,
     );
   }
 }
@@ -155,9 +155,9 @@ export class DeliveryClient {
   #requestShare(id: string, signal?: AbortSignal): Promise<{ readonly nonce: string; readonly reply: ShareReply }> {
     const client_public_key = toBase64(this.#publicKey);
     return this.#call(signal, async (limits) => {
-      const signed = this.#sign('request', [id, this.#publicKey]);
-      const message = { ...signed, backup_id: id, client_public_key };
-      return { nonce: signed.nonce, reply: await this.#options.transport.request(message, limits) };
+      const signedFields = this.#sign('request', [id, this.#publicKey]);
+      const message = { ...signedFields, backup_id: id, client_public_key };
+      return { nonce: signedFields.nonce, reply: await this.#options.transport.request(message, limits) };
     });
   }
 
@@ -168,17 +168,19 @@ export class DeliveryClient {
   async requestAll(backupIds: readonly string[], signal?: AbortSignal): Promise<readonly ReceivedShare[]> {
     const client_public_key = toBase64(this.#publicKey);
     const { nonce, reply } = await this.#call(signal, async (limits) => {
-      const signed = this.#sign('batch', [this.#publicKey, ...backupIds]);
-      const message = { ...signed, backup_ids: [...backupIds], client_public_key };
-      return { nonce: signed.nonce, reply: await this.#options.transport.requestBatch(message, limits) };
+      const signedFields = this.#sign('batch', [this.#publicKey, ...backupIds]);
+      const message = { ...signedFields, backup_ids: [...backupIds], client_public_key };
+      return { nonce: signedFields.nonce, reply: await this.#options.transport.requestBatch(message, limits) };
     });
-    const remaining = reply.refused.filter(({ code }) => code === 'BATCH_FULL').map(({ backup_id }) => backup_id);
+    const remainingIds = reply.refused.filter(({ code }) => code === 'BATCH_FULL').map(({ backup_id }) => backup_id);
     for (const { backup_id, code, message } of reply.refused)
       if (code !== 'BATCH_FULL') this.#log('warn', `${backup_id}: ${code}: ${message}`);
-    const received = await Promise.all(
+    const receivedShares = await Promise.all(
       reply.shares.map((share) => this.#verifyAndOpen(share.backup_id, share, nonce, signal)),
     );
-    return remaining.length === 0 ? received : [...received, ...(await this.requestAll(remaining, signal))];
+    return remainingIds.length === 0
+      ? receivedShares
+      : [...receivedShares, ...(await this.requestAll(remainingIds, signal))];
   }
 
   /** @throws ServerUntrustedError, DecryptionError, ShareError */
@@ -189,10 +191,10 @@ export class DeliveryClient {
     signal?: AbortSignal,
   ): Promise<ReceivedShare> {
     this.#log('info', `received a share of ${backupId}`);
-    const sealed = fromBase64(reply.encrypted_share);
-    if (this.#key.validators.length > 0) this.#verify(backupId, reply, nonce, sealed);
+    const ciphertext = fromBase64(reply.encrypted_share);
+    if (this.#key.validators.length > 0) this.#verify(backupId, reply, nonce, ciphertext);
     try {
-      return this.#shareOf(backupId, reply, sealed);
+      return this.#openShare(backupId, reply, ciphertext);
     } catch (error) {
       await this.reject(reply.delivery_id, error instanceof Error ? error.message : 'unreadable', signal);
       throw error;
@@ -206,12 +208,12 @@ export class DeliveryClient {
    */
   open(backupId: string, reply: ShareReply): ReceivedShare {
     if (this.#key.clientId === '') throw new DeliveryKeyError('cannot decrypt the reply: the key has no clientId');
-    return this.#shareOf(backupId, reply, fromBase64(reply.encrypted_share));
+    return this.#openShare(backupId, reply, fromBase64(reply.encrypted_share));
   }
 
   /** @throws DecryptionError, ShareError, DeliveryError */
-  #shareOf(backupId: string, reply: ShareReply, sealed: Uint8Array): ReceivedShare {
-    const bytes = this.#decrypt(backupId, reply, sealed);
+  #openShare(backupId: string, reply: ShareReply, ciphertext: Uint8Array): ReceivedShare {
+    const bytes = this.#decrypt(backupId, reply, ciphertext);
     const share = isSubShareBundle(bytes)
       ? this.#assemble(backupId, bytes)
       : checkShareBackupId(backupId, readShare(bytes));
@@ -224,24 +226,24 @@ export class DeliveryClient {
   #assemble(backupId: string, bytes: Uint8Array): Share {
     const contributions = decodeSubShareBundle(bytes);
     const { clientId, cluster, secret } = this.#key;
-    const { share: assembled, values } = assembleShare(contributions, clientId, secret);
+    const { share: assembledShare, values } = assembleShare(contributions, clientId, secret);
     // Check this first, because a server could forge parts of another secret that carry its own system key.
-    const share = checkShareBackupId(backupId, assembled);
-    const { circle, parts, system_key: systemKey } = contributions;
-    if (circle === undefined || systemKey === undefined) {
+    const share = checkShareBackupId(backupId, assembledShare);
+    const { circle: holderSet, parts, system_key: systemKey } = contributions;
+    if (holderSet === undefined || systemKey === undefined) {
       this.#log(
         'warn',
         `no administrator has signed the holder list for ${backupId}, so it may not contain the original secret`,
       );
       return share;
     }
-    const hasValidMarks = parts.every(({ mark }, at) => {
-      const value = values[at];
+    const hasValidMarks = parts.every(({ mark }, index) => {
+      const value = values[index];
       return mark !== undefined && value !== undefined && equalBytes(mark, systemKeyMac(value, systemKey));
     });
     if (hasValidMarks) this.#learnSystemKey(systemKey);
-    const known = this.#key.systemKey ?? systemKey;
-    verifyResharedShare(JSON.parse(circle), share, this.#publicKey, { cluster, systemKey: known });
+    const trustedSystemKey = this.#key.systemKey ?? systemKey;
+    verifyResharedShare(JSON.parse(holderSet), share, this.#publicKey, { cluster, systemKey: trustedSystemKey });
     return share;
   }
 
@@ -256,11 +258,11 @@ export class DeliveryClient {
   }
 
   /** @throws DecryptionError */
-  #decrypt(id: string, reply: ShareReply, sealed: Uint8Array): Uint8Array {
-    return openShare(this.#curve, this.#key.secret, sealed, this.#contextOf(id, reply), this.#publicKey);
+  #decrypt(id: string, reply: ShareReply, ciphertext: Uint8Array): Uint8Array {
+    return openShare(this.#curve, this.#key.secret, ciphertext, this.#shareContext(id, reply), this.#publicKey);
   }
 
-  #contextOf(backupId: string, { delivery_id: deliveryId, share, timestamp }: ShareReply): ShareContext {
+  #shareContext(backupId: string, { delivery_id: deliveryId, share, timestamp }: ShareReply): ShareContext {
     return { deliveryId, clientId: this.#key.clientId, backupId, share, timestamp };
   }
 
@@ -282,7 +284,7 @@ export class DeliveryClient {
         'the word list can recover the secret but is not enough for this proof: use the file or the QR code',
       );
     const deliveryId = await this.request(share.backupId, signal).then(
-      (received) => received.deliveryId,
+      (receivedShare) => receivedShare.deliveryId,
       (error: unknown) => idFromErrorDetails(error, 'delivery_id'),
     );
     await this.confirm({ deliveryId, share }, signal);
@@ -292,8 +294,8 @@ export class DeliveryClient {
   /**
    * Splits a share among new holders without revealing the secret. `agree` receives their names and keys as signed by
    * an administrator. If it returns a falsy value, nothing is sent and the result is undefined.
-   * @throws as `request`; WRONG_STATE if this backup is not being reshared; APPROVAL_NEEDED if no administrator has
-   * signed the holder set; SYSTEM_KEY_UNKNOWN if the key lacks the system key
+   * @throws the errors of `request`; WRONG_STATE if this backup is not being reshared; APPROVAL_NEEDED if no
+   * administrator has signed the holder set; SYSTEM_KEY_UNKNOWN if the key lacks the system key
    */
   async contribute(
     share: Share,
@@ -310,18 +312,18 @@ export class DeliveryClient {
       (error: unknown) => idFromErrorDetails(error, 'reshare_id'),
     );
     const { nonce, reply } = await this.#requestShare(id, signal);
-    const sealed = fromBase64(reply.encrypted_share);
-    if (this.#key.validators.length > 0) this.#verify(id, reply, nonce, sealed);
+    const ciphertext = fromBase64(reply.encrypted_share);
+    if (this.#key.validators.length > 0) this.#verify(id, reply, nonce, ciphertext);
     const { cluster, systemKey } = this.#key;
     if (systemKey === undefined) throw new SystemKeyUnknownError();
     const trust = { cluster, systemKey, nowMs: this.#clock.now() };
-    const circle = readReshareInvitation(this.#decrypt(id, reply, sealed), share, trust);
-    if (!(await agree(circle))) return undefined;
-    const { points, parts, values } = splitShare(share, circle, (length) => this.#random.bytes(length));
+    const holderSet = readReshareInvitation(this.#decrypt(id, reply, ciphertext), share, trust);
+    if (!(await agree(holderSet))) return undefined;
+    const { points, parts, values } = splitShare(share, holderSet, (length) => this.#random.bytes(length));
     const marks = toBase64(concatBytes(...values.map((value) => systemKeyMac(value, systemKey))));
     return this.#call(signal, async (limits) => {
-      const signed = this.#sign('contribute', [id, points, ...parts]);
-      const message = { ...signed, reshare_id: id, points: toBase64(points), parts: parts.map(toBase64), marks };
+      const signedFields = this.#sign('contribute', [id, points, ...parts]);
+      const message = { ...signedFields, reshare_id: id, points: toBase64(points), parts: parts.map(toBase64), marks };
       return send(message, limits);
     });
   }
@@ -334,15 +336,15 @@ export class DeliveryClient {
 
   /** Fetches a share, passes it to `save`, and confirms it if `save` succeeds. */
   async receive(backupId: string, save: (share: Share) => unknown, signal?: AbortSignal): Promise<ReceivedShare> {
-    const received = await this.request(backupId, signal);
+    const receivedShare = await this.request(backupId, signal);
     try {
-      await save(received.share);
+      await save(receivedShare.share);
     } catch (error) {
-      await this.reject(received.deliveryId, 'the client could not store it', signal);
+      await this.reject(receivedShare.deliveryId, 'the client could not store it', signal);
       throw error;
     }
-    await this.confirm(received, signal);
-    return received;
+    await this.confirm(receivedShare, signal);
+    return receivedShare;
   }
 
   async status(deliveryId: string, signal?: AbortSignal): Promise<DeliveryRecord> {
@@ -422,14 +424,14 @@ export class DeliveryClient {
   }
 
   /** @throws ServerUntrustedError */
-  #verify(backupId: string, reply: ShareReply, nonce: string, sealed: Uint8Array): void {
+  #verify(backupId: string, reply: ShareReply, nonce: string, ciphertext: Uint8Array): void {
     const serverKey = fromBase64(reply.server_key);
     this.#verifyServerKey(reply, serverKey);
     if (reply.server_key_until < this.#clock.now() + this.#clockOffsetMs)
       throw new ServerUntrustedError('its key has expired');
-    const context = this.#contextOf(backupId, reply);
-    const signed = replyBytes(this.#key.cluster, context, nonce, sealed);
-    if (!ed25519Verify(serverKey, signed, fromBase64(reply.signature)))
+    const context = this.#shareContext(backupId, reply);
+    const signedBytes = replyBytes(this.#key.cluster, context, nonce, ciphertext);
+    if (!ed25519Verify(serverKey, signedBytes, fromBase64(reply.signature)))
       throw new ServerUntrustedError('its signature is invalid');
   }
 

@@ -73,7 +73,7 @@ export interface DealerOptions {
 export interface HolderKey extends ShareRecipient {
   /**
    * `signed`: an administrator's signature was verified locally. `claimed`: the validators report an approval but have
-   * no signature, as in older versions. `unsigned`: the key is not approved.
+   * no signature, as in releases 0.2 and 0.3. `unsigned`: the key is not approved.
    */
   readonly standing: 'signed' | 'claimed' | 'unsigned';
 }
@@ -105,14 +105,14 @@ export class Dealer {
   async keysOf(names: readonly string[]): Promise<readonly HolderKey[]> {
     const { clients } = await this.#options.ask('delivery.keys', { clients: names });
     const byName = new Map(clients.map((entry) => [entry.client_id, entry]));
-    const unknown = names.filter((name) => !byName.has(name));
-    if (unknown.length > 0)
-      throw new DeliveryError('CLIENT_UNKNOWN', `register these clients first: ${unknown.join(', ')}`, {
-        clients: unknown,
+    const unknownNames = names.filter((name) => !byName.has(name));
+    if (unknownNames.length > 0)
+      throw new DeliveryError('CLIENT_UNKNOWN', `register these clients first: ${unknownNames.join(', ')}`, {
+        clients: unknownNames,
       });
     const keys = names.flatMap((name) => {
-      const found = byName.get(name);
-      return found === undefined ? [] : [this.#verifyKey(found)];
+      const clientKey = byName.get(name);
+      return clientKey === undefined ? [] : [this.#verifyKey(clientKey)];
     });
     if (this.#options.onlySigned) rejectUnsigned(keys.filter(({ standing }) => standing !== 'signed'));
     return keys;
@@ -126,7 +126,8 @@ export class Dealer {
         'SIGNATURE_INVALID',
         `no administrator has signed the key that the server returned for '${clientId}'`,
       );
-    return { ...recipient, standing: isSigned ? 'signed' : approved ? 'claimed' : 'unsigned' };
+    if (isSigned) return { ...recipient, standing: 'signed' };
+    return { ...recipient, standing: approved ? 'claimed' : 'unsigned' };
   }
 
   /**
@@ -139,43 +140,45 @@ export class Dealer {
     if (adminProof !== undefined) rejectUnsigned(keys.filter(({ standing }) => standing === 'unsigned'));
     await this.#confirmUnverified(keys);
     const options = { systemKey, now: Math.floor(clock.now()), random: (length: number) => random.bytes(length) };
-    const dealt = await dealSecret(secret, threshold, keys, options);
-    dealings?.put(dealt);
+    const dealing = await dealSecret(secret, threshold, keys, options);
+    dealings?.put(dealing);
     try {
-      await this.#send(dealt);
+      await this.#send(dealing);
     } catch (error) {
       // Discard the local copy only if the deposit was rejected. After any other error, it may have succeeded.
-      if (error instanceof IsochronError && error.status < 500) dealings?.remove(dealt.backupId);
+      if (error instanceof IsochronError && error.status < 500) dealings?.remove(dealing.backupId);
       throw error;
     }
-    const holders = keys.map((key, at) => ({ ...key, deliveryId: dealt.deliveries[at]?.deliveryId ?? '' }));
-    return { backupId: dealt.backupId, holders };
+    const holders = keys.map((key, index) => ({ ...key, deliveryId: dealing.deliveries[index]?.deliveryId ?? '' }));
+    return { backupId: dealing.backupId, holders };
   }
 
   /** @throws DeliveryError when the caller does not accept the keys whose signature cannot be verified */
   async #confirmUnverified(keys: readonly HolderKey[]): Promise<void> {
-    const unverified = keys.filter(({ standing }) => standing !== 'signed');
-    if (unverified.length > 0 && (await this.#options.believes?.(unverified)) === false) rejectUnsigned(unverified);
+    const unverifiedKeys = keys.filter(({ standing }) => standing !== 'signed');
+    if (unverifiedKeys.length > 0 && (await this.#options.believes?.(unverifiedKeys)) === false)
+      rejectUnsigned(unverifiedKeys);
   }
 
-  async #send(dealt: Dealt): Promise<void> {
+  async #send(dealing: Dealt): Promise<void> {
     const { adminProof, ask, by, cluster, signer } = this.#options;
-    const document = { ...buildManifest(dealt, cluster), ...(adminProof && { admin_proof: adminProof }) };
+    const document = { ...buildManifest(dealing, cluster), ...(adminProof && { admin_proof: adminProof }) };
     const manifest = signDocument('manifest', document, signer);
-    for (const { from, shares } of splitIntoBatches(dealt.deliveries.map(({ encryptedShare }) => encryptedShare))) {
-      const part = { backup_id: dealt.backupId, from, shares: shares.map((share) => toBase64(share)) };
+    for (const { from, shares } of splitIntoBatches(dealing.deliveries.map(({ encryptedShare }) => encryptedShare))) {
+      const part = { backup_id: dealing.backupId, from, shares: shares.map((share) => toBase64(share)) };
       await ask('delivery.deposit', { ...part, ...(from === 0 && { manifest }), ...(by !== undefined && { by }) });
     }
   }
 
   /**
-   * Signs the new holder set for a secret and asks the current holders to contribute. If an older version has already
+   * Signs the new holder set for a secret and asks the current holders to contribute. If release 0.3 has already
    * started a resharing, that resharing is signed instead.
    * @throws DeliveryError
    */
   async reshare(backupId: string, threshold: number, to: readonly string[]): Promise<Reshared> {
     const { adminProof, ask, by, clock, cluster, random, signer } = this.#options;
-    const [secret, holders] = [await ask('delivery.secret', { backup_id: backupId }), await this.keysOf(to)];
+    const secret = await ask('delivery.secret', { backup_id: backupId });
+    const holders = await this.keysOf(to);
     this.#checkSecret(secret);
     await this.#confirmUnverified(holders);
     const document: SignedHolderSet = {
@@ -189,8 +192,8 @@ export class Dealer {
       signed_at: Math.floor(clock.now()),
       ...(adminProof && { admin_proof: adminProof }),
     };
-    const circle = signDocument('circle', document, signer);
-    const request = { backup_id: backupId, threshold, to, circle, ...(by !== undefined && { by }) };
+    const holderSet = signDocument('circle', document, signer);
+    const request = { backup_id: backupId, threshold, to, circle: holderSet, ...(by !== undefined && { by }) };
     return { holders, reply: await ask('delivery.reshare', request) };
   }
 
@@ -198,14 +201,18 @@ export class Dealer {
    * Checks the server's data about a secret against what was signed when it was shared.
    * @throws DeliveryError
    */
-  #checkSecret({ circle, manifest, points, sealed }: VerbReply<'delivery.secret'>): void {
-    const firstPointOf = (text: string): string => toHex(fromBase64(text).subarray(0, publicKeyBytes));
-    const isSame =
+  #checkSecret({ circle: holderSet, manifest, points, sealed }: VerbReply<'delivery.secret'>): void {
+    const firstCommitment = (text: string): string => toHex(fromBase64(text).subarray(0, publicKeyBytes));
+    const matchesSignatures =
       (manifest === undefined ||
         manifestMatchesSecret(verifyDocument('manifest', manifest, this.#options).document, points, sealed)) &&
-      (circle === undefined ||
-        holderSetMatchesSecret(verifyDocument('circle', circle, this.#options).document, firstPointOf(points), sealed));
-    if (!isSame)
+      (holderSet === undefined ||
+        holderSetMatchesSecret(
+          verifyDocument('circle', holderSet, this.#options).document,
+          firstCommitment(points),
+          sealed,
+        ));
+    if (!matchesSignatures)
       throw new DeliveryError(
         'SIGNATURE_INVALID',
         'the server returned a different secret from the one that was signed',
@@ -219,49 +226,49 @@ export class Dealer {
    */
   async tend(): Promise<readonly string[]> {
     const { ask, clock, dealings } = this.#options;
-    const resealed: string[] = [];
+    const resealedHolders: string[] = [];
     let failure: DeliveryError | undefined;
     for (const dealing of dealings?.all() ?? []) {
       const { backupId, madeAt, threshold } = dealing;
-      const found = await ask('delivery.list', { id: backupId, limit: sharesMax }).catch(ignoreUnknownDelivery);
-      const confirmed = found?.deliveries.filter(({ status }) => status === 'CONFIRMED').length ?? 0;
-      const waiting = found?.deliveries.filter(({ status }) => status === 'PENDING' || status === 'FAILED') ?? [];
+      const listing = await ask('delivery.list', { id: backupId, limit: sharesMax }).catch(ignoreUnknownDelivery);
+      const confirmedCount = listing?.deliveries.filter(({ status }) => status === 'CONFIRMED').length ?? 0;
+      const undelivered = listing?.deliveries.filter(({ status }) => status === 'PENDING' || status === 'FAILED') ?? [];
       try {
-        resealed.push(...(await this.#reseal(dealing, new Set(waiting.map((entry) => entry.delivery_id)))));
+        resealedHolders.push(...(await this.#reseal(dealing, new Set(undelivered.map((entry) => entry.delivery_id)))));
       } catch (error) {
         if (!(error instanceof DeliveryError) || error.code !== 'KEY_MISMATCH') throw error;
         failure = error;
       }
       // If the validators do not know this secret, its deposit may still be in progress.
-      const canRemove = found === undefined ? clock.now() > madeAt + depositGraceMs : confirmed >= threshold;
+      const canRemove = listing === undefined ? clock.now() > madeAt + depositGraceMs : confirmedCount >= threshold;
       if (canRemove) dealings?.remove(backupId);
     }
     if (failure !== undefined) throw failure;
-    return [...new Set(resealed)];
+    return [...new Set(resealedHolders)];
   }
 
   async #reseal(
     dealing: ReturnType<Dealings['all']>[number],
-    waiting: ReadonlySet<string>,
+    undeliveredIds: ReadonlySet<string>,
   ): Promise<readonly string[]> {
     const { ask, by, clock, dealings, random, systemKey } = this.#options;
-    const shares = dealing.shares.filter(({ deliveryId }) => waiting.has(deliveryId));
+    const shares = dealing.shares.filter(({ deliveryId }) => undeliveredIds.has(deliveryId));
     if (shares.length === 0) return [];
     const { clients } = await ask('delivery.keys', { clients: shares.map(({ clientId }) => clientId) });
     const keys = new Map(clients.map((entry) => [entry.client_id, this.#verifyKey(entry)]));
-    const resealed: string[] = [];
+    const resealedHolders: string[] = [];
     for (const { clientId, deliveryId, publicKey } of shares) {
       const key = keys.get(clientId);
       if (key === undefined || key.standing !== 'signed' || equalBytes(key.publicKey, publicKey)) continue;
       const share = readShare(dealings?.shareOf(dealing, deliveryId) ?? new Uint8Array());
       const options = { systemKey, now: Math.floor(clock.now()), random: (length: number) => random.bytes(length) };
       const { encryptedShare, sealedAt } = sealForHolder(share, key, deliveryId, options);
-      const about = { delivery_id: deliveryId, public_key: toBase64(key.publicKey), sealed_at: sealedAt };
-      await ask('delivery.reseal', { ...about, share: toBase64(encryptedShare), ...(by !== undefined && { by }) });
+      const sealFields = { delivery_id: deliveryId, public_key: toBase64(key.publicKey), sealed_at: sealedAt };
+      await ask('delivery.reseal', { ...sealFields, share: toBase64(encryptedShare), ...(by !== undefined && { by }) });
       dealings?.setKey(dealing, deliveryId, key.publicKey);
-      resealed.push(clientId);
+      resealedHolders.push(clientId);
     }
-    return resealed;
+    return resealedHolders;
   }
 }
 
@@ -282,8 +289,8 @@ const manifestMatchesSecret = (manifest: Manifest, points: string, sealed: strin
  * Checks that a signed holder set belongs to this secret. Resharing changes the commitments, but the first one must
  * stay the same.
  */
-const holderSetMatchesSecret = (circle: SignedHolderSet, firstPoint: string, sealed: string): boolean =>
-  toHex(fromBase64(circle.points).subarray(0, publicKeyBytes)) === firstPoint && circle.sealed === sealed;
+const holderSetMatchesSecret = (holderSet: SignedHolderSet, firstPoint: string, sealed: string): boolean =>
+  toHex(fromBase64(holderSet.points).subarray(0, publicKeyBytes)) === firstPoint && holderSet.sealed === sealed;
 
 const ignoreUnknownDelivery = (error: unknown): undefined => {
   if (!(error instanceof IsochronError) || error.code !== 'DELIVERY_UNKNOWN') throw error;
@@ -291,15 +298,15 @@ const ignoreUnknownDelivery = (error: unknown): undefined => {
 
 /** Groups shares into batches that each fit in one message. */
 const splitIntoBatches = (shares: readonly Uint8Array[]) => {
-  const parts: { readonly from: number; readonly shares: Uint8Array[] }[] = [];
+  const batches: { readonly from: number; readonly shares: Uint8Array[] }[] = [];
   let bytes = batchBytesMax;
   for (const [from, share] of shares.entries()) {
     if (bytes + share.length > batchBytesMax) {
-      parts.push({ from, shares: [] });
+      batches.push({ from, shares: [] });
       bytes = 0;
     }
-    parts.at(-1)?.shares.push(share);
+    batches.at(-1)?.shares.push(share);
     bytes += share.length;
   }
-  return parts;
+  return batches;
 };

@@ -32,6 +32,7 @@ interface StoredShare {
   readonly deliveryId: string;
   /** The holder key for which the deposited share is sealed. */
   readonly publicKey: Uint8Array;
+  /** The nonce and the share, encrypted with the dealer's key. */
   readonly locked: Uint8Array;
 }
 
@@ -55,7 +56,7 @@ export class Dealings {
   }
 
   all(): readonly KeptDealing[] {
-    return this.#names().map((name) => {
+    return this.#listFiles().map((name) => {
       const { backup_id, made_at, shares, threshold } = readValidatedJson(join(this.#dir, name), dealingFileSchema);
       return {
         backupId: backup_id,
@@ -71,7 +72,7 @@ export class Dealings {
     });
   }
 
-  #names(): readonly string[] {
+  #listFiles(): readonly string[] {
     try {
       return readdirSync(this.#dir).filter((name) => /^[0-9a-f]{32}\.json$/.test(name));
     } catch {
@@ -81,19 +82,24 @@ export class Dealings {
 
   put({ backupId, deliveries, shares, threshold }: Dealt): void {
     mkdirSync(this.#dir, { recursive: true, mode: 0o700 });
-    const locked = deliveries.map(({ clientId, deliveryId, publicKey, sealedAt }, at) => {
+    const encryptedShares = deliveries.map(({ clientId, deliveryId, publicKey, sealedAt }, index) => {
       const nonce = this.#random.bytes(nonceBytes);
-      const text = aesGcmSeal(this.#key, nonce, shares[at]?.bytes ?? new Uint8Array(), utf8(deliveryId));
-      return { clientId, deliveryId, publicKey, locked: concatBytes(nonce, text), sealedAt };
+      const ciphertext = aesGcmSeal(this.#key, nonce, shares[index]?.bytes ?? new Uint8Array(), utf8(deliveryId));
+      return { clientId, deliveryId, publicKey, locked: concatBytes(nonce, ciphertext), sealedAt };
     });
-    this.#write({ backupId, threshold, madeAt: locked[0]?.sealedAt ?? 0, shares: locked });
+    this.#write({ backupId, threshold, madeAt: encryptedShares[0]?.sealedAt ?? 0, shares: encryptedShares });
   }
 
   /** @throws DeliveryError if the share was encrypted with another key */
   shareOf({ shares }: KeptDealing, deliveryId: string): Uint8Array {
-    const locked = shares.find((share) => share.deliveryId === deliveryId)?.locked ?? new Uint8Array();
+    const encryptedShare = shares.find((share) => share.deliveryId === deliveryId)?.locked ?? new Uint8Array();
     try {
-      return aesGcmOpen(this.#key, locked.subarray(0, nonceBytes), locked.subarray(nonceBytes), utf8(deliveryId));
+      return aesGcmOpen(
+        this.#key,
+        encryptedShare.subarray(0, nonceBytes),
+        encryptedShare.subarray(nonceBytes),
+        utf8(deliveryId),
+      );
     } catch (cause) {
       const reason = `the shares in ${this.#dir} are encrypted with another key, which has since been replaced`;
       throw new DeliveryError('KEY_MISMATCH', `${reason}: have the holders reshare the secret`, {}, cause);
@@ -101,21 +107,21 @@ export class Dealings {
   }
 
   setKey(dealing: KeptDealing, deliveryId: string, publicKey: Uint8Array): void {
-    const shares = this.#latest(dealing).shares.map((share) =>
+    const shares = this.#reload(dealing).shares.map((share) =>
       share.deliveryId === deliveryId ? { ...share, publicKey } : share,
     );
     this.#write({ ...dealing, shares });
   }
 
-  #latest(dealing: KeptDealing): KeptDealing {
+  #reload(dealing: KeptDealing): KeptDealing {
     return this.all().find(({ backupId }) => backupId === dealing.backupId) ?? dealing;
   }
 
   remove(backupId: string): void {
-    rmSync(this.#fileOf(backupId), { force: true });
+    rmSync(this.#filePath(backupId), { force: true });
   }
 
-  #fileOf(backupId: string): string {
+  #filePath(backupId: string): string {
     return join(this.#dir, `${backupId}.json`);
   }
 
@@ -132,6 +138,6 @@ export class Dealings {
         locked: toBase64(share.locked),
       })),
     };
-    writeFileAtomic(secretFile(this.#fileOf(backupId), jsonText(file)));
+    writeFileAtomic(secretFile(this.#filePath(backupId), jsonText(file)));
   }
 }

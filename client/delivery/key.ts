@@ -2,7 +2,7 @@
  * A holder's key: the private key file, optionally protected by a passphrase, and the one-line public key.
  *
  * `isochron delivery key` and `register` write the file. Its format, added after 0.1, is the JSON object `{client_id,
- * cluster, secret_key, validators, system_key}`. Only `secret_key` is required, and older versions ignore `system_key`.
+ * cluster, secret_key, validators, system_key}`. Only `secret_key` is required, and 0.2 and 0.3 ignore `system_key`.
  * With a passphrase, `locked_key` (base64, see protocol/passphrase.ts) replaces `secret_key`.
  */
 import { z } from 'zod';
@@ -84,7 +84,7 @@ export const keyFromText = (text: string, name = 'key', passphrase?: string): De
       : decryptWithPassphrase(passphrase ?? '', fromBase64(locked_key));
   try {
     nodeCurve.publicKey(secret);
-    for (const one of [...validators, ...(systemKey === undefined ? [] : [systemKey])]) decodeNkeyPublic(one);
+    for (const nkey of [...validators, ...(systemKey === undefined ? [] : [systemKey])]) decodeNkeyPublic(nkey);
   } catch (cause) {
     throw new DeliveryKeyError(`${expected} (${cause instanceof Error ? cause.message : ''})`, cause);
   }
@@ -121,12 +121,12 @@ const linePattern = new RegExp(
   'i',
 );
 
-const checksumOf = (publicKey: Uint8Array): Uint8Array =>
+const computeChecksum = (publicKey: Uint8Array): Uint8Array =>
   sha256(utf8(publicKeyPrefix), publicKey).subarray(0, checksumBytes);
 
 /** Encodes a public key as one line. It uses base32 because email clients and users may change the letter case. */
 export const publicKeyToLine = (publicKey: Uint8Array): string =>
-  `${publicKeyPrefix}${toBase32(concatBytes(publicKey, checksumOf(publicKey))).toLowerCase()}`;
+  `${publicKeyPrefix}${toBase32(concatBytes(publicKey, computeChecksum(publicKey))).toLowerCase()}`;
 
 /** @throws DeliveryKeyError */
 export const publicKeyFromLine = (text: string): Uint8Array => {
@@ -137,7 +137,7 @@ export const publicKeyFromLine = (text: string): Uint8Array => {
     );
   const bytes = fromBase32(line.toUpperCase()) ?? new Uint8Array();
   const publicKey = bytes.subarray(0, publicKeyBytes);
-  if (!equalBytes(bytes.subarray(publicKeyBytes), checksumOf(publicKey)))
+  if (!equalBytes(bytes.subarray(publicKeyBytes), computeChecksum(publicKey)))
     throw new DeliveryKeyError('this public key has a missing or incorrect character: copy the whole line again');
   return publicKey;
 };

@@ -82,13 +82,13 @@ export class MockDeliveryServer {
     const seed = random.bytes(32);
     const validators = [nkeyOf(seed).publicKey];
     const shares = await splitSecret(secret, clients.length, threshold, (length) => random.bytes(length));
-    const holder = shares.map((share, at): readonly [string, HolderState] => {
-      const clientId = clients[at] ?? '';
+    const holders = shares.map((share, index): readonly [string, HolderState] => {
+      const clientId = clients[index] ?? '';
       const ids = { delivery_id: toHex(random.bytes(16)), client_id: clientId, backup_id: share.backupId };
       const record = { ...ids, status: 'PENDING', created_at: now(), retry_count: 0, last_error: '' } as const;
       return [clientId, { key: { clientId, cluster, secret: random.bytes(32), validators }, share, record }];
     });
-    return new MockDeliveryServer(seed, shares[0]?.backupId ?? '', new Map(holder));
+    return new MockDeliveryServer(seed, shares[0]?.backupId ?? '', new Map(holders));
   }
 
   /** Creates a client with its key. It accepts the same options as a real client. */
@@ -146,19 +146,19 @@ export class MockDeliveryServer {
     if (backup_id !== this.backupId) throw new DeliveryError('BACKUP_UNKNOWN', `there is no backup ${backup_id}`);
     const { timestamp, sealed } =
       holder.record.status === 'DELIVERED' && holder.sent ? holder.sent : sealForDelivery(holder);
-    const sent = sealed.slice();
-    if (isDamaged) sent[sent.length - 1] = (sent.at(-1) ?? 0) ^ 1;
+    const replyCiphertext = sealed.slice();
+    if (isDamaged) replyCiphertext[replyCiphertext.length - 1] = (replyCiphertext.at(-1) ?? 0) ^ 1;
     const { publicKey, sign } = this.#signer;
-    const until = timestamp + dayMs;
+    const keyExpiryMs = timestamp + dayMs;
     return {
       delivery_id: holder.record.delivery_id,
-      encrypted_share: toBase64(sent),
-      signature: toBase64(sign(replyBytes(cluster, shareContextOf(holder, timestamp), nonce, sent))),
+      encrypted_share: toBase64(replyCiphertext),
+      signature: toBase64(sign(replyBytes(cluster, toShareContext(holder, timestamp), nonce, replyCiphertext))),
       timestamp,
       share: holder.share.index,
       server_key: toBase64(publicKey),
-      server_key_until: until,
-      server_key_proof: toBase64(sign(serverKeyBytes(cluster, publicKey, until))),
+      server_key_until: keyExpiryMs,
+      server_key_proof: toBase64(sign(serverKeyBytes(cluster, publicKey, keyExpiryMs))),
     };
   }
 
@@ -203,13 +203,19 @@ const sealForDelivery = (holder: HolderState): NonNullable<HolderState['sent']> 
     retry_count: retry_count + (status === 'FAILED' ? 1 : 0),
   };
   const curve = openCurve();
-  const bytes = (length: number): Uint8Array => random.bytes(length);
-  const sealed = sealShare(curve, curve.publicKey(key.secret), share.bytes, shareContextOf(holder, timestamp), bytes);
+  const randomBytes = (length: number): Uint8Array => random.bytes(length);
+  const sealed = sealShare(
+    curve,
+    curve.publicKey(key.secret),
+    share.bytes,
+    toShareContext(holder, timestamp),
+    randomBytes,
+  );
   holder.sent = { sealed, timestamp };
   return holder.sent;
 };
 
-const shareContextOf = ({ record, share }: HolderState, timestamp: number): ShareContext => ({
+const toShareContext = ({ record, share }: HolderState, timestamp: number): ShareContext => ({
   deliveryId: record.delivery_id,
   clientId: record.client_id,
   backupId: share.backupId,

@@ -18,7 +18,7 @@ import { Dealings } from './dealings.ts';
 import { DeliveryRouter, withRetries } from './transport.ts';
 
 /** Depositing a large secret may wait for several disks, and a failover takes a few seconds. */
-const timeout = { timeoutMs: 30_000 };
+const requestOptions = { timeoutMs: 30_000 };
 const retryPolicy = { retries: 0, totalMs: 60_000 };
 
 export interface OpenedDealer {
@@ -39,7 +39,8 @@ export const openDealer = async (directory: string): Promise<OpenedDealer> => {
   const admin = existsSync(key('admin')) ? readAdministrator(key('admin')) : undefined;
   const isCurrentAdmin = admin?.publicKey === snapshot.adminProof.peerId;
   const seed = admin !== undefined && isCurrentAdmin ? admin.seed : operator.seed;
-  const [clock, random] = [createClock(), createRandom()];
+  const clock = createClock();
+  const random = createRandom();
   const bus = await connectNats({
     cluster,
     node: 'operator',
@@ -65,7 +66,7 @@ export const openDealer = async (directory: string): Promise<OpenedDealer> => {
     onlySigned: true,
     adminProof: isCurrentAdmin ? extractAdminProof(membership, envelope) : undefined,
     dealings: new Dealings(directory, decodeNkeySeed(seed), random),
-    ask: (verb, message) => withRetries(() => router.ask(verb, () => message, timeout), retryContext),
+    ask: (verb, message) => withRetries(() => router.ask(verb, () => message, requestOptions), retryContext),
   });
   return { dealer, close: () => bus.drain() };
 };

@@ -35,10 +35,10 @@ import {
 
 /** @throws BusOptionError for an ambiguous address */
 const validateUrls = (urls: string | readonly string[]): readonly string[] => {
-  const all = [urls].flat();
-  const ambiguous = octalAddressProblem(all.join(','));
-  if (ambiguous !== undefined) throw new BusOptionError('url', ambiguous);
-  return all;
+  const urlList = [urls].flat();
+  const problem = octalAddressProblem(urlList.join(','));
+  if (problem !== undefined) throw new BusOptionError('url', problem);
+  return urlList;
 };
 
 const createRestTransport = (url: string, trust: ServerTrust): Required<DeliveryTransport> => {
@@ -56,12 +56,12 @@ const createRestTransport = (url: string, trust: ServerTrust): Required<Delivery
       const request = send(
         { ...server, path, agent, method, headers, timeout: timeoutMs, ...(signal === undefined ? {} : { signal }) },
         (response) => {
-          const parts: Buffer[] = [];
-          response.on('data', (part: Buffer) => parts.push(part));
+          const chunks: Buffer[] = [];
+          response.on('data', (chunk: Buffer) => chunks.push(chunk));
           response.on('error', fail);
           response.on('end', () => {
             try {
-              resolve(parseReply<T>(response.statusCode ?? 0, Buffer.concat(parts).toString()));
+              resolve(parseReply<T>(response.statusCode ?? 0, Buffer.concat(chunks).toString()));
             } catch (error) {
               reject(error);
             }
@@ -123,9 +123,9 @@ const createGrpcTransport = (url: string, trust: ServerTrust): Required<Delivery
   const isSecure = new URL(url).protocol === 'https:';
   const host = new URL(url).hostname.replace(/^\[|\]$/g, '');
   const options = isIpAddress(host) ? { ...channelOptions, ...addressOptions } : channelOptions;
-  const open = (): Client =>
+  const createClient = (): Client =>
     new Client(grpcTarget(url), isSecure ? tlsCredentials(trust, host) : credentials.createInsecure(), options);
-  let client = open();
+  let client = createClient();
   const service = fromJSON(grpcDescriptor(), grpcOptions)[grpcService] as ServiceDefinition;
   const call =
     <Message extends object, Reply>(name: GrpcMethod) =>
@@ -136,14 +136,14 @@ const createGrpcTransport = (url: string, trust: ServerTrust): Required<Delivery
         const { path, requestSerialize, responseDeserialize } = method;
         const options = { deadline: clock.now() + timeoutMs };
         const usedClient = client;
-        const end = (error: ServiceError | null, reply?: object): void => {
+        const onResponse = (error: ServiceError | null, reply?: object): void => {
           signal?.removeEventListener('abort', cancel);
           if (error === null) resolve(reply as Reply);
           else reject(fromGrpcError(url, error, () => requestSerialize(message).length > deliveryMessageBytesMax));
           // Reconnect after a timeout, because the connection may be dead and the OS takes minutes to notice.
           if (error?.code !== status.DEADLINE_EXCEEDED || client !== usedClient) return;
           usedClient.close();
-          client = open();
+          client = createClient();
         };
         const pendingCall = usedClient.makeUnaryRequest(
           path,
@@ -151,7 +151,7 @@ const createGrpcTransport = (url: string, trust: ServerTrust): Required<Delivery
           responseDeserialize,
           message,
           options,
-          end,
+          onResponse,
         );
         const cancel = (): void => pendingCall.cancel();
         signal?.addEventListener('abort', cancel, { once: true });

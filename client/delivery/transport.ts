@@ -44,14 +44,14 @@ export interface CallLimits {
  * deliveries.
  */
 export const createBusTransport = (bus: Asker, validators: string | readonly string[]): DeliveryTransport => {
-  const keeper = new DeliveryRouter(bus, [validators].flat());
+  const router = new DeliveryRouter(bus, [validators].flat());
   const options = ({ timeoutMs, signal }: CallLimits) => (signal === undefined ? { timeoutMs } : { timeoutMs, signal });
   return {
-    request: (message, limits) => keeper.ask('delivery.request', () => message, options(limits)),
-    requestBatch: (message, limits) => keeper.ask('delivery.batch', () => message, options(limits)),
-    confirm: (message, limits) => keeper.ask('delivery.confirm', () => message, options(limits)),
-    status: (message, limits) => keeper.ask('delivery.status', () => message, options(limits)),
-    contribute: (message, limits) => keeper.ask('delivery.contribute', () => message, options(limits)),
+    request: (message, limits) => router.ask('delivery.request', () => message, options(limits)),
+    requestBatch: (message, limits) => router.ask('delivery.batch', () => message, options(limits)),
+    confirm: (message, limits) => router.ask('delivery.confirm', () => message, options(limits)),
+    status: (message, limits) => router.ask('delivery.status', () => message, options(limits)),
+    contribute: (message, limits) => router.ask('delivery.contribute', () => message, options(limits)),
     close: async () => undefined,
   };
 };
@@ -75,9 +75,9 @@ export class DeliveryRouter {
     message: (validator: string) => GivenRequest<V>,
     options?: AskOptions,
   ): Promise<VerbReply<V>> {
-    const remaining = [...this.#validators];
+    const untriedValidators = [...this.#validators];
     for (;;) {
-      const validator = remaining.shift() ?? '';
+      const validator = untriedValidators.shift() ?? '';
       try {
         const reply = await askVerb(this.#bus, validator, verb, message(validator), options);
         this.#validators = [validator, ...this.#validatorsExcept(validator)];
@@ -87,9 +87,9 @@ export class DeliveryRouter {
         // After a timeout, try this validator last next time. Do not fail over now, because it may have executed the
         // request.
         if (error.code === 'ASK_TIMEOUT') this.#validators = [...this.#validatorsExcept(validator), validator];
-        if (remaining.length === 0 || !failoverCodes.has(error.code)) throw error;
-        const { keeper } = error.details;
-        remaining.sort((a, b) => Number(b === keeper) - Number(a === keeper));
+        if (untriedValidators.length === 0 || !failoverCodes.has(error.code)) throw error;
+        const { keeper: primary } = error.details;
+        untriedValidators.sort((a, b) => Number(b === primary) - Number(a === primary));
       }
     }
   }
@@ -103,7 +103,7 @@ export class DeliveryRouter {
 export const createFailoverTransport = (transports: readonly Required<DeliveryTransport>[]): DeliveryTransport => {
   let currentIndex = 0;
   const withFailover = async <T>(call: (transport: Required<DeliveryTransport>) => Promise<T>): Promise<T> => {
-    for (let remaining = transports.length - 1; ; remaining--) {
+    for (let serversLeft = transports.length - 1; ; serversLeft--) {
       const usedIndex = currentIndex;
       const transport = transports[usedIndex];
       if (transport === undefined) throw new BusOptionError('url', 'at least one');
@@ -114,7 +114,7 @@ export const createFailoverTransport = (transports: readonly Required<DeliveryTr
         // Advance to the next server, unless a concurrent request has already done so.
         if ((isUntrusted || classifyFailure(error) !== 'refused') && currentIndex === usedIndex)
           currentIndex = (usedIndex + 1) % transports.length;
-        if (!isUntrusted || remaining === 0) throw error;
+        if (!isUntrusted || serversLeft === 0) throw error;
       }
     }
   };

@@ -4,11 +4,11 @@
  */
 import type { WireOutcome } from '../../protocol/keyed/messages.ts';
 import { HttpError, isOutcome, readJsonBody } from './responses.ts';
-import { backoffMsOf, isRetryableStatus, sleep } from './retry.ts';
+import { isRetryableStatus, retryDelayMs, sleep } from './retry.ts';
 
 /**
- * A proxy or a middleware gives these statuses instead of forwarding a request. 404 and 405 are not among them, because
- * nginx also gives those if it cannot serve its error page after a lost response.
+ * A proxy or a middleware returns these statuses instead of forwarding a request. 404 and 405 are not among them,
+ * because nginx also returns those if it cannot serve its error page after a lost response.
  */
 const refusingStatuses = [400, 401, 402, 403, 413, 414, 415, 422, 431];
 /** These errors come from the actor's table of request ids. */
@@ -41,7 +41,7 @@ export class EventRequest {
       let failure: unknown;
       try {
         const result = await this.#attempt();
-        // No process has read the actor's record, in which an earlier attempt may be stored.
+        // The actor's record could not be read, so it is unknown whether an earlier attempt is stored in it.
         if (result.reason === 'unreadable' && this.#mayHaveArrived) return undefined;
         if (result.outcome === 'unknown') this.#mayHaveArrived = true;
         // Release 0.5 reports overload as a failure.
@@ -55,7 +55,7 @@ export class EventRequest {
         }
         this.#mayHaveArrived ||= !wasShed(error);
       }
-      await sleep(backoffMsOf(failures, failure), signal);
+      await sleep(retryDelayMs(failures, failure), signal);
     }
     return undefined;
   }

@@ -18,8 +18,8 @@ export const readEventStream = async (
   onEvent: (message: EventSourceMessage) => void,
 ): Promise<void> => {
   const { signal } = connection;
-  const onSilence = (): void => connection.abort(new Error(`the event stream was silent for ${idleTimeoutMs} ms`));
-  let silence = setTimeout(onSilence, idleTimeoutMs);
+  const onIdle = (): void => connection.abort(new Error(`the event stream was silent for ${idleTimeoutMs} ms`));
+  let idleTimer = setTimeout(onIdle, idleTimeoutMs);
   try {
     const response = await open(signal);
     const { ok, body, headers, status } = response;
@@ -28,13 +28,13 @@ export const readEventStream = async (
     const parser = createParser({ onEvent: (message) => signal.aborted || onEvent(message) });
     // Safari cannot iterate over a stream with `for await`.
     const reader = body.pipeThrough(new TextDecoderStream(), { signal }).getReader();
-    for (let read = await reader.read(); !read.done; read = await reader.read()) {
-      clearTimeout(silence);
-      silence = setTimeout(onSilence, idleTimeoutMs);
-      parser.feed(read.value);
+    for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+      clearTimeout(idleTimer);
+      idleTimer = setTimeout(onIdle, idleTimeoutMs);
+      parser.feed(chunk.value);
     }
   } finally {
-    clearTimeout(silence);
+    clearTimeout(idleTimer);
     connection.abort();
   }
 };

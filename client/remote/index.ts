@@ -4,7 +4,7 @@
  */
 import { RemoteActorRef } from './ref.ts';
 import { Subscriptions } from './subscriptions.ts';
-import { type Fetch, pathOf } from './transport.ts';
+import { actorPath, type Fetch } from './transport.ts';
 import type { Definition, RemoteConnection, RemoteRef } from './types.ts';
 
 export { HttpError } from './responses.ts';
@@ -52,14 +52,14 @@ export const connect = <Actors extends Record<keyof Actors, Definition> = Record
   options: ConnectOptions = {},
 ): RemoteClient<Actors> => {
   warnAboutUnknownOptions('connect', options, connectOptions);
-  const base = String(url).replace(/\/+$/, '');
+  const baseUrl = String(url).replace(/\/+$/, '');
   // A relative URL is allowed even outside a browser, because pages are also rendered on servers.
-  if (!/^(https?:\/\/[^/?#]+|(?=\/)|$)[^?#]*$/.test(base))
-    throw new TypeError(`the URL must start with http://, https:// or /, and have no query; got '${base}'`);
-  const fetchPath: Fetch = async (path, init) => (options.fetch ?? fetch)(`${base}/${path}`, init);
+  if (!/^(https?:\/\/[^/?#]+|(?=\/)|$)[^?#]*$/.test(baseUrl))
+    throw new TypeError(`the URL must start with http://, https:// or /, and have no query; got '${baseUrl}'`);
+  const fetchPath: Fetch = async (path, init) => (options.fetch ?? fetch)(`${baseUrl}/${path}`, init);
   const subscriptions = new Subscriptions(fetchPath);
   const refs = new Map<string, WeakRef<RemoteActorRef>>();
-  const collected = new FinalizationRegistry<string>((path) => {
+  const cleanupRegistry = new FinalizationRegistry<string>((path) => {
     if (refs.get(path)?.deref() === undefined) refs.delete(path);
   });
   const actor = (name: string, key: string): RemoteActorRef => {
@@ -67,12 +67,12 @@ export const connect = <Actors extends Record<keyof Actors, Definition> = Record
     if (typeof key !== 'string' || ['', '.', '..'].includes(key))
       throw new TypeError(`the key must be a string other than '', '.' and '..'; got ${JSON.stringify(key)}`);
     const address = { actor: name, key };
-    const path = pathOf(address);
-    const known = refs.get(path)?.deref();
-    if (known !== undefined) return known;
+    const path = actorPath(address);
+    const existingRef = refs.get(path)?.deref();
+    if (existingRef !== undefined) return existingRef;
     const ref = new RemoteActorRef(address, fetchPath, subscriptions);
     refs.set(path, new WeakRef(ref));
-    collected.register(ref, path);
+    cleanupRegistry.register(ref, path);
     return ref;
   };
   return { actor, connection: subscriptions.connection } as unknown as RemoteClient<Actors>;

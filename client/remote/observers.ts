@@ -6,11 +6,11 @@ export type Listener<T> = Observer<T> | ((value: T) => void);
 /** Lets the platform report an error that has no handler, as XState does. */
 const reportUnhandled = (error: unknown): void => void Promise.reject(error);
 
-const guarded =
-  <T>(call: (value: T) => void) =>
+const withErrorReporting =
+  <T>(callback: (value: T) => void) =>
   (value: T): void => {
     try {
-      call(value);
+      callback(value);
     } catch (error) {
       reportUnhandled(error);
     }
@@ -23,10 +23,10 @@ interface GuardedObserver<T> {
 
 export class Observers<T> extends Set<GuardedObserver<T>> {
   register(listener: Listener<T>): GuardedObserver<T> {
-    const given: Observer<T> = typeof listener === 'function' ? { next: listener } : listener;
+    const userObserver: Observer<T> = typeof listener === 'function' ? { next: listener } : listener;
     const observer = {
-      next: guarded((value: T) => given.next?.(value)),
-      error: guarded(given.error?.bind(given) ?? reportUnhandled),
+      next: withErrorReporting((value: T) => userObserver.next?.(value)),
+      error: withErrorReporting(userObserver.error?.bind(userObserver) ?? reportUnhandled),
     };
     this.add(observer);
     return observer;

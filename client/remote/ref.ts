@@ -8,7 +8,7 @@ import { type Listener, Observers } from './observers.ts';
 import { sleep } from './retry.ts';
 import { readState } from './stateReads.ts';
 import type { Subscriptions } from './subscriptions.ts';
-import { type ActorAddress, type Fetch, pathOf } from './transport.ts';
+import { type ActorAddress, actorPath, type Fetch } from './transport.ts';
 import type { RemoteOutcome, RemoteRequestOptions, RemoteView } from './types.ts';
 
 const defaultTimeoutMs = 30_000;
@@ -16,7 +16,7 @@ const idBytes = 16;
 
 type Snapshot = RemoteView | null;
 
-const viewOf = (view: WireView): RemoteView =>
+const toRemoteView = (view: WireView): RemoteView =>
   Object.defineProperty({ ...view, tags: new Set(view.tags) }, 'matches', {
     value: (state: StateValue) => matchesState(state, view.value as StateValue),
   }) as unknown as RemoteView;
@@ -31,7 +31,7 @@ export class RemoteActorRef {
   readonly #subscriptions: Subscriptions;
   readonly #observers = new Observers<Snapshot>();
   #lastRequest: Promise<unknown> = Promise.resolve();
-  #leave: (() => void) | undefined;
+  #unsubscribe: (() => void) | undefined;
   #snapshot: Snapshot | undefined;
   #json: string | undefined;
   #error: unknown;
@@ -48,22 +48,22 @@ export class RemoteActorRef {
     // An id that cannot be a header throws here. Inside `fetch`, it would look like a network error.
     const headers = Object.fromEntries(new Headers({ 'content-type': 'application/json', 'idempotency-key': id }));
     const body = JSON.stringify(event);
-    const finished = new AbortController();
-    const { signal } = finished;
+    const abortController = new AbortController();
+    const { signal } = abortController;
     const request = new EventRequest(() =>
-      this.#fetch(pathOf(this.#address), { method: 'POST', headers, body, signal }),
+      this.#fetch(actorPath(this.#address), { method: 'POST', headers, body, signal }),
     );
-    const running = this.#lastRequest.then(() => request.run(signal));
+    const pendingOutcome = this.#lastRequest.then(() => request.run(signal));
     // The caller receives the rejection, and the next request only waits for its turn.
-    this.#lastRequest = Promise.allSettled([running]);
+    this.#lastRequest = Promise.allSettled([pendingOutcome]);
     try {
-      const known = await Promise.race([running, sleep(withinMs, signal)]);
+      const wireOutcome = await Promise.race([pendingOutcome, sleep(withinMs, signal)]);
       const { cause } = request;
-      if (known === undefined) return { outcome: 'unknown', id, ...(cause !== undefined && { cause }) };
-      const { view, ...result } = known;
-      return { ...result, ...(view && { view: viewOf(view) }) } as RemoteOutcome;
+      if (wireOutcome === undefined) return { outcome: 'unknown', id, ...(cause !== undefined && { cause }) };
+      const { view, ...result } = wireOutcome;
+      return { ...result, ...(view && { view: toRemoteView(view) }) } as RemoteOutcome;
     } finally {
-      finished.abort();
+      abortController.abort();
     }
   };
 
@@ -71,7 +71,7 @@ export class RemoteActorRef {
 
   readonly peek = async (): Promise<Snapshot> => {
     const view = await readState(this.#fetch, this.#address);
-    return view && viewOf(view);
+    return view && toRemoteView(view);
   };
 
   readonly getSnapshot = (): Snapshot | undefined => {
@@ -82,7 +82,7 @@ export class RemoteActorRef {
   readonly subscribe = (listener: Listener<Snapshot>): Subscription => {
     const observer = this.#observers.register(listener);
     this.#error = undefined;
-    this.#leave ??= this.#subscriptions.add({
+    this.#unsubscribe ??= this.#subscriptions.add({
       ...this.#address,
       onState: (json) => this.#receive(json),
       onRejected: (error) => {
@@ -102,17 +102,17 @@ export class RemoteActorRef {
     if (json === this.#json) return;
     const view = JSON.parse(json) as WireView | null;
     this.#json = json;
-    this.#snapshot = view && viewOf(view);
+    this.#snapshot = view && toRemoteView(view);
     this.#observers.next(this.#snapshot);
   }
 
-  /** The state is discarded with the subscription, because the caller may have lost its access by the next one. */
+  /** Ends the subscription and discards its state, because the caller may lose access before it subscribes again. */
   #reset(error: unknown): void {
-    const leave = this.#leave;
-    this.#leave = undefined;
+    const unsubscribe = this.#unsubscribe;
+    this.#unsubscribe = undefined;
     this.#error = error;
     this.#snapshot = undefined;
     this.#json = undefined;
-    leave?.();
+    unsubscribe?.();
   }
 }

@@ -23,7 +23,7 @@ export const sleep = (delayMs: number, signal: AbortSignal): Promise<void> =>
   });
 
 /** Returns an exponential backoff with jitter. It is added to `Retry-After`, so that clients do not all return at once. */
-export const backoffMsOf = (failures: number, cause: unknown): number => {
+export const retryDelayMs = (failures: number, cause: unknown): number => {
   const backoffMs = Math.min(backoffMsMax, backoffMsMin * 2 ** failures) * (0.5 + Math.random() / 2);
   return backoffMs + (cause instanceof HttpError ? cause.retryAfterMs : 0);
 };

@@ -9,7 +9,7 @@ import { readEventStream } from './eventStream.ts';
 import { HttpError } from './responses.ts';
 import { isRetryableStatus } from './retry.ts';
 import { ReadQueue, readState } from './stateReads.ts';
-import { type ActorAddress, type Fetch, type FetchInit, pathOf } from './transport.ts';
+import { type ActorAddress, actorPath, type Fetch, type FetchInit } from './transport.ts';
 
 export interface Subscriber extends ActorAddress {
   /** The id of the last state that it received. */
@@ -26,19 +26,19 @@ export interface SessionOptions {
   readonly provenRoutes: Set<'shared' | 'single'>;
   /** The number of sessions in a row that have failed. */
   readonly failures: number;
-  /** Every subscription has had an answer. `error` is set if one of them has failed and needs another session. */
+  /** Called when every subscription has a result. `error` is set if one of them failed and needs another session. */
   readonly onSettled: (error: HttpError | undefined) => void;
   /** `error` is undefined if the server ended a working stream, as it does regularly. */
   readonly onEnd: (error: unknown) => void;
 }
 
 const accept = 'text/event-stream';
-/** One lost connection must not make a long list open a stream for each row. */
+/** Failed sessions before each subscription gets its own stream. One lost connection must not cause that fallback. */
 const failuresBeforeFallback = 2;
 
 /**
- * Whether a retry would get the same response. On a route that has worked, a foreign response is a proxy's passing fault,
- * unless it is about credentials.
+ * Whether a retry would get the same response. On a route that has worked before, a response that is not from the
+ * handler counts as a temporary proxy fault, unless it is about credentials.
  */
 const isRefusal = (error: unknown, hasWorked: boolean): error is HttpError => {
   if (!(error instanceof HttpError) || error.status >= 500 || isRetryableStatus(error.status)) return false;
@@ -48,22 +48,23 @@ const isRefusal = (error: unknown, hasWorked: boolean): error is HttpError => {
 export class Session {
   readonly #options: SessionOptions;
   readonly #connections: AbortController[] = [];
-  readonly #unanswered: Set<Subscriber>;
+  readonly #pendingSubscribers: Set<Subscriber>;
   readonly #reads = new ReadQueue();
-  /** These wait for the next session. */
-  readonly #failed = new Set<Subscriber>();
+  /** The subscribers that are retried in the next session. */
+  readonly #failedSubscribers = new Set<Subscriber>();
   #failure: HttpError | undefined;
   #isClosed = false;
 
   constructor(options: SessionOptions) {
     this.#options = options;
-    this.#unanswered = new Set(options.subscribers);
-    const waiting = [...options.subscribers];
-    while (waiting.length > 0) void this.#followShared(waiting.splice(0, subscriptionsPerStreamMax));
+    this.#pendingSubscribers = new Set(options.subscribers);
+    const remainingSubscribers = [...options.subscribers];
+    while (remainingSubscribers.length > 0)
+      void this.#followShared(remainingSubscribers.splice(0, subscriptionsPerStreamMax));
   }
 
   get isSettled(): boolean {
-    return this.#unanswered.size === 0;
+    return this.#pendingSubscribers.size === 0;
   }
 
   close(): void {
@@ -83,14 +84,15 @@ export class Session {
       if (subscriber === undefined) return;
       if (type === 'state') this.#onState(subscriber, message);
       if (type === 'changed') this.#reads.add(subscriber, () => this.#readChanged(subscriber, message));
-      if (type === 'unchanged') this.#onAnswered(subscriber);
+      if (type === 'unchanged') this.#markSettled(subscriber);
       if (type !== 'error') return;
       errorCount++;
       this.#onError(subscriber, JSON.parse(message.data));
     };
     try {
       await this.#read(sharedStreamPath, { method: 'POST', headers, body: JSON.stringify({ subscriptions }) }, onEvent);
-      // The server ends a stream without subscriptions at once, but they continue elsewhere.
+      // If every subscription failed, the server ends the stream at once. They are retried separately, so the session
+      // continues.
       if (errorCount < subscribers.length) this.#end();
     } catch (error) {
       if (!this.#isClosed) this.#onSharedFailed(subscribers, error);
@@ -117,7 +119,7 @@ export class Session {
   async #followSingle(subscriber: Subscriber): Promise<void> {
     const { provenRoutes } = this.#options;
     try {
-      await this.#read(pathOf(subscriber), { headers: { accept } }, (message) => {
+      await this.#read(actorPath(subscriber), { headers: { accept } }, (message) => {
         provenRoutes.add('single');
         this.#onState(subscriber, message);
       });
@@ -129,8 +131,8 @@ export class Session {
 
   async #readChanged(subscriber: Subscriber, { id }: EventSourceMessage): Promise<void> {
     const { fetch, subscribers } = this.#options;
-    if (this.#isClosed || this.#failed.has(subscriber) || !subscribers.has(subscriber))
-      return this.#onAnswered(subscriber);
+    if (this.#isClosed || this.#failedSubscribers.has(subscriber) || !subscribers.has(subscriber))
+      return this.#markSettled(subscriber);
     try {
       const data = JSON.stringify(await readState(fetch, subscriber));
       if (!this.#isClosed) this.#onState(subscriber, { id, data });
@@ -142,10 +144,10 @@ export class Session {
   #onOwnRequestFailed(subscriber: Subscriber, error: unknown): void {
     const { provenRoutes, subscribers } = this.#options;
     if (this.#isClosed) return;
-    this.#unanswered.add(subscriber);
+    this.#pendingSubscribers.add(subscriber);
     if (isRefusal(error, provenRoutes.size > 0)) {
       if (subscribers.delete(subscriber)) subscriber.onRejected(error);
-      this.#onAnswered(subscriber);
+      this.#markSettled(subscriber);
     } else if (error instanceof HttpError && error.status !== 429 && error.retryAfterMs === 0)
       this.#retryLater(subscriber, error);
     else this.#end(error);
@@ -154,8 +156,8 @@ export class Session {
   /** The other subscriptions continue until the next session. */
   #retryLater(subscriber: Subscriber, error: HttpError): void {
     this.#failure = error;
-    this.#failed.add(subscriber);
-    this.#onAnswered(subscriber);
+    this.#failedSubscribers.add(subscriber);
+    this.#markSettled(subscriber);
   }
 
   #read(path: string, init: FetchInit, onEvent: (message: EventSourceMessage) => void): Promise<void> {
@@ -167,12 +169,12 @@ export class Session {
   #onState(subscriber: Subscriber, { id, data }: EventSourceMessage): void {
     if (this.#options.subscribers.has(subscriber)) subscriber.onState(data);
     subscriber.lastId = id;
-    this.#onAnswered(subscriber);
+    this.#markSettled(subscriber);
   }
 
   #onError(subscriber: Subscriber, body: { readonly status: number }): void {
     const error = new HttpError(body.status, body);
-    this.#unanswered.add(subscriber);
+    this.#pendingSubscribers.add(subscriber);
     const { provenRoutes, failures } = this.#options;
     // An `authorize` that parses an actor's URL may throw on the shared stream's URL.
     const mayNeedOwnUrl = error.status === 500 && (provenRoutes.has('single') || failures >= failuresBeforeFallback);
@@ -180,8 +182,8 @@ export class Session {
     else this.#retryLater(subscriber, error);
   }
 
-  #onAnswered(subscriber: Subscriber): void {
-    if (this.#unanswered.delete(subscriber) && this.isSettled && !this.#isClosed)
+  #markSettled(subscriber: Subscriber): void {
+    if (this.#pendingSubscribers.delete(subscriber) && this.isSettled && !this.#isClosed)
       this.#options.onSettled(this.#failure);
   }
 

@@ -1,7 +1,7 @@
 /** Reads states from the URLs of their actors: once for `peek`, or whenever a shared stream reports a change. */
 import type { WireView } from '../../protocol/keyed/messages.ts';
 import { HttpError, isView, readJsonBody } from './responses.ts';
-import { type ActorAddress, type Fetch, pathOf } from './transport.ts';
+import { type ActorAddress, actorPath, type Fetch } from './transport.ts';
 
 const readTimeoutMs = 30_000;
 /** Of a browser's six connections over HTTP/1.1, this leaves one for the stream and two for the page. */
@@ -9,7 +9,7 @@ const parallelReads = 3;
 
 /** @throws HttpError; the error of `fetch` if the server is unreachable */
 export const readState = async (fetch: Fetch, address: ActorAddress): Promise<WireView | null> => {
-  const response = await fetch(pathOf(address), { headers: {}, signal: AbortSignal.timeout(readTimeoutMs) });
+  const response = await fetch(actorPath(address), { headers: {}, signal: AbortSignal.timeout(readTimeoutMs) });
   const body = await readJsonBody(response);
   if (response.ok && isView(body)) return body;
   const error = new HttpError(response.status, body, response.headers);
@@ -19,22 +19,22 @@ export const readState = async (fetch: Fetch, address: ActorAddress): Promise<Wi
 
 /** Runs one read of an actor at a time, so that its states stay in order. A waiting read is replaced by a newer one. */
 export class ReadQueue {
-  readonly #waiting = new Map<ActorAddress, () => Promise<void>>();
-  readonly #running = new Set<ActorAddress>();
+  readonly #queuedReads = new Map<ActorAddress, () => Promise<void>>();
+  readonly #activeReads = new Set<ActorAddress>();
 
   add(address: ActorAddress, read: () => Promise<void>): void {
-    this.#waiting.set(address, read);
+    this.#queuedReads.set(address, read);
     this.#startReads();
   }
 
   #startReads(): void {
-    for (const [address, read] of this.#waiting) {
-      if (this.#running.size >= parallelReads) return;
-      if (this.#running.has(address)) continue;
-      this.#waiting.delete(address);
-      this.#running.add(address);
+    for (const [address, read] of this.#queuedReads) {
+      if (this.#activeReads.size >= parallelReads) return;
+      if (this.#activeReads.has(address)) continue;
+      this.#queuedReads.delete(address);
+      this.#activeReads.add(address);
       void read().finally(() => {
-        this.#running.delete(address);
+        this.#activeReads.delete(address);
         this.#startReads();
       });
     }

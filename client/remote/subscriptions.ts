@@ -3,14 +3,14 @@
  * subscriptions is a reconnect. The ids of the last states make that cheap, and any process can serve it.
  */
 import { Observers } from './observers.ts';
-import { backoffMsOf, delayMsMax } from './retry.ts';
+import { delayMsMax, retryDelayMs } from './retry.ts';
 import { Session, type SessionOptions, type Subscriber } from './session.ts';
 import type { Fetch } from './transport.ts';
 import type { ConnectionState, RemoteConnection } from './types.ts';
 
 /** Changes within this time, such as the rows of one render, share a reconnect. */
 const batchMs = 10;
-/** A session that is still loading gets this long before a change replaces it, so that constant changes starve nobody. */
+/** A session that is still loading gets this long before a change replaces it, so that it is not restarted forever. */
 const loadingMs = 2_000;
 
 /** Browsers have a document, and services do not. */
@@ -24,8 +24,8 @@ export class Subscriptions {
   readonly #observers = new Observers<ConnectionState>();
   #state: ConnectionState = { status: 'idle' };
   #session: Session | undefined;
-  /** It starts the next session. */
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  /** The timer that starts the next session. */
+  #connectTimer: ReturnType<typeof setTimeout> | undefined;
   #failures = 0;
 
   constructor(fetch: Fetch) {
@@ -59,20 +59,20 @@ export class Subscriptions {
       this.#setState({ status: 'idle' });
       return;
     }
-    if (this.#timer === undefined) this.#connectAfter(this.#session?.isSettled === false ? loadingMs : batchMs);
+    if (this.#connectTimer === undefined) this.#connectAfter(this.#session?.isSettled === false ? loadingMs : batchMs);
     if (this.#state.status === 'idle') this.#setState({ status: 'connecting' });
   };
 
   #disconnect(): void {
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
+    clearTimeout(this.#connectTimer);
+    this.#connectTimer = undefined;
     this.#session?.close();
     this.#session = undefined;
   }
 
   #connectAfter(delayMs: number): void {
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#connect(), Math.min(delayMs, delayMsMax));
+    clearTimeout(this.#connectTimer);
+    this.#connectTimer = setTimeout(() => this.#connect(), Math.min(delayMs, delayMsMax));
   }
 
   #connect(): void {
@@ -93,13 +93,13 @@ export class Subscriptions {
 
   #onConnected(): void {
     this.#failures = 0;
-    if (this.#timer !== undefined) this.#connectAfter(batchMs);
+    if (this.#connectTimer !== undefined) this.#connectAfter(batchMs);
     if (this.#subscribers.size === 0) this.#update();
     else this.#setState({ status: 'connected' });
   }
 
   #reconnect(error: unknown): void {
-    this.#connectAfter(backoffMsOf(this.#failures++, error));
+    this.#connectAfter(retryDelayMs(this.#failures++, error));
     if (error !== undefined) this.#setState({ status: 'reconnecting', error });
   }
 

@@ -10,9 +10,9 @@ export interface ActorAddress {
   readonly key: string;
 }
 
-export const pathOf = ({ actor, key }: ActorAddress): string => {
+export const actorPath = ({ actor, key }: ActorAddress): string => {
   const encodedKey = encodeURIComponent(key);
-  // Some proxies decode a path, but leave its query alone. The handler compares the two.
+  // Some proxies decode the slashes in a path, but leave its query alone. With the key in both, the handler notices.
   const query = /[/\\]/.test(key) ? `?actor-key=${encodedKey}` : '';
   return `${encodeURIComponent(actor)}/${encodedKey}${query}`;
 };

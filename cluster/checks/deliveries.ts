@@ -19,13 +19,13 @@ const { ok, problem, unknown } = checkResultBuilders('deliveries');
 
 export class DeliveriesMonitor implements Monitor {
   readonly #node: MonitoredNode;
-  readonly #unavailable: DebouncedFault;
+  readonly #outage: DebouncedFault;
   /** The validator that served the last probe, or why none did. Undefined before the first probe. */
-  #lastProbeResult: { readonly keeper: string } | { readonly error: unknown } | undefined;
+  #lastProbeResult: { readonly primary: string } | { readonly error: unknown } | undefined;
 
   constructor(node: MonitoredNode) {
     this.#node = node;
-    this.#unavailable = new DebouncedFault(node.world.clock, failoverMs);
+    this.#outage = new DebouncedFault(node.world.clock, failoverMs);
   }
 
   async probe(): Promise<void> {
@@ -34,12 +34,12 @@ export class DeliveriesMonitor implements Monitor {
     try {
       const { clock } = this.#node.world;
       this.#lastProbeResult = isInUse
-        ? { keeper: await deadline(clock, probeTimeoutMs, () => this.#findPrimary()) }
+        ? { primary: await deadline(clock, probeTimeoutMs, () => this.#findPrimary()) }
         : undefined;
     } catch (error) {
       this.#lastProbeResult = { error };
     }
-    this.#unavailable.observe(this.#lastProbeResult !== undefined && 'error' in this.#lastProbeResult);
+    this.#outage.observe(this.#lastProbeResult !== undefined && 'error' in this.#lastProbeResult);
   }
 
   async #findPrimary(): Promise<string> {
@@ -48,13 +48,13 @@ export class DeliveriesMonitor implements Monitor {
       await askOwn('delivery.ready', {});
       return world.identity.name;
     } catch (error) {
-      const keeper = primaryFromRedirect(error);
-      if (keeper === undefined) throw error;
-      await askVerb(world.bus, keeper, 'delivery.ready', {}).catch((probeError: unknown) => {
-        // Earlier releases do not support this method, but their error shows that the validator is running.
+      const primary = primaryFromRedirect(error);
+      if (primary === undefined) throw error;
+      await askVerb(world.bus, primary, 'delivery.ready', {}).catch((probeError: unknown) => {
+        // Releases 0.1 and 0.2 do not support this method, but their error shows that the validator is running.
         if (!(probeError instanceof IsochronError && probeError.code === 'UNKNOWN_VERB')) throw probeError;
       });
-      return keeper;
+      return primary;
     }
   }
 
@@ -64,16 +64,16 @@ export class DeliveriesMonitor implements Monitor {
       return problem('failed', `cannot deliver shares: ${actor.id} is ${actor.status}`, startChildFix(actor.id));
     if (actor?.status !== 'running') return unknown('starting');
     if (actor.state === 'draining') {
-      const resume = {
+      const resumeFix = {
         advice: 'replace the node, or resume deliveries',
         command: ['send', actor.id, 'operator.resume'],
       };
-      return problem('warning', 'not delivering shares: an operator drained this validator', resume);
+      return problem('warning', 'not delivering shares: an operator drained this validator', resumeFix);
     }
     if (actor.state === 'idle') return ok();
     const result = this.#lastProbeResult;
-    if (result !== undefined && 'keeper' in result) return ok(`served by ${result.keeper}`);
-    if (result === undefined || !this.#unavailable.isConfirmed)
+    if (result !== undefined && 'primary' in result) return ok(`served by ${result.primary}`);
+    if (result === undefined || !this.#outage.isConfirmed)
       return unknown('looking for the validator that serves deliveries');
     return problem('failed', `cannot deliver shares: ${messageOf(result.error)}`, this.#fixFor(result.error));
   }

@@ -11,7 +11,7 @@ import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
 import { flattenTree } from '../../runtime/observability/health.ts';
 import { deadline } from '../../timing/waiting.ts';
 import { messageOf } from '../errors.ts';
-import { isStoppedOrFailed, ledgerQuorumOf, showLogFix, startChildFix } from '../status/health.ts';
+import { isStoppedOrFailed, ledgerQuorum, showLogFix, startChildFix } from '../status/health.ts';
 import { formatNameList } from '../status/view.ts';
 import { checkResultBuilders, DebouncedFault, findChild, type Monitor, type MonitoredNode } from './monitor.ts';
 
@@ -34,7 +34,7 @@ export class LedgerMonitor implements Monitor {
   readonly #notCommitting: DebouncedFault;
   #status: LedgerStatus | undefined;
   /** Why the last probe failed. */
-  #error = '';
+  #probeError = '';
   /**
    * Error code of the last failed proposal at the current height. It is cleared only by a new block, because failures
    * also stop when a pending change, such as a revocation, expires uncommitted.
@@ -55,10 +55,10 @@ export class LedgerMonitor implements Monitor {
       await deadline(this.#node.world.clock, probeTimeoutMs, () => this.#fetchStatus());
     } catch (error) {
       this.#status = undefined;
-      this.#error = messageOf(error);
+      this.#probeError = messageOf(error);
     }
     this.#notVoting.observe(this.#status?.votes !== true && this.#status?.state !== 'stopped');
-    this.#noQuorum.observe(!this.#validators().hasQuorum);
+    this.#noQuorum.observe(!this.#quorumStatus().hasQuorum);
     this.#notCommitting.observe(this.#isLeader && this.#proposalError !== null);
   }
 
@@ -83,19 +83,24 @@ export class LedgerMonitor implements Monitor {
     return this.#node.system.facts.get(leaderFact)?.self === true;
   }
 
-  #validators() {
+  #quorumStatus() {
     const { system, world } = this.#node;
-    const all = (system.facts.get(membersFact)?.validators ?? []).map(({ name }) => name);
-    const connected = new Set([world.identity.name, ...(system.facts.get(presenceFact)?.connected ?? [])]);
-    const missing = all.filter((name) => !connected.has(name)).sort();
-    const quorum = ledgerQuorumOf(all.length);
-    return { count: all.length, missing, quorum, hasQuorum: all.length - missing.length >= quorum };
+    const validatorNames = (system.facts.get(membersFact)?.validators ?? []).map(({ name }) => name);
+    const connectedNames = new Set([world.identity.name, ...(system.facts.get(presenceFact)?.connected ?? [])]);
+    const missing = validatorNames.filter((name) => !connectedNames.has(name)).sort();
+    const quorum = ledgerQuorum(validatorNames.length);
+    return {
+      count: validatorNames.length,
+      missing,
+      quorum,
+      hasQuorum: validatorNames.length - missing.length >= quorum,
+    };
   }
 
   check(): HealthCheck {
-    const down = this.#diagnoseOutage();
-    if (down !== undefined) return this.#notVotingResult(down.cause, down.fix);
-    const { count, hasQuorum, missing, quorum } = this.#validators();
+    const outage = this.#diagnoseOutage();
+    if (outage !== undefined) return this.#notVotingResult(outage.cause, outage.fix);
+    const { count, hasQuorum, missing, quorum } = this.#quorumStatus();
     if (!hasQuorum) {
       if (!this.#noQuorum.isConfirmed) return unknown(`waiting for ${formatNameList(missing)}`);
       const reason = `the ledger cannot commit blocks: it needs ${quorum} of ${count} validators and cannot reach ${formatNameList(missing)}`;
@@ -113,8 +118,9 @@ export class LedgerMonitor implements Monitor {
     const chain = findChild(this.#node, 'chain');
     if (chain === undefined || chain.status === 'restarting')
       return { cause: 'its ledger actors have crashed and are waiting to restart', fix: showLogFix(name) };
-    const down = flattenTree(chain).find(isStoppedOrFailed);
-    if (down !== undefined) return { cause: `${down.id} is ${down.status}`, fix: startChildFix(down.id) };
+    const stoppedChild = flattenTree(chain).find(isStoppedOrFailed);
+    if (stoppedChild !== undefined)
+      return { cause: `${stoppedChild.id} is ${stoppedChild.status}`, fix: startChildFix(stoppedChild.id) };
     const state = findChild(this.#node, 'sync')?.state;
     const command = ['ledger', 'start', name];
     if (state === 'stopped') return { cause: 'an operator stopped it', fix: { advice: 'resume voting', command } };
@@ -127,11 +133,11 @@ export class LedgerMonitor implements Monitor {
     const status = this.#status;
     if (this.#notVoting.isConfirmed) {
       const { name } = this.#node.world.identity;
-      if (status === undefined) return this.#notVotingResult(this.#error, showLogFix(name));
+      if (status === undefined) return this.#notVotingResult(this.#probeError, showLogFix(name));
       if (status.reason === null)
         return this.#notVotingResult('it is catching up', statusFix('wait for it to finish; to check progress'));
-      const retry = { advice: 'it retries within a minute; to retry now', command: ['ledger', 'start', name] };
-      return this.#notVotingResult(`it cannot catch up (${status.reason})`, retry);
+      const retryFix = { advice: 'it retries within a minute; to retry now', command: ['ledger', 'start', name] };
+      return this.#notVotingResult(`it cannot catch up (${status.reason})`, retryFix);
     }
     if (status?.votes !== true) return unknown('catching up');
     if (status.nextSet?.needsRecovery === true) {
@@ -149,7 +155,7 @@ export class LedgerMonitor implements Monitor {
    * otherwise a warning.
    */
   #notVotingResult(cause: string, fix: Fix): HealthCheck {
-    const { count, missing, quorum } = this.#validators();
+    const { count, missing, quorum } = this.#quorumStatus();
     return this.#isLeader || count - missing.length - 1 < quorum
       ? problem('failed', `not voting, so the ledger cannot commit blocks: ${cause}`, fix)
       : problem('warning', `not voting on ledger blocks: ${cause}`, fix);

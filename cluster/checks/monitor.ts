@@ -30,25 +30,22 @@ const probeIntervalMs = 2_000;
 const initialProbeIntervalMs = 500;
 
 const runProbeLoop = async (monitor: Monitor, clock: Clock, signal: AbortSignal): Promise<void> => {
-  for (
-    let waitMs = initialProbeIntervalMs;
-    ;
-    waitMs = monitor.check().status === 'unknown' ? initialProbeIntervalMs : probeIntervalMs
-  ) {
-    await sleepUnlessAborted(clock, waitMs, signal);
-    if (signal.aborted) return;
+  await sleepUnlessAborted(clock, initialProbeIntervalMs, signal);
+  while (!signal.aborted) {
     await monitor.probe();
+    const hasResult = monitor.check().status !== 'unknown';
+    await sleepUnlessAborted(clock, hasResult ? probeIntervalMs : initialProbeIntervalMs, signal);
   }
 };
 
 /** Runs the monitors until `close` is called. */
 export const runMonitors = (monitors: readonly Monitor[], clock: Clock) => {
-  const stop = new AbortController();
-  for (const monitor of monitors) void runProbeLoop(monitor, clock, stop.signal);
+  const abortController = new AbortController();
+  for (const monitor of monitors) void runProbeLoop(monitor, clock, abortController.signal);
   return {
     checks: (): readonly HealthCheck[] => monitors.map((monitor) => monitor.check()),
     close: async (): Promise<void> => {
-      stop.abort();
+      abortController.abort();
       await Promise.all(monitors.map((monitor) => monitor.close?.()));
     },
   };

@@ -20,25 +20,29 @@ const radioFix: Fix = { advice: 'check the radios at both ends of the link', com
 export class RadioMonitor implements Monitor {
   readonly #node: MonitoredNode;
   readonly #silence: DebouncedFault;
-  readonly #fault: DebouncedFault;
-  #frames = 0;
+  readonly #unusableWindows: DebouncedFault;
+  #lastFrameCount = 0;
   /** The latest fault. The sampler does not report it while it is retrying. */
-  #trouble: string | null = null;
+  #lastFault: string | null = null;
   #result = unknown('no window has been measured yet');
 
   constructor(node: MonitoredNode) {
     const { clock, config } = node.world;
     this.#node = node;
     this.#silence = new DebouncedFault(clock, silenceGraceMs);
-    this.#fault = new DebouncedFault(clock, silenceGraceMs + faultGraceEpochs * config.parameters.epochDurationMs);
+    this.#unusableWindows = new DebouncedFault(
+      clock,
+      silenceGraceMs + faultGraceEpochs * config.parameters.epochDurationMs,
+    );
   }
 
   async probe(): Promise<void> {
     const { askOwn, world } = this.#node;
     const { name } = world.identity;
-    const ask = () => askVerb({ ask: (_, verb, request) => askOwn(verb, request) }, name, 'hardware.status', {});
+    const fetchStatus = () =>
+      askVerb({ ask: (_, verb, request) => askOwn(verb, request) }, name, 'hardware.status', {});
     try {
-      this.#result = this.#evaluate(await deadline(world.clock, statusTimeoutMs, ask, { what: 'the sampler' }));
+      this.#result = this.#evaluate(await deadline(world.clock, statusTimeoutMs, fetchStatus, { what: 'the sampler' }));
     } catch (error) {
       this.#silence.observe(true);
       const reason = `the sampler does not respond: ${errorText(error)}`;
@@ -57,14 +61,15 @@ export class RadioMonitor implements Monitor {
   }
 
   #evaluate({ epoch, frames, reason, trouble }: HardwareStatus): HealthCheck {
-    this.#trouble = reason === null ? null : (trouble ?? this.#trouble);
-    const isSilent = this.#trouble === 'deviceLost' || (this.#trouble === 'tooFewFrames' && frames <= this.#frames);
-    this.#frames = frames;
+    this.#lastFault = reason === null ? null : (trouble ?? this.#lastFault);
+    const isSilent =
+      this.#lastFault === 'deviceLost' || (this.#lastFault === 'tooFewFrames' && frames <= this.#lastFrameCount);
+    this.#lastFrameCount = frames;
     // Frames from unknown senders also count in `frames`, so they do not end a confirmed failure.
-    this.#silence.observe(isSilent || (this.#silence.isConfirmed && this.#trouble === 'tooFewFrames'));
-    this.#fault.observe(reason !== null);
+    this.#silence.observe(isSilent || (this.#silence.isConfirmed && this.#lastFault === 'tooFewFrames'));
+    this.#unusableWindows.observe(reason !== null);
     if (this.#silence.isConfirmed) return problem('failed', `the radio delivers nothing: ${reason}`, radioFix);
-    if (this.#fault.isConfirmed)
+    if (this.#unusableWindows.isConfirmed)
       return problem('warning', `the radio's measurements are unusable: ${reason}`, radioFix);
     if (isSilent || epoch === null) return unknown(reason ?? 'no window has been measured yet');
     return ok('measuring the channel');

@@ -32,15 +32,15 @@ type Connection = Parameters<typeof fetchServerStats>[0];
 interface RoutesOptions {
   readonly files: Pick<ClusterFiles, 'dir'> & { readonly config: Pick<ClusterFiles['config'], 'cluster' | 'nats'> };
   /** The running servers of this process, with the names of their validators. */
-  readonly own: () => readonly { readonly name: string; readonly url: string }[];
+  readonly ownServers: () => readonly { readonly name: string; readonly url: string }[];
   /** The number of servers that the cluster was created with. Servers added later are listed in the membership. */
-  readonly firstServers: number;
+  readonly initialServerCount: number;
   readonly membership: () => Pick<Snapshot, 'members'>;
   /** The nkey seed of this process. */
   readonly seed: string;
   readonly clock: Clock;
   /** Whether problem reports identify the affected server. This is needed when the process runs several servers. */
-  readonly namesServers: boolean;
+  readonly includesServerName: boolean;
 }
 
 export class RoutesMonitor implements Monitor {
@@ -66,24 +66,27 @@ export class RoutesMonitor implements Monitor {
   }
 
   async probe(): Promise<void> {
-    const { clock, firstServers, membership, own } = this.#options;
+    const { clock, initialServerCount, membership, ownServers } = this.#options;
     if (clock.elapsed() < this.#retry.atMs) return;
-    const initialValidators = initialValidatorNames(firstServers);
-    const expected = membership()
+    const initialValidators = initialValidatorNames(initialServerCount);
+    const expectedNames = membership()
       .members.filter(({ role }) => role === 'validator')
       .flatMap(({ addresses, name }) =>
         initialValidators.includes(name) || addresses.flatMap(toServerUrls).length > 0 ? name : [],
       );
-    const servers = own();
+    const servers = ownServers();
     for (const url of this.#connections.keys())
-      if (!servers.some((one) => one.url === url)) await this.#disconnect(url);
+      if (!servers.some((server) => server.url === url)) await this.#disconnect(url);
     // The server of a removed validator is being shut down.
-    const members = servers.filter(({ name }) => expected.includes(name));
+    const memberServers = servers.filter(({ name }) => expectedNames.includes(name));
     try {
-      const found = await Promise.all(members.map((server) => this.#findMissingRoutes(server, expected)));
-      const incomplete = found.filter(({ missing }) => missing.length > 0);
-      this.#missingRoutesFault.observe(incomplete.length > 0);
-      this.#result = members.length === 0 ? unknown('no nats-server is running') : this.#resultOf(incomplete, expected);
+      const results = await Promise.all(memberServers.map((server) => this.#findMissingRoutes(server, expectedNames)));
+      const incompleteServers = results.filter(({ missing }) => missing.length > 0);
+      this.#missingRoutesFault.observe(incompleteServers.length > 0);
+      this.#result =
+        memberServers.length === 0
+          ? unknown('no nats-server is running')
+          : this.#toCheckResult(incompleteServers, expectedNames);
       this.#retry = { afterMs: 0, atMs: 0 };
     } catch (error) {
       const afterMs = Math.min(retryMsMax, 2 * this.#retry.afterMs || reconnectMs);
@@ -92,31 +95,34 @@ export class RoutesMonitor implements Monitor {
     }
   }
 
-  #resultOf(
-    incomplete: readonly { readonly name: string; readonly missing: readonly string[] }[],
+  #toCheckResult(
+    incompleteServers: readonly { readonly name: string; readonly missing: readonly string[] }[],
     { length }: readonly string[],
   ): HealthCheck {
-    if (incomplete.length === 0) return length === 1 ? singleServerCheck : ok(`full mesh of ${length} nats-servers`);
+    if (incompleteServers.length === 0)
+      return length === 1 ? singleServerCheck : ok(`full mesh of ${length} nats-servers`);
     if (!this.#missingRoutesFault.isConfirmed) return unknown('the nats-servers are connecting');
-    const reasons = incomplete.map(({ name, missing }) => {
+    const reasons = incompleteServers.map(({ name, missing }) => {
       const reason = `no NATS route to ${formatNameList(missing)}`;
-      return this.#options.namesServers ? `${name}: ${reason}` : reason;
+      return this.#options.includesServerName ? `${name}: ${reason}` : reason;
     });
     const advice = 'start the missing nats-server, or open the route port (6222 by default) in both directions; see';
     return problem('warning', reasons.join('; '), { advice, command: ['servers'] });
   }
 
-  async #findMissingRoutes({ name, url }: { readonly name: string; readonly url: string }, all: readonly string[]) {
+  async #findMissingRoutes(
+    { name, url }: { readonly name: string; readonly url: string },
+    expectedNames: readonly string[],
+  ) {
     const { cluster } = this.#options.files.config;
     try {
-      const own = serverName(cluster, name);
-      const stats = (await fetchServerStats(await this.#getConnection(url))).find((one) =>
-        isServerNamed(own, one.name),
+      const ownName = serverName(cluster, name);
+      const stats = (await fetchServerStats(await this.#getConnection(url))).find((server) =>
+        isServerNamed(ownName, server.name),
       );
       if (stats === undefined) throw new Error(`${url} sent no statistics`);
-      const isRouted = (other: string) =>
-        stats.routes.some((route) => isServerNamed(serverName(cluster, other), route));
-      return { name, missing: all.filter((other) => other !== name && !isRouted(other)) };
+      const isRouted = (peer: string) => stats.routes.some((route) => isServerNamed(serverName(cluster, peer), route));
+      return { name, missing: expectedNames.filter((peer) => peer !== name && !isRouted(peer)) };
     } catch (error) {
       await this.#disconnect(url);
       throw error;

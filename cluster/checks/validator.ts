@@ -26,17 +26,17 @@ const createRoutesMonitors = (
   if (nats.servers === undefined) return [{ probe: async () => undefined, check: () => singleServerCheck }];
   if (server === undefined) return [];
   const { url } = server;
-  const firstServers = countInitialServers(files, url);
+  const initialServerCount = countInitialServers(files, url);
   const membership = () => currentSnapshot(system)?.snapshot ?? files.snapshot;
   // While the server is not running, another process may be listening on its port.
-  const own = () => (server.missing === undefined ? [{ name, url }] : []);
-  const options = { files, firstServers, own, membership, seed: files.natsSeed, clock: world.clock };
-  return [new RoutesMonitor({ ...options, namesServers: false })];
+  const ownServers = () => (server.missing === undefined ? [{ name, url }] : []);
+  const options = { files, initialServerCount, ownServers, membership, seed: files.natsSeed, clock: world.clock };
+  return [new RoutesMonitor({ ...options, includesServerName: false })];
 };
 
 /** Returns the number of initial servers. A validator that joined later lists those servers plus its own. */
 const countInitialServers = ({ config, dir }: NodeFiles, url: string): number => {
   const count = (readServerFile(dir)?.routes.others.length ?? 0) + 1;
   if (initialValidatorNames(count).includes(config.name)) return count;
-  return config.nats.servers?.filter((one) => one !== url).length ?? 0;
+  return config.nats.servers?.filter((serverUrl) => serverUrl !== url).length ?? 0;
 };

@@ -27,14 +27,14 @@ export const readDeliveryEvents = (
       if (existsSync(`${file}${suffix}`)) copyFileSync(`${file}${suffix}`, `${copy}${suffix}`);
     const tables = openTables(copy, { clock, schema: deliverySchema });
     try {
-      // Older versions have no audit log.
+      // A database from release 0.2 or 0.3 has no audit log.
       if (tables.row("SELECT 1 FROM sqlite_schema WHERE name = 'event'") === undefined) return [];
-      const found: DeliveryEvent[] = [];
+      const events: DeliveryEvent[] = [];
       for (let page = listEvents(tables, request).events; page.length > 0; ) {
-        found.push(...page);
+        events.push(...page);
         page = listEvents(tables, { ...request, after: page.at(-1) }).events;
       }
-      return found;
+      return events;
     } finally {
       tables.close();
     }

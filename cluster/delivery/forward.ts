@@ -25,7 +25,7 @@ export interface ForwardingContext {
 }
 
 export const createForwarder = ({ world, askOwn }: ForwardingContext): ForwardDelivery => {
-  const ask: ForwardDelivery = async (verb, message) => {
+  const forward: ForwardDelivery = async (verb, message) => {
     try {
       return (await askOwn(verb, message)) as object;
     } catch (error) {
@@ -35,7 +35,7 @@ export const createForwarder = ({ world, askOwn }: ForwardingContext): ForwardDe
     }
   };
   return (verb, message) =>
-    ask(verb, message).catch(async (error: unknown) => {
+    forward(verb, message).catch(async (error: unknown) => {
       if (error instanceof IsochronError && error.code === 'SIGNATURE_INVALID')
         await delay(world.clock, invalidSignatureDelayMs);
       throw error;

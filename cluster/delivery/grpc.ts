@@ -31,7 +31,7 @@ import type { DeliveryHealth } from './health.ts';
 
 type RequestTracker = Pick<Connections, 'beginRequest'>;
 
-const options = {
+const serverOptions = {
   'grpc.max_receive_message_length': deliveryMessageBytesMax,
   'grpc.max_concurrent_streams': 64,
   // gRPC notifies the client before it closes an idle connection, which `Connections` does not do.
@@ -42,13 +42,13 @@ const options = {
 };
 
 /** Creates a gRPC server that does not listen itself. Pass each connection to `take`. */
-export const createGrpcServer = (ask: ForwardDelivery, health: DeliveryHealth, connections: RequestTracker) => {
-  const server = new Server(options);
+export const createGrpcServer = (forward: ForwardDelivery, health: DeliveryHealth, connections: RequestTracker) => {
+  const server = new Server(serverOptions);
   const service = fromJSON(grpcDescriptor(), grpcOptions)[grpcService] as unknown as ServiceDefinition;
   const methods = Object.keys(grpcMethods) as GrpcMethod[];
   server.addService(
     service,
-    Object.fromEntries(methods.map((method) => [method, createUnaryHandler(ask, method, connections)])),
+    Object.fromEntries(methods.map((method) => [method, createUnaryHandler(forward, method, connections)])),
   );
   server.addService(
     fromJSON(grpcHealthDescriptor())[grpcHealthService] as ServiceDefinition,
@@ -66,11 +66,11 @@ export const createGrpcServer = (ask: ForwardDelivery, health: DeliveryHealth, c
 const healthServices: ReadonlySet<string> = new Set(['', grpcService]);
 
 const createHealthHandlers = ({ isServing, onChange }: DeliveryHealth, connections: RequestTracker) => {
-  const statusOf = (isHealthy: boolean) => ({ status: isHealthy ? grpcHealth.SERVING : grpcHealth.NOT_SERVING });
+  const toHealthReply = (isHealthy: boolean) => ({ status: isHealthy ? grpcHealth.SERVING : grpcHealth.NOT_SERVING });
   return {
     Check: ({ request }: HealthCall, reply: sendUnaryData<object>): void =>
       healthServices.has(request.service)
-        ? void isServing().then((isHealthy) => reply(null, statusOf(isHealthy)))
+        ? void isServing().then((isHealthy) => reply(null, toHealthReply(isHealthy)))
         : reply({ code: status.NOT_FOUND, details: `unknown service ${request.service}` }),
     Watch: (call: HealthCall & ServerWritableStream<object, object>): void => {
       call.once('cancelled', connections.beginRequest(call.getPeer()));
@@ -80,7 +80,7 @@ const createHealthHandlers = ({ isServing, onChange }: DeliveryHealth, connectio
       }
       call.once(
         'cancelled',
-        onChange((isHealthy) => call.write(statusOf(isHealthy))),
+        onChange((isHealthy) => call.write(toHealthReply(isHealthy))),
       );
     },
   };
@@ -91,15 +91,15 @@ interface HealthCall {
 }
 
 const createUnaryHandler =
-  (ask: ForwardDelivery, method: GrpcMethod, connections: RequestTracker) =>
+  (forward: ForwardDelivery, method: GrpcMethod, connections: RequestTracker) =>
   (call: ServerUnaryCall<object, object>, reply: sendUnaryData<object>): void => {
-    const done = connections.beginRequest(call.getPeer());
-    ask(grpcMethods[method].verb, call.request)
+    const endRequest = connections.beginRequest(call.getPeer());
+    forward(grpcMethods[method].verb, call.request)
       .then(
-        (answer) => reply(null, answer),
-        (error: unknown) => reply(grpcErrorOf(error)),
+        (response) => reply(null, response),
+        (error: unknown) => reply(toGrpcError(error)),
       )
-      .finally(done);
+      .finally(endRequest);
   };
 
 /** Maps HTTP status codes to gRPC status codes. The specific error code is in `isochron-code`. */
@@ -114,11 +114,11 @@ const grpcStatusByHttpStatus: Readonly<Record<number, status>> = {
   504: status.DEADLINE_EXCEEDED,
 };
 
-const grpcErrorOf = (error: unknown) => {
+const toGrpcError = (error: unknown) => {
   const { code, message, details } = errorReply(error).body.error;
   const metadata = new Metadata();
   metadata.set(grpcErrorCode, code);
   metadata.set(grpcErrorDetails, encodeURIComponent(JSON.stringify(details)));
-  const number = error instanceof IsochronError ? error.status : 500;
-  return { code: grpcStatusByHttpStatus[number] ?? status.INTERNAL, details: message, metadata };
+  const httpStatus = error instanceof IsochronError ? error.status : 500;
+  return { code: grpcStatusByHttpStatus[httpStatus] ?? status.INTERNAL, details: message, metadata };
 };

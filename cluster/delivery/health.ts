@@ -25,7 +25,7 @@ interface HealthContext extends ForwardingContext {
 export const createDeliveryHealth = ({ askOwn, system, world }: HealthContext): DeliveryHealth => {
   const { bus, clock } = world;
   let cached: { readonly answer: Promise<boolean>; readonly untilMs: number } | undefined;
-  const ask = async (): Promise<boolean> => {
+  const probe = async (): Promise<boolean> => {
     try {
       await askOwn('delivery.ready', {});
       return true;
@@ -38,22 +38,22 @@ export const createDeliveryHealth = ({ askOwn, system, world }: HealthContext): 
   const isServing = async (): Promise<boolean> => {
     if (system.facts.get(deliveringFact) !== true) return false;
     if (cached === undefined || clock.elapsed() > cached.untilMs)
-      cached = { answer: ask(), untilMs: clock.elapsed() + cacheMs };
+      cached = { answer: probe(), untilMs: clock.elapsed() + cacheMs };
     return cached.answer;
   };
   const onChange: DeliveryHealth['onChange'] = (listener) => {
-    const stop = new AbortController();
-    let last: boolean | undefined;
+    const abortController = new AbortController();
+    let lastResult: boolean | undefined;
     const poll = async (): Promise<void> => {
-      const now = await isServing();
-      if (now === last || stop.signal.aborted) return;
-      last = now;
-      listener(now);
+      const result = await isServing();
+      if (result === lastResult || abortController.signal.aborted) return;
+      lastResult = result;
+      listener(result);
     };
     const unsubscribe = system.facts.hear(deliveringFact, () => void poll());
-    every(clock, watchIntervalMs, () => void poll(), stop.signal);
+    every(clock, watchIntervalMs, () => void poll(), abortController.signal);
     return () => {
-      stop.abort();
+      abortController.abort();
       unsubscribe();
     };
   };
@@ -61,7 +61,7 @@ export const createDeliveryHealth = ({ askOwn, system, world }: HealthContext): 
 };
 
 /**
- * Detects a validator from an earlier release. It does not support the method, but its error shows that it is running.
+ * Detects a validator of release 0.1 or 0.2. It does not support the method, but its error shows that it is running.
  */
 const isUnknownMethodError = (error: unknown): boolean =>
   error instanceof IsochronError && error.code === 'UNKNOWN_VERB';

@@ -46,29 +46,29 @@ export interface DeliveryPortOptions extends ForwardingContext {
 export const serveDelivery = async (options: DeliveryPortOptions): Promise<() => Promise<void>> => {
   const { ports, world } = options;
   const { host = '127.0.0.1', port, grpcPort } = ports;
-  const ask = createForwarder(options);
+  const forward = createForwarder(options);
   const health = createDeliveryHealth(options);
   const closers: (() => Promise<void>)[] = [];
-  const open = async (
+  const openPort = async (
     protocol: keyof typeof protocols,
     listenPort: number | undefined,
-    load: (connections: Connections) => Promise<ProtocolServer>,
+    createProtocolServer: (connections: Connections) => Promise<ProtocolServer>,
   ): Promise<void> => {
     if (listenPort === undefined) return;
     try {
-      const { alpn, answerMsMax } = protocols[protocol];
+      const { alpn, responseMsMax } = protocols[protocol];
       const server = createSocketServer(options.files.dir, ports, alpn, (socket) => {
         // Add our own error listener, because HTTP/2 removes its listener when the session ends.
         socket.on('error', () => socket.destroy());
         protocolServer.take(socket);
       });
-      const limits = { clock: world.clock, connectionsMax, requestMsMax, answerMsMax };
+      const limits = { clock: world.clock, connectionsMax, requestMsMax, responseMsMax };
       const connections = new Connections(server, limits);
-      const protocolServer = await load(connections);
+      const protocolServer = await createProtocolServer(connections);
       const url = await listenOnPort(server, host, listenPort);
       world.log.info('delivery_served', { protocol, url: ports.certFile === undefined ? url : url.replace(':', 's:') });
-      const count = (): void => world.metrics.gauge('delivery_connections', connections.size, { protocol });
-      const stopCounting = world.metrics.beforeRead(count);
+      const updateGauge = (): void => world.metrics.gauge('delivery_connections', connections.size, { protocol });
+      const stopCounting = world.metrics.beforeRead(updateGauge);
       closers.push(async () => {
         stopCounting();
         protocolServer.close();
@@ -78,13 +78,13 @@ export const serveDelivery = async (options: DeliveryPortOptions): Promise<() =>
       world.log.error('delivery_unavailable', { protocol, port: listenPort, reason: messageOf(error) });
     }
   };
-  await open('rest', port, async (connections) => {
-    const rest = createRestServer(ask, health);
+  await openPort('rest', port, async (connections) => {
+    const rest = createRestServer(forward, health);
     connections.watch(rest);
     return { take: (socket) => void rest.emit('connection', socket), close: () => void rest.close() };
   });
-  await open('grpc', grpcPort, async (connections) =>
-    (await import('./grpc.ts')).createGrpcServer(ask, health, connections),
+  await openPort('grpc', grpcPort, async (connections) =>
+    (await import('./grpc.ts')).createGrpcServer(forward, health, connections),
   );
   return async () => {
     await Promise.all(closers.map((close) => close()));
@@ -101,8 +101,8 @@ interface ProtocolServer {
  * does not support. gRPC has no reply timeout because health watchers stay connected.
  */
 const protocols = {
-  rest: { alpn: 'http/1.1', answerMsMax: requestMsMax },
-  grpc: { alpn: 'h2', answerMsMax: Number.POSITIVE_INFINITY },
+  rest: { alpn: 'http/1.1', responseMsMax: requestMsMax },
+  grpc: { alpn: 'h2', responseMsMax: Number.POSITIVE_INFINITY },
 } as const;
 
 const createSocketServer = (
@@ -122,7 +122,7 @@ const createSocketServer = (
 // ── REST: `POST …/request`, `…/batch` and `…/confirm`, and `GET …/status/{delivery_id}` ──
 
 const routeRequest = (
-  ask: ForwardDelivery,
+  forward: ForwardDelivery,
   { method, url = '' }: IncomingMessage,
   body: Uint8Array,
 ): Promise<object> => {
@@ -136,13 +136,13 @@ const routeRequest = (
   const postMethod = postRoutes[pathname];
   if (postMethod !== undefined) {
     expect('POST');
-    return ask(postMethod, parseJsonBody(body));
+    return forward(postMethod, parseJsonBody(body));
   }
   if (!pathname.startsWith(restPaths.status)) throw new NoSuchPathError(Object.values(restPaths));
   expect('GET');
   const { timestamp, ...fields } = Object.fromEntries(searchParams);
   const delivery_id = pathname.slice(restPaths.status.length);
-  return ask('delivery.status', { ...fields, delivery_id, timestamp: Number(timestamp) });
+  return forward('delivery.status', { ...fields, delivery_id, timestamp: Number(timestamp) });
 };
 
 const headerBytesMax = 8_192;
@@ -150,11 +150,11 @@ const headerBytesMax = 8_192;
 const keepAliveTimeoutMs = 20_000;
 
 /** Creates an HTTP server that does not listen itself. It receives connections as events. */
-const createRestServer = (ask: ForwardDelivery, health: DeliveryHealth): HttpServer =>
+const createRestServer = (forward: ForwardDelivery, health: DeliveryHealth): HttpServer =>
   createHttpServer({ maxHeaderSize: headerBytesMax, keepAliveTimeout: keepAliveTimeoutMs }, (request, response) => {
     // The client disconnected, so there is nothing left to do.
     response.on('error', () => undefined);
-    void handleRequest(ask, request, health).then(({ status, type, body, headers }) => {
+    void handleRequest(forward, request, health).then(({ status, type, body, headers }) => {
       const length = Buffer.byteLength(body);
       const commonHeaders = { 'Content-Type': type, 'Content-Length': length, 'Cache-Control': 'no-store' };
       response.writeHead(status, { ...commonHeaders, ...headers });
@@ -163,7 +163,7 @@ const createRestServer = (ask: ForwardDelivery, health: DeliveryHealth): HttpSer
   });
 
 const handleRequest = async (
-  ask: ForwardDelivery,
+  forward: ForwardDelivery,
   request: IncomingMessage,
   health: DeliveryHealth,
 ): Promise<HttpResponse> => {
@@ -174,7 +174,7 @@ const handleRequest = async (
   try {
     const body = await readBody(request, deliveryMessageBytesMax);
     if (body === undefined) throw new BodyTooLargeError(deliveryMessageBytesMax);
-    return jsonResponse(200, await routeRequest(ask, request, body));
+    return jsonResponse(200, await routeRequest(forward, request, body));
   } catch (error) {
     return toHttpErrorResponse(error);
   }

@@ -82,29 +82,30 @@ interface CollectedFiles {
   readonly leftOut: readonly string[];
 }
 
-const collectFiles = (dir: string, isWanted: (file: string) => boolean = () => true): CollectedFiles => {
-  const [files, leftOut]: [Backup['files'], string[]] = [[], []];
+const collectFiles = (dir: string, isIncluded: (file: string) => boolean = () => true): CollectedFiles => {
+  const files: Backup['files'] = [];
+  const leftOut: string[] = [];
   const firstPathByHash = new Map<string, string>();
-  const add = (folder: string): void => {
+  const addFolder = (folder: string): void => {
     for (const name of readdirSync(join(dir, folder)).sort()) {
       const file = folder === '' ? name : `${folder}/${name}`;
       if (isExcluded(file)) continue;
-      const found = statSync(join(dir, file), { throwIfNoEntry: false });
-      if (found?.isDirectory()) add(file);
-      if (found?.isFile() !== true || !isWanted(file)) continue;
-      const bytes = found.size > fileBytesMax ? undefined : readFileSync(join(dir, file));
+      const stats = statSync(join(dir, file), { throwIfNoEntry: false });
+      if (stats?.isDirectory()) addFolder(file);
+      if (stats?.isFile() !== true || !isIncluded(file)) continue;
+      const bytes = stats.size > fileBytesMax ? undefined : readFileSync(join(dir, file));
       if (bytes === undefined || isBackup(bytes)) leftOut.push(file);
-      else files.push(toDeduplicatedEntry(file, found.mode & 0o777, bytes, firstPathByHash));
+      else files.push(toDeduplicatedEntry(file, stats.mode & 0o777, bytes, firstPathByHash));
     }
   };
-  add('');
+  addFolder('');
   return { files, leftOut };
 };
 
 const toDeduplicatedEntry = (file: string, mode: number, bytes: Uint8Array, firstPathByHash: Map<string, string>) => {
   const key = `${mode} ${toHex(sha256(bytes))}`;
-  const same = firstPathByHash.get(key);
-  if (same !== undefined) return { path: file, mode, same };
+  const duplicatePath = firstPathByHash.get(key);
+  if (duplicatePath !== undefined) return { path: file, mode, same: duplicatePath };
   firstPathByHash.set(key, file);
   return { path: file, mode, content: toBase64(bytes) };
 };
@@ -124,8 +125,10 @@ const sealContext = { info: utf8('isochron/deputies/v1') };
 
 const collectCustodianFiles = ({ config, dir }: ClusterFiles, random: Random) => {
   const { files } = collectFiles(dir, (file) => sealedFilePattern.test(file));
-  const text = gzipSync(utf8(JSON.stringify({ dir, files })));
-  const sealed = sealToSigner(decodeNkeyPublic(config.systemKey), text, sealContext, (length) => random.bytes(length));
+  const plaintext = gzipSync(utf8(JSON.stringify({ dir, files })));
+  const sealed = sealToSigner(decodeNkeyPublic(config.systemKey), plaintext, sealContext, (length) =>
+    random.bytes(length),
+  );
   return { ...collectFiles(dir, (file) => publicFilePattern.test(file)), sealed: toBase64(sealed) };
 };
 
@@ -136,17 +139,17 @@ const sealedSchema = backupSchema.pick({ dir: true, files: true });
  * Returns the names of the new files.
  * @throws FileError
  */
-export const unsealCustodianFiles = ({ dir }: Pick<ClusterFiles, 'dir'>, system: Nkey): readonly string[] => {
+export const unsealCustodianFiles = ({ dir }: Pick<ClusterFiles, 'dir'>, systemKey: Nkey): readonly string[] => {
   const file = clusterPaths(dir).sealed;
   if (!existsSync(file)) return [];
-  const { dir: before, files } = withFileErrors(file, () => {
-    const text = openAsSigner(decodeNkeySeed(system.seed), readBytes(file, decompressedBytesMax), sealContext);
-    return sealedSchema.parse(JSON.parse(fromUtf8(gunzipSync(text, { maxOutputLength: decompressedBytesMax }))));
+  const { dir: originalDir, files } = withFileErrors(file, () => {
+    const plaintext = openAsSigner(decodeNkeySeed(systemKey.seed), readBytes(file, decompressedBytesMax), sealContext);
+    return sealedSchema.parse(JSON.parse(fromUtf8(gunzipSync(plaintext, { maxOutputLength: decompressedBytesMax }))));
   });
-  const drafts = prepareRestoredFiles(file, files, { before, dir }).filter((one) => !existsSync(one.file));
+  const drafts = prepareRestoredFiles(file, files, { originalDir, dir }).filter((draft) => !existsSync(draft.file));
   writeFilesAtomic(dir, drafts);
   rmSync(file);
-  return drafts.map((one) => relative(dir, one.file));
+  return drafts.map((draft) => relative(dir, draft.file));
 };
 
 // ── The backup file ──
@@ -161,7 +164,7 @@ const matchEncryptedHeader = (bytes: Uint8Array): RegExpExecArray | null =>
 /** Detects earlier backups in the directory. Including them would double the size of each new backup. */
 const isBackup = (bytes: Uint8Array): boolean => {
   if (matchEncryptedHeader(bytes) !== null) return true;
-  if (!gzipMagic.every((byte, at) => bytes[at] === byte)) return false;
+  if (!gzipMagic.every((byte, index) => bytes[index] === byte)) return false;
   try {
     return fromUtf8(gunzipSync(bytes, { maxOutputLength: decompressedBytesMax })).startsWith(`{"format":"${format}"`);
   } catch {
@@ -188,9 +191,9 @@ interface BackupOptions {
  * Writes the backup atomically, replacing an earlier one.
  * @throws FileError; system errors
  */
-export const writeBackup = (cluster: ClusterFiles, plan: BackupOptions, random: Random): BackupResult => {
+export const writeBackup = (cluster: ClusterFiles, options: BackupOptions, random: Random): BackupResult => {
   const { dir, config } = cluster;
-  const { file, isForDeputies, nowMs, passphrase } = plan;
+  const { file, isForDeputies, nowMs, passphrase } = options;
   assertSafeToOverwrite(file);
   const { leftOut, ...content } = isForDeputies ? collectCustodianFiles(cluster, random) : collectFiles(dir);
   const { seq } = readClusterMembership(cluster).snapshot;
@@ -212,9 +215,9 @@ const encryptBackup = (passphrase: string, compressed: Uint8Array, random: Rando
 /** @throws FileError */
 const assertSafeToOverwrite = (file: string): void => {
   realDir(dirname(file));
-  const found = statSync(file, { throwIfNoEntry: false });
-  if (found === undefined) return;
-  if (!found.isFile() || !isBackup(readBytes(file, decompressedBytesMax)))
+  const stats = statSync(file, { throwIfNoEntry: false });
+  if (stats === undefined) return;
+  if (!stats.isFile() || !isBackup(readBytes(file, decompressedBytesMax)))
     throw new FileError(file, '', 'expected a new file, or an earlier backup to replace');
 };
 
@@ -230,7 +233,7 @@ export const openBackup = async (file: string, askPassphrase: () => Promise<stri
   const body = header === null ? bytes : bytes.subarray(encryptedHeaderBytes);
   if (header !== null && toHex(sha256(body)) !== header[1]) throw damagedError();
   const compressed = header === null ? body : decryptWithPassphrase(await askPassphrase(), body);
-  if (!gzipMagic.every((byte, at) => compressed[at] === byte)) throw invalidBackupError(file);
+  if (!gzipMagic.every((byte, index) => compressed[index] === byte)) throw invalidBackupError(file);
   let text: string;
   try {
     text = fromUtf8(gunzipSync(compressed, { maxOutputLength: decompressedBytesMax }));
@@ -258,9 +261,9 @@ type LastBackup = z.infer<typeof lastBackupSchema>;
 
 const lastBackupPath = (dir: string): string => join(dir, 'last-backup.json');
 
-const recordBackup = (dir: string, last: LastBackup): void => {
+const recordBackup = (dir: string, lastBackup: LastBackup): void => {
   try {
-    writeFileAtomic(readableFile(lastBackupPath(dir), jsonText(last)));
+    writeFileAtomic(readableFile(lastBackupPath(dir), jsonText(lastBackup)));
   } catch {
     // Ignore the error, because the backup itself succeeded. The only loss is the reminder when the backup becomes
     // outdated.
@@ -270,8 +273,8 @@ const recordBackup = (dir: string, last: LastBackup): void => {
 /** Returns the last backup if the membership has changed since. Returns undefined if no backup was ever made. */
 export const findOutdatedBackup = (dir: string, { seq }: { readonly seq: number }): LastBackup | undefined => {
   try {
-    const last = lastBackupSchema.parse(JSON.parse(readFileSync(lastBackupPath(dir), 'utf8')));
-    return last.seq < seq ? last : undefined;
+    const lastBackup = lastBackupSchema.parse(JSON.parse(readFileSync(lastBackupPath(dir), 'utf8')));
+    return lastBackup.seq < seq ? lastBackup : undefined;
   } catch {
     return undefined;
   }
@@ -283,20 +286,20 @@ export const findOutdatedBackup = (dir: string, { seq }: { readonly seq: number 
  * Restores the directory. For a custodian backup, `unsealCustodianFiles` adds the keys later.
  * @throws TargetNotEmptyError; FileError; system errors. Nothing is left behind on failure.
  */
-export const restoreBackup = (file: string, { dir: before, files, sealed }: Backup, dir: string): ClusterFiles => {
-  const created = makeDirectory(dir);
+export const restoreBackup = (file: string, { dir: originalDir, files, sealed }: Backup, dir: string): ClusterFiles => {
+  const createdDir = makeDirectory(dir);
   if (readdirSync(dir).length > 0)
     throw new TargetNotEmptyError(dir, 'choose another directory, or move this one out of the way');
   try {
     makeDirectory(clusterPaths(dir).nodes);
-    const keys = sealed === undefined ? [] : [secretFile(clusterPaths(dir).sealed, fromBase64(sealed))];
-    writeFilesAtomic(dir, [...prepareRestoredFiles(file, files, { before, dir }), ...keys]);
+    const sealedKeyFiles = sealed === undefined ? [] : [secretFile(clusterPaths(dir).sealed, fromBase64(sealed))];
+    writeFilesAtomic(dir, [...prepareRestoredFiles(file, files, { originalDir, dir }), ...sealedKeyFiles]);
     const cluster = readClusterFiles(dir);
     readClusterMembership(cluster);
     return cluster;
   } catch (error) {
     for (const name of readdirSync(dir)) rmSync(join(dir, name), { recursive: true, force: true });
-    if (created !== undefined) rmSync(created, { recursive: true, force: true });
+    if (createdDir !== undefined) rmSync(createdDir, { recursive: true, force: true });
     throw error;
   }
 };
@@ -304,17 +307,17 @@ export const restoreBackup = (file: string, { dir: before, files, sealed }: Back
 const prepareRestoredFiles = (
   file: string,
   files: Backup['files'],
-  { before, dir }: { readonly before: string; readonly dir: string },
+  { originalDir, dir }: { readonly originalDir: string; readonly dir: string },
 ): readonly FileDraft[] => {
   const contents = new Map<string, Uint8Array>();
   return files.map(({ path: name, mode, content, same }) => {
     const bytes = content === undefined ? contents.get(same ?? '') : fromBase64(content);
     if (bytes === undefined) throw invalidBackupError(file);
     contents.set(name, bytes);
-    const at = join(dir, name);
+    const targetPath = join(dir, name);
     // Only `nats.conf` contains absolute paths, so rewrite them for the new directory.
-    const isConf = at === clusterPaths(dir).natsConf;
-    const relocatedBytes = isConf ? utf8(fromUtf8(bytes).replaceAll(`"${before}/`, `"${dir}/`)) : bytes;
-    return { file: at, content: relocatedBytes, mode, isShared: true };
+    const isConf = targetPath === clusterPaths(dir).natsConf;
+    const relocatedBytes = isConf ? utf8(fromUtf8(bytes).replaceAll(`"${originalDir}/`, `"${dir}/`)) : bytes;
+    return { file: targetPath, content: relocatedBytes, mode, isShared: true };
   });
 };

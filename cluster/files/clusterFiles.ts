@@ -65,8 +65,8 @@ export const natsUrlExpected = 'expected nats://host:port or tls://host:port, wi
 /** Matches a host name, an IPv4 address or a bracketed IPv6 address, with an optional port. */
 const natsUrlPattern = /^(?:nats|tls):\/\/(?:[^\s/@:[\]?#,;]+|\[[0-9a-fA-F:.]+\])(?::(\d{1,5}))?$/;
 const isNatsUrl = (text: string): boolean => {
-  const [whole, port = '4222'] = natsUrlPattern.exec(text) ?? [];
-  return whole !== undefined && Number(port) >= 1 && Number(port) <= 65_535 && URL.canParse(text);
+  const [match, port = '4222'] = natsUrlPattern.exec(text) ?? [];
+  return match !== undefined && Number(port) >= 1 && Number(port) <= 65_535 && URL.canParse(text);
 };
 const noOctalAddress = z.refine<string>((text) => octalAddressProblem(text) === undefined, {
   error: ({ input }) => `expected ${octalAddressProblem(String(input))}`,
@@ -324,7 +324,7 @@ export const readKexKey = (file: string): { readonly secret: string; readonly pu
  * Caches the last result, because all nodes in a directory share one membership and verifying 700 members takes 30 ms.
  */
 let membershipCache:
-  | { readonly expected: string; readonly text: string; readonly held: VerifiedMembership }
+  | { readonly key: string; readonly text: string; readonly membership: VerifiedMembership }
   | undefined;
 
 /**
@@ -340,12 +340,12 @@ export const readMembership = (
   const text = readText(file);
   const { cluster: clusterId, systemKey } = config;
   const expected = nowMs === undefined ? { clusterId, systemKey } : { clusterId, systemKey, nowMs };
-  const key = JSON.stringify(expected);
-  if (membershipCache?.expected === key && membershipCache.text === text) return membershipCache.held;
+  const cacheKey = JSON.stringify(expected);
+  if (membershipCache?.key === cacheKey && membershipCache.text === text) return membershipCache.membership;
   const envelope = parseJsonText(file, text);
-  const held = { envelope, snapshot: withFileErrors(file, () => verifySnapshot(envelope, expected)) };
-  membershipCache = { expected: key, text, held };
-  return held;
+  const membership = { envelope, snapshot: withFileErrors(file, () => verifySnapshot(envelope, expected)) };
+  membershipCache = { key: cacheKey, text, membership };
+  return membership;
 };
 
 /**
@@ -354,9 +354,9 @@ export const readMembership = (
  */
 export const readClusterMembership = (files: ClusterFiles, nowMs?: number): VerifiedMembership => {
   const { config, membership } = clusterPaths(files.dir);
-  const read = readMembership(membership, files.config, nowMs);
-  checkEpochDuration(config, read.snapshot, files.parameters);
-  return read;
+  const verifiedMembership = readMembership(membership, files.config, nowMs);
+  checkEpochDuration(config, verifiedMembership.snapshot, files.parameters);
+  return verifiedMembership;
 };
 
 /**
@@ -397,13 +397,13 @@ const routePortOffset = 2_000;
 const portMax = 65_535;
 
 /** The default WebSocket port is the client port plus 1,000, following the NATS convention (4222, 5222, 6222). */
-export const websocketPortOf = (url: string): number => {
+export const defaultWebsocketPort = (url: string): number => {
   const { port } = hostAndPort(url);
   return port + websocketPortOffset <= portMax ? port + websocketPortOffset : port - websocketPortOffset;
 };
 
 /** The default route port is the client port plus 2,000. */
-export const routePortOf = (url: string): number => {
+export const defaultRoutePort = (url: string): number => {
   const { port } = hostAndPort(url);
   return port + routePortOffset <= portMax ? port + routePortOffset : port - routePortOffset;
 };
@@ -415,13 +415,13 @@ const isHostName = (host: string): boolean => !/^[\d.]+$/.test(host) && !host.in
  * Returns the address on which the server for a URL listens. A machine's own host name often resolves to the loopback
  * address, which other machines cannot reach, so a server with a host name listens on all addresses.
  */
-export const listenAddressOf = (url: string): { readonly host: string; readonly port: number } => {
+export const resolveListenAddress = (url: string): { readonly host: string; readonly port: number } => {
   const { host, port } = hostAndPort(url);
   return { host: isHostName(host) ? '0.0.0.0' : host, port };
 };
 
 /** Puts the node's own server first in a list of URLs, adding it if necessary. */
-export const withOwnServerFirst = (urls: readonly string[], own: string | undefined): string[] => [
-  ...(own === undefined ? [] : [own]),
-  ...urls.filter((url) => url !== own),
+export const withOwnServerFirst = (urls: readonly string[], ownUrl: string | undefined): string[] => [
+  ...(ownUrl === undefined ? [] : [ownUrl]),
+  ...urls.filter((url) => url !== ownUrl),
 ];

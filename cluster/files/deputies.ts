@@ -51,13 +51,14 @@ interface CustodianOptions {
  * Returns the file content for each custodian.
  * @throws ShareError for an impossible number of custodians
  */
-export const createCustodianFiles = async (plan: CustodianOptions, random: Random): Promise<readonly string[]> => {
-  const { config, needed, nowMs, passphrases, system } = plan;
-  const bytes = (length: number): Uint8Array => random.bytes(length);
-  const shares = await splitSecret(decodeNkeySeed(system.seed), passphrases.length, needed, bytes);
-  return shares.map((share, at) => {
-    const [text, passphrase] = [shareToText(share), passphrases[at]];
-    const deputy: Custodian = {
+export const createCustodianFiles = async (options: CustodianOptions, random: Random): Promise<readonly string[]> => {
+  const { config, needed, nowMs, passphrases, system } = options;
+  const randomBytes = (length: number): Uint8Array => random.bytes(length);
+  const shares = await splitSecret(decodeNkeySeed(system.seed), passphrases.length, needed, randomBytes);
+  return shares.map((share, index) => {
+    const text = shareToText(share);
+    const passphrase = passphrases[index];
+    const custodian: Custodian = {
       about: `A share of the system key of cluster ${config.cluster}; any ${needed} of ${passphrases.length} can act for it: isochron membership renew --deputy FILE --deputy FILE`,
       cluster: config.cluster,
       systemKey: config.systemKey,
@@ -65,9 +66,9 @@ export const createCustodianFiles = async (plan: CustodianOptions, random: Rando
       needed,
       ...(passphrase === undefined
         ? { share: text }
-        : { locked: toBase64(encryptWithPassphrase(passphrase, utf8(text), bytes)) }),
+        : { locked: toBase64(encryptWithPassphrase(passphrase, utf8(text), randomBytes)) }),
     };
-    return jsonText(deputy);
+    return jsonText(custodian);
   });
 };
 
@@ -81,44 +82,41 @@ export const recoverSystemKey = async (
   { cluster, systemKey }: CustodianOptions['config'],
   askPassphrase: (file: string) => Promise<string>,
 ): Promise<Nkey> => {
-  const deputies = files.map((file) => ({ file, ...readValidatedJson(file, custodianSchema) }));
-  const [first] = deputies;
-  for (const one of deputies) {
-    if (one.systemKey !== systemKey)
+  const custodians = files.map((file) => ({ file, ...readValidatedJson(file, custodianSchema) }));
+  const [firstCustodian] = custodians;
+  for (const custodian of custodians) {
+    if (custodian.systemKey !== systemKey)
       throw new FileError(
-        one.file,
+        custodian.file,
         'systemKey',
-        `expected the key of cluster ${cluster}, got the key of cluster ${one.cluster}`,
+        `expected the key of cluster ${cluster}, got the key of cluster ${custodian.cluster}`,
       );
-    if (one.madeAt !== first?.madeAt)
+    if (custodian.madeAt !== firstCustodian?.madeAt)
       throw new UsageError(
-        `${formatFileNames(deputies)}: expected files that were created together, got files from ${formatCreationTimes(deputies)}`,
+        `${formatFileNames(custodians)}: expected files that were created together, got files from ${formatCreationTimes(custodians)}`,
       );
   }
-  if (first === undefined || new Set(files).size < first.needed)
-    throw new UsageError(`expected files from ${first?.needed ?? 2} deputies, got ${new Set(files).size}`);
+  if (firstCustodian === undefined || new Set(files).size < firstCustodian.needed)
+    throw new UsageError(`expected files from ${firstCustodian?.needed ?? 2} deputies, got ${new Set(files).size}`);
   const shares = [];
-  for (const { file, locked, share } of deputies) {
-    const text =
-      locked === undefined
-        ? (share ?? '')
-        : fromUtf8(
-            decryptWithPassphrase(
-              await askPassphrase(file),
-              withFileErrors(file, () => fromBase64(locked, 'locked')),
-            ),
-          );
+  for (const { file, locked, share } of custodians) {
+    let text = share ?? '';
+    if (locked !== undefined) {
+      const passphrase = await askPassphrase(file);
+      const ciphertext = withFileErrors(file, () => fromBase64(locked, 'locked'));
+      text = fromUtf8(decryptWithPassphrase(passphrase, ciphertext));
+    }
     shares.push(withFileErrors(file, () => shareFromText(text)));
   }
-  const secret = await combineShares(shares, (at) => basename(files[at] ?? ''));
+  const secret = await combineShares(shares, (index) => basename(files[index] ?? ''));
   const key = nkeyOf(secret);
   if (key.publicKey === systemKey) return key;
   throw new UsageError(
-    `${formatFileNames(deputies)}: these shares do not reconstruct the system key of cluster ${cluster}`,
+    `${formatFileNames(custodians)}: these shares do not reconstruct the system key of cluster ${cluster}`,
   );
 };
 
 type CustodianFiles = readonly (Custodian & { readonly file: string })[];
-const formatFileNames = (deputies: CustodianFiles): string => deputies.map(({ file }) => basename(file)).join(', ');
-const formatCreationTimes = (deputies: CustodianFiles): string =>
-  deputies.map(({ madeAt }) => madeAt.slice(0, 16).replace('T', ' ')).join(' and ');
+const formatFileNames = (custodians: CustodianFiles): string => custodians.map(({ file }) => basename(file)).join(', ');
+const formatCreationTimes = (custodians: CustodianFiles): string =>
+  custodians.map(({ madeAt }) => madeAt.slice(0, 16).replace('T', ' ')).join(' and ');

@@ -30,18 +30,22 @@ const permissionMask = 0o777;
 export const listKeyFiles = async (dir: string): Promise<readonly KeyFile[]> => {
   const files = [...clusterKeyFiles(dir), ...listNodeDirs(dir).flatMap(nodeKeyFiles)];
   return Promise.all(
-    files.filter(([file]) => existsSync(file)).map(([file, kind]) => describeKeyFile(dir, file, kind)),
+    files.filter(({ file }) => existsSync(file)).map(({ file, kind }) => describeKeyFile(dir, file, kind)),
   );
 };
 
-type KeyFileCandidate = readonly [file: string, kind: KeyFile['kind']];
+/** The absolute path at which a key file may exist. */
+type KeyFileCandidate = Pick<KeyFile, 'file' | 'kind'>;
 
 const listDirectory = (dir: string): readonly string[] => (existsSync(dir) ? readdirSync(dir).sort() : []);
 
 const clusterKeyFiles = (dir: string): readonly KeyFileCandidate[] => {
   const { authorityKey, keys } = clusterPaths(dir);
   const nkeys = listDirectory(keys).filter((name) => name.endsWith('.nk'));
-  return [...nkeys.map((name) => [join(keys, name), 'nkey'] as const), [authorityKey, 'secret']];
+  return [
+    ...nkeys.map((name) => ({ file: join(keys, name), kind: 'nkey' as const })),
+    { file: authorityKey, kind: 'secret' },
+  ];
 };
 
 /** Lists the possible node directories, including `dir` itself. */
@@ -53,23 +57,23 @@ const listNodeDirs = (dir: string): readonly string[] => {
 const nodeKeyFiles = (dir: string): readonly KeyFileCandidate[] => {
   const { natsKey, memberKey, kexKey, matShare, serviceToken, tls } = nodePaths(dir);
   return [
-    [natsKey, 'nkey'],
-    [memberKey, 'nkey'],
-    [kexKey, 'x25519'],
-    [matShare, 'mat share'],
-    [serverFilePath(dir), 'secret'],
-    [tls('keyFile'), 'secret'],
-    [serviceToken, 'secret'],
+    { file: natsKey, kind: 'nkey' },
+    { file: memberKey, kind: 'nkey' },
+    { file: kexKey, kind: 'x25519' },
+    { file: matShare, kind: 'mat share' },
+    { file: serverFilePath(dir), kind: 'secret' },
+    { file: tls('keyFile'), kind: 'secret' },
+    { file: serviceToken, kind: 'secret' },
   ];
 };
 
 const describeKeyFile = async (dir: string, file: string, kind: KeyFile['kind']): Promise<KeyFile> => {
-  const bits = statSync(file).mode & permissionMask;
+  const permissions = statSync(file).mode & permissionMask;
   const fileInfo = {
     file: relative(dir, file),
     kind,
-    mode: `0${bits.toString(8)}`,
-    private: (bits & groupAndOthersMask) === 0,
+    mode: `0${permissions.toString(8)}`,
+    private: (permissions & groupAndOthersMask) === 0,
   };
   try {
     return { ...fileInfo, publicKey: await readPublicKey(file, kind), problem: null };

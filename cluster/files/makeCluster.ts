@@ -36,10 +36,10 @@ import {
 } from './servers/serverFile.ts';
 import {
   createServerFiles,
-  multiaddrsOf,
   type PlannedServer,
   type PlannedServers,
   type ServerEndpoint,
+  serverMultiaddrs,
 } from './servers/serverPlan.ts';
 import { type FileDraft, jsonText, makeDirectory, readableFile, secretFile, writeFilesAtomic } from './write.ts';
 
@@ -72,11 +72,11 @@ export interface CreatedCluster {
 /** @throws ParameterError; TargetNotEmptyError; FileError; system errors if writing fails */
 export const makeCluster = async (plan: NewCluster, clock: Clock, random: Random): Promise<CreatedCluster> => {
   const { dir, preset, nats } = plan;
-  // This default is not in the presets, because clusters created by earlier releases may have clients that depend on
+  // This default is not in the presets, because clusters created by releases up to 0.3 may have clients that depend on
   // `false`.
   const parameters = { onlySealedSecrets: true, ...plan.parameters };
   const cluster = plan.cluster ?? clusterNameOf(basename(dir));
-  const bytes = (length: number): Uint8Array => random.bytes(length);
+  const randomBytes = (length: number): Uint8Array => random.bytes(length);
   // The cluster gets a private certificate authority that only its own nodes trust.
   const authority = nats.servers !== undefined && isTls(nats) ? createAuthority(cluster) : undefined;
   const material = await generateClusterMaterial({
@@ -86,15 +86,21 @@ export const makeCluster = async (plan: NewCluster, clock: Clock, random: Random
     threshold: plan.threshold,
     macs: plan.macs,
     // A loopback address is of no use to other machines.
-    addresses: nats.servers?.map((server) => (isLoopback(hostAndPort(server.url).host) ? [] : multiaddrsOf(server))),
+    addresses: nats.servers?.map((server) =>
+      isLoopback(hostAndPort(server.url).host) ? [] : serverMultiaddrs(server),
+    ),
     genesisMs: Math.floor(clock.now()),
     deltaTMs: parseParameters(preset, parameters).epochDurationMs,
     settings: { preset, parameters, ...(authority === undefined ? {} : { ca: authority.cert }) },
-    random: bytes,
+    random: randomBytes,
   });
-  const credentials = { host: generateNkey(bytes), operator: generateNkey(bytes), viewer: generateNkey(bytes) };
-  const servers = createServerFiles(nats.servers ?? [], publicKeysOf(credentials), bytes);
-  writeCluster({ dir, cluster, preset, parameters, nats, material, logins: credentials, servers, authority });
+  const credentials = {
+    host: generateNkey(randomBytes),
+    operator: generateNkey(randomBytes),
+    viewer: generateNkey(randomBytes),
+  };
+  const servers = createServerFiles(nats.servers ?? [], toPublicKeys(credentials), randomBytes);
+  writeCluster({ dir, cluster, preset, parameters, nats, material, credentials, servers, authority });
   const nodes = material.nodes.map(({ name }) => name);
   return { dir, cluster, preset, nats: nats.url, systemKey: material.system.publicKey, nodes };
 };
@@ -166,7 +172,7 @@ interface ClusterToWrite extends Pick<NewCluster, 'dir' | 'preset' | 'nats'> {
   readonly material: ClusterMaterial;
   readonly authority: Authority | undefined;
   /** NATS credentials for `up`, the operator and the viewer, which are not members. */
-  readonly logins: { readonly host: Nkey; readonly operator: Nkey; readonly viewer: Nkey };
+  readonly credentials: { readonly host: Nkey; readonly operator: Nkey; readonly viewer: Nkey };
 }
 
 /**
@@ -175,32 +181,32 @@ interface ClusterToWrite extends Pick<NewCluster, 'dir' | 'preset' | 'nats'> {
  */
 const writeCluster = (cluster: ClusterToWrite): void => {
   const { dir } = cluster;
-  const created = makeDirectory(dir);
+  const createdDir = makeDirectory(dir);
   if (readdirSync(dir).length > 0) throw new TargetNotEmptyError(dir);
   try {
     const drafts = prepareClusterFiles(cluster);
     makeDirectory(clusterPaths(dir).nodes);
     writeFilesAtomic(dir, drafts);
   } catch (error) {
-    rmSync(created ?? clusterPaths(dir).nodes, { recursive: true, force: true });
+    rmSync(createdDir ?? clusterPaths(dir).nodes, { recursive: true, force: true });
     throw error;
   }
 };
 
 const prepareClusterFiles = (cluster: ClusterToWrite): readonly FileDraft[] => {
-  const { dir, material, logins: credentials } = cluster;
+  const { dir, material, credentials } = cluster;
   const paths = clusterPaths(dir);
   const keys: Readonly<Record<ClusterKey, Nkey>> = { system: material.system, admin: material.admin, ...credentials };
-  const others = [
+  const drafts = [
     ...Object.entries(keys).map(([name, { seed }]) => secretFile(paths.key(name as ClusterKey), `${seed}\n`)),
     ...material.nodes.flatMap((node) => prepareNodeFiles(cluster, node)),
-    ...cluster.servers.map((server, at) => serverDraft(paths.node(material.nodes[at]?.name ?? ''), server)),
+    ...cluster.servers.map((server, index) => serverDraft(paths.node(material.nodes[index]?.name ?? ''), server)),
     ...(cluster.authority === undefined
       ? []
       : certificateDrafts(
           dir,
           cluster.authority,
-          serversOf(cluster),
+          listValidatorServers(cluster),
           material.nodes.map(({ name }) => name),
         )),
     secretFile(paths.natsConf, natsConfText(cluster)),
@@ -210,22 +216,25 @@ const prepareClusterFiles = (cluster: ClusterToWrite): readonly FileDraft[] => {
     readableFile(join(dir, '.gitignore'), '*\n'),
     readableFile(paths.config, jsonText(clusterConfig(cluster))),
   ];
-  return [...others, ...membershipDrafts(dir, { members: material.nodes }, material.membership, others)];
+  return [...drafts, ...membershipDrafts(dir, { members: material.nodes }, material.membership, drafts)];
 };
 
 const prepareNodeFiles = (cluster: ClusterToWrite, node: NodeMaterial): readonly FileDraft[] => {
   const { material, nats } = cluster;
   const dir = clusterPaths(cluster.dir).node(node.name);
-  const own = nats.servers?.[material.nodes.indexOf(node)]?.url;
+  const ownUrl = nats.servers?.[material.nodes.indexOf(node)]?.url;
   const hasTls = nats.servers !== undefined && isTls(nats);
-  const tls = own === undefined ? { caFile: tlsFiles.caFile } : tlsFiles;
-  return [...keyDrafts(dir, node), nodeConfigDraft(dir, clusterConfig(cluster), node, hasTls ? tls : undefined, own)];
+  const tls = ownUrl === undefined ? { caFile: tlsFiles.caFile } : tlsFiles;
+  return [
+    ...keyDrafts(dir, node),
+    nodeConfigDraft(dir, clusterConfig(cluster), node, hasTls ? tls : undefined, ownUrl),
+  ];
 };
 
-const serversOf = ({ material, nats }: ClusterToWrite) =>
-  (nats.servers ?? []).map(({ url }, at) => ({ name: material.nodes[at]?.name ?? '', url }));
+const listValidatorServers = ({ material, nats }: ClusterToWrite) =>
+  (nats.servers ?? []).map(({ url }, index) => ({ name: material.nodes[index]?.name ?? '', url }));
 
-const publicKeysOf = ({ host, operator, viewer }: ClusterToWrite['logins']) => ({
+const toPublicKeys = ({ host, operator, viewer }: ClusterToWrite['credentials']) => ({
   host: host.publicKey,
   operator: operator.publicKey,
   viewer: viewer.publicKey,
@@ -251,8 +260,8 @@ const isTls = ({ url }: Pick<PlannedServer, 'url'>): boolean => url.startsWith('
 
 /** Generates `nats.conf`, for running the only or first server without `up`. */
 const natsConfText = (plan: ClusterToWrite): string => {
-  const { dir, cluster, nats, material, logins: credentials } = plan;
-  const admitted = {
+  const { dir, cluster, nats, material, credentials } = plan;
+  const membership = {
     members: material.nodes.map(({ name, role, nats: key, member }) => ({
       name,
       role,
@@ -261,26 +270,30 @@ const natsConfText = (plan: ClusterToWrite): string => {
     })),
   };
   const parameters = parseParameters(plan.preset, plan.parameters);
-  const store = hostStoreKey(credentials.host.seed).publicKey;
-  const [first] = plan.servers;
-  if (first !== undefined) {
-    const name = admitted.members[0]?.name ?? '';
-    const own = clusterPaths(dir).node(name);
+  const storeKey = hostStoreKey(credentials.host.seed).publicKey;
+  const [firstServer] = plan.servers;
+  if (firstServer !== undefined) {
+    const name = membership.members[0]?.name ?? '';
+    const nodeDir = clusterPaths(dir).node(name);
     return natsConfig(
-      clusteredServerConfig(first, {
+      clusteredServerConfig(firstServer, {
         cluster,
         name,
-        admitted,
-        tls: nodeTlsFiles(own, nats),
-        dir: own,
+        membership,
+        tls: nodeTlsFiles(nodeDir, nats),
+        dir: nodeDir,
         parameters,
-        store,
+        storeKey,
       }),
     );
   }
   const files = { dir, config: clusterConfig(plan), parameters };
   return natsConfig(
-    singleServerConfig(files, serverUsers(admitted, { ...publicKeysOf(credentials), store }), credentials.host.seed),
+    singleServerConfig(
+      files,
+      serverUsers(membership, { ...toPublicKeys(credentials), store: storeKey }),
+      credentials.host.seed,
+    ),
   );
 };
 
@@ -289,7 +302,7 @@ const nodeTlsFiles = (nodeDir: string, nats: PlannedServers): ServerTls | undefi
   return isTls(nats) ? { certFile: tls('certFile'), keyFile: tls('keyFile'), caFile: tls('caFile') } : undefined;
 };
 
-const buildAdminBundle = ({ cluster, nats, material, logins: credentials }: ClusterToWrite): string =>
+const buildAdminBundle = ({ cluster, nats, material, credentials }: ClusterToWrite): string =>
   encodeAdminBundle({
     clusterId: cluster,
     systemKey: material.system.publicKey,
@@ -310,14 +323,14 @@ const sampleDnsRecords = ({ cluster, nats }: ClusterToWrite): string =>
   [
     `; Bootstrap records of cluster ${cluster}: replace example.com, then nodes find the server by name.`,
     ...(nats.servers ?? [nats])
-      .flatMap(multiaddrsOf)
+      .flatMap(serverMultiaddrs)
       .map((address) => `_dnsaddr.example.com. 300 IN TXT "dnsaddr=${address}"`),
     '',
   ].join('\n');
 
 // ── Deriving a default cluster name ──
 
-const clusterNameChars = 32;
+const clusterNameLengthMax = 32;
 
 /** Conventional ASCII transliterations. All other letters just lose their accents. */
 const asciiTransliterations: Readonly<Record<string, string>> = {
@@ -349,7 +362,7 @@ export const clusterNameOf = (directoryName: string): string => {
     .replace(/\p{Mark}/gu, '')
     .replace(/[^a-z0-9]+/g, '-')
     .replace(/^-+|-+$/g, '')
-    .slice(0, clusterNameChars)
+    .slice(0, clusterNameLengthMax)
     .replace(/-+$/, '');
   return isName(name) ? name : 'isochron';
 };

@@ -2,7 +2,7 @@
  * Updates the files that depend on the membership: `membership.json`, `nats.conf` for a single server, and each
  * validator's `server.json`, which holds the operator credentials and the route secret. A removed validator knows the
  * old route secret, so the membership carries a new one, encrypted for each remaining validator. It is also written to
- * the files because older versions read only those.
+ * the files, because releases 0.1 to 0.3 read only those.
  */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -76,10 +76,11 @@ type MembershipInfo = MembershipSecrets & { readonly members: readonly Pick<Memb
 export const membershipRouteSecret = (
   dir: string,
   membership: MembershipInfo,
-  textOf = readTextIfExists,
+  readFileText = readTextIfExists,
 ): string | undefined => {
-  for (const { name } of membership.tokenShares?.routes === undefined ? [] : membership.members) {
-    const key = textOf(nodePaths(clusterPaths(dir).node(name)).kexKey);
+  if (membership.tokenShares?.routes === undefined) return undefined;
+  for (const { name } of membership.members) {
+    const key = readFileText(nodePaths(clusterPaths(dir).node(name)).kexKey);
     const secret = key && decryptRouteSecret(membership, name, key.trim());
     if (secret) return secret;
   }
@@ -94,29 +95,27 @@ export const readRouteSecret = (dir: string, membership: MembershipInfo): string
 
 /**
  * Prepares the `server.json` updates for all servers in a cluster directory.
- * @param others drafts that are written before these
- * @param given the route secret, if known. A directory restored by custodians has no key to decrypt it. By default it
+ * @param earlierDrafts drafts that are written before these
+ * @param routeSecret the route secret, if known. A directory restored by custodians has no key to decrypt it. By default it
  * is decrypted from the membership.
  */
 const serverFileDrafts = (
   dir: string,
   membership: MembershipInfo,
-  others: readonly FileDraft[],
-  given?: string,
+  earlierDrafts: readonly FileDraft[],
+  routeSecret?: string,
 ): readonly FileDraft[] => {
-  const textOf: TextReader = (file) =>
-    others.findLast((draft) => draft.file === file)?.content.toString() ?? readTextIfExists(file);
-  const secret = given ?? membershipRouteSecret(dir, membership, textOf);
+  const readFileText: TextReader = (file) =>
+    earlierDrafts.findLast((draft) => draft.file === file)?.content.toString() ?? readTextIfExists(file);
+  const secret = routeSecret ?? membershipRouteSecret(dir, membership, readFileText);
   return membership.members.flatMap(({ name }) => {
-    const node = clusterPaths(dir).node(name);
-    const file = serverFilePath(node);
-    const text = textOf(file);
+    const nodeDir = clusterPaths(dir).node(name);
+    const file = serverFilePath(nodeDir);
+    const text = readFileText(file);
+    if (text === undefined) return [];
     try {
-      const next =
-        text === undefined
-          ? undefined
-          : serverDraft(node, withRouteSecret(parseServerFile(file, text), membership, secret));
-      return next === undefined || next.content === text ? [] : [next];
+      const draft = serverDraft(nodeDir, withRouteSecret(parseServerFile(file, text), membership, secret));
+      return draft.content === text ? [] : [draft];
     } catch (error) {
       // A damaged file must not stop a revocation. The next start reports it.
       if (error instanceof FileError) return [];
@@ -128,24 +127,24 @@ const serverFileDrafts = (
 /**
  * Prepares `membership.json` for the cluster and for each node directory in it, and the resulting `server.json`
  * updates.
- * @param others drafts that are written first and may create a node directory
+ * @param earlierDrafts drafts that are written first and may create a node directory
  */
 export const membershipDrafts = (
   dir: string,
   snapshot: MembershipInfo,
   envelope: Envelope,
-  others: readonly FileDraft[] = [],
+  earlierDrafts: readonly FileDraft[] = [],
   routeSecret?: string,
 ): readonly FileDraft[] => {
   const { members } = snapshot;
   const paths = clusterPaths(dir);
-  const newDirs = new Set(others.map(({ file }) => dirname(file)));
+  const newDirs = new Set(earlierDrafts.map(({ file }) => dirname(file)));
   const nodes = members.filter(({ name }) => existsSync(paths.node(name)) || newDirs.has(paths.node(name)));
   const content = jsonText(envelope);
   const files = [paths.membership, ...nodes.map(({ name }) => nodePaths(paths.node(name)).membership)];
   return [
     ...files.map((file) => ({ ...readableFile(file, content), isShared: true })),
-    ...serverFileDrafts(dir, snapshot, others, routeSecret),
+    ...serverFileDrafts(dir, snapshot, earlierDrafts, routeSecret),
   ];
 };
 
@@ -160,8 +159,8 @@ export const singleServerDrafts = (files: ClusterFiles, snapshot: Snapshot): rea
   const publicKeys = { operator, viewer, host: host.publicKey, store: hostStoreKey(host.seed).publicKey };
   const text = natsConfig(singleServerConfig(files, serverUsers(snapshot, publicKeys), host.seed));
   // A running server rejects a reload that changes the timeout. Files from 0.1 have no timeout, so do not add one.
-  const timeout = /^ *handshake_timeout: .*\n/m;
-  return [secretFile(natsConf, timeout.test(readText(natsConf)) ? text : text.replace(timeout, ''))];
+  const timeoutPattern = /^ *handshake_timeout: .*\n/m;
+  return [secretFile(natsConf, timeoutPattern.test(readText(natsConf)) ? text : text.replace(timeoutPattern, ''))];
 };
 
 /** Returns the current public keys of the operator and viewer, omitting any whose file is missing. */

@@ -25,13 +25,13 @@ export const moveFile = (from: string, to: string): void => {
     renameSync(from, to);
   } catch (error) {
     if (systemCodeOf(error) !== 'EXDEV') throw error;
-    const temporary = join(dirname(to), partialFileName);
+    const temporaryFile = join(dirname(to), partialFileName);
     try {
-      copyFile(from, temporary);
-      renameSync(temporary, to);
-    } catch (failure) {
-      rmSync(temporary, { force: true });
-      throw failure;
+      copyFile(from, temporaryFile);
+      renameSync(temporaryFile, to);
+    } catch (copyError) {
+      rmSync(temporaryFile, { force: true });
+      throw copyError;
     }
     rmSync(from, { force: true });
   }
@@ -58,10 +58,10 @@ export const copyFile = (from: string, to: string): void => {
   copyFileSync(from, to, constants.COPYFILE_FICLONE);
   chmodSync(to, mode);
   utimesSync(to, new Date(atimeMs), new Date(mtimeMs));
-  const file = openSync(to, 'r');
+  const fd = openSync(to, 'r');
   try {
-    fsyncSync(file);
+    fsyncSync(fd);
   } finally {
-    closeSync(file);
+    closeSync(fd);
   }
 };

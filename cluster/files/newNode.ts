@@ -69,7 +69,8 @@ export const loadOrGenerateKeys = (
   );
   const paths = nodePaths(clusterPaths(dir).node(name));
   if (hasNewKeys || !existsSync(paths.memberKey)) return newMaterial;
-  const [member, nats] = [readNkey(paths.memberKey), readNkey(paths.natsKey)];
+  const member = readNkey(paths.memberKey);
+  const nats = readNkey(paths.natsKey);
   if (snapshot.revoked?.includes(member.publicKey)) return newMaterial;
   return { ...newMaterial, member, nats, kex: readKexKey(paths.kexKey) };
 };
@@ -95,8 +96,8 @@ export const formerKeyDrafts = (
 ): readonly FileDraft[] => {
   const { backups, kexKey } = nodePaths(clusterPaths(dir).node(name));
   if (role !== 'validator' || !existsSync(kexKey) || readText(kexKey).trim() === kex.secret) return [];
-  const time = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '');
-  return [secretFile(join(backups, `former-${time}.key`), readText(kexKey))];
+  const timestamp = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '');
+  return [secretFile(join(backups, `former-${timestamp}.key`), readText(kexKey))];
 };
 
 /**
@@ -104,8 +105,8 @@ export const formerKeyDrafts = (
  * nodes.
  */
 export const newNodeDrafts = (files: ClusterFiles, node: NodeMaterial, server?: NewServer): readonly FileDraft[] => {
-  const { authority, node: dirOf } = clusterPaths(files.dir);
-  const dir = dirOf(node.name);
+  const { authority, node: nodeDir } = clusterPaths(files.dir);
+  const dir = nodeDir(node.name);
   const paths = nodePaths(dir);
   const tls = existsSync(authority) ? { caFile: tlsFiles.caFile } : undefined;
   return [
@@ -118,14 +119,14 @@ export const newNodeDrafts = (files: ClusterFiles, node: NodeMaterial, server?: 
 
 /**
  * Derives a node's `isochron.json` from the cluster's.
- * @param own the node's own server URL, if it has a server
+ * @param ownUrl the node's own server URL, if it has a server
  */
 export const nodeConfigDraft = (
   dir: string,
   { cluster, preset, parameters, systemKey, nats }: ClusterConfigJson,
   { name, role }: NodeMaterial,
   tls: NodeConfigJson['nats']['tls'],
-  own?: string,
+  ownUrl?: string,
 ): FileDraft => {
   const file = nodePaths(dir).config;
   const config: NodeConfigJson = {
@@ -138,8 +139,8 @@ export const nodeConfigDraft = (
     parameters,
     systemKey,
     nats: {
-      url: own ?? nats.url,
-      ...(nats.servers === undefined ? {} : { servers: withOwnServerFirst(nats.servers, own) }),
+      url: ownUrl ?? nats.url,
+      ...(nats.servers === undefined ? {} : { servers: withOwnServerFirst(nats.servers, ownUrl) }),
       ...(tls === undefined ? {} : { tls }),
     },
   };
@@ -176,10 +177,12 @@ interface JoiningNode {
  * @throws TargetNotEmptyError; FileError; system errors if writing fails
  */
 export const writeJoiningNode = ({ dir, config, caFile, mac }: JoiningNode, random: RandomBytes): string => {
-  const created = makeDirectory(dir, ownerOnlyDirMode);
+  const createdDir = makeDirectory(dir, ownerOnlyDirMode);
   if (readdirSync(dir).length > 0) throw new TargetNotEmptyError(dir);
   const paths = nodePaths(dir);
-  const [member, nats, kex] = [generateNkey(random), generateNkey(random), generateKexKey(random)];
+  const member = generateNkey(random);
+  const nats = generateNkey(random);
+  const kex = generateKexKey(random);
   const signer = nkeySigner(member.seed);
   const request = encodeJoinRequest(
     {
@@ -206,7 +209,7 @@ export const writeJoiningNode = ({ dir, config, caFile, mac }: JoiningNode, rand
       secretFile(paths.config, jsonText(config)),
     ]);
   } catch (error) {
-    if (created !== undefined) rmSync(created, { recursive: true, force: true });
+    if (createdDir !== undefined) rmSync(createdDir, { recursive: true, force: true });
     throw error;
   }
   return request;

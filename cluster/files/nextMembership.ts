@@ -79,32 +79,34 @@ interface SigningRequest {
  * @throws FileError, which asks for the system key if it is required
  * @throws MembershipError if a handover has revoked this administrator
  */
-export const signNextMembership = (signing: SigningRequest, change: Partial<SnapshotFields>): SignedMembership => {
-  const { admin, files, nowMs, people: userKeys, present: current, settings, tokenKey } = signing;
+export const signNextMembership = (request: SigningRequest, change: Partial<SnapshotFields>): SignedMembership => {
+  const { admin, files, nowMs, people: userKeys, present: current, settings, tokenKey } = request;
   const paths = clusterPaths(files.dir);
-  const next = {
+  const changedFields = {
     ...change,
     ...(tokenKey && { groupKey: tokenKey.groupKey, tokenShares: tokenKey.tokenShares }),
-    ...credentialFields(signing, change),
+    ...credentialFields(request, change),
     settings: { ...collectSettings(files, current), ...settings },
   };
-  const fields = nextSnapshot(current.snapshot, nowMs, next);
-  const newProof = renewAdminProof(signing, fields.issuedAtNs);
+  const fields = nextSnapshot(current.snapshot, nowMs, changedFields);
+  const newProof = renewAdminProof(request, fields.issuedAtNs);
   const proof = newProof ?? admin.proof ?? extractAdminProof(paths.membership, current.envelope);
   const envelope = signSnapshot(fields, proof, nkeySigner(admin.seed));
-  const expected = { systemKey: files.config.systemKey, clusterId: files.config.cluster, nowMs };
-  const snapshot = checkNextMembership(paths, admin.file, () => verifySuccessor(envelope, expected, current.snapshot));
+  const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster, nowMs };
+  const snapshot = checkNextMembership(paths, admin.file, () =>
+    verifySuccessor(envelope, expectations, current.snapshot),
+  );
   // While the cluster is stopped, no node can reject the change before it replaces the files.
   isSuccessor(snapshot, current.snapshot);
-  const bundle = {
+  const bundleChanges = {
     ...(newProof === undefined ? {} : { adminSeed: admin.seed, adminProof: newProof }),
     ...(userKeys === undefined ? {} : { operatorSeed: userKeys.operator.seed }),
   };
-  const logins = credentialDrafts(files.dir, userKeys);
+  const keyDrafts = credentialDrafts(files.dir, userKeys);
   return {
     envelope,
     snapshot,
-    drafts: [...logins, ...prepareAdminBundle(paths.adminBundle, bundle), ...(tokenKey?.drafts ?? [])],
+    drafts: [...keyDrafts, ...prepareAdminBundle(paths.adminBundle, bundleChanges), ...(tokenKey?.drafts ?? [])],
     routeSecret: tokenKey?.routeSecret,
   };
 };
@@ -181,8 +183,8 @@ const renewAdminProof = (
   fromNs: bigint,
 ): Envelope | undefined => {
   const { key } = clusterPaths(files.dir);
-  const isOwn = (): boolean => existsSync(key('admin')) && readNkey(key('admin')).publicKey === admin.publicKey;
-  if (!isHandOver && !(hasSystemKey(files) && isOwn())) return undefined;
+  const isLocalAdmin = (): boolean => existsSync(key('admin')) && readNkey(key('admin')).publicKey === admin.publicKey;
+  if (!isHandOver && !(hasSystemKey(files) && isLocalAdmin())) return undefined;
   const { generation = 0, validFromNs: sinceNs } = current.snapshot.adminProof;
   const { cluster } = files.config;
   const authorisation = {
@@ -202,16 +204,22 @@ export const extractAdminProof = (file: string, envelope: unknown): Envelope =>
     return snapshotSchema.parse(JSON.parse(fromUtf8(fromBase64(payload)))).admin_proof;
   });
 
+interface RequiredKey {
+  readonly role: 'admin' | 'system';
+  readonly message: string;
+}
+
 /** The key that the administrator must provide, by error code. */
-const requiredKeyByErrorCode: Readonly<Record<string, readonly [key: 'admin' | 'system', expected: string]>> = {
-  ADMIN_PROOF_EXPIRED: [
-    'system',
-    "expected the system key or two --deputy files to renew the administrator's authorisation (mandate), which expired after one year",
-  ],
-  ADMIN_PROOF_WRONG_PEER: [
-    'admin',
-    'expected an administrator key; to use an external key, pass an admin bundle, which includes its proof',
-  ],
+const requiredKeyByErrorCode: Readonly<Record<string, RequiredKey>> = {
+  ADMIN_PROOF_EXPIRED: {
+    role: 'system',
+    message:
+      "expected the system key or two --deputy files to renew the administrator's authorisation (mandate), which expired after one year",
+  },
+  ADMIN_PROOF_WRONG_PEER: {
+    role: 'admin',
+    message: 'expected an administrator key; to use an external key, pass an admin bundle, which includes its proof',
+  },
 };
 
 /** @throws FileError */
@@ -224,10 +232,11 @@ const checkNextMembership = <T>(
     return withFileErrors(membership, check);
   } catch (error) {
     const code = error instanceof FileError ? (error.cause as Partial<IsochronError> | undefined)?.code : undefined;
-    const remedy = code && requiredKeyByErrorCode[code];
-    if (!remedy) throw error;
-    const [role, expected] = remedy;
-    throw new FileError((role === 'admin' ? adminFile : undefined) ?? key(role), '', expected);
+    const requiredKey = code && requiredKeyByErrorCode[code];
+    if (!requiredKey) throw error;
+    const { role, message } = requiredKey;
+    const file = role === 'admin' && adminFile !== undefined ? adminFile : key(role);
+    throw new FileError(file, '', message);
   }
 };
 

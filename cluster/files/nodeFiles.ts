@@ -57,7 +57,7 @@ export const nodePaths = (dir: string) => ({
 });
 
 /** Returns a node's server URLs, comma-separated, in the order in which it tries them. */
-export const urlsOf = ({ nats }: NodeConfigJson): string => (nats.servers ?? [nats.url]).join(',');
+export const serverUrlList = ({ nats }: NodeConfigJson): string => (nats.servers ?? [nats.url]).join(',');
 
 export interface NodeFiles {
   readonly dir: string;
@@ -81,16 +81,16 @@ export interface NodeFiles {
 const clusterSecretFiles = ['system.nk', 'admin.nk'];
 
 /**
- * @param given a configuration to use instead of `isochron.json`, which is about to be replaced
+ * @param configOverride a configuration to use instead of `isochron.json`, which is about to be replaced
  * @throws FileError with the file, the field and what was expected
  */
-export const readNodeFiles = async (dir: string, given?: NodeConfigJson): Promise<NodeFiles> => {
+export const readNodeFiles = async (dir: string, configOverride?: NodeConfigJson): Promise<NodeFiles> => {
   const resolvedDir = realDir(dir);
   // An interrupted cluster-wide change may have pending files for this node.
   if (basename(dirname(resolvedDir)) === 'nodes') applyPendingChange(dirname(dirname(resolvedDir)));
   applyPendingChange(resolvedDir);
   const paths = nodePaths(resolvedDir);
-  const config = given ?? withOwnServer(resolvedDir, readValidatedJson(paths.config, nodeConfigSchema));
+  const config = configOverride ?? withOwnServer(resolvedDir, readValidatedJson(paths.config, nodeConfigSchema));
   const parameters = parametersOf(paths.config, config);
   if (config.preset === 'field') assertNoClusterSecrets(resolvedDir);
   const { envelope, snapshot } = readOwnMembership(paths.membership, config);
@@ -130,8 +130,8 @@ const withOwnServer = (dir: string, config: NodeConfigJson): NodeConfigJson => {
   const { nats } = config;
   const ownUrl = nats.servers && readServerFile(dir)?.url;
   if (ownUrl === undefined || ownUrl === nats.url) return config;
-  const others = (nats.servers ?? []).filter((url) => url !== nats.url);
-  return { ...config, nats: { ...nats, url: ownUrl, servers: withOwnServerFirst(others, ownUrl) } };
+  const otherUrls = (nats.servers ?? []).filter((url) => url !== nats.url);
+  return { ...config, nats: { ...nats, url: ownUrl, servers: withOwnServerFirst(otherUrls, ownUrl) } };
 };
 
 /**
@@ -149,15 +149,15 @@ export const decryptKeyShare = (
 };
 
 const assertNoClusterSecrets = (dir: string): void => {
-  const found = [dir, join(dir, 'keys')]
+  const secretPath = [dir, join(dir, 'keys')]
     .flatMap((folder) => clusterSecretFiles.map((name) => join(folder, name)))
     .find((file) => existsSync(file));
   const expected = 'a field node directory must not contain a system or admin key: keep it elsewhere';
-  if (found !== undefined) throw new FileError(found, '', expected);
+  if (secretPath !== undefined) throw new FileError(secretPath, '', expected);
 };
 
 const requireMember = (file: string, snapshot: Snapshot, { name, role }: NodeConfigJson): Member => {
-  const member = snapshot.members.find((one) => one.name === name);
+  const member = snapshot.members.find((candidate) => candidate.name === name);
   if (member === undefined) throw new FileError(file, 'members', `expected a member named '${name}'`);
   if (member.role !== role) throw new FileError(file, `members.${name}.role`, `expected ${role}, as in isochron.json`);
   return member;
@@ -167,12 +167,12 @@ const requireMember = (file: string, snapshot: Snapshot, { name, role }: NodeCon
 const readOwnKey = <T extends { readonly publicKey: string }>(
   file: string,
   read: (file: string) => T,
-  expected: string,
+  expectedPublicKey: string,
   field: string,
 ): T => {
   const key = read(file);
-  if (key.publicKey === expected) return key;
-  throw new FileError(file, '', `expected the key of this node (${field} ${expected}), got ${key.publicKey}`);
+  if (key.publicKey === expectedPublicKey) return key;
+  throw new FileError(file, '', `expected the key of this node (${field} ${expectedPublicKey}), got ${key.publicKey}`);
 };
 
 /**
@@ -191,43 +191,51 @@ const readGroupShare = async (
     }),
   );
   if (toHex(share.groupKey) === toHex(snapshot.groupKey)) return bytes;
-  const next = withFileErrors(file, () =>
+  const newerShare = withFileErrors(file, () =>
     decryptKeyShare(snapshot, { config: { name }, kexSecret: readText(kexKey).trim() }),
   );
-  if (next === undefined || toHex(readShareHeader(next).groupKey) !== toHex(snapshot.groupKey))
+  if (newerShare === undefined || toHex(readShareHeader(newerShare).groupKey) !== toHex(snapshot.groupKey))
     throw new FileError(file, 'group key', `expected the key in the membership (${toHex(snapshot.groupKey)})`);
-  writeFileAtomic(secretFile(file, next));
-  return next;
+  writeFileAtomic(secretFile(file, newerShare));
+  return newerShare;
 };
 
 /**
  * Loads a key engine module and returns its derivation after a trial run.
- * @param config the configuration file, relative to which the module is resolved
+ * @param configFile the configuration file, relative to which the module is resolved
  * @throws FileError if the module is missing, fails or returns invalid keys
  */
-export const loadKeyEngine = async (config: string, module: string | undefined): Promise<NodeWorld['deriveKeys']> => {
+export const loadKeyEngine = async (
+  configFile: string,
+  module: string | undefined,
+): Promise<NodeWorld['deriveKeys']> => {
   if (module === undefined) return undefined;
-  const file = resolve(dirname(config), module);
-  const engine = await importEngine(config, file);
+  const file = resolve(dirname(configFile), module);
+  const engine = await importEngine(configFile, file);
   const derive = wrapKeyEngine(engine);
   try {
     selfTestDerivation(derive);
   } catch (error) {
     if (!(error instanceof KeyEngineError)) throw error;
-    throw new FileError(config, 'keyEngine', `${file}: ${error.message}`, error);
+    throw new FileError(configFile, 'keyEngine', `${file}: ${error.message}`, error);
   }
   return derive;
 };
 
-const importEngine = async (config: string, file: string): Promise<KeyEngine> => {
-  if (!existsSync(file)) throw new FileError(config, 'keyEngine', `expected an ES module at ${file}, found none`);
-  let found: Partial<KeyEngine>;
+const importEngine = async (configFile: string, file: string): Promise<KeyEngine> => {
+  if (!existsSync(file)) throw new FileError(configFile, 'keyEngine', `expected an ES module at ${file}, found none`);
+  let engine: Partial<KeyEngine>;
   try {
-    found = await import(pathToFileURL(file).href);
+    engine = await import(pathToFileURL(file).href);
   } catch (cause) {
     const reason = messageOf(cause).split('\n')[0];
-    throw new FileError(config, 'keyEngine', `expected an ES module, but ${file} cannot be loaded: ${reason}`, cause);
+    throw new FileError(
+      configFile,
+      'keyEngine',
+      `expected an ES module, but ${file} cannot be loaded: ${reason}`,
+      cause,
+    );
   }
-  if (typeof found.deriveKeys === 'function') return found as KeyEngine;
-  throw new FileError(config, 'keyEngine', `expected a module that exports the function deriveKeys, got ${file}`);
+  if (typeof engine.deriveKeys === 'function') return engine as KeyEngine;
+  throw new FileError(configFile, 'keyEngine', `expected a module that exports the function deriveKeys, got ${file}`);
 };

@@ -16,28 +16,28 @@ const chunkBytes = 65_536;
 /** Collects chunks up to a size limit. */
 class BoundedBuffer {
   readonly #source: string;
-  readonly #max: number;
+  readonly #bytesMax: number;
   readonly #chunks: Uint8Array[] = [];
   #length = 0;
 
-  constructor(source: string, max: number) {
+  constructor(source: string, bytesMax: number) {
     this.#source = source;
-    this.#max = max;
+    this.#bytesMax = bytesMax;
   }
 
   /** @throws FileError */
   add(chunk: Uint8Array): void {
     this.#length += chunk.length;
-    this.check(this.#length);
+    this.checkLength(this.#length);
     this.#chunks.push(chunk);
   }
 
   /** @throws FileError */
-  check(length: number): void {
-    if (length > this.#max) throw new FileError(this.#source, '', `expected at most ${this.#max} bytes`);
+  checkLength(length: number): void {
+    if (length > this.#bytesMax) throw new FileError(this.#source, '', `expected at most ${this.#bytesMax} bytes`);
   }
 
-  whole(): Uint8Array {
+  toBytes(): Uint8Array {
     return Buffer.concat(this.#chunks);
   }
 }
@@ -46,17 +46,17 @@ class BoundedBuffer {
  * Reads a file, but never more than the limit.
  * @throws FileError if it is missing, unreadable or too large
  */
-export const readBytes = (file: string, max = clusterFileBytesMax): Uint8Array => {
-  const buffer = new BoundedBuffer(file, max);
+export const readBytes = (file: string, bytesMax = clusterFileBytesMax): Uint8Array => {
+  const buffer = new BoundedBuffer(file, bytesMax);
   let fd: number | undefined;
   try {
     fd = openSync(file, 'r');
     // A pipe reports no size, so the limit is also checked while reading.
-    buffer.check(fstatSync(fd).size);
+    buffer.checkLength(fstatSync(fd).size);
     for (;;) {
       const chunk = Buffer.allocUnsafe(chunkBytes);
       const length = readSync(fd, chunk);
-      if (length === 0) return buffer.whole();
+      if (length === 0) return buffer.toBytes();
       buffer.add(chunk.subarray(0, length));
     }
   } catch (cause) {
@@ -76,16 +76,16 @@ interface CommandInput {
  * Reads a file, or standard input for `-`, and returns its text and its name for messages.
  * @throws FileError
  */
-export const readInput = async ({ cwd, stdin }: CommandInput, word: string, max = clusterFileBytesMax) => {
-  const source = word === '-' ? 'stdin' : resolve(cwd, word);
-  if (word !== '-') return { source, text: readText(source, max) };
-  const buffer = new BoundedBuffer(source, max);
+export const readInput = async ({ cwd, stdin }: CommandInput, argument: string, bytesMax = clusterFileBytesMax) => {
+  const source = argument === '-' ? 'stdin' : resolve(cwd, argument);
+  if (argument !== '-') return { source, text: readText(source, bytesMax) };
+  const buffer = new BoundedBuffer(source, bytesMax);
   try {
     for await (const chunk of stdin) buffer.add(typeof chunk === 'string' ? Buffer.from(chunk) : chunk);
   } catch (cause) {
     throw systemCodeOf(cause) === '' || cause instanceof FileError ? cause : unreadableFileError(source, cause);
   }
-  return { source, text: decodeText(source, buffer.whole()) };
+  return { source, text: decodeText(source, buffer.toBytes()) };
 };
 
 /** Converts a system error into a readable `FileError`. */
@@ -118,10 +118,11 @@ const decodeText = (source: string, bytes: Uint8Array): string => {
 };
 
 /** @throws FileError */
-export const readText = (file: string, max = clusterFileBytesMax): string => decodeText(file, readBytes(file, max));
+export const readText = (file: string, bytesMax = clusterFileBytesMax): string =>
+  decodeText(file, readBytes(file, bytesMax));
 
 /** Parses JSON without checking its fields. @throws FileError */
-export const parseJsonText = (source: string, text: string, onDuplicate?: (what: string) => void): unknown => {
+export const parseJsonText = (source: string, text: string, onDuplicate?: (description: string) => void): unknown => {
   try {
     return parseJson(text, onDuplicate);
   } catch (cause) {
@@ -132,8 +133,8 @@ export const parseJsonText = (source: string, text: string, onDuplicate?: (what:
 const printedWarnings = new Set<string>();
 
 /**
- * Reads a JSON file. A duplicate key causes a warning and the last value is used, because older versions accepted such
- * files and a node must still start after an upgrade.
+ * Reads a JSON file. A duplicate key causes a warning and the last value is used, because releases up to 0.3 accepted
+ * such files and a node must still start after an upgrade.
  * @throws FileError
  */
 export const readJson = (file: string): unknown =>

@@ -41,7 +41,7 @@ export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
   const paths = clusterPaths(files.dir);
   const { envelope, snapshot } = readClusterMembership(files);
   const host = readNkey(paths.key('host'));
-  const logins = {
+  const publicKeys = {
     host: host.publicKey,
     operator: readNkey(paths.key('operator')).publicKey,
     viewer: readNkey(paths.key('viewer')).publicKey,
@@ -54,12 +54,14 @@ export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
   const nodes: NodeFiles[] = [];
   const changedConfigs: NodeConfigFile[] = [];
   // A member created by `join` on its own machine has no directory here.
-  for (const { name, role } of members.filter((one) => one.role === 'validator' || existsSync(paths.node(one.name)))) {
-    const aligned = mergeClusterConfig(paths.node(name), name, files);
-    if (aligned.isChanged) changedConfigs.push(aligned);
+  for (const { name, role } of members.filter(
+    (member) => member.role === 'validator' || existsSync(paths.node(member.name)),
+  )) {
+    const configFile = mergeClusterConfig(paths.node(name), name, files);
+    if (configFile.isChanged) changedConfigs.push(configFile);
     const { membership } = nodePaths(paths.node(name));
     if (role === 'device' && isBrokenJson(membership)) restoreMembership(membership, envelope);
-    nodes.push(await readNode(files, aligned));
+    nodes.push(await readNode(files, configFile));
   }
   // Write last, so that an invalid cluster is left unchanged.
   for (const { file, config } of changedConfigs) writeFileAtomic(readableFile(file, jsonText(config)));
@@ -68,7 +70,7 @@ export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
     snapshot,
     envelope,
     hostSeed: host.seed,
-    users: serverUsers(snapshot, logins),
+    users: serverUsers(snapshot, publicKeys),
     nodes,
     updated: changedConfigs.map(({ file }) => file),
   };
@@ -78,12 +80,12 @@ export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
  * Reads a local node of the cluster.
  * @throws FileError
  */
-export const readNode = ({ config, dir }: ClusterFiles, aligned: NodeConfigFile): Promise<NodeFiles> => {
+export const readNode = ({ config, dir }: ClusterFiles, configFile: NodeConfigFile): Promise<NodeFiles> => {
   // The cluster's radio setting is not copied to the node files, so removing it from the cluster configuration is
   // enough to disable it.
-  const hardware = aligned.config.hardware ?? config.hardware;
-  const own = { ...aligned.config, ...(hardware === undefined ? {} : { hardware }) };
-  return readNodeFiles(clusterPaths(dir).node(own.name), own);
+  const hardware = configFile.config.hardware ?? config.hardware;
+  const nodeConfig = { ...configFile.config, ...(hardware === undefined ? {} : { hardware }) };
+  return readNodeFiles(clusterPaths(dir).node(nodeConfig.name), nodeConfig);
 };
 
 /**
@@ -91,10 +93,12 @@ export const readNode = ({ config, dir }: ClusterFiles, aligned: NodeConfigFile)
  * @throws FileError
  */
 const rejectUnknownNodes = ({ dir, config }: ClusterFiles, members: readonly { readonly name: string }[]): void => {
-  const unknown = Object.keys(config.nats.nodeUrls ?? {}).find((name) => members.every((one) => one.name !== name));
-  if (unknown === undefined) return;
-  const known = members.map(({ name }) => name).join(', ');
-  throw new FileError(clusterPaths(dir).config, `nats.nodeUrls.${unknown}`, `expected a node name: ${known}`);
+  const unknownName = Object.keys(config.nats.nodeUrls ?? {}).find((name) =>
+    members.every((member) => member.name !== name),
+  );
+  if (unknownName === undefined) return;
+  const knownNames = members.map(({ name }) => name).join(', ');
+  throw new FileError(clusterPaths(dir).config, `nats.nodeUrls.${unknownName}`, `expected a node name: ${knownNames}`);
 };
 
 interface NodeConfigFile {
@@ -110,19 +114,19 @@ interface NodeConfigFile {
  */
 export const mergeClusterConfig = (nodeDir: string, name: string, { dir, config }: ClusterFiles): NodeConfigFile => {
   const { config: file } = nodePaths(nodeDir);
-  const before = readValidatedJson(file, nodeConfigSchema);
-  const { keyEngine: _, ...node } = before;
+  const storedConfig = readValidatedJson(file, nodeConfigSchema);
+  const { keyEngine: _, ...nodeSettings } = storedConfig;
   const { preset, parameters } = config;
-  const { url: _url, servers: _servers, ...others } = node.nats;
+  const { url: _url, servers: _servers, ...otherNatsSettings } = nodeSettings.nats;
   const keyEngine = config.keyEngine && rebaseModulePath(nodeDir, dir, config.keyEngine);
-  const aligned = {
-    ...node,
+  const mergedConfig = {
+    ...nodeSettings,
     preset,
     parameters,
     ...(keyEngine === undefined ? {} : { keyEngine }),
-    nats: { ...others, ...resolveNodeServers(nodeDir, name, config.nats) },
+    nats: { ...otherNatsSettings, ...resolveNodeServers(nodeDir, name, config.nats) },
   };
-  return { file, config: aligned, isChanged: !isDeepStrictEqual(aligned, before) };
+  return { file, config: mergedConfig, isChanged: !isDeepStrictEqual(mergedConfig, storedConfig) };
 };
 
 /** Returns the servers for a node: its entry in `nodeUrls`, or else all servers with its own first. */
@@ -133,8 +137,8 @@ const resolveNodeServers = (
 ): Pick<NodeConfigJson['nats'], 'url' | 'servers'> => {
   const urlOverride = nodeUrls?.[name];
   if (urlOverride !== undefined || servers === undefined) return { url: urlOverride ?? url };
-  const own = readServerFile(nodeDir)?.url;
-  return { url: own ?? url, servers: withOwnServerFirst(servers, own) };
+  const ownUrl = readServerFile(nodeDir)?.url;
+  return { url: ownUrl ?? url, servers: withOwnServerFirst(servers, ownUrl) };
 };
 
 /** Converts a module path in the cluster's configuration to a path relative to a node directory. */

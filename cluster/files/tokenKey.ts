@@ -47,29 +47,30 @@ export const dealShares = async (
   const currentSecret = keepsRoutes ? readRouteSecret(dir, present.snapshot) : undefined;
   const routeSecret = currentSecret ?? toHex(random.bytes(routeSecretBytes));
   const validators = validatorsOf(members);
-  const nodes = validators.filter(({ name }) => existsSync(clusterPaths(dir).node(name)));
-  const fileOf = ({ name }: Member): string => nodePaths(clusterPaths(dir).node(name)).matShare;
-  const before = readCurrentThreshold(nodes.map(fileOf));
+  const localValidators = validators.filter(({ name }) => existsSync(clusterPaths(dir).node(name)));
+  const shareFile = ({ name }: Member): string => nodePaths(clusterPaths(dir).node(name)).matShare;
+  const currentShare = readCurrentThreshold(localValidators.map(shareFile));
   const threshold =
-    requestedThreshold ?? (before && adjustThreshold(before.threshold, before.validators, validators.length));
+    requestedThreshold ??
+    (currentShare && adjustThreshold(currentShare.threshold, currentShare.validators, validators.length));
   const tokenKey = await dealTokenKey(members, (length) => random.bytes(length), threshold, fromHex(routeSecret));
-  const drafts = nodes.map((node) => secretFile(fileOf(node), tokenKey.shares.get(node.name) ?? ''));
-  return { ...tokenKey, thresholdBefore: before?.threshold, drafts, routeSecret };
+  const drafts = localValidators.map((node) => secretFile(shareFile(node), tokenKey.shares.get(node.name) ?? ''));
+  return { ...tokenKey, thresholdBefore: currentShare?.threshold, drafts, routeSecret };
 };
 
 /** Returns advice for a threshold below the default, or undefined if the threshold is fine. */
 export const thresholdAdvice = (
   { threshold, validators }: { readonly threshold: number; readonly validators: number },
-  commandOf: (words: readonly string[]) => string,
+  formatCommand: (words: readonly string[]) => string,
 ): string | undefined => {
   const majority = defaultThreshold(validators);
   if (threshold >= majority) return undefined;
-  const command = commandOf(['mat', 'redeal', '--threshold', String(majority)]);
+  const command = formatCommand(['mat', 'redeal', '--threshold', String(majority)]);
   return `the token threshold is ${threshold} of ${validators} validators, so both sides of a network partition could issue tokens; raise it to a majority with: ${command}`;
 };
 
 /** Reads the current threshold and validator count, or returns undefined if there is no share to read them from. */
 const readCurrentThreshold = (files: readonly string[]): ReturnType<typeof readShareHeader> | undefined => {
-  const file = files.find((one) => existsSync(one));
+  const file = files.find((candidate) => existsSync(candidate));
   return file === undefined ? undefined : withFileErrors(file, () => readShareHeader(readBytes(file)));
 };

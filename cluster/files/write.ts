@@ -43,14 +43,14 @@ export const jsonText = (value: unknown): string => `${JSON.stringify(value, nul
 
 /** Creates or replaces one file atomically. Readers see the old or the new content, even after a power cut. */
 export const writeFileAtomic = ({ file, content, mode }: FileDraft): void => {
-  const draft = `${file}.new`;
-  rmSync(draft, { force: true });
+  const temporaryFile = `${file}.new`;
+  rmSync(temporaryFile, { force: true });
   try {
-    writeFileSync(draft, content, { mode, flush: true });
-    renameSync(draft, file);
+    writeFileSync(temporaryFile, content, { mode, flush: true });
+    renameSync(temporaryFile, file);
   } catch (error) {
     // A full disk may have left a partial file.
-    rmSync(draft, { force: true });
+    rmSync(temporaryFile, { force: true });
     throw error;
   }
   syncFolder(dirname(file));
@@ -67,7 +67,8 @@ const abandonedAfterMs = 60_000;
 
 /**
  * Writes files below `dir` atomically as a group. All are staged in one folder before any of them is moved into place,
- * and `applyPendingChange` finishes the job after an interruption. Missing folders are created with owner-only permissions.
+ * and `applyPendingChange` finishes the job after an interruption. Missing folders are created with owner-only
+ * permissions.
  */
 export const writeFilesAtomic = (dir: string, drafts: readonly FileDraft[]): void => {
   const stagingDir = mkdtempSync(join(dir, stagingDirPrefix));
@@ -83,19 +84,20 @@ export const writeFilesAtomic = (dir: string, drafts: readonly FileDraft[]): voi
 };
 
 const stage = (stagingDir: string, dir: string, drafts: readonly FileDraft[]): void => {
-  const shared = new Map<FileDraft['content'], string>();
+  const stagedFileByContent = new Map<FileDraft['content'], string>();
   for (const { file, content, mode, isShared } of drafts) {
-    const at = join(stagingDir, encodeURIComponent(relative(dir, file)));
-    const existingCopy = isShared ? shared.get(content) : undefined;
-    if (existingCopy === undefined || !tryLink(existingCopy, at)) writeFileSync(at, content, { mode, flush: true });
-    shared.set(content, at);
+    const stagedFile = join(stagingDir, encodeURIComponent(relative(dir, file)));
+    const existingCopy = isShared ? stagedFileByContent.get(content) : undefined;
+    if (existingCopy === undefined || !tryLink(existingCopy, stagedFile))
+      writeFileSync(stagedFile, content, { mode, flush: true });
+    stagedFileByContent.set(content, stagedFile);
   }
   syncFolder(stagingDir);
 };
 
-const tryLink = (existing: string, file: string): boolean => {
+const tryLink = (existingFile: string, file: string): boolean => {
   try {
-    linkSync(existing, file);
+    linkSync(existingFile, file);
     return true;
   } catch {
     // The file system has no hard links, or this file has reached its link limit.
@@ -110,12 +112,12 @@ const commit = (stagingDir: string, dir: string): void => {
 };
 
 /** Returns false if another change is already pending. */
-const tryCommit = (stagingDir: string, change: string): boolean => {
+const tryCommit = (stagingDir: string, changeDir: string): boolean => {
   try {
-    renameSync(stagingDir, change);
+    renameSync(stagingDir, changeDir);
     return true;
   } catch (error) {
-    if (!existsSync(change)) throw error;
+    if (!existsSync(changeDir)) throw error;
     return false;
   }
 };
@@ -124,19 +126,19 @@ const ownerOnlyDirMode = 0o700;
 
 /** Moves the files of a committed change into place, if there is one. Several processes may call this concurrently. */
 export const applyPendingChange = (dir: string): void => {
-  const change = pendingChangeDir(dir);
-  if (!existsSync(change)) return;
+  const changeDir = pendingChangeDir(dir);
+  if (!existsSync(changeDir)) return;
   const folders = new Set<string>();
-  for (const name of ignoreErrorCode('ENOENT', () => readdirSync(change)) ?? []) {
+  for (const name of ignoreErrorCode('ENOENT', () => readdirSync(changeDir)) ?? []) {
     const file = join(dir, decodeURIComponent(name));
     makeDirectory(dirname(file), ownerOnlyDirMode);
     // Another process may already have moved the file.
-    ignoreErrorCode('ENOENT', () => moveInto(join(change, name), file));
+    ignoreErrorCode('ENOENT', () => moveInto(join(changeDir, name), file));
     folders.add(dirname(file));
   }
   for (const folder of folders) syncFolder(folder);
   // Another process may have removed the folder, or even committed the next change.
-  ignoreErrorCode('ENOENT', () => ignoreErrorCode('ENOTEMPTY', () => rmdirSync(change)));
+  ignoreErrorCode('ENOENT', () => ignoreErrorCode('ENOTEMPTY', () => rmdirSync(changeDir)));
 };
 
 /** Runs `work`, and returns undefined if it fails with this system error code. */
@@ -152,9 +154,15 @@ const ignoreErrorCode = <T>(code: string, work: () => T): T | undefined => {
 const moveInto = (from: string, file: string): void => {
   const isSameFile = statSync(from).ino === statSync(file, { throwIfNoEntry: false })?.ino;
   // Renaming one hard link onto another link to the same file does nothing.
-  if (isSameFile) rmSync(from);
-  // A node directory may be on a separate volume.
-  else if (ignoreErrorCode('EXDEV', () => renameSync(from, file) ?? true) === undefined) {
+  if (isSameFile) {
+    rmSync(from);
+    return;
+  }
+  try {
+    renameSync(from, file);
+  } catch (error) {
+    if (systemCodeOf(error) !== 'EXDEV') throw error;
+    // The node directory is on a separate volume, so the file must be copied.
     writeFileAtomic({ file, content: readFileSync(from), mode: statSync(from).mode });
     rmSync(from);
   }
@@ -162,10 +170,10 @@ const moveInto = (from: string, file: string): void => {
 
 /** Removes staging folders left by crashed processes. Their age is measured with the file system's clock. */
 const removeAbandonedStagingDirs = (dir: string, ownFolder: string): void => {
-  const now = statSync(ownFolder).mtimeMs;
-  for (const name of readdirSync(dir).filter((one) => one.startsWith(stagingDirPrefix))) {
-    const { mtimeMs = now } = statSync(join(dir, name), { throwIfNoEntry: false }) ?? {};
-    if (now - mtimeMs > abandonedAfterMs) rmSync(join(dir, name), { recursive: true, force: true });
+  const nowMs = statSync(ownFolder).mtimeMs;
+  for (const name of readdirSync(dir).filter((entry) => entry.startsWith(stagingDirPrefix))) {
+    const { mtimeMs = nowMs } = statSync(join(dir, name), { throwIfNoEntry: false }) ?? {};
+    if (nowMs - mtimeMs > abandonedAfterMs) rmSync(join(dir, name), { recursive: true, force: true });
   }
 };
 
@@ -173,19 +181,20 @@ const removeAbandonedStagingDirs = (dir: string, ownFolder: string): void => {
  * Captures the files that a change will touch, and returns a function that restores them and removes any new folders.
  */
 export const prepareUndo = (dir: string, drafts: readonly FileDraft[]): (() => void) => {
-  const contents = new Map<number, Uint8Array>();
-  const read = (file: string): Uint8Array => {
+  const contentByInode = new Map<number, Uint8Array>();
+  const readContent = (file: string): Uint8Array => {
     const { ino } = statSync(file);
-    const content = contents.get(ino) ?? readFileSync(file);
-    contents.set(ino, content);
+    const content = contentByInode.get(ino) ?? readFileSync(file);
+    contentByInode.set(ino, content);
     return content;
   };
-  const [old, added] = [drafts.filter(({ file }) => existsSync(file)), drafts.filter(({ file }) => !existsSync(file))];
-  const before = old.map((draft) => ({ ...draft, content: read(draft.file) }));
-  const created = added.map(({ file }) => (existsSync(dirname(file)) ? file : dirname(file)));
+  const replacedDrafts = drafts.filter(({ file }) => existsSync(file));
+  const newDrafts = drafts.filter(({ file }) => !existsSync(file));
+  const originals = replacedDrafts.map((draft) => ({ ...draft, content: readContent(draft.file) }));
+  const createdPaths = newDrafts.map(({ file }) => (existsSync(dirname(file)) ? file : dirname(file)));
   return () => {
-    if (before.length > 0) writeFilesAtomic(dir, before);
-    for (const path of new Set(created)) rmSync(path, { recursive: true, force: true });
+    if (originals.length > 0) writeFilesAtomic(dir, originals);
+    for (const path of new Set(createdPaths)) rmSync(path, { recursive: true, force: true });
   };
 };
 
@@ -207,9 +216,9 @@ export const makeDirectory = (dir: string, mode = readableDirMode): string | und
 };
 
 const isDirectory = (path: string): boolean => {
-  const found = tryStat(path);
-  if (found === undefined) return false;
-  if (found.isDirectory()) return true;
+  const stats = tryStat(path);
+  if (stats === undefined) return false;
+  if (stats.isDirectory()) return true;
   throw new FileError(path, '', 'expected a directory, found a file');
 };
 

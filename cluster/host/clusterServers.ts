@@ -19,7 +19,7 @@ import { natsServerName } from '../status/view.ts';
 import { hasJetStream, JetStreamServers, limitNewJetStreamPeers, withCurrentServerName } from './jetStreamServers.ts';
 import type { LogFiles } from './logFiles.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
-import { parseLogLine, serverConfigOf } from './serverUnit.ts';
+import { parseLogLine, validatorServerConfig } from './serverUnit.ts';
 
 export interface ServerPlan {
   /** The server's id among the children of `host`. */
@@ -34,19 +34,21 @@ export interface ServerPlan {
 }
 
 /** Lists the servers that `up` must run. */
-export const planServers = (whole: LoadedCluster): readonly ServerPlan[] => {
-  const validatorPlans = whole.nodes.flatMap((node) => planValidatorServer(whole, node, natsServerName) ?? []);
+export const planServers = (loadedCluster: LoadedCluster): readonly ServerPlan[] => {
+  const validatorPlans = loadedCluster.nodes.flatMap(
+    (node) => planValidatorServer(loadedCluster, node, natsServerName) ?? [],
+  );
   if (validatorPlans.length === 0)
     return [
       {
         id: natsServerName,
-        directory: whole.dir,
-        url: whole.config.nats.url,
-        config: singleServerConfig(whole, whole.users, whole.hostSeed),
+        directory: loadedCluster.dir,
+        url: loadedCluster.config.nats.url,
+        config: singleServerConfig(loadedCluster, loadedCluster.users, loadedCluster.hostSeed),
       },
     ];
   return limitNewJetStreamPeers(
-    validatorPlans.map((plan, at) => (at === 0 ? plan : { ...plan, id: `${natsServerName}-${at + 1}` })),
+    validatorPlans.map((plan, index) => (index === 0 ? plan : { ...plan, id: `${natsServerName}-${index + 1}` })),
   );
 };
 
@@ -54,18 +56,18 @@ export const planServers = (whole: LoadedCluster): readonly ServerPlan[] => {
 const planValidatorServer = ({ hostSeed }: LoadedCluster, node: NodeFiles, id: string): ServerPlan | undefined => {
   const file = node.config.nats.servers && readServerFile(node.dir);
   if (file === undefined) return undefined;
-  const config = serverConfigOf(node, file, node.snapshot, hostSeed, hostStoreKey(hostSeed).publicKey);
+  const config = validatorServerConfig(node, file, node.snapshot, hostSeed, hostStoreKey(hostSeed).publicKey);
   return { id, validator: node.config.name, directory: node.dir, url: file.url, config };
 };
 
 /** A running server, with a function that restarts it on the same ports. */
 export interface StartedServer extends ServerPlan {
-  readonly first: ManagedServer;
+  readonly firstIncarnation: ManagedServer;
   readonly restart: () => Promise<ManagedServer>;
   /**
    * Allows only the members and operators of this membership to connect. The restriction also applies after a restart.
    */
-  readonly admit: (membership: Snapshot, routeSecret?: string) => void;
+  readonly applyMembership: (membership: Snapshot, routeSecret?: string) => void;
 }
 
 /**
@@ -77,61 +79,67 @@ export const startServers = async (
   logs: LogFiles,
   clock: Clock,
 ): Promise<readonly StartedServer[]> => {
-  const started = await Promise.allSettled(
+  const results = await Promise.allSettled(
     plans.map(async (plan) => {
-      const log = logs.fileOf(plan.id);
+      const log = logs.get(plan.id);
       let { config } = plan;
-      let running: ManagedServer | undefined;
+      let runningServer: ManagedServer | undefined;
       const restart = async (): Promise<ManagedServer> => {
         const onLog = (line: string): void => {
           const { level, text } = parseLogLine(line);
-          log.note(level, 'server_log', { line: text });
+          log.writeEntry(level, 'server_log', { line: text });
         };
-        running = await startNatsServer({ ...plan, config, clock, onLog });
+        runningServer = await startNatsServer({ ...plan, config, clock, onLog });
         // The membership may have changed while the server was starting.
-        running.reload(config);
-        return running;
+        runningServer.reload(config);
+        return runningServer;
       };
-      const first = await restart();
-      const admit = (membership: Snapshot, routeSecret?: string): void => {
+      const firstIncarnation = await restart();
+      const applyMembership = (membership: Snapshot, routeSecret?: string): void => {
         config = withCurrentServerName(withMembership(config, membership, routeSecret), membership.members);
-        running?.reload(config);
+        runningServer?.reload(config);
       };
       // With TLS, clients must use the name in the server's certificate instead of its listen address.
-      return { ...plan, url: plan.url.startsWith('tls://') ? plan.url : first.url, first, restart, admit };
+      return {
+        ...plan,
+        url: plan.url.startsWith('tls://') ? plan.url : firstIncarnation.url,
+        firstIncarnation,
+        restart,
+        applyMembership,
+      };
     }),
   );
-  const servers = started.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
-  const failed = started.find((one) => one.status === 'rejected');
-  if (failed === undefined) return servers;
-  await Promise.all(servers.map(({ first }) => first.stop()));
-  throw failed.reason;
+  const servers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+  const failure = results.find((result) => result.status === 'rejected');
+  if (failure === undefined) return servers;
+  await Promise.all(servers.map(({ firstIncarnation }) => firstIncarnation.stop()));
+  throw failure.reason;
 };
 
 // ── Servers of validators that join or leave ────────────────────────────────
 
 interface ServerManagerOptions {
-  readonly whole: LoadedCluster;
+  readonly loadedCluster: LoadedCluster;
   /** The servers that `up` started initially. */
   readonly servers: readonly StartedServer[];
   readonly logs: LogFiles;
   readonly clock: Clock;
   readonly log: Log;
-  readonly childOf: (server: StartedServer) => ChildDefinition;
+  readonly defineChild: (server: StartedServer) => ChildDefinition;
 }
 
 /**
  * Starts a server when its validator joins, and stops it once the validator has left and JetStream no longer needs it.
  */
 export const manageServers = (
-  { whole, servers: started, logs, clock, log, childOf }: ServerManagerOptions,
+  { loadedCluster, servers: initialServers, logs, clock, log, defineChild }: ServerManagerOptions,
   system: System,
 ) => {
-  const servers = new Set(started);
-  const serverOf = (validator: string): StartedServer | undefined =>
+  const servers = new Set(initialServers);
+  const findServer = (validator: string): StartedServer | undefined =>
     [...servers].find(({ config }) => config.routes?.server === validator);
   const removeServer = async (validator: string): Promise<void> => {
-    const server = serverOf(validator);
+    const server = findServer(validator);
     if (server === undefined) return;
     servers.delete(server);
     const host = system.supervisor('host');
@@ -143,23 +151,23 @@ export const manageServers = (
     });
   };
   const jetStream = JetStreamServers.start({
-    own: () => [...servers],
-    snapshot: whole.snapshot,
+    ownServers: () => [...servers],
+    snapshot: loadedCluster.snapshot,
     clock,
     log,
-    tls: resolveTlsFiles(whole.dir, whole.config.nats.tls),
-    hostSeed: whole.hostSeed,
-    storeSeed: hostStoreKey(whole.hostSeed).seed,
+    tls: resolveTlsFiles(loadedCluster.dir, loadedCluster.config.nats.tls),
+    hostSeed: loadedCluster.hostSeed,
+    storeSeed: hostStoreKey(loadedCluster.hostSeed).seed,
     onRemoved: (validator) => void removeServer(validator),
   });
-  let membership = whole.snapshot;
-  const routes = monitorRoutes(whole, servers, () => membership, system, clock);
+  let membership = loadedCluster.snapshot;
+  const routesMonitor = monitorRoutes(loadedCluster, servers, () => membership, system, clock);
   const follow = (snapshot: Snapshot): void => {
     membership = snapshot;
     const members = new Set(snapshot.members.map(({ name }) => name));
-    const routeSecret = membershipRouteSecret(whole.dir, snapshot);
-    for (const { admit, config } of servers) {
-      admit(snapshot, routeSecret);
+    const routeSecret = membershipRouteSecret(loadedCluster.dir, snapshot);
+    for (const { applyMembership, config } of servers) {
+      applyMembership(snapshot, routeSecret);
       if (!hasJetStream(config) && !members.has(config.routes?.server ?? ''))
         void removeServer(config.routes?.server ?? '');
     }
@@ -167,24 +175,24 @@ export const manageServers = (
   };
   /** Starts or restarts the server of a validator that has joined, if that validator has one. */
   const join = async (node: NodeFiles): Promise<void> => {
-    const running = serverOf(node.config.name);
-    const plan = planValidatorServer(whole, node, running?.id ?? unusedServerId(system));
-    if (running !== undefined) {
-      const isMoved = plan !== undefined && listenAddressesOf(plan) !== listenAddressesOf(running);
-      if (!isMoved) return system.supervisor('host').command('command.restart', running.id);
+    const runningServer = findServer(node.config.name);
+    const plan = planValidatorServer(loadedCluster, node, runningServer?.id ?? unusedServerId(system));
+    if (runningServer !== undefined) {
+      const isMoved = plan !== undefined && formatListenAddresses(plan) !== formatListenAddresses(runningServer);
+      if (!isMoved) return system.supervisor('host').command('command.restart', runningServer.id);
       await removeServer(node.config.name);
     }
     if (plan === undefined) return;
     for (const server of await startServers([plan], logs, clock)) {
       servers.add(server);
-      system.supervisor('host').add(childOf(server));
+      system.supervisor('host').add(defineChild(server));
     }
   };
   const stop = async (): Promise<void> => {
-    await routes.close();
+    await routesMonitor.close();
     await jetStream?.stop();
   };
-  return { follow, join, stop, checks: routes.checks };
+  return { follow, join, stop, checks: routesMonitor.checks };
 };
 
 /**
@@ -192,25 +200,33 @@ export const manageServers = (
  * report the status themselves.
  */
 const monitorRoutes = (
-  whole: LoadedCluster,
+  loadedCluster: LoadedCluster,
   servers: ReadonlySet<StartedServer>,
   membership: () => Snapshot,
   system: System,
   clock: Clock,
 ) => {
-  const firstServers = whole.config.nats.servers?.length;
-  if (firstServers === undefined) return runMonitors([], clock);
-  const own = () => {
-    const running = system.tree().children.flatMap(({ id, status }) => (status === 'running' ? id : []));
+  const initialServerCount = loadedCluster.config.nats.servers?.length;
+  if (initialServerCount === undefined) return runMonitors([], clock);
+  const ownServers = () => {
+    const runningIds = system.tree().children.flatMap(({ id, status }) => (status === 'running' ? id : []));
     return [...servers].flatMap(({ id, url, config: { routes } }) =>
-      routes !== undefined && running.includes(id) ? { name: routes.server, url } : [],
+      routes !== undefined && runningIds.includes(id) ? { name: routes.server, url } : [],
     );
   };
-  const options = { files: whole, firstServers, own, membership, seed: whole.hostSeed, clock, namesServers: true };
+  const options = {
+    files: loadedCluster,
+    initialServerCount,
+    ownServers,
+    membership,
+    seed: loadedCluster.hostSeed,
+    clock,
+    includesServerName: true,
+  };
   return runMonitors([new RoutesMonitor(options)], clock);
 };
 
-const listenAddressesOf = ({ config: { host, port, routes } }: ServerPlan): string =>
+const formatListenAddresses = ({ config: { host, port, routes } }: ServerPlan): string =>
   `${host}:${port} ${routes?.advertise}`;
 
 const unusedServerId = (system: System): string => {

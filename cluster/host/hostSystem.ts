@@ -13,7 +13,7 @@ import type { Clock } from '../../timing/clock.ts';
 import type { LoadedCluster } from '../files/readCluster.ts';
 
 export interface HostSystemOptions {
-  readonly whole: LoadedCluster;
+  readonly loadedCluster: LoadedCluster;
   readonly clock: Clock;
   readonly random: Random;
   readonly bus: Bus;
@@ -59,7 +59,7 @@ const createHostIdentity = (cluster: string): Identity => ({
 
 /** Creates the system without starting it. */
 export const createHostSystem = (options: HostSystemOptions): System => {
-  const { whole, clock, random, bus, log, metrics, tracing, programs, onExit, checks } = options;
+  const { loadedCluster, clock, random, bus, log, metrics, tracing, programs, onExit, checks } = options;
   return new System({
     world: {
       clock,
@@ -69,13 +69,13 @@ export const createHostSystem = (options: HostSystemOptions): System => {
       metrics,
       tracing,
       store: createMemoryStore({ name: 'host' }),
-      identity: createHostIdentity(whole.config.cluster),
+      identity: createHostIdentity(loadedCluster.config.cluster),
     },
     tree: defineSupervisor({
       name: 'host',
       strategy: 'one_for_one',
       ...hostRestartBudget,
-      children: programs.map((definition) => defineHostChild(definition, whole.config.preset)),
+      children: programs.map((definition) => defineHostChild(definition, loadedCluster.config.preset)),
     }),
     idOf: (name) => name,
     onExit,

@@ -52,8 +52,8 @@ export const withCurrentServerName = (config: ServerConfig, members: Members['me
   const { routes, storeDirectory = '' } = config;
   const rank = members.find(({ name }) => name === routes?.server)?.rank;
   if (routes === undefined || rank === undefined) return config;
-  const life = rank > initialServerCount(config) && !isJetStreamPeer(storeDirectory) ? rank : undefined;
-  return { ...config, routes: { ...routes, life } };
+  const rejoinRank = rank > initialServerCount(config) && !isJetStreamPeer(storeDirectory) ? rank : undefined;
+  return { ...config, routes: { ...routes, life: rejoinRank } };
 };
 
 /**
@@ -65,9 +65,9 @@ export const limitNewJetStreamPeers = <T extends { readonly config: ServerConfig
 ): readonly T[] => {
   const isNew = ({ config: { routes, storeDirectory } }: T): boolean =>
     routes?.life !== undefined && !isJetStreamPeer(`${storeDirectory}-${routes.life}`);
-  const next = plans.find(isNew);
+  const firstNewPlan = plans.find(isNew);
   return plans.map((plan) => {
-    if (plan === next || !isNew(plan)) return plan;
+    if (plan === firstNewPlan || !isNew(plan)) return plan;
     return { ...plan, config: withoutStore(plan.config) };
   });
 };
@@ -95,21 +95,21 @@ interface KnownServer {
 const spareStoreDir = (server: string): string => join('spare', server, 'jetstream');
 
 /** Lists every server that this cluster may ever have had. */
-const possibleServers = (members: Members, cluster: string, count: number): readonly KnownServer[] => {
-  const ranks = rankMaxOf(members);
-  const numbers = Array.from({ length: sparesPerValidator * (ranks + 1) }, (_, at) => at);
-  const rejoinRanks = numbers.filter((rank) => rank > count && rank <= ranks);
-  return initialValidatorNames(count).flatMap((validator) => {
-    const known = (suffix: string, isSpare = false): KnownServer => {
+const possibleServers = (members: Members, cluster: string, initialCount: number): readonly KnownServer[] => {
+  const rankMax = rankMaxOf(members);
+  const numbers = Array.from({ length: sparesPerValidator * (rankMax + 1) }, (_, index) => index);
+  const rejoinRanks = numbers.filter((rank) => rank > initialCount && rank <= rankMax);
+  return initialValidatorNames(initialCount).flatMap((validator) => {
+    const describeServer = (suffix: string, isSpare = false): KnownServer => {
       const server = `${validator}${suffix}`;
       const name = serverName(cluster, server);
       const store = isSpare ? spareStoreDir(server) : `jetstream${suffix}`;
       return { id: peerIdOf(name), name, validator, server, store, isSpare };
     };
     return [
-      known(''),
-      ...rejoinRanks.map((life) => known(`-${life}`)),
-      ...numbers.map((number) => known(`-spare-${number}`, true)),
+      describeServer(''),
+      ...rejoinRanks.map((rejoinRank) => describeServer(`-${rejoinRank}`)),
+      ...numbers.map((number) => describeServer(`-spare-${number}`, true)),
     ];
   });
 };
@@ -117,39 +117,44 @@ const possibleServers = (members: Members, cluster: string, count: number): read
 /** Compares the current JetStream peers with the membership, and decides which servers to add and remove. */
 const planPeerChanges = (
   snapshot: Members,
-  known: readonly KnownServer[],
+  knownServers: readonly KnownServer[],
   { answering, ids = new Set() }: Peers,
-  count: number,
+  initialCount: number,
 ) => {
-  const members = snapshot.members.filter(({ name }) => initialValidatorNames(count).includes(name));
-  const first = [...members].sort((a, b) => (a.rank ?? 0) - (b.rank ?? 0))[0]?.name;
+  const members = snapshot.members.filter(({ name }) => initialValidatorNames(initialCount).includes(name));
+  const firstValidator = [...members].sort((a, b) => (a.rank ?? 0) - (b.rank ?? 0))[0]?.name;
   const validators = new Set(members.map(({ name }) => name));
-  const currentServers = known.filter(({ validator }) => validators.has(validator));
+  const currentServers = knownServers.filter(({ validator }) => validators.has(validator));
   const servers = currentServers.filter(({ isSpare }) => !isSpare);
   const spareCandidates = currentServers.filter(({ isSpare }) => isSpare);
-  const replicas = Math.min(replicasMax, count);
-  const missing = Math.max(0, replicas - members.length);
-  const spares = spareCandidates.filter(({ id }) => ids.has(id)).slice(0, missing);
+  const replicas = Math.min(replicasMax, initialCount);
+  const missingCount = Math.max(0, replicas - members.length);
+  const spares = spareCandidates.filter(({ id }) => ids.has(id)).slice(0, missingCount);
   // Spare servers with this number or a higher one have never been used.
   const firstUnusedNumber = sparesPerValidator * rankMaxOf(snapshot);
   const isFree = ({ id, server, validator }: KnownServer): boolean =>
-    validator === first && !ids.has(id) && Number(/\d+$/.exec(server)) >= firstUnusedNumber;
-  const running = servers.filter(({ name }) => answering.has(name));
-  const active = new Set(running.map(({ validator }) => validator));
+    validator === firstValidator && !ids.has(id) && Number(/\d+$/.exec(server)) >= firstUnusedNumber;
+  const runningServers = servers.filter(({ name }) => answering.has(name));
+  const activeValidators = new Set(runningServers.map(({ validator }) => validator));
   // A validator that was added again keeps only its running server. While it is down, all of its servers are kept.
-  const retainedServers = [...spares, ...running, ...servers.filter(({ validator }) => !active.has(validator))];
+  const retainedServers = [
+    ...spares,
+    ...runningServers,
+    ...servers.filter(({ validator }) => !activeValidators.has(validator)),
+  ];
   const retainedIds = new Set(retainedServers.map(({ id }) => id));
   return {
-    first,
+    /** The original validator with the lowest rank, which runs the spare servers. */
+    firstValidator,
     validators,
     spares: new Set(spares.map(({ server }) => server)),
     /** The spare server to start next. */
-    next: spares.length < missing ? spareCandidates.find(isFree) : undefined,
-    leaving: new Map(known.filter(({ id }) => !retainedIds.has(id)).map((one) => [one.id, one])),
+    nextSpare: spares.length < missingCount ? spareCandidates.find(isFree) : undefined,
+    leavingServers: new Map(knownServers.filter(({ id }) => !retainedIds.has(id)).map((server) => [server.id, server])),
     isReady: [...ids].filter((id) => retainedIds.has(id)).length >= replicas,
     /** Whether the servers of all remaining original validators are responding. */
-    isComplete: active.size === validators.size,
-    silent: known.filter(({ name }) => !answering.has(name)),
+    isComplete: activeValidators.size === validators.size,
+    unresponsiveServers: knownServers.filter(({ name }) => !answering.has(name)),
   };
 };
 
@@ -158,16 +163,16 @@ const planPeerChanges = (
  * to reach its ports.
  */
 const spareConfig = (
-  { config: { websocketPort: _, routes, ...others }, url }: OwnedServer,
+  { config: { websocketPort: _, routes, ...sharedConfig }, url }: OwnedServer,
   server: string,
   port: number,
   storeDirectory: string,
 ): ServerConfig | undefined => {
   if (routes === undefined) return undefined;
   const { host } = hostAndPort(url);
-  const own = `${host}:${routes.port}`;
+  const hostRoute = `${host}:${routes.port}`;
   return {
-    ...others,
+    ...sharedConfig,
     users: [],
     port: -1,
     storeDirectory,
@@ -176,7 +181,7 @@ const spareConfig = (
       secret: routes.secret,
       port,
       advertise: `${host}:${port}`,
-      others: [own, ...routes.others],
+      others: [hostRoute, ...routes.others],
       later: routes.later ?? [],
     },
   };
@@ -193,7 +198,7 @@ export interface OwnedServer {
 
 export interface JetStreamServersOptions {
   /** Returns the servers that this process currently runs. */
-  readonly own: () => readonly OwnedServer[];
+  readonly ownServers: () => readonly OwnedServer[];
   readonly tls: ServerLogin['tls'];
   /** The seed from which `deriveSystemAccountKey` derives the credentials for the system account. */
   readonly hostSeed: string;
@@ -210,19 +215,19 @@ export class JetStreamServers {
   readonly #options: JetStreamServersOptions;
   readonly #cluster: string;
   readonly #initialServerCount: number;
-  /** The running spare and stand-in servers, by name. */
-  readonly #extraServers = new Map<string, ManagedServer & { readonly configOf: () => ServerConfig | undefined }>();
+  /** The running spare and replacement servers, by name. */
+  readonly #extraServers = new Map<string, ManagedServer & { readonly buildConfig: () => ServerConfig | undefined }>();
   readonly #connections = new Map<string, Connection>();
   #snapshot: Members;
   #peers: Peers | undefined;
   #timer: Timer | undefined;
-  #reconciling: Promise<void> | undefined;
+  #pendingStep: Promise<void> | undefined;
   #leaderlessSinceMs: number | undefined;
   #attempt = 0;
   /** Whether all replicas have been moved off the servers that have left. */
   #areReplicasMoved = false;
   #isClosed = false;
-  #lastReason = '';
+  #lastFailureReason = '';
 
   private constructor(options: JetStreamServersOptions, config: ServerConfig) {
     this.#options = options;
@@ -234,28 +239,30 @@ export class JetStreamServers {
 
   /** Returns undefined for a cluster with a single server. */
   static start(options: JetStreamServersOptions): JetStreamServers | undefined {
-    const config = options.own().find((one) => hasJetStream(one.config) && initialServerCount(one.config) > 1)?.config;
+    const config = options
+      .ownServers()
+      .find((server) => hasJetStream(server.config) && initialServerCount(server.config) > 1)?.config;
     return config && new JetStreamServers(options, config);
   }
 
   get #ownServers(): readonly OwnedServer[] {
-    return this.#options.own().filter(({ config }) => hasJetStream(config));
+    return this.#options.ownServers().filter(({ config }) => hasJetStream(config));
   }
 
   follow(snapshot: Members): void {
     this.#snapshot = snapshot;
-    for (const { configOf, reload } of this.#extraServers.values()) {
-      const config = configOf();
+    for (const { buildConfig, reload } of this.#extraServers.values()) {
+      const config = buildConfig();
       if (config !== undefined) reload(config);
     }
-    if (this.#reconciling === undefined) this.#scheduleStep(0);
+    if (this.#pendingStep === undefined) this.#scheduleStep(0);
   }
 
   async stop(): Promise<void> {
     this.#isClosed = true;
     if (this.#timer !== undefined) this.#options.clock.cancel(this.#timer);
     await this.#disconnect();
-    await this.#reconciling;
+    await this.#pendingStep;
     await Promise.all([...this.#extraServers.values()].map((server) => server.stop()));
   }
 
@@ -265,10 +272,10 @@ export class JetStreamServers {
     if (this.#isClosed) return;
     this.#timer = clock.after(afterMs, () => {
       const snapshot = this.#snapshot;
-      this.#reconciling = this.#reconcile(snapshot)
+      this.#pendingStep = this.#reconcile(snapshot)
         .catch((error: unknown) => this.#onStepFailed(error))
         .then((nextMs) => {
-          this.#reconciling = undefined;
+          this.#pendingStep = undefined;
           this.#scheduleStep(snapshot === this.#snapshot ? nextMs : 0);
         });
     });
@@ -276,8 +283,9 @@ export class JetStreamServers {
 
   async #onStepFailed(error: unknown): Promise<number> {
     const reason = messageOf(error);
-    if (!this.#isClosed && reason !== this.#lastReason) this.#options.log.warn('jetstream_servers_unknown', { reason });
-    this.#lastReason = reason;
+    if (!this.#isClosed && reason !== this.#lastFailureReason)
+      this.#options.log.warn('jetstream_servers_unknown', { reason });
+    this.#lastFailureReason = reason;
     // These connections may lead to a server that is no longer a JetStream peer.
     await this.#disconnect();
     return waitingIntervalMs;
@@ -291,25 +299,26 @@ export class JetStreamServers {
   /** Takes one step towards the desired set of servers. Returns the delay until the next step, in ms. */
   async #reconcile(snapshot: Members): Promise<number> {
     await this.#startKnownSpares();
-    const before = this.#peers;
+    const previousPeers = this.#peers;
     const peers = await findPeers(await this.#connectionFor(deriveSystemAccountKey(this.#options.hostSeed).seed));
     this.#peers = peers;
-    const known = possibleServers(snapshot, this.#cluster, this.#initialServerCount);
-    const plan = planPeerChanges(snapshot, known, peers, this.#initialServerCount);
-    const first = this.#ownServers.find(({ config }) => config.routes?.server === plan.first);
+    const knownServers = possibleServers(snapshot, this.#cluster, this.#initialServerCount);
+    const plan = planPeerChanges(snapshot, knownServers, peers, this.#initialServerCount);
+    const hostServer = this.#ownServers.find(({ config }) => config.routes?.server === plan.firstValidator);
     if (peers.ids === undefined) {
-      const needsStandIns = this.#isLeaderless() && plan.isComplete;
-      if (first !== undefined && needsStandIns) await this.#startReplacementServers(first, plan.silent);
+      const needsReplacements = this.#isLeaderless() && plan.isComplete;
+      if (hostServer !== undefined && needsReplacements)
+        await this.#startReplacementServers(hostServer, plan.unresponsiveServers);
       return busyIntervalMs;
     }
     this.#leaderlessSinceMs = undefined;
-    if (first !== undefined && plan.next !== undefined) {
-      await this.#startExtraServer(first, plan.next.server, plan.next.store);
+    if (hostServer !== undefined && plan.nextSpare !== undefined) {
+      await this.#startExtraServer(hostServer, plan.nextSpare.server, plan.nextSpare.store);
       return busyIntervalMs;
     }
     if (!plan.isReady) return waitingIntervalMs;
-    if (!this.#areReplicasMoved || [...peers.ids].some((id) => plan.leaving.has(id)))
-      return this.#removeLeavingPeer(plan.leaving, peers, before);
+    if (!this.#areReplicasMoved || [...peers.ids].some((id) => plan.leavingServers.has(id)))
+      return this.#removeLeavingPeer(plan.leavingServers, peers, previousPeers);
     await this.#stopExtraServers(plan.spares);
     for (const { config } of this.#ownServers) {
       const { server = '' } = config.routes ?? {};
@@ -320,27 +329,27 @@ export class JetStreamServers {
 
   /** Removes one peer at a time, after its replicas have moved. */
   async #removeLeavingPeer(
-    leaving: ReadonlyMap<string, KnownServer>,
+    leavingServers: ReadonlyMap<string, KnownServer>,
     peers: Peers,
-    before: Peers | undefined,
+    previousPeers: Peers | undefined,
   ): Promise<number> {
-    if (before === undefined) return busyIntervalMs;
+    if (previousPeers === undefined) return busyIntervalMs;
     const { hostSeed, log, storeSeed } = this.#options;
     const replicas = Math.min(replicasMax, this.#initialServerCount);
     const peersWithReplicas = await moveReplicas(
       await this.#connectionFor(storeSeed),
-      leaving,
+      leavingServers,
       peers,
-      before,
+      previousPeers,
       replicas,
       this.#attempt++,
     );
-    const next = [...(peers.ids ?? [])].find((id) => leaving.has(id) && !peersWithReplicas.has(id));
-    this.#areReplicasMoved = next === undefined && peersWithReplicas.size === 0;
-    if (next !== undefined) {
+    const removableId = [...(peers.ids ?? [])].find((id) => leavingServers.has(id) && !peersWithReplicas.has(id));
+    this.#areReplicasMoved = removableId === undefined && peersWithReplicas.size === 0;
+    if (removableId !== undefined) {
       this.#attempt = 0;
-      await removePeer(await this.#connectionFor(deriveSystemAccountKey(hostSeed).seed), next);
-      log.info('jetstream_server_removed', { server: leaving.get(next)?.name });
+      await removePeer(await this.#connectionFor(deriveSystemAccountKey(hostSeed).seed), removableId);
+      log.info('jetstream_server_removed', { server: leavingServers.get(removableId)?.name });
     }
     return busyIntervalMs;
   }
@@ -369,27 +378,27 @@ export class JetStreamServers {
    * is on this machine, until they can be removed as peers. The caller waits until all remaining validators respond, so
    * that the newest data wins.
    */
-  async #startReplacementServers(first: OwnedServer, removed: readonly KnownServer[]): Promise<void> {
-    for (const { server, store, validator } of removed) {
-      const oldStore = join(dirname(first.directory), validator, store);
-      if (isJetStreamPeer(oldStore)) await this.#startExtraServer(first, server, oldStore);
+  async #startReplacementServers(hostServer: OwnedServer, removedServers: readonly KnownServer[]): Promise<void> {
+    for (const { server, store, validator } of removedServers) {
+      const oldStore = join(dirname(hostServer.directory), validator, store);
+      if (isJetStreamPeer(oldStore)) await this.#startExtraServer(hostServer, server, oldStore);
     }
   }
 
   /** @param store the store directory, relative to the directory of the first server */
-  async #startExtraServer({ directory: own }: OwnedServer, name: string, store: string): Promise<void> {
+  async #startExtraServer({ directory: hostDirectory }: OwnedServer, name: string, store: string): Promise<void> {
     if (this.#extraServers.has(name) || this.#isClosed) return;
-    const directory = join(own, 'spare', name);
+    const directory = join(hostDirectory, 'spare', name);
     mkdirSync(directory, { recursive: true });
     const routePort = await findEphemeralPort();
-    const configOf = (): ServerConfig | undefined => {
-      const first = this.#ownServers.find((one) => one.directory === own);
-      return first && spareConfig(first, name, routePort, resolve(own, store));
+    const buildConfig = (): ServerConfig | undefined => {
+      const hostServer = this.#ownServers.find((server) => server.directory === hostDirectory);
+      return hostServer && spareConfig(hostServer, name, routePort, resolve(hostDirectory, store));
     };
-    const config = configOf();
+    const config = buildConfig();
     if (config === undefined) return;
     const server = await startNatsServer({ directory, clock: this.#options.clock, config });
-    this.#extraServers.set(name, { ...server, configOf });
+    this.#extraServers.set(name, { ...server, buildConfig });
     void server.exited.then(() => this.#extraServers.delete(name));
     this.#options.log.info('jetstream_server_added', { server: serverName(this.#cluster, name) });
   }
@@ -404,13 +413,13 @@ export class JetStreamServers {
   }
 
   async #connectionFor(seed: string): Promise<Connection> {
-    const known = this.#connections.get(seed);
-    if (known?.isClosed() === false) return known;
+    const existingConnection = this.#connections.get(seed);
+    if (existingConnection?.isClosed() === false) return existingConnection;
     const { tls } = this.#options;
-    const own = this.#ownServers;
+    const ownServers = this.#ownServers;
     const members = new Set(this.#snapshot.members.map(({ name }) => name));
-    const retainedServers = own.filter(({ config }) => members.has(config.routes?.server ?? ''));
-    const servers = (retainedServers.length > 0 ? retainedServers : own).map(({ url }) => url);
+    const retainedServers = ownServers.filter(({ config }) => members.has(config.routes?.server ?? ''));
+    const servers = (retainedServers.length > 0 ? retainedServers : ownServers).map(({ url }) => url);
     const credentials = { servers, seed, node: 'host', echo: false, ...(tls && { tls }) };
     const connection = await createConnector(credentials, () => busyIntervalMs)();
     this.#connections.set(seed, connection);

@@ -49,7 +49,7 @@ export class LogFile {
   }
 
   /** Appends an entry that `host` logs about the node. */
-  note(level: 'info' | 'warn' | 'error', action: string, fields: LogFields): void {
+  writeEntry(level: 'info' | 'warn' | 'error', action: string, fields: LogFields): void {
     this.write(JSON.stringify({ level, time: Math.floor(this.#clock.now()), node: this.#name, action, ...fields }));
   }
 
@@ -95,9 +95,9 @@ export class LogFiles {
     this.#clock = clock;
   }
 
-  fileOf(name: string): LogFile {
-    const existing = this.#files.get(name);
-    if (existing !== undefined) return existing;
+  get(name: string): LogFile {
+    const existingFile = this.#files.get(name);
+    if (existingFile !== undefined) return existingFile;
     const file = new LogFile(this.#directory, name, this.#clock);
     this.#files.set(name, file);
     return file;

@@ -28,28 +28,28 @@ import { defineHostChild } from './hostSystem.ts';
 import type { StoppedNodes } from './nodeProcess.ts';
 
 /** Returns the log fields for an error that affects only one member. */
-const errorFieldsOf = (error: unknown) => ({
+const errorLogFields = (error: unknown) => ({
   code: error instanceof IsochronError ? error.code : systemCodeOf(error) || 'INTERNAL',
   reason: messageOf(error),
 });
 
 interface FollowOptions {
-  readonly whole: Pick<LoadedCluster, 'config' | 'dir' | 'snapshot'>;
+  readonly loadedCluster: Pick<LoadedCluster, 'config' | 'dir' | 'snapshot'>;
   readonly bus: Pick<Bus, 'ask' | 'answer'>;
   readonly clock: Pick<Clock, 'now'>;
   readonly log: Log;
-  readonly onChange: (snapshot: Snapshot, before: Snapshot) => void;
+  readonly onChange: (snapshot: Snapshot, previous: Snapshot) => void;
 }
 
 /**
  * Tracks the membership, and accepts new snapshots from administrators and nodes. `host` is not a member, but its
  * nats-servers must admit exactly the current members.
  */
-export const followMembership = ({ whole, bus, clock, log, onChange }: FollowOptions): void => {
-  const expected = { systemKey: whole.config.systemKey, clusterId: whole.config.cluster };
-  let current = whole.snapshot;
+export const followMembership = ({ loadedCluster, bus, clock, log, onChange }: FollowOptions): void => {
+  const expectations = { systemKey: loadedCluster.config.systemKey, clusterId: loadedCluster.config.cluster };
+  let current = loadedCluster.snapshot;
   const applySnapshot: SnapshotReceiver['take'] = (envelope, from) => {
-    const timedExpectations = { ...expected, nowMs: clock.now() };
+    const timedExpectations = { ...expectations, nowMs: clock.now() };
     // This machine's clock may be years behind. A snapshot that a node offers has already been checked against the
     // cluster time.
     const next =
@@ -59,18 +59,18 @@ export const followMembership = ({ whole, bus, clock, log, onChange }: FollowOpt
     if (from === 'admin') assertBuiltOn(next, current);
     if (!isSuccessor(next, current)) return false;
     // The snapshot is stored before it takes effect, because the next start and the next change read it from the files.
-    storeMembership(whole.dir, next, envelope, log);
-    const before = current;
+    storeMembership(loadedCluster.dir, next, envelope, log);
+    const previous = current;
     current = next;
-    onChange(next, before);
+    onChange(next, previous);
     return true;
   };
-  const follower: SnapshotReceiver = { bus, log, present: () => current, take: applySnapshot, holders: new Map() };
+  const receiver: SnapshotReceiver = { bus, log, present: () => current, take: applySnapshot, holders: new Map() };
   bus.answer('membership.push', (request) =>
-    handlePush(follower, request as BusRequest<VerbRequest<'membership.push'>>),
+    handlePush(receiver, request as BusRequest<VerbRequest<'membership.push'>>),
   );
   bus.answer('membership.offer', (request) =>
-    handleOffer(follower, request as BusRequest<VerbRequest<'membership.offer'>>),
+    handleOffer(receiver, request as BusRequest<VerbRequest<'membership.offer'>>),
   );
 };
 
@@ -87,12 +87,12 @@ const storeMembership = (dir: string, next: Snapshot, envelope: unknown, log: Lo
     );
   }
   for (const { name } of next.members) {
-    const node = clusterPaths(dir).node(name);
+    const nodeDir = clusterPaths(dir).node(name);
     try {
-      if (existsSync(node)) installCertificates(node, name, next.settings);
+      if (existsSync(nodeDir)) installCertificates(nodeDir, name, next.settings);
     } catch (error) {
       // The change must still take effect, because a revoked member must lose its credentials.
-      log.error('certificates_not_stored', { name, ...errorFieldsOf(error) });
+      log.error('certificates_not_stored', { name, ...errorLogFields(error) });
     }
   }
 };
@@ -102,27 +102,27 @@ type MemberList = Pick<Snapshot, 'members'>;
 /** Stops and removes the nodes of former members, which every server now rejects. */
 export const stopRemovedNodes = (
   system: System,
-  stops: StoppedNodes,
+  stoppedNodes: StoppedNodes,
   { members }: MemberList,
-  before: MemberList,
+  previous: MemberList,
 ): void => {
-  const remaining = new Set(members.map(({ name }) => name));
+  const remainingNames = new Set(members.map(({ name }) => name));
   const host = system.supervisor('host');
-  for (const { name } of before.members) {
-    if (remaining.has(name) || !system.has(system.idOf(name))) continue;
+  for (const { name } of previous.members) {
+    if (remainingNames.has(name) || !system.has(system.idOf(name))) continue;
     host.command('command.stop', name, ({ type }) => {
       // Do not record this as an operator's stop, so that the node starts if it becomes a member again.
-      stops.remember(name, false);
+      stoppedNodes.setStopped(name, false);
       if (type === 'down') host.command('command.delete', name);
     });
   }
 };
 
 interface JoinOptions {
-  readonly whole: ClusterFiles;
+  readonly loadedCluster: ClusterFiles;
   readonly system: System;
   readonly log: Log;
-  readonly programOf: (node: NodeFiles) => ProgramDefinition;
+  readonly defineProcess: (node: NodeFiles) => ProgramDefinition;
   /** Starts the node's own nats-server, if it has one. */
   readonly startServer: (node: NodeFiles) => Promise<void>;
 }
@@ -132,25 +132,25 @@ interface JoinOptions {
  * cluster directory. A node that cannot start is logged and does not affect the others.
  */
 export const startJoinedNodes = async (
-  { whole, system, log, programOf: defineProcess, startServer }: JoinOptions,
+  { loadedCluster, system, log, defineProcess, startServer }: JoinOptions,
   { members }: Pick<Snapshot, 'members'>,
-  before: Pick<Snapshot, 'members'>,
+  previous: Pick<Snapshot, 'members'>,
 ): Promise<void> => {
-  const known = new Map(before.members.map((member) => [member.name, member]));
+  const previousMembers = new Map(previous.members.map((member) => [member.name, member]));
   const host = system.supervisor('host');
   for (const { addresses, name, peerId } of members) {
-    const dir = clusterPaths(whole.dir).node(name);
-    const previous = known.get(name);
-    const isUnchanged = previous?.peerId === peerId && isDeepStrictEqual(previous.addresses, addresses);
+    const dir = clusterPaths(loadedCluster.dir).node(name);
+    const previousMember = previousMembers.get(name);
+    const isUnchanged = previousMember?.peerId === peerId && isDeepStrictEqual(previousMember.addresses, addresses);
     if (isUnchanged || !existsSync(nodePaths(dir).config)) continue;
     try {
-      const node = await readNode(whole, mergeClusterConfig(dir, name, whole));
+      const node = await readNode(loadedCluster, mergeClusterConfig(dir, name, loadedCluster));
       await startServer(node);
       if (system.has(system.idOf(name))) host.command('command.restart', name);
-      else host.add(defineHostChild(defineProcess(node), whole.config.preset));
+      else host.add(defineHostChild(defineProcess(node), loadedCluster.config.preset));
       log.info('node_joined', { name });
     } catch (error) {
-      log.error('node_not_started', { name, ...errorFieldsOf(error) });
+      log.error('node_not_started', { name, ...errorLogFields(error) });
     }
   }
 };

@@ -24,7 +24,7 @@ import { deferred } from '../../timing/promises.ts';
 import type { NodeFiles } from '../files/nodeFiles.ts';
 import type { LoadedCluster } from '../files/readCluster.ts';
 import { serveNode } from '../service/serve.ts';
-import { buildNodeIdentity, busOptionsOf, nodeConfigOf } from '../world.ts';
+import { buildBusOptions, buildNodeConfig, buildNodeIdentity } from '../world.ts';
 import { createHostSystem } from './hostSystem.ts';
 import { serveCounters } from './nodeCounters.ts';
 import type { RunningCluster } from './runningCluster.ts';
@@ -33,7 +33,7 @@ import type { RunningCluster } from './runningCluster.ts';
 const burstWindowMs = 5_000;
 
 export interface MemoryClusterOptions {
-  readonly whole: LoadedCluster;
+  readonly loadedCluster: LoadedCluster;
   readonly clock: Clock;
   readonly random: Random;
   readonly env?: Readonly<Record<string, string | undefined>>;
@@ -48,55 +48,55 @@ export interface MemoryCluster extends RunningCluster {
 }
 
 export const startMemoryCluster = (options: MemoryClusterOptions): MemoryCluster => {
-  const { whole, clock, random, env = {}, metrics = createMetrics(), isServed = false } = options;
+  const { loadedCluster, clock, random, env = {}, metrics = createMetrics(), isServed = false } = options;
   const hub = new MemoryHub({ clock });
-  const { cluster } = whole.config;
+  const { cluster } = loadedCluster.config;
   const bus = hub.connect({ cluster, node: 'host', role: 'host', clock, random, metrics });
-  const ended = deferred<ExitReason>();
-  const programs = whole.nodes.map((files) => defineInlineNode({ files, hub, clock, random, env, isServed }));
+  const treeExit = deferred<ExitReason>();
+  const programs = loadedCluster.nodes.map((files) => defineInlineNode({ files, hub, clock, random, env, isServed }));
   const system = createHostSystem({
-    whole,
+    loadedCluster,
     clock,
     random,
     bus,
     log: silentLog,
     metrics,
     programs,
-    onExit: ended.resolve,
+    onExit: treeExit.resolve,
   });
   const started = system.start();
-  const closed = ended.promise.then(async (reason) => {
+  const shutdown = treeExit.promise.then(async (reason) => {
     await bus.drain();
     return reason;
   });
   return {
-    dir: whole.dir,
+    dir: loadedCluster.dir,
     cluster,
     nats: null,
-    nodes: whole.nodes.map(({ config }) => config.name),
+    nodes: loadedCluster.nodes.map(({ config }) => config.name),
     hub,
     bus,
     log: silentLog,
     tree: () => system.tree(),
     started,
     failed: new Promise<never>(() => undefined),
-    ended: closed,
+    ended: shutdown,
     stop: async () => {
       system.stop();
-      await closed;
+      await shutdown;
     },
   };
 };
 
-const defineInlineNode = (parts: Omit<InlineNodeParts, 'store' | 'tables'>): ProgramDefinition => {
-  const { name } = parts.files.config;
+const defineInlineNode = (options: Omit<InlineNodeOptions, 'store' | 'tables'>): ProgramDefinition => {
+  const { name } = options.files.config;
   // Like a disk, the store survives restarts of the node, because terms and epochs must not restart from zero.
   const store = createMemoryStore({ name });
-  const tables = new NodeTables(() => ':memory:', parts.clock);
-  return { name, start: (hooks) => new InlineNode({ ...parts, store, tables }, hooks) };
+  const tables = new NodeTables(() => ':memory:', options.clock);
+  return { name, start: (hooks) => new InlineNode({ ...options, store, tables }, hooks) };
 };
 
-interface InlineNodeParts {
+interface InlineNodeOptions {
   readonly files: NodeFiles;
   readonly hub: MemoryHub;
   readonly clock: Clock;
@@ -112,16 +112,16 @@ class InlineNode implements Unit {
   readonly id: string;
   readonly #system: System;
   readonly #service: Promise<() => Promise<void>> | undefined;
-  #killed = false;
+  #isKilled = false;
 
-  constructor({ files, hub, clock, random, env, store, tables, isServed }: InlineNodeParts, hooks: UnitHooks) {
+  constructor({ files, hub, clock, random, env, store, tables, isServed }: InlineNodeOptions, hooks: UnitHooks) {
     this.id = files.config.name;
     const metrics = createMetrics(nodeMetrics);
     const log = silentLog;
     const rejectionLog = createBurstLog(log, clock, burstWindowMs);
-    const bus = hub.connect(busOptionsOf(files, { clock, random, metrics, refusals: rejectionLog }));
+    const bus = hub.connect(buildBusOptions(files, { clock, random, metrics, refusals: rejectionLog }));
     const identity = buildNodeIdentity(files);
-    const config = nodeConfigOf(files, clock, env);
+    const config = buildNodeConfig(files, clock, env);
     const { deriveKeys } = files;
     const world = { clock, random, bus, log, metrics, store, openTables: tables.open, identity, config, deriveKeys };
     this.#system = createNode({
@@ -131,7 +131,9 @@ class InlineNode implements Unit {
       ledger: files.config.role === 'validator' ? ledgerChildren(world) : undefined,
       onExit: (reason) => {
         rejectionLog.end();
-        void this.#release(bus).then(() => hooks.exited(this.#killed ? { type: 'killed', signal: 'SIGKILL' } : reason));
+        void this.#release(bus).then(() =>
+          hooks.exited(this.#isKilled ? { type: 'killed', signal: 'SIGKILL' } : reason),
+        );
       },
     });
     serveCounters(world);
@@ -145,7 +147,10 @@ class InlineNode implements Unit {
   }
 
   async #release(bus: Bus): Promise<void> {
-    if (this.#service !== undefined) await (await this.#service)();
+    if (this.#service !== undefined) {
+      const closeService = await this.#service;
+      await closeService();
+    }
     await bus.drain();
   }
 
@@ -159,7 +164,7 @@ class InlineNode implements Unit {
 
   /** An inline node cannot be killed, so it is stopped instead. */
   kill(): void {
-    this.#killed = true;
+    this.#isKilled = true;
     this.#system.stop();
   }
 }

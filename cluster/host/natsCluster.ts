@@ -11,7 +11,7 @@ import type { Log, Metrics, Random, Tracing } from '../../runtime/world/world.ts
 import type { Clock } from '../../timing/clock.ts';
 import { deferred } from '../../timing/promises.ts';
 import { clusterPaths, tlsOption } from '../files/clusterFiles.ts';
-import { type NodeFiles, urlsOf } from '../files/nodeFiles.ts';
+import { type NodeFiles, serverUrlList } from '../files/nodeFiles.ts';
 import type { LoadedCluster } from '../files/readCluster.ts';
 import { serviceProxiedEnvVar } from '../service/serve.ts';
 import { isNatsServer } from '../status/view.ts';
@@ -19,14 +19,14 @@ import { manageServers, planServers, type ServerPlan, type StartedServer, startS
 import { createHostSystem, defineHostChild } from './hostSystem.ts';
 import { LogFiles } from './logFiles.ts';
 import { followMembership, startJoinedNodes, stopRemovedNodes } from './membershipChanges.ts';
-import { logLevelOf, registerHealthResponder } from './nodeHealth.ts';
+import { readLogLevel, registerHealthResponder } from './nodeHealth.ts';
 import { defineNodeProcess, type NodeProcessOptions, StoppedNodes } from './nodeProcess.ts';
 import type { RunningCluster } from './runningCluster.ts';
 import { defineNatsProcess } from './serverUnit.ts';
 import { openServiceProxy, type ServiceProxy } from './serviceProxy.ts';
 
 interface NatsClusterOptions {
-  readonly whole: LoadedCluster;
+  readonly loadedCluster: LoadedCluster;
   readonly clock: Clock;
   readonly random: Random;
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -47,43 +47,43 @@ type NatsCluster = RunningCluster & { readonly nats: string };
  * had started
  */
 export const startNatsCluster = async (options: NatsClusterOptions): Promise<NatsCluster> => {
-  const { whole, clock, env } = options;
-  const level = logLevelOf(env);
-  const logs = new LogFiles(clusterPaths(whole.dir).logs, clock);
+  const { loadedCluster, clock, env } = options;
+  const level = readLogLevel(env);
+  const logs = new LogFiles(clusterPaths(loadedCluster.dir).logs, clock);
   let servers: readonly StartedServer[] = [];
   try {
-    servers = await startServers(planServers(whole), logs, clock);
+    servers = await startServers(planServers(loadedCluster), logs, clock);
     const tracing = await openTracing(version);
     const bus = tracedBus(await connectHost(options, servers), tracing);
     const log = createLog({
       node: 'host',
       clock,
       level,
-      destination: { write: (line) => logs.fileOf('host').write(line) },
+      destination: { write: (line) => logs.get('host').write(line) },
     });
     return runCluster({ ...options, servers, bus, log, logs, tracing });
   } catch (error) {
-    await Promise.all(servers.map(({ first }) => first.stop()));
+    await Promise.all(servers.map(({ firstIncarnation }) => firstIncarnation.stop()));
     await logs.close();
     throw error;
   }
 };
 
 const connectHost = (
-  { whole, clock, random, metrics }: NatsClusterOptions,
+  { loadedCluster, clock, random, metrics }: NatsClusterOptions,
   servers: readonly ServerPlan[],
 ): Promise<Bus> =>
   connectNats({
     servers: servers.map(({ url }) => url),
-    seed: whole.hostSeed,
-    cluster: whole.config.cluster,
+    seed: loadedCluster.hostSeed,
+    cluster: loadedCluster.config.cluster,
     node: 'host',
     role: 'host',
     clock,
     random,
     metrics,
     service: { version, description: 'Isochron host: supervises the nodes of this machine' },
-    ...tlsOption(whole.dir, whole.config.nats.tls),
+    ...tlsOption(loadedCluster.dir, loadedCluster.config.nats.tls),
   });
 
 interface ClusterContext extends NatsClusterOptions {
@@ -95,59 +95,59 @@ interface ClusterContext extends NatsClusterOptions {
 }
 
 const runCluster = (context: ClusterContext): NatsCluster => {
-  const { whole, clock, servers, bus, log, logs, hungAfterMs } = context;
-  const nats = servers[0]?.url ?? whole.config.nats.url;
-  const ended = deferred<ExitReason>();
-  const stoppedNodes = new StoppedNodes(whole.dir);
+  const { loadedCluster, clock, servers, bus, log, logs, hungAfterMs } = context;
+  const nats = servers[0]?.url ?? loadedCluster.config.nats.url;
+  const treeExit = deferred<ExitReason>();
+  const stoppedNodes = new StoppedNodes(loadedCluster.dir);
   const proxies = new Map<string, ServiceProxy>();
   const defineProcess = nodeProcessFactory(context, nats, stoppedNodes, proxies);
-  const { programs, nodes, stopped, started, failed } = defineNodes(whole, stoppedNodes, defineProcess);
+  const { programs, nodes, stopped, started, failed } = defineNodes(loadedCluster, stoppedNodes, defineProcess);
   const defineServerProcess = (server: StartedServer): ProgramDefinition =>
     defineNatsProcess({
       ...server,
       bus,
       clock,
       hungAfterMs,
-      onHung: (heldMs) => logs.fileOf(server.id).note('error', 'process_silent', { heldMs }),
-      isOnlyOne: () => isOnlyServer(server.id),
+      onHung: (heldMs) => logs.get(server.id).writeEntry('error', 'process_silent', { heldMs }),
+      isLastServer: () => isOnlyServer(server.id),
     });
   const system = createHostSystem({
     ...context,
     programs: [...servers.map(defineServerProcess), ...programs],
-    onExit: ended.resolve,
+    onExit: treeExit.resolve,
     checks: () => serverManager.checks(),
   });
   const isOnlyServer = (id: string): boolean =>
     !system.tree().children.some((child) => isNatsServer(child.id) && child.id !== id && child.status === 'running');
   const defineJoiningNode = (node: NodeFiles): ProgramDefinition => {
     // The new node starts even if an operator had stopped an earlier node of the same name.
-    stoppedNodes.remember(node.config.name, false);
+    stoppedNodes.setStopped(node.config.name, false);
     return defineProcess(node, lateJoinerCallbacks);
   };
   const serverManager: ReturnType<typeof manageServers> = manageServers(
-    { ...context, childOf: (server) => defineHostChild(defineServerProcess(server), whole.config.preset) },
+    { ...context, defineChild: (server) => defineHostChild(defineServerProcess(server), loadedCluster.config.preset) },
     system,
   );
   registerHealthResponder(context, system, serverManager.checks);
   followMembership({
-    whole,
+    loadedCluster,
     bus,
     clock,
     log,
-    onChange: (snapshot, before) => {
+    onChange: (snapshot, previous) => {
       serverManager.follow(snapshot);
-      stopRemovedNodes(system, stoppedNodes, snapshot, before);
-      for (const [name, proxy] of proxies) if (!snapshot.members.some((child) => child.name === name)) proxy.close();
+      stopRemovedNodes(system, stoppedNodes, snapshot, previous);
+      for (const [name, proxy] of proxies) if (!snapshot.members.some((member) => member.name === name)) proxy.close();
       void startJoinedNodes(
-        { whole, system, log, programOf: defineJoiningNode, startServer: serverManager.join },
+        { loadedCluster, system, log, defineProcess: defineJoiningNode, startServer: serverManager.join },
         snapshot,
-        before,
+        previous,
       );
     },
   });
-  log.info('starting', { cluster: whole.config.cluster, nats, pid: process.pid });
+  log.info('starting', { cluster: loadedCluster.config.cluster, nats, pid: process.pid });
   void system.start();
-  const closed = ended.promise.then(async (reason) => {
+  const shutdown = treeExit.promise.then(async (reason) => {
     log.info('ended', { reason: describeExit(reason) });
     for (const proxy of proxies.values()) proxy.close();
     await serverManager.stop();
@@ -156,8 +156,8 @@ const runCluster = (context: ClusterContext): NatsCluster => {
     return reason;
   });
   return {
-    dir: whole.dir,
-    cluster: whole.config.cluster,
+    dir: loadedCluster.dir,
+    cluster: loadedCluster.config.cluster,
     nats,
     nodes,
     stopped,
@@ -166,43 +166,41 @@ const runCluster = (context: ClusterContext): NatsCluster => {
     tree: () => ({ ...system.tree(), checks: [...serverManager.checks()] }),
     started,
     failed,
-    ended: closed,
+    ended: shutdown,
     stop: async () => {
       stoppedNodes.close();
       system.stop();
-      await closed;
+      await shutdown;
     },
   };
 };
 
 /** Defines the node processes, and tracks whether their first start succeeds. */
 const defineNodes = (
-  whole: LoadedCluster,
+  loadedCluster: LoadedCluster,
   stoppedNodes: StoppedNodes,
   defineProcess: ReturnType<typeof nodeProcessFactory>,
 ) => {
-  const names = whole.nodes.map(({ config }) => config.name);
-  const [stopped, nodes] = [
-    names.filter((name) => stoppedNodes.has(name)),
-    names.filter((name) => !stoppedNodes.has(name)),
-  ];
-  const ready = new Set<string>();
-  const started = deferred<void>();
-  const failed = deferred<ExitReason>();
-  if (nodes.length === 0) started.resolve();
-  const programs = whole.nodes.map((node) =>
+  const names = loadedCluster.nodes.map(({ config }) => config.name);
+  const stopped = names.filter((name) => stoppedNodes.has(name));
+  const nodes = names.filter((name) => !stoppedNodes.has(name));
+  const readyNodes = new Set<string>();
+  const allReady = deferred<void>();
+  const firstFailure = deferred<ExitReason>();
+  if (nodes.length === 0) allReady.resolve();
+  const programs = loadedCluster.nodes.map((node) =>
     defineProcess(node, {
       onReady: () => {
-        ready.add(node.config.name);
-        if (nodes.every((name) => ready.has(name))) started.resolve();
+        readyNodes.add(node.config.name);
+        if (nodes.every((name) => readyNodes.has(name))) allReady.resolve();
       },
       // Once a node has been ready, later failures only restart it.
       onFailedStart: (reason) => {
-        if (nodes.includes(node.config.name) && !ready.has(node.config.name)) failed.resolve(reason);
+        if (nodes.includes(node.config.name) && !readyNodes.has(node.config.name)) firstFailure.resolve(reason);
       },
     }),
   );
-  return { programs, nodes, stopped, started: started.promise, failed: failed.promise };
+  return { programs, nodes, stopped, started: allReady.promise, failed: firstFailure.promise };
 };
 
 const nodeProcessFactory = (
@@ -211,26 +209,29 @@ const nodeProcessFactory = (
   stoppedNodes: StoppedNodes,
   proxies: Map<string, ServiceProxy>,
 ) => {
-  const { whole, clock, hungAfterMs, logs } = context;
+  const { loadedCluster, clock, hungAfterMs, logs } = context;
   const env = { ...context.env, [serviceProxiedEnvVar]: '1' };
   return ({ config, dir }: NodeFiles, callbacks: Pick<NodeProcessOptions, 'onReady' | 'onFailedStart'>) => {
     const { name, hardware } = config;
     proxies.get(name)?.close();
-    proxies.set(name, openServiceProxy({ config, dir }, logs.fileOf(name), clock));
+    proxies.set(name, openServiceProxy({ config, dir }, logs.get(name), clock));
     return defineNodeProcess({
       ...callbacks,
       name,
       dir,
-      nats: config.nats.url === whole.config.nats.url && config.nats.servers === undefined ? nats : urlsOf(config),
+      nats:
+        config.nats.url === loadedCluster.config.nats.url && config.nats.servers === undefined
+          ? nats
+          : serverUrlList(config),
       clock,
       hungAfterMs,
       // A node reads only its own isochron.json, so a radio from the cluster's file is passed through the environment.
       env:
-        hardware === undefined || hardware !== whole.config.hardware
+        hardware === undefined || hardware !== loadedCluster.config.hardware
           ? env
           : { ISOCHRON_HARDWARE: hardware.source, ...env },
-      log: logs.fileOf(name),
-      stops: stoppedNodes,
+      log: logs.get(name),
+      stoppedNodes,
     });
   };
 };

@@ -69,42 +69,42 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
   makeDirectory(directory);
   const configFile = join(directory, 'nats.conf');
   const writeConfig = (content: string | Uint8Array): void => writeFileAtomic(secretFile(configFile, content));
-  const before = existsSync(configFile) ? readFileSync(configFile) : undefined;
+  const previousContent = existsSync(configFile) ? readFileSync(configFile) : undefined;
   const text = typeof config === 'string' ? config : confText(config);
   // An unchanged configuration is not rewritten, so that the server can start even on a full disk.
-  if (before?.toString() !== text) writeConfig(text);
+  if (previousContent?.toString() !== text) writeConfig(text);
   if (typeof config !== 'string' && config.storeDirectory !== undefined) moveOldStreams(config.storeDirectory);
   const serverProcess = new WatchedProcess(binary, ['-c', configFile], options);
   try {
-    const ready = await serverProcess.ready;
-    const apply = (next: string): boolean => {
+    const listeningServer = await serverProcess.ready;
+    const applyConfig = (newText: string): boolean => {
       try {
-        writeConfig(next);
+        writeConfig(newText);
       } catch (error) {
         options.onLog?.(`nats-server: cannot write the new configuration; retrying: ${errorText(error)}`);
         return false;
       }
-      return sendSignal(ready.pid, 'SIGHUP');
+      return sendSignal(listeningServer.pid, 'SIGHUP');
     };
-    const reloads = new ServerReloader(options.clock, config, apply);
-    let hasEnded = false;
+    const reloader = new ServerReloader(options.clock, config, applyConfig);
+    let hasExited = false;
     void serverProcess.exited.then(() => {
-      hasEnded = true;
-      reloads.stop();
+      hasExited = true;
+      reloader.stop();
     });
     const nameSuffix = typeof config === 'string' ? undefined : config.routes?.life;
     // A running server cannot be renamed. If the name changes, the server is stopped and its supervisor restarts it.
-    const reload = (next: ServerConfig): void => {
+    const reload = (newConfig: ServerConfig): void => {
       // After the server has exited, the file may belong to its successor and the PID to another process.
-      if (hasEnded) return;
-      if (next.routes?.life === nameSuffix) reloads.change(next);
+      if (hasExited) return;
+      if (newConfig.routes?.life === nameSuffix) reloader.change(newConfig);
       else void serverProcess.stop();
     };
-    return { ...ready, configFile, exited: serverProcess.exited, reload, stop: () => serverProcess.stop() };
+    return { ...listeningServer, configFile, exited: serverProcess.exited, reload, stop: () => serverProcess.stop() };
   } catch (error) {
     await serverProcess.stop();
     // The port may be held by another server that uses this file, so the previous content is restored.
-    if (before !== undefined) writeConfig(before);
+    if (previousContent !== undefined) writeConfig(previousContent);
     throw error;
   }
 };
@@ -114,9 +114,9 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
  */
 const confText = (config: ServerConfig): string => {
   const { caFile = '', certFile = '' } = config.tls ?? {};
-  const texts = [caFile, certFile].filter((file) => existsSync(file)).map((file) => readFileSync(file));
+  const certificates = [caFile, certFile].filter((file) => existsSync(file)).map((file) => readFileSync(file));
   const digestComment =
-    texts.length === 0 ? '' : `# Certificates ${toHex(sha256(Buffer.concat(texts))).slice(0, 16)}\n`;
+    certificates.length === 0 ? '' : `# Certificates ${toHex(sha256(Buffer.concat(certificates))).slice(0, 16)}\n`;
   return natsConfig(config) + digestComment;
 };
 
@@ -124,8 +124,9 @@ const confText = (config: ServerConfig): string => {
  * Version 0.1 stored JetStream data in the nodes' account. This moves those streams to the current JetStream account.
  */
 const moveOldStreams = (storeDirectory: string): void => {
-  const [before, now] = ['$G', storeAccount].map((account) => join(storeDirectory, 'jetstream', account));
-  if (before !== undefined && now !== undefined && existsSync(before) && !existsSync(now)) renameSync(before, now);
+  const oldDirectory = join(storeDirectory, 'jetstream', '$G');
+  const newDirectory = join(storeDirectory, 'jetstream', storeAccount);
+  if (existsSync(oldDirectory) && !existsSync(newDirectory)) renameSync(oldDirectory, newDirectory);
 };
 
 /** Creates only the last path component, because a missing parent indicates a mistyped path. */
@@ -165,7 +166,7 @@ class WatchedProcess {
   readonly #log = new ServerLog();
   #pid: number | undefined;
   #hasExited = false;
-  #stopping = false;
+  #isStopping = false;
 
   constructor(binary: string, args: readonly string[], options: ManagedServerOptions) {
     this.#options = options;
@@ -180,7 +181,7 @@ class WatchedProcess {
 
   async stop(): Promise<void> {
     if (this.#hasExited) return;
-    this.#stopping = true;
+    this.#isStopping = true;
     const { clock } = this.#options;
     const timer = clock.after(stopTimeoutMs, () => this.#child.stdin?.destroy());
     if (this.#pid === undefined) this.#child.stdin?.destroy();
@@ -190,12 +191,12 @@ class WatchedProcess {
   }
 
   #watchExit(resolve: (reason: ExitReason) => void): void {
-    const end = (reason: ExitReason): void => {
+    const onExit = (reason: ExitReason): void => {
       this.#hasExited = true;
       resolve(reason);
     };
-    this.#child.once('error', ({ message }) => end({ type: 'error', code: 'SPAWN', message }));
-    this.#child.once('close', (code, signal) => end(this.#exitReason(code, signal)));
+    this.#child.once('error', ({ message }) => onExit({ type: 'error', code: 'SPAWN', message }));
+    this.#child.once('close', (code, signal) => onExit(this.#exitReason(code, signal)));
     // If the shell has exited while the server is still running, closing the pipe kills the server.
     this.#child.once('exit', () => this.#child.stdin?.destroy());
     this.#child.stdin?.on('error', () => undefined);
@@ -203,9 +204,11 @@ class WatchedProcess {
 
   /** The shell reports death by a signal as exit code 128 plus the signal number. */
   #exitReason(code: number | null, signal: string | null): ExitReason {
-    if (this.#stopping) return { type: 'shutdown' };
-    const name = Object.entries(constants.signals).find(([, number]) => number + signalExitCodeBase === code)?.[0];
-    return processExitReason(code, signal ?? name ?? null, this.#log.fatalError() ?? '');
+    if (this.#isStopping) return { type: 'shutdown' };
+    const signalName = Object.entries(constants.signals).find(
+      ([, number]) => number + signalExitCodeBase === code,
+    )?.[0];
+    return processExitReason(code, signal ?? signalName ?? null, this.#log.fatalError() ?? '');
   }
 
   #waitUntilReady(): Promise<ListeningServer> {
@@ -215,24 +218,24 @@ class WatchedProcess {
         reject(new NatsServerFailedError(`not ready after ${startTimeoutMs} ms`));
       });
       let isReady = false;
-      const check = (): void => {
-        const listening = this.#log.listening();
-        if (!isReady || this.#pid === undefined || listening === undefined) return;
+      const resolveIfReady = (): void => {
+        const address = this.#log.listening();
+        if (!isReady || this.#pid === undefined || address === undefined) return;
         clock.cancel(timer);
-        resolve({ ...listening, pid: this.#pid });
+        resolve({ ...address, pid: this.#pid });
       };
       forEachLine(this.#child.stdout, (line) => {
         this.#pid ??= Number(line);
-        check();
+        resolveIfReady();
       });
       forEachLine(this.#child.stderr, (line) => {
         isReady = this.#log.read(line) || isReady;
-        check();
+        resolveIfReady();
         onLog?.(line);
       });
       void this.exited.then((reason) => {
         clock.cancel(timer);
-        reject(startErrorOf(reason.type === 'error' ? reason.message : describeExit(reason)));
+        reject(toStartError(reason.type === 'error' ? reason.message : describeExit(reason)));
       });
     });
   }
@@ -258,7 +261,7 @@ class ServerLog {
   readonly #recentLines: string[] = [];
   #clientAddress: { readonly host: string; readonly port: number } | undefined;
   #websocketPort: number | undefined;
-  #tls = false;
+  #hasTls = false;
 
   /** Returns true if this line announces that the server is ready. */
   read(line: string): boolean {
@@ -268,14 +271,14 @@ class ServerLog {
     if (host !== undefined) this.#clientAddress = { host: loopbackByWildcard[host] ?? host, port: Number(port) };
     const websocket = /Listening for websocket clients on .*:(\d+)\s*$/.exec(line)?.[1];
     if (websocket !== undefined) this.#websocketPort = Number(websocket);
-    if (line.includes('TLS required for client connections')) this.#tls = true;
+    if (line.includes('TLS required for client connections')) this.#hasTls = true;
     return line.includes('Server is ready');
   }
 
   listening(): Omit<ListeningServer, 'pid'> | undefined {
     if (this.#clientAddress === undefined) return undefined;
     const { host, port } = this.#clientAddress;
-    return { url: `${this.#tls ? 'tls' : 'nats'}://${host}:${port}`, port, websocketPort: this.#websocketPort };
+    return { url: `${this.#hasTls ? 'tls' : 'nats'}://${host}:${port}`, port, websocketPort: this.#websocketPort };
   }
 
   /** Returns the last fatal error in the log, if there was one. */
@@ -285,7 +288,7 @@ class ServerLog {
   }
 }
 
-const startErrorOf = (reason: string): PortInUseError | NatsServerFailedError => {
+const toStartError = (reason: string): PortInUseError | NatsServerFailedError => {
   const address = /listen \w+ (\S+): bind: address already in use/.exec(reason)?.[1];
   return address === undefined ? new NatsServerFailedError(reason) : new PortInUseError(address);
 };
@@ -318,8 +321,8 @@ const retryAfterMs = 5_000;
  * Returns how long this many servers need to route all messages again after a user was removed or the route secret
  * changed. Until then, some requests may get no reply.
  */
-export const routeRecoveryMs = (servers: number): number =>
-  reloadAfterMs + renewRoutesAfterMs + (servers - 1) * routeRenewalStaggerMs;
+export const routeRecoveryMs = (serverCount: number): number =>
+  reloadAfterMs + renewRoutesAfterMs + (serverCount - 1) * routeRenewalStaggerMs;
 
 /**
  * Returns this server's position in the order in which servers renew their routes. The last server is skipped, because
@@ -329,10 +332,10 @@ export const routeRecoveryMs = (servers: number): number =>
 const routeRenewalIndex = ({ routes, users }: ServerConfig): number | undefined => {
   const validators = users.filter(({ role }) => role === 'validator').map(({ name }) => name);
   if (routes === undefined || validators.length === 0) return undefined;
-  const last = validators.length - 1;
+  const lastIndex = validators.length - 1;
   const turn = validators.indexOf(routes.server);
-  if (turn < 0) return last;
-  return turn === last ? undefined : turn;
+  if (turn < 0) return lastIndex;
+  return turn === lastIndex ? undefined : turn;
 };
 
 /**
@@ -351,29 +354,29 @@ const withoutPeerRoutes = (config: ServerConfig): ServerConfig => {
 export class ServerReloader {
   readonly #clock: Clock;
   /** Replaces the configuration of the running server. Returns false if that must be retried. */
-  readonly #apply: (text: string) => boolean;
+  readonly #applyConfig: (text: string) => boolean;
   #configText: string;
   #config: ServerConfig | undefined;
   #isRouteStale = false;
   #areRoutesDropped = false;
   #timer: Timer | undefined;
 
-  constructor(clock: Clock, started: ServerConfig | string, apply: (text: string) => boolean) {
+  constructor(clock: Clock, initialConfig: ServerConfig | string, applyConfig: (text: string) => boolean) {
     this.#clock = clock;
-    this.#apply = apply;
-    this.#config = typeof started === 'string' ? undefined : started;
-    this.#configText = typeof started === 'string' ? started : confText(started);
+    this.#applyConfig = applyConfig;
+    this.#config = typeof initialConfig === 'string' ? undefined : initialConfig;
+    this.#configText = typeof initialConfig === 'string' ? initialConfig : confText(initialConfig);
   }
 
   /** Schedules a reload. Of several changes in quick succession, only the last one is applied. */
-  change(next: ServerConfig): void {
-    const hasUser = (natsKey: string): boolean => next.users.some((user) => user.natsKey === natsKey);
+  change(newConfig: ServerConfig): void {
+    const hasUser = (natsKey: string): boolean => newConfig.users.some((user) => user.natsKey === natsKey);
     const hasRemovedUser = this.#config?.users.some(({ natsKey }) => !hasUser(natsKey)) === true;
-    const hasNewSecret = this.#config?.routes?.secret !== next.routes?.secret;
-    const turn = routeRenewalIndex(next);
+    const hasNewSecret = this.#config?.routes?.secret !== newConfig.routes?.secret;
+    const turn = routeRenewalIndex(newConfig);
     this.#isRouteStale ||= (hasRemovedUser || hasNewSecret) && turn !== undefined;
     this.#areRoutesDropped = false;
-    this.#config = next;
+    this.#config = newConfig;
     this.#schedule(reloadAfterMs, () => {
       if (this.#reload() && this.#isRouteStale)
         this.#schedule(renewRoutesAfterMs + (turn ?? 0) * routeRenewalStaggerMs, () => this.#renewRoutes());
@@ -403,7 +406,7 @@ export class ServerReloader {
     const config = this.#config;
     if (config === undefined) return true;
     const text = confText(this.#areRoutesDropped ? withoutPeerRoutes(config) : config);
-    const isApplied = text === this.#configText || this.#apply(text);
+    const isApplied = text === this.#configText || this.#applyConfig(text);
     if (isApplied) this.#configText = text;
     else this.#schedule(retryAfterMs, () => this.change(config));
     return isApplied;

@@ -32,13 +32,16 @@ export const fetchNodeCounters = async (bus: Asker, nodes: readonly string[]): P
 
 /** The Prometheus text format requires all series of a metric to be in one group. */
 const mergeFamilies = (families: readonly MetricFamily[]): readonly MetricFamily[] => {
-  const merged = new Map<string, MetricFamily>();
+  const familiesByName = new Map<string, MetricFamily>();
   for (const family of families) {
-    const known = merged.get(family.name) ?? { ...family, series: [] };
-    if (known.kind === family.kind)
-      merged.set(family.name, { ...known, series: [...known.series, ...family.series] } as MetricFamily);
+    const existingFamily = familiesByName.get(family.name) ?? { ...family, series: [] };
+    if (existingFamily.kind === family.kind)
+      familiesByName.set(family.name, {
+        ...existingFamily,
+        series: [...existingFamily.series, ...family.series],
+      } as MetricFamily);
   }
-  return [...merged.values()];
+  return [...familiesByName.values()];
 };
 
 /** Returns a view of a registry that also exports the nodes' metrics. */

@@ -30,7 +30,7 @@ import { findAnyFileLoss } from '../../storage/sqlite/fileClaim.ts';
 import { UsageError } from '../errors.ts';
 import type { HealthJson } from '../files/clusterFiles.ts';
 import { readDiskSpace } from '../files/diskSpace.ts';
-import { componentStatusesOf, duplicateNameCheckPrefix, findStoppedChildren, startChildFix } from '../status/health.ts';
+import { duplicateNameCheckPrefix, findStoppedChildren, startChildFix, summarizeChecks } from '../status/health.ts';
 import { formatNameList } from '../status/view.ts';
 
 export type NodeMessage = { readonly type: 'ready' };
@@ -76,8 +76,10 @@ export const connectToParent = (env: Readonly<Record<string, string | undefined>
 /**
  * Returns the address of the health server, or undefined for none. `port` comes from the flag and overrides the file.
  */
-export const healthAddress = (file: HealthJson | undefined, port: number | undefined): HealthJson | undefined =>
-  port === undefined ? file : { ...file, port };
+export const healthAddress = (
+  configuredAddress: HealthJson | undefined,
+  port: number | undefined,
+): HealthJson | undefined => (port === undefined ? configuredAddress : { ...configuredAddress, port });
 
 export const notStartedCheck: Check = { name: 'tree', ready: false, reason: 'not started' };
 
@@ -109,9 +111,9 @@ export const serveNodeHealth = async (
   currentChecks: () => readonly HealthCheck[],
 ): Promise<HealthServer> => {
   const checks = (): readonly HealthCheck[] => {
-    const found = currentChecks();
-    setHealthGauges(metrics, componentStatusesOf(found));
-    return found;
+    const results = currentChecks();
+    setHealthGauges(metrics, summarizeChecks(results));
+    return results;
   };
   const about = { cluster: identity.cluster, node: identity.name, version };
   registerBusMetrics(bus, metrics);
@@ -140,7 +142,7 @@ export const runNodeChecks = (
   { dir, server }: NodeResources,
 ): readonly HealthCheck[] => {
   const members = system.facts.get(membersFact);
-  const common = [
+  const commonChecks = [
     checkTree(system.tree()),
     checkMember(system, members),
     ...checkDuplicateNames(system),
@@ -152,12 +154,12 @@ export const runNodeChecks = (
       : [checkResult('nats-server', server.missing && `its nats-server is not running: ${server.missing}`)]),
   ];
   // A node that is not a member would fail all other checks too, which adds no information.
-  if (members === null) return common;
+  if (members === null) return commonChecks;
   const epoch = checkEpoch(system.facts.get(clockFact)?.synchronized);
-  if (world.identity.role !== 'validator') return [...common, epoch];
+  if (world.identity.role !== 'validator') return [...commonChecks, epoch];
   // Only validators need a server, because a device can receive the time over UDP.
   return [
-    ...common,
+    ...commonChecks,
     epoch,
     checkServer(world.bus.status().type === 'connected'),
     checkSigning(world, system, members),
@@ -209,10 +211,10 @@ const stoppedActorEffects: Readonly<Record<string, string>> = {
 const stoppedDeviceActorEffects = { ...stoppedActorEffects, identity: 'keys are not rotated' };
 
 const checkStoppedActors = ({ identity }: HealthCheckWorld, system: NodeSystem): readonly HealthCheck[] => {
-  const stopped = findStoppedChildren(system.tree());
+  const stoppedChildren = findStoppedChildren(system.tree());
   const effects = identity.role === 'validator' ? stoppedActorEffects : stoppedDeviceActorEffects;
   return Object.entries(effects).flatMap(([name, effect]) => {
-    const actor = stopped.find(({ id }) => id === `${identity.name}/${name}`);
+    const actor = stoppedChildren.find(({ id }) => id === `${identity.name}/${name}`);
     if (actor === undefined) return [];
     const reason = `${effect}: ${actor.id} is ${actor.status}`;
     return { name: `actor ${name}`, ready: true, reason, fix: startChildFix(actor.id) };
@@ -263,15 +265,15 @@ const checkSigning = (
       restartFix,
     );
   }
-  const connected = new Set([identity.name, ...(system.facts.get(presenceFact)?.connected ?? [])]);
-  const missing = members.validators.flatMap(({ name }) => (connected.has(name) ? [] : name)).sort();
-  const { length } = members.validators;
-  const available = length - missing.length;
-  if (available >= threshold)
-    return { name: 'signing', ready: true, detail: `signed by ${threshold} of ${length} validators` };
+  const connectedNames = new Set([identity.name, ...(system.facts.get(presenceFact)?.connected ?? [])]);
+  const missingNames = members.validators.flatMap(({ name }) => (connectedNames.has(name) ? [] : name)).sort();
+  const { length: validatorCount } = members.validators;
+  const availableCount = validatorCount - missingNames.length;
+  if (availableCount >= threshold)
+    return { name: 'signing', ready: true, detail: `signed by ${threshold} of ${validatorCount} validators` };
   return signingFailure(
-    `no tokens can be issued: ${threshold} validators must sign together, and only ${available} of ${length} are available`,
-    { advice: `start or reconnect ${formatNameList(missing)}, then check`, command: ['membership', 'status'] },
+    `no tokens can be issued: ${threshold} validators must sign together, and only ${availableCount} of ${validatorCount} are available`,
+    { advice: `start or reconnect ${formatNameList(missingNames)}, then check`, command: ['membership', 'status'] },
   );
 };
 
@@ -294,10 +296,10 @@ const checkRevocations = ({ identity }: HealthCheckWorld, system: NodeSystem): r
  * Returns the log level that `ISOCHRON_LOG_LEVEL` selects.
  * @throws UsageError
  */
-export const logLevelOf = (env: Readonly<Record<string, string | undefined>>): LogLevel => {
-  const requested = env.ISOCHRON_LOG_LEVEL || 'info';
-  const level = logThresholds.find((one) => one === requested);
+export const readLogLevel = (env: Readonly<Record<string, string | undefined>>): LogLevel => {
+  const requestedLevel = env.ISOCHRON_LOG_LEVEL || 'info';
+  const level = logThresholds.find((threshold) => threshold === requestedLevel);
   if (level === undefined)
-    throw new UsageError(`ISOCHRON_LOG_LEVEL: expected one of ${logThresholds.join(', ')}, got '${requested}'`);
+    throw new UsageError(`ISOCHRON_LOG_LEVEL: expected one of ${logThresholds.join(', ')}, got '${requestedLevel}'`);
   return level;
 };

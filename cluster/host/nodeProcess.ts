@@ -34,7 +34,7 @@ export interface NodeProcessOptions extends LivenessOptions {
   /** Called when an incarnation exits with an error before it was ready, for example because of an invalid file. */
   readonly onFailedStart: (reason: ExitReason) => void;
   /** Records whether an operator has stopped the node. */
-  readonly stops?: StoppedNodes;
+  readonly stoppedNodes?: StoppedNodes;
   /** The script to run as `<file> node <dir>`. Default: the built `isochron` command. */
   readonly file?: string;
 }
@@ -43,9 +43,9 @@ export interface NodeProcessOptions extends LivenessOptions {
 export const defineNodeProcess = (options: NodeProcessOptions): ProgramDefinition => ({
   name: options.name,
   start: (hooks, incarnation) => {
-    const { name, stops } = options;
-    if (incarnation === 1 && stops?.has(name)) return stoppedNodePlaceholder(name, hooks);
-    stops?.remember(name, false);
+    const { name, stoppedNodes } = options;
+    if (incarnation === 1 && stoppedNodes?.has(name)) return stoppedNodePlaceholder(name, hooks);
+    stoppedNodes?.setStopped(name, false);
     return new NodeProcess(options, hooks);
   },
 });
@@ -79,7 +79,7 @@ class NodeProcess implements Unit {
     forEachLine(this.#child.stdout, (line) => log.write(line));
     forEachLine(this.#child.stderr, (line) => {
       this.#lastError = line;
-      log.note('error', 'stderr', { line });
+      log.writeEntry('error', 'stderr', { line });
     });
     this.#child.once('spawn', () => hooks.started());
     this.#child.on('message', (message: NodeMessage) => this.#onMessage(message));
@@ -97,7 +97,7 @@ class NodeProcess implements Unit {
 
   stop(): void {
     this.#state = 'stopping';
-    this.#options.stops?.remember(this.id, true);
+    this.#options.stoppedNodes?.setStopped(this.id, true);
     // From now on, the supervisor's shutdown timeout applies.
     this.#unwatch();
     this.#child.kill('SIGTERM');
@@ -122,7 +122,7 @@ class NodeProcess implements Unit {
   /** Handles a blocked event loop that the watchdog has reported, or missing heartbeats. */
   #onHung({ by, activity, heldMs }: Hang): void {
     const fields = { ...activity, heldMs: Math.round(heldMs) };
-    this.#options.log.note('error', by === 'loop' ? 'loop_hung' : 'process_silent', fields);
+    this.#options.log.writeEntry('error', by === 'loop' ? 'loop_hung' : 'process_silent', fields);
     this.#killReason ??= { type: 'hung', at: activity };
     this.kill();
   }
@@ -175,7 +175,7 @@ export class StoppedNodes {
     this.#isClosed = true;
   }
 
-  remember(name: string, isStopped: boolean): void {
+  setStopped(name: string, isStopped: boolean): void {
     if (this.#isClosed || this.has(name) === isStopped) return;
     if (isStopped) this.#names.add(name);
     else this.#names.delete(name);

@@ -28,7 +28,7 @@ import { JetStreamServers } from './jetStreamServers.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
 import { isPortFree } from './ports.ts';
 import { probeServerInfo } from './serverInfo.ts';
-import { defineNatsProcess, parseLogLine, serverConfigOf } from './serverUnit.ts';
+import { defineNatsProcess, parseLogLine, validatorServerConfig } from './serverUnit.ts';
 
 /** The interval between checks for a free port, in ms. */
 const pollMs = 1_000;
@@ -76,9 +76,9 @@ export class OwnServer {
   static async start(files: NodeFiles, clock: Clock): Promise<OwnServer | undefined> {
     const file = readServerFile(files.dir);
     if (file === undefined) return undefined;
-    const own = new OwnServer(files, file, clock);
-    await Promise.race([own.#server, own.#firstAttempt]);
-    return own;
+    const ownServer = new OwnServer(files, file, clock);
+    await Promise.race([ownServer.#server, ownServer.#firstAttempt]);
+    return ownServer;
   }
 
   /** Why this server is unavailable. Undefined while it is running, even outside this node. */
@@ -110,13 +110,13 @@ export class OwnServer {
     this.#followJetStream(log);
     const definition = defineNatsProcess({
       id: natsServerName,
-      first: this.#server,
+      firstIncarnation: this.#server,
       restart: () => {
         this.#server = this.#start();
         return this.#server;
       },
-      giveUp: () => this.#waitAbort.abort(),
-      isOnlyOne: () => false,
+      cancelStart: () => this.#waitAbort.abort(),
+      isLastServer: () => false,
       bus,
       clock: this.#clock,
       onHung: (heldMs) => log.error('process_silent', { heldMs }),
@@ -163,10 +163,10 @@ export class OwnServer {
       memberSeed,
       natsSeed,
     } = this.#files;
-    const begin = (): void => {
+    const startManaging = (): void => {
       if (this.#isClosed) return;
       this.#jetStream = JetStreamServers.start({
-        own: () => [{ directory, url: this.#serverJson.url, config: this.#config() }],
+        ownServers: () => [{ directory, url: this.#serverJson.url, config: this.#config() }],
         snapshot: this.#snapshot,
         clock: this.#clock,
         log,
@@ -175,7 +175,7 @@ export class OwnServer {
         storeSeed: memberSeed,
       });
     };
-    void this.#server.then(begin, () => undefined);
+    void this.#server.then(startManaging, () => undefined);
   }
 
   /**
@@ -183,11 +183,11 @@ export class OwnServer {
    * without them.
    */
   #updateServerFile(): void {
-    const next = updatedServerFile(this.#serverJson, this.#snapshot, { ...this.#files.config, ...this.#files });
-    if (isDeepStrictEqual(next, this.#serverJson)) return;
-    this.#serverJson = next;
+    const updatedFile = updatedServerFile(this.#serverJson, this.#snapshot, { ...this.#files.config, ...this.#files });
+    if (isDeepStrictEqual(updatedFile, this.#serverJson)) return;
+    this.#serverJson = updatedFile;
     try {
-      writeFileAtomic(serverDraft(this.#files.dir, next));
+      writeFileAtomic(serverDraft(this.#files.dir, updatedFile));
     } catch (error) {
       this.#log?.warn('server_file_not_stored', { reason: messageOf(error) });
     }
@@ -208,7 +208,7 @@ export class OwnServer {
         return server;
       } catch (error) {
         const isRetryable = [PortInUseError, NatsServerMissingError, BusOptionError].some(
-          (kind) => error instanceof kind,
+          (errorClass) => error instanceof errorClass,
         );
         if (!isRetryable || signal.aborted || this.#isClosed) throw error;
         await this.#recordUnavailability(messageOf(error));
@@ -248,6 +248,6 @@ export class OwnServer {
   }
 
   #config(): ServerConfig {
-    return serverConfigOf(this.#files, this.#serverJson, this.#snapshot, this.#files.natsSeed);
+    return validatorServerConfig(this.#files, this.#serverJson, this.#snapshot, this.#files.natsSeed);
   }
 }

@@ -3,7 +3,7 @@ import { BlockList, createServer } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { isLoopback } from '../../bus/nats/servers.ts';
 import type { Random } from '../../runtime/world/world.ts';
-import { routePortOf, websocketPortOf } from '../files/clusterFiles.ts';
+import { defaultRoutePort, defaultWebsocketPort } from '../files/clusterFiles.ts';
 import type { PlannedServers } from '../files/servers/serverPlan.ts';
 
 /**
@@ -44,11 +44,11 @@ const attemptsMax = 50;
  * @throws Error if too few are found
  */
 export const findFreePorts = async (random: Random, count = 2): Promise<readonly number[]> => {
-  const found: number[] = [];
+  const ports: number[] = [];
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const port = firstPort + Math.floor(random.fraction() * (lastPort - firstPort + 1));
-    if (!found.includes(port) && (await isPortFree(port))) found.push(port);
-    if (found.length === count) return found;
+    if (!ports.includes(port) && (await isPortFree(port))) ports.push(port);
+    if (ports.length === count) return ports;
   }
   throw new Error(`fewer than ${count} of ${attemptsMax} random ports between ${firstPort} and ${lastPort} are free`);
 };
@@ -61,7 +61,7 @@ export const findFreeServerPort = async (random: Random): Promise<number> => {
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const [port = 0] = await findFreePorts(random, 1);
     const url = `nats://127.0.0.1:${port}`;
-    if ((await isPortFree(websocketPortOf(url))) && (await isPortFree(routePortOf(url)))) return port;
+    if ((await isPortFree(defaultWebsocketPort(url))) && (await isPortFree(defaultRoutePort(url)))) return port;
   }
   throw new Error(
     `tried ${attemptsMax} random ports, but none had free ports at offsets +1,000 (WebSocket clients) and +2,000 (routes)`,
@@ -78,7 +78,6 @@ export const findEphemeralPort = (): Promise<number> =>
     });
   });
 
-/** Checks whether a port is free. */
 export const isPortFree = (port: number, host = '127.0.0.1'): Promise<boolean> =>
   new Promise((resolve) => {
     const server = createServer();
@@ -87,25 +86,20 @@ export const isPortFree = (port: number, host = '127.0.0.1'): Promise<boolean> =
   });
 
 /** Networks that are not globally reachable, from the IANA special-purpose address registry. */
-const specialNetworks: readonly (readonly [net: string, prefix: number])[] = [
-  ['0.0.0.0', 8],
-  ['10.0.0.0', 8],
-  ['100.64.0.0', 10],
-  ['127.0.0.0', 8],
-  ['169.254.0.0', 16],
-  ['172.16.0.0', 12],
-  ['192.0.0.0', 24],
-  ['192.0.2.0', 24],
-  ['192.168.0.0', 16],
-  ['198.18.0.0', 15],
-  ['198.51.100.0', 24],
-  ['203.0.113.0', 24],
-  ['224.0.0.0', 3],
-];
-
 const specialAddresses = new BlockList();
-
-for (const [net, prefix] of specialNetworks) specialAddresses.addSubnet(net, prefix);
+specialAddresses.addSubnet('0.0.0.0', 8);
+specialAddresses.addSubnet('10.0.0.0', 8);
+specialAddresses.addSubnet('100.64.0.0', 10);
+specialAddresses.addSubnet('127.0.0.0', 8);
+specialAddresses.addSubnet('169.254.0.0', 16);
+specialAddresses.addSubnet('172.16.0.0', 12);
+specialAddresses.addSubnet('192.0.0.0', 24);
+specialAddresses.addSubnet('192.0.2.0', 24);
+specialAddresses.addSubnet('192.168.0.0', 16);
+specialAddresses.addSubnet('198.18.0.0', 15);
+specialAddresses.addSubnet('198.51.100.0', 24);
+specialAddresses.addSubnet('203.0.113.0', 24);
+specialAddresses.addSubnet('224.0.0.0', 3);
 
 /**
  * Returns this machine's first public IPv4 address.

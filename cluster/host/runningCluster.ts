@@ -50,25 +50,28 @@ export interface RunningCluster {
 /** The polling interval while the nodes do not agree. */
 const pollMs = 100;
 /** Request timeout. It allows for a slow node. A node that is still starting does not reply at all. */
-const askTimeoutMs = 1_000;
+const requestTimeoutMs = 1_000;
 
 export interface Agreement {
   readonly epoch: number;
   readonly term: number;
+  /** The leader's name. */
   readonly head: string;
 }
 
 /** Returns the leader, term and epoch that all replies agree on, or undefined if one differs or is missing. */
-export const agreementOf = (replies: readonly (EpochReply | undefined)[]): Agreement | undefined => {
-  const [first] = replies;
-  if (first === undefined || first.clusterHead === null) return undefined;
+export const findAgreement = (replies: readonly (EpochReply | undefined)[]): Agreement | undefined => {
+  const [firstReply] = replies;
+  if (firstReply === undefined || firstReply.clusterHead === null) return undefined;
   const agrees = (reply: EpochReply | undefined): boolean =>
-    reply?.synchronized === true && reply.clusterHead === first.clusterHead && reply.epoch === first.epoch;
-  return replies.every(agrees) ? { epoch: first.epoch, term: first.term, head: first.clusterHead } : undefined;
+    reply?.synchronized === true && reply.clusterHead === firstReply.clusterHead && reply.epoch === firstReply.epoch;
+  return replies.every(agrees)
+    ? { epoch: firstReply.epoch, term: firstReply.term, head: firstReply.clusterHead }
+    : undefined;
 };
 
 const queryEpoch = (bus: Bus, node: string, signal: AbortSignal): Promise<EpochReply | undefined> =>
-  askVerb(bus, node, 'epoch.get', {}, { timeoutMs: askTimeoutMs, signal }).catch(() => undefined);
+  askVerb(bus, node, 'epoch.get', {}, { timeoutMs: requestTimeoutMs, signal }).catch(() => undefined);
 
 /**
  * Polls the nodes until they agree.
@@ -84,7 +87,7 @@ export const waitForAgreement = async (
   setMaxListeners(0, signal);
   for (;;) {
     signal.throwIfAborted();
-    const agreement = agreementOf(await Promise.all(nodes.map((node) => queryEpoch(bus, node, signal))));
+    const agreement = findAgreement(await Promise.all(nodes.map((node) => queryEpoch(bus, node, signal))));
     if (agreement !== undefined) return agreement;
     await delay(clock, pollMs, signal);
   }
@@ -122,26 +125,26 @@ export const serveHostHealth = async (
 ): Promise<HostHealth> => {
   const metrics = createMetrics({ ...runtimeMetrics, health: nodeMetrics.health });
   let nodeCounters: readonly MetricFamily[] = [];
-  let running: { readonly cluster: RunningCluster; readonly gatherer: Gatherer } | undefined;
+  let healthSource: { readonly cluster: RunningCluster; readonly gatherer: Gatherer } | undefined;
   let isAgreed = false;
-  const gaugeUnknown = (): void =>
+  const reportUnknownHealth = (): void =>
     setHealthGauges(
       metrics,
       coreComponentNames.map((name) => ({ name, status: 'unknown' })),
     );
-  gaugeUnknown();
+  reportUnknownHealth();
   const checks = async (): Promise<readonly Check[]> => {
-    if (running === undefined) return [notStartedCheck, noAgreementCheck];
-    const tree = checkTree(withReadiness(running.cluster.tree()));
+    if (healthSource === undefined) return [notStartedCheck, noAgreementCheck];
+    const tree = checkTree(withReadiness(healthSource.cluster.tree()));
     if (!isAgreed) return [tree, noAgreementCheck];
-    const { cluster, gatherer } = running;
+    const { cluster, gatherer } = healthSource;
     const nodes = cluster.tree().children.flatMap(({ id }) => (isNatsServer(id) ? [] : id));
     // The checks run before every scrape, so the counters are current too.
     const refreshCounters = async (): Promise<void> => {
       nodeCounters = await fetchNodeCounters(cluster.bus, nodes);
     };
     const [view] = await Promise.all([gatherer.gather({ trees: true }), refreshCounters()]).catch((error: unknown) => {
-      gaugeUnknown();
+      reportUnknownHealth();
       throw error;
     });
     setHealthGauges(metrics, healthReportOf(view).components);
@@ -149,14 +152,14 @@ export const serveHostHealth = async (
   };
   const about = { cluster: config.cluster, node: 'host', version };
   const address = healthAddress(config.health, port) ?? { port: 0 };
-  const exported = withNodeCounters(metrics, () => nodeCounters);
-  const { url, close } = await serveHealth({ ...address, clock, metrics: exported, checks, about });
+  const exportedMetrics = withNodeCounters(metrics, () => nodeCounters);
+  const { url, close } = await serveHealth({ ...address, clock, metrics: exportedMetrics, checks, about });
   onExit(close);
   return {
     url,
     metrics,
     follow: (cluster) => {
-      running = { cluster, gatherer: new Gatherer({ bus: cluster.bus, clock, host: () => cluster.tree() }) };
+      healthSource = { cluster, gatherer: new Gatherer({ bus: cluster.bus, clock, host: () => cluster.tree() }) };
       registerBusMetrics(cluster.bus, metrics);
     },
     agreed: () => {
@@ -168,10 +171,10 @@ export const serveHostHealth = async (
 /** Reports the problems of the nodes that are running on this machine. Stopped nodes are ignored. */
 const checkNodes = (view: ClusterView): Check => {
   const nodes = view.nodes.filter(({ process }) => process?.status === 'running');
-  const problemsIn = (subset: ClusterView['nodes']): readonly string[] =>
+  const findProblems = (subset: ClusterView['nodes']): readonly string[] =>
     subset.length === 0 ? [] : healthReportOf({ ...view, host: undefined, nodes: subset }).problems;
-  const problems = problemsIn(nodes);
-  const isReady = problemsIn(nodes.map(withoutWarnings)).length === 0;
+  const problems = findProblems(nodes);
+  const isReady = findProblems(nodes.map(withoutWarnings)).length === 0;
   return { name: 'nodes', ready: isReady, ...(problems.length > 0 && { reason: problems.join('; ') }) };
 };
 

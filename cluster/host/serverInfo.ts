@@ -30,35 +30,30 @@ export const readServerInfo = async (socket: Socket, signal?: AbortSignal): Prom
     if (!infoPrefix.startsWith(text.slice(0, infoPrefix.length)) || text.length > infoLengthMax) return undefined;
   }
   try {
-    return serverInfoSchema.parse(
-      JSON.parse(
-        Buffer.from(text, 'latin1')
-          .toString()
-          .slice(infoPrefix.length - 1),
-      ),
-    );
+    const line = Buffer.from(text, 'latin1').toString();
+    return serverInfoSchema.parse(JSON.parse(line.slice(infoPrefix.length - 1)));
   } catch {
     return undefined;
   }
 };
 
-/** Returns undefined if no nats-server sends its `INFO` message at this URL within `withinMs`. */
+/** Returns undefined if no nats-server sends its `INFO` message at this URL within `timeoutMs`. */
 export const probeServerInfo = async (
   url: string,
   clock: Clock,
-  withinMs: number,
+  timeoutMs: number,
 ): Promise<ServerInfoMessage | undefined> => {
   const { host, port } = hostAndPort(url);
   const socket = connect({ host: host.replace(/^\[|\]$/g, ''), port });
-  const abort = new AbortController();
-  const timer = clock.after(withinMs, () => abort.abort());
+  const abortController = new AbortController();
+  const timer = clock.after(timeoutMs, () => abortController.abort());
   // Errors after the `INFO` message are irrelevant.
-  socket.on('error', () => abort.abort());
-  socket.on('close', () => abort.abort());
+  socket.on('error', () => abortController.abort());
+  socket.on('close', () => abortController.abort());
   try {
-    const info = await readServerInfo(socket, abort.signal);
+    const info = await readServerInfo(socket, abortController.signal);
     // Complete the TLS handshake, because the server would otherwise log an error.
-    if (info?.tls_required) await completeTlsHandshake(socket, abort.signal);
+    if (info?.tls_required) await completeTlsHandshake(socket, abortController.signal);
     return info;
   } catch {
     return undefined;
@@ -71,8 +66,8 @@ export const probeServerInfo = async (
 /** Completes the handshake without verifying the certificate, because no data is sent over this connection. */
 const completeTlsHandshake = async (socket: Socket, signal: AbortSignal): Promise<void> => {
   socket.removeAllListeners('data');
-  const secure = connectTls({ socket, rejectUnauthorized: false });
-  await once(secure, 'secureConnect', { signal });
+  const tlsSocket = connectTls({ socket, rejectUnauthorized: false });
+  await once(tlsSocket, 'secureConnect', { signal });
   // The server receives the last handshake message only when the connection is flushed and closed.
-  await new Promise<void>((resolve) => secure.end(resolve));
+  await new Promise<void>((resolve) => tlsSocket.end(resolve));
 };

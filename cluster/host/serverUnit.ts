@@ -15,7 +15,12 @@ import type { Clock } from '../../timing/clock.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import { messageOf, systemCodeOf } from '../errors.ts';
 import type { NodeFiles } from '../files/nodeFiles.ts';
-import { clusteredServerConfig, deriveSystemAccountKey, type ServerJson, tlsOf } from '../files/servers/serverFile.ts';
+import {
+  clusteredServerConfig,
+  deriveSystemAccountKey,
+  resolveServerTls,
+  type ServerJson,
+} from '../files/servers/serverFile.ts';
 import { withCurrentServerName } from './jetStreamServers.ts';
 import type { ManagedServer } from './natsServer.ts';
 import { probeServerInfo } from './serverInfo.ts';
@@ -23,25 +28,28 @@ import { probeServerInfo } from './serverInfo.ts';
 /**
  * Returns the configuration of a validator's server.
  * @param ownerSeed the seed of the process that runs the server and may query its system account
- * @param store the public key with which `host` authenticates to JetStream, if there is a `host`
+ * @param storeKey the public key with which `host` authenticates to JetStream, if there is a `host`
  */
-export const serverConfigOf = (
+export const validatorServerConfig = (
   { config: { cluster, name, nats }, dir, parameters }: NodeFiles,
   file: ServerJson,
-  admitted: Snapshot,
+  membership: Snapshot,
   ownerSeed: string,
-  store?: string,
+  storeKey?: string,
 ): ServerConfig => {
   const config = clusteredServerConfig(file, {
     cluster,
     name,
-    admitted,
-    tls: tlsOf(dir, nats.tls),
+    membership,
+    tls: resolveServerTls(dir, nats.tls),
     dir,
     parameters,
-    store,
+    storeKey,
   });
-  return withCurrentServerName({ ...config, systemKey: deriveSystemAccountKey(ownerSeed).publicKey }, admitted.members);
+  return withCurrentServerName(
+    { ...config, systemKey: deriveSystemAccountKey(ownerSeed).publicKey },
+    membership.members,
+  );
 };
 
 interface NatsProcessOptions extends LivenessOptions {
@@ -50,28 +58,32 @@ interface NatsProcessOptions extends LivenessOptions {
   /** The validator that the server belongs to, unless all nodes share it. */
   readonly validator?: string;
   /** The first incarnation. The caller starts it beforehand, to learn its ports and report its errors. */
-  readonly first: ManagedServer | Promise<ManagedServer>;
+  readonly firstIncarnation: ManagedServer | Promise<ManagedServer>;
   /** Starts a new server on the same ports. */
   readonly restart: () => Promise<ManagedServer>;
   /** Whether no other server is running, so that the cluster would be unreachable without this one. */
-  readonly isOnlyOne: () => boolean;
+  readonly isLastServer: () => boolean;
   /** A connection to any server in the cluster. */
   readonly bus: Bus;
   /** Called before the server is killed for not replying, with the duration of its silence in ms. */
-  readonly onHung: (heldMs: number) => void;
+  readonly onHung: (silentMs: number) => void;
   /**
    * Cancels a start that is waiting, for example for its port. If this is set, the supervisor does not wait for the
    * server to start.
    */
-  readonly giveUp?: () => void;
+  readonly cancelStart?: () => void;
 }
 
 export const defineNatsProcess = (options: NatsProcessOptions): ProgramDefinition => ({
   name: options.id,
   // The last server must keep running, because a command to start it again could not be delivered.
-  refuseStop: () => (options.isOnlyOne() ? serverNeededError(options.id) : undefined),
+  refuseStop: () => (options.isLastServer() ? serverNeededError(options.id) : undefined),
   start: (hooks, incarnation) =>
-    new SupervisedNatsServer(options, incarnation === 1 ? Promise.resolve(options.first) : options.restart(), hooks),
+    new SupervisedNatsServer(
+      options,
+      incarnation === 1 ? Promise.resolve(options.firstIncarnation) : options.restart(),
+      hooks,
+    ),
 });
 
 const serverNeededError = (id: string): IsochronError => {
@@ -95,12 +107,12 @@ class SupervisedNatsServer implements Unit {
   /** Why the server is being stopped. Undefined while it should keep running. */
   #stopReason: 'stopped' | 'killed' | 'hung' | undefined;
 
-  constructor(options: NatsProcessOptions, starting: Promise<ManagedServer>, hooks: UnitHooks) {
+  constructor(options: NatsProcessOptions, pendingServer: Promise<ManagedServer>, hooks: UnitHooks) {
     this.id = options.id;
     this.#options = options;
     this.#hooks = hooks;
-    if (options.giveUp !== undefined) hooks.started();
-    starting.then(
+    if (options.cancelStart !== undefined) hooks.started();
+    pendingServer.then(
       (server) => this.#onServerStarted(server),
       (error: unknown) => hooks.exited(this.#stopReason === undefined ? toExitReason(error) : { type: 'shutdown' }),
     );
@@ -126,13 +138,13 @@ class SupervisedNatsServer implements Unit {
     this.#requestStop('killed');
   }
 
-  #requestStop(end: 'stopped' | 'killed' | 'hung'): void {
+  #requestStop(reason: 'stopped' | 'killed' | 'hung'): void {
     // SIGKILL has already been sent.
     if (this.#stopReason === 'killed' || this.#stopReason === 'hung') return;
-    this.#stopReason = end;
+    this.#stopReason = reason;
     // From now on, the supervisor's shutdown timeout applies.
     this.#monitoring.abort();
-    if (this.#server === undefined) this.#options.giveUp?.();
+    if (this.#server === undefined) this.#options.cancelStart?.();
     else this.#terminate(this.#server);
   }
 
@@ -153,7 +165,7 @@ class SupervisedNatsServer implements Unit {
       return;
     }
     void this.#watch(server);
-    if (this.#options.giveUp === undefined) this.#hooks.started();
+    if (this.#options.cancelStart === undefined) this.#hooks.started();
   }
 
   /** Probes the server repeatedly, and treats each reply as a heartbeat. */
@@ -201,8 +213,7 @@ const logLinePattern = /^\[\d+\] \S+ \S+ \[([A-Z]{3})\] |^(nats-server): /;
 export const parseLogLine = (line: string): { readonly level: 'info' | 'warn' | 'error'; readonly text: string } => {
   const [prefix = '', tag = '', serverPrefix] = logLinePattern.exec(line) ?? [];
   const isError = serverPrefix !== undefined || tag === 'ERR' || tag === 'FTL';
-  return {
-    level: isError ? 'error' : tag === 'WRN' ? 'warn' : 'info',
-    text: tag === '' ? line : line.slice(prefix.length),
-  };
+  const text = tag === '' ? line : line.slice(prefix.length);
+  if (isError) return { level: 'error', text };
+  return { level: tag === 'WRN' ? 'warn' : 'info', text };
 };

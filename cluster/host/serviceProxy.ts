@@ -27,42 +27,46 @@ export const openServiceProxy = (
   clock: Clock,
 ): ServiceProxy => {
   const { nodeSocket, serviceSocket } = nodePaths(dir);
-  const closing = new AbortController();
-  const open = async (url: string, listen: (server: Server) => Promise<string>, isRetry = false): Promise<void> => {
+  const abortController = new AbortController();
+  const openListener = async (
+    url: string,
+    listen: (server: Server) => Promise<string>,
+    isRetry = false,
+  ): Promise<void> => {
     const server = createServer((client) => forward(client, nodeSocket));
     const close = (): void => void server.close();
     try {
-      log.note('info', 'service_served', { url: await listen(server) });
-      if (closing.signal.aborted) close();
-      else closing.signal.addEventListener('abort', close, { once: true });
+      log.writeEntry('info', 'service_served', { url: await listen(server) });
+      if (abortController.signal.aborted) close();
+      else abortController.signal.addEventListener('abort', close, { once: true });
     } catch (error) {
-      if (!isRetry) log.note('warn', 'service_unavailable', { url, reason: messageOf(error) });
+      if (!isRetry) log.writeEntry('warn', 'service_unavailable', { url, reason: messageOf(error) });
       if (!isPortTaken(error)) return;
-      await sleepUnlessAborted(clock, portRetryMs, closing.signal);
-      if (!closing.signal.aborted) await open(url, listen, true);
+      await sleepUnlessAborted(clock, portRetryMs, abortController.signal);
+      if (!abortController.signal.aborted) await openListener(url, listen, true);
     }
   };
-  void open(serviceSocket, (server) => listenOnSocket(server, serviceSocket));
+  void openListener(serviceSocket, (server) => listenOnSocket(server, serviceSocket));
   if (config.service !== undefined) {
     const { host = serviceHostDefault, port } = config.service;
-    void open(`http://${addressText(host, port)}`, (server) => listenOnPort(server, host, port));
+    void openListener(`http://${addressText(host, port)}`, (server) => listenOnPort(server, host, port));
   }
-  return { close: () => closing.abort() };
+  return { close: () => abortController.abort() };
 };
 
 const forward = (client: Socket, nodeSocket: string): void => {
-  const node = connect(nodeSocket);
+  const upstream = connect(nodeSocket);
   let isOpen = false;
-  node.once('connect', () => {
+  upstream.once('connect', () => {
     isOpen = true;
-    client.pipe(node);
-    node.pipe(client);
+    client.pipe(upstream);
+    upstream.pipe(client);
   });
-  node.on('error', () => (isOpen ? client.destroy() : respondUnavailable(client)));
+  upstream.on('error', () => (isOpen ? client.destroy() : respondUnavailable(client)));
   // Some clients never close their end of the connection.
-  node.on('close', () => isOpen && client.destroySoon());
-  client.on('error', () => node.destroy());
-  client.on('close', () => node.destroy());
+  upstream.on('close', () => isOpen && client.destroySoon());
+  client.on('error', () => upstream.destroy());
+  client.on('close', () => upstream.destroy());
 };
 
 /**

@@ -45,8 +45,8 @@ export const unpackAptExecutable = async (name: string, options: UnpackOptions):
   const archive = readdirSync(cwd).find((file) => file.endsWith('.deb'));
   if (archive === undefined) throw new Error(`apt-get did not download ${name}`);
   await runTool('dpkg-deb', ['--extract', archive, 'package'], options);
-  const unpacked = readdirSync(join(cwd, 'package'), { recursive: true, encoding: 'utf8' });
-  const executable = unpacked.find((path) => path.endsWith(`bin/${name}`));
+  const unpackedFiles = readdirSync(join(cwd, 'package'), { recursive: true, encoding: 'utf8' });
+  const executable = unpackedFiles.find((path) => path.endsWith(`bin/${name}`));
   if (executable === undefined) throw new Error(`${archive} does not contain ${name}`);
   return join(cwd, 'package', executable);
 };

@@ -42,10 +42,10 @@ export const ensureNatsServer = async (
   } catch (error) {
     if (!(error instanceof NatsServerMissingError) || installers.length === 0) throw error;
   }
-  const looked = [...directories, dirname(cachedNatsServer(env))];
+  const searchedDirectories = [...directories, dirname(cachedNatsServer(env))];
   let command = installCommand(env, directories);
   if (env.ISOCHRON_NO_INSTALL === '1')
-    throw new NatsServerMissingError(looked, command, ['ISOCHRON_NO_INSTALL=1 prevents downloading it']);
+    throw new NatsServerMissingError(searchedDirectories, command, ['ISOCHRON_NO_INSTALL=1 prevents downloading it']);
   const failures: string[] = [];
   for (const { description, install } of installers) {
     announce(`${description} (set ISOCHRON_NO_INSTALL=1 to prevent this)`);
@@ -59,7 +59,7 @@ export const ensureNatsServer = async (
       if (!(error instanceof UnusableCacheError)) command = installCommand(env, []);
     }
   }
-  throw new NatsServerMissingError(looked, command, failures);
+  throw new NatsServerMissingError(searchedDirectories, command, failures);
 };
 
 const availableInstallers = (options: ToolOptions, directories: readonly string[]): readonly Installer[] => {
@@ -109,9 +109,9 @@ const createDownloadDirectory = (env: Env): string => {
 
 /** Detects a `noexec` mount in advance, because every start would otherwise repeat a useless download. */
 const requireExecutableMount = (directory: string): void => {
-  const probe = join(directory, 'probe');
-  writeFileSync(probe, '', { mode: ownerOnlyMode });
-  if (!isExecutable(probe)) throw new UnusableCacheError(`${dirname(directory)} does not allow executables`);
+  const probeFile = join(directory, 'probe');
+  writeFileSync(probeFile, '', { mode: ownerOnlyMode });
+  if (!isExecutable(probeFile)) throw new UnusableCacheError(`${dirname(directory)} does not allow executables`);
 };
 
 /** Ages are measured from the new directory, so that both times come from the file system's clock. */
@@ -120,7 +120,7 @@ const removeAbandonedDownloads = (newDirectory: string): void => {
   const cutoffMs = statSync(newDirectory).mtimeMs - abandonedAfterMs;
   for (const name of readdirSync(cache).filter((entry) => entry.startsWith(downloadPrefix))) {
     const path = join(cache, name);
-    const found = statSync(path, { throwIfNoEntry: false });
-    if (found !== undefined && found.mtimeMs < cutoffMs) rmSync(path, { recursive: true, force: true });
+    const stats = statSync(path, { throwIfNoEntry: false });
+    if (stats !== undefined && stats.mtimeMs < cutoffMs) rmSync(path, { recursive: true, force: true });
   }
 };

@@ -5,7 +5,7 @@ import { basename, delimiter, resolve } from 'node:path';
 import type { Env } from '../userDirectories.ts';
 
 /** Directories in which package managers install executables. They may be missing from PATH, as sbin is on Debian. */
-const usualDirectories = [
+const installDirectories = [
   '/usr/sbin',
   '/usr/local/sbin',
   '/usr/local/bin',
@@ -19,7 +19,7 @@ const toolTimeoutMs = 300_000;
 /** Lists the directories of PATH, followed by the usual installation directories. */
 export const searchPath = (env: Env): readonly string[] => [
   ...(env.PATH ?? '').split(delimiter).filter((path) => path !== ''),
-  ...usualDirectories,
+  ...installDirectories,
 ];
 
 /** @param name a file name, or an absolute path such as that of a macOS application */

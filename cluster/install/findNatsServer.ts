@@ -21,17 +21,17 @@ export const cachedNatsServer = (env: Env): string => join(userCacheDirectory(en
  * @throws NatsServerMissingError; BusOptionError if NATS_SERVER_BIN is not an executable file
  */
 export const findNatsServer = (env: Env = process.env, directories = searchPath(env)): string => {
-  const configured = env.NATS_SERVER_BIN;
-  if (configured !== undefined && configured !== '') {
-    if (isExecutable(configured)) return configured;
-    throw new BusOptionError('NATS_SERVER_BIN', `an executable file, got ${configured}`);
+  const configuredPath = env.NATS_SERVER_BIN;
+  if (configuredPath !== undefined && configuredPath !== '') {
+    if (isExecutable(configuredPath)) return configuredPath;
+    throw new BusOptionError('NATS_SERVER_BIN', `an executable file, got ${configuredPath}`);
   }
-  const installed = findExecutable('nats-server', directories);
-  if (installed !== undefined) return installed;
-  const cached = cachedNatsServer(env);
-  if (isWorkingNatsServer(cached)) return cached;
-  throw new NatsServerMissingError([...directories, dirname(cached)], installCommand(env, directories), [
-    ...(existsSync(cached) ? [`${cached} does not run`] : []),
+  const installedPath = findExecutable('nats-server', directories);
+  if (installedPath !== undefined) return installedPath;
+  const cachedPath = cachedNatsServer(env);
+  if (isWorkingNatsServer(cachedPath)) return cachedPath;
+  throw new NatsServerMissingError([...directories, dirname(cachedPath)], installCommand(env, directories), [
+    ...(existsSync(cachedPath) ? [`${cachedPath} does not run`] : []),
     ...(hasApt(directories) ? [`\`${commandText(['up'])}\` can download it without root`] : []),
   ]);
 };

@@ -59,21 +59,21 @@ export const watchActors = async (
   );
   const actorPaths = actor === undefined ? await listActors(connection, node) : [actor];
   const results = await Promise.allSettled(actorPaths.map((path) => requestLease(path, true)));
-  const failed = results.flatMap((one, i) =>
-    one.status === 'rejected' ? [{ path: actorPaths[i], reason: one.reason }] : [],
+  const failures = results.flatMap((result, i) =>
+    result.status === 'rejected' ? [{ path: actorPaths[i], reason: result.reason }] : [],
   );
-  if (failed[0] !== undefined && failed.length === actorPaths.length) throw failed[0].reason;
-  for (const { path, reason } of failed) output.warn(`${node}/${path} cannot be watched: ${messageOf(reason)}`);
+  if (failures[0] !== undefined && failures.length === actorPaths.length) throw failures[0].reason;
+  for (const { path, reason } of failures) output.warn(`${node}/${path} cannot be watched: ${messageOf(reason)}`);
   const watchedPaths = actorPaths.filter((_, i) => results[i]?.status === 'fulfilled');
-  let isSilent = false;
+  let isUnresponsive = false;
   const renew = async (): Promise<void> => {
     try {
       await Promise.all(watchedPaths.map((path) => requestLease(path)));
-      if (isSilent) output.message(`${node} is responding again`);
-      isSilent = false;
+      if (isUnresponsive) output.message(`${node} is responding again`);
+      isUnresponsive = false;
     } catch (error) {
-      if (!isSilent) output.warn(`${messageOf(error)}; retrying`);
-      isSilent = true;
+      if (!isUnresponsive) output.warn(`${messageOf(error)}; retrying`);
+      isUnresponsive = true;
     }
   };
   every(clock, renewalMs, () => void renew(), signal);

@@ -54,8 +54,8 @@ export class LogReader {
   /** Lists the files of the nodes that the filter selects. */
   #listSelectedFiles(): readonly (readonly [node: string, files: readonly LogFile[]])[] {
     const { ids } = this.#filter;
-    const isWanted = (node: string): boolean => ids.some((id) => id === node || id.startsWith(`${node}/`));
-    return [...listFiles(this.#directory)].filter(([node]) => ids.length === 0 || isWanted(node));
+    const isSelected = (node: string): boolean => ids.some((id) => id === node || id.startsWith(`${node}/`));
+    return [...listFiles(this.#directory)].filter(([node]) => ids.length === 0 || isSelected(node));
   }
 
   *#readAllLines(node: string, files: readonly LogFile[]): Generator<LogLine> {
@@ -68,7 +68,7 @@ export class LogReader {
       for (const { text, end } of readLinesBetween(file.path, start, file.bytes, !isCurrent)) {
         if (isCurrent) this.#positions.set(node, { inode: file.inode, offset: end });
         const fields = parseFields(text);
-        lastMs = timeOf(fields, lastMs);
+        lastMs = parseTime(fields, lastMs);
         if (lastMs >= sinceMs && matchesFilter(fields, node, this.#filter)) yield { timeMs: lastMs, text };
       }
     }
@@ -83,7 +83,7 @@ export class LogReader {
         if (!this.#positions.has(node)) this.#positions.set(node, { inode: file.inode, offset: end });
         if (newestFirst.length >= linesMax) return newestFirst.reverse();
         const fields = parseFields(text);
-        newerMs = timeOf(fields, newerMs);
+        newerMs = parseTime(fields, newerMs);
         if (newerMs < this.#filter.sinceMs) return newestFirst.reverse();
         if (matchesFilter(fields, node, this.#filter)) newestFirst.push({ timeMs: newerMs, text });
       }
@@ -93,14 +93,15 @@ export class LogReader {
 
   #readNewLines(node: string, files: readonly LogFile[]): readonly LogLine[] {
     const position = this.#positions.get(node);
-    const [current] = files;
-    if (current === undefined || (current.inode === position?.inode && current.bytes === position.offset)) return [];
-    const found = files.findIndex(({ inode }) => inode === position?.inode);
+    const [currentFile] = files;
+    if (currentFile === undefined || (currentFile.inode === position?.inode && currentFile.bytes === position.offset))
+      return [];
+    const lastReadIndex = files.findIndex(({ inode }) => inode === position?.inode);
     // If the file has been removed, or the node had no log before, every line is new.
-    const unread = found < 0 ? files : files.slice(0, found + 1);
-    return unread.toReversed().flatMap((file) => {
+    const unreadFiles = lastReadIndex < 0 ? files : files.slice(0, lastReadIndex + 1);
+    return unreadFiles.toReversed().flatMap((file) => {
       const offset = file.inode === position?.inode ? position.offset : 0;
-      const { lines, end } = readLinesFrom(file, offset, file === current);
+      const { lines, end } = readLinesFrom(file, offset, file === currentFile);
       this.#positions.set(node, { inode: file.inode, offset: end });
       return this.#filterLines(node, lines);
     });
@@ -110,7 +111,7 @@ export class LogReader {
     let lastMs = Number.NEGATIVE_INFINITY;
     return lines.flatMap((text) => {
       const fields = parseFields(text);
-      lastMs = timeOf(fields, lastMs);
+      lastMs = parseTime(fields, lastMs);
       return matchesFilter(fields, node, this.#filter) ? [{ timeMs: lastMs, text }] : [];
     });
   }
@@ -130,15 +131,15 @@ const logFilePattern = /^([a-z0-9-]{1,32})(?:\.(\d+))?\.ndjson$/;
 
 /** Lists each node's files, newest first. The result is empty if the folder does not exist. */
 const listFiles = (directory: string): ReadonlyMap<string, readonly LogFile[]> => {
-  const found = new Map<string, { readonly order: number; readonly file: LogFile }[]>();
+  const filesByNode = new Map<string, { readonly order: number; readonly file: LogFile }[]>();
   for (const name of listDirectory(directory)) {
     const [, node, order] = logFilePattern.exec(name) ?? [];
     const file = node === undefined ? undefined : statLogFile(join(directory, name));
     if (node === undefined || file === undefined) continue;
-    found.set(node, [...(found.get(node) ?? []), { order: Number(order ?? 0), file }]);
+    filesByNode.set(node, [...(filesByNode.get(node) ?? []), { order: Number(order ?? 0), file }]);
   }
   return new Map(
-    [...found].map(([node, files]) => [node, files.sort((a, b) => a.order - b.order).map(({ file }) => file)]),
+    [...filesByNode].map(([node, files]) => [node, files.sort((a, b) => a.order - b.order).map(({ file }) => file)]),
   );
 };
 
@@ -192,7 +193,7 @@ const matchesFilter = (fields: LogFields | undefined, node: string, { ids, level
   return rank < 0 || rank >= logLevelNames.indexOf(level);
 };
 
-const timeOf = (fields: LogFields | undefined, fallbackMs: number): number =>
+const parseTime = (fields: LogFields | undefined, fallbackMs: number): number =>
   typeof fields?.time === 'number' && Number.isFinite(fields.time) ? fields.time : fallbackMs;
 
 // ── Reading lines in chunks, with bounded memory ──
@@ -229,25 +230,29 @@ function* readLinesBetween(path: string, start: number, end: number, isComplete:
   const fd = openIfExists(path);
   if (fd === undefined) return;
   try {
-    let rest = Buffer.alloc(0);
-    let at = start;
-    while (at < end) {
-      const chunk = Buffer.alloc(Math.min(chunkBytes, end - at));
-      const read = readSync(fd, chunk, 0, chunk.length, at);
+    let partialLine = Buffer.alloc(0);
+    let offset = start;
+    while (offset < end) {
+      const chunk = Buffer.alloc(Math.min(chunkBytes, end - offset));
+      const bytesRead = readSync(fd, chunk, 0, chunk.length, offset);
       // The file was truncated in the meantime.
-      if (read === 0) return;
-      at += read;
-      const bytes = Buffer.concat([rest, chunk.subarray(0, read)]);
-      let from = 0;
-      for (let to = bytes.indexOf(newlineByte); to >= 0; to = bytes.indexOf(newlineByte, from)) {
-        const text = bytes.toString('utf8', from, to);
-        from = to + 1;
-        if (text !== '') yield { text, end: at - bytes.length + from };
+      if (bytesRead === 0) return;
+      offset += bytesRead;
+      const bytes = Buffer.concat([partialLine, chunk.subarray(0, bytesRead)]);
+      let lineStart = 0;
+      for (
+        let newlineIndex = bytes.indexOf(newlineByte);
+        newlineIndex >= 0;
+        newlineIndex = bytes.indexOf(newlineByte, lineStart)
+      ) {
+        const text = bytes.toString('utf8', lineStart, newlineIndex);
+        lineStart = newlineIndex + 1;
+        if (text !== '') yield { text, end: offset - bytes.length + lineStart };
       }
-      rest = bytes.subarray(from);
-      checkLineLength(path, rest.length);
+      partialLine = bytes.subarray(lineStart);
+      checkLineLength(path, partialLine.length);
     }
-    if (isComplete && rest.length > 0) yield { text: rest.toString('utf8'), end: at };
+    if (isComplete && partialLine.length > 0) yield { text: partialLine.toString('utf8'), end: offset };
   } finally {
     closeSync(fd);
   }
@@ -270,26 +275,32 @@ function* readLinesReversed({ path, bytes }: LogFile, isComplete: boolean): Gene
   const fd = openIfExists(path);
   if (fd === undefined) return;
   try {
-    let isWhole = isComplete;
+    let isLineComplete = isComplete;
     let end = bytes;
     /** The chunks read so far for the line that ends at `end`. */
     let lineChunks: Buffer[] = [];
-    for (let at = bytes; at > 0; ) {
-      let chunk = Buffer.alloc(Math.min(reverseChunkBytes, at));
-      at -= chunk.length;
+    for (let offset = bytes; offset > 0; ) {
+      let chunk = Buffer.alloc(Math.min(reverseChunkBytes, offset));
+      offset -= chunk.length;
       // The file was truncated in the meantime.
-      if (readSync(fd, chunk, 0, chunk.length, at) < chunk.length) return;
-      for (let to = chunk.lastIndexOf(newlineByte); to >= 0; to = chunk.lastIndexOf(newlineByte)) {
-        const text = Buffer.concat([chunk.subarray(to + 1), ...lineChunks]).toString('utf8');
-        if (isWhole && text !== '') yield { text, end };
-        [isWhole, lineChunks, end] = [true, [], at + to + 1];
-        chunk = chunk.subarray(0, to);
+      if (readSync(fd, chunk, 0, chunk.length, offset) < chunk.length) return;
+      for (
+        let newlineIndex = chunk.lastIndexOf(newlineByte);
+        newlineIndex >= 0;
+        newlineIndex = chunk.lastIndexOf(newlineByte)
+      ) {
+        const text = Buffer.concat([chunk.subarray(newlineIndex + 1), ...lineChunks]).toString('utf8');
+        if (isLineComplete && text !== '') yield { text, end };
+        isLineComplete = true;
+        lineChunks = [];
+        end = offset + newlineIndex + 1;
+        chunk = chunk.subarray(0, newlineIndex);
       }
       lineChunks.unshift(chunk);
-      checkLineLength(path, end - at);
+      checkLineLength(path, end - offset);
     }
     const text = Buffer.concat(lineChunks).toString('utf8');
-    if (isWhole && text !== '') yield { text, end };
+    if (isLineComplete && text !== '') yield { text, end };
   } finally {
     closeSync(fd);
   }
@@ -313,7 +324,8 @@ const linearScanBytes = 262_144;
  * line.
  */
 const findOffsetByTime = ({ path, bytes }: LogFile, sinceMs: number): number => {
-  let [low, high] = [0, bytes];
+  let low = 0;
+  let high = bytes;
   while (high - low > linearScanBytes) {
     const middle = Math.floor((low + high) / 2);
     if (readFirstTimestamp(path, middle, high) < sinceMs) low = middle;
@@ -325,7 +337,7 @@ const findOffsetByTime = ({ path, bytes }: LogFile, sinceMs: number): number => 
 /** Returns the first timestamp between two offsets. */
 const readFirstTimestamp = (path: string, start: number, end: number): number => {
   for (const { text } of readLinesBetween(path, start, end, false)) {
-    const timeMs = timeOf(parseFields(text), Number.NaN);
+    const timeMs = parseTime(parseFields(text), Number.NaN);
     if (!Number.isNaN(timeMs)) return timeMs;
   }
   return Number.NaN;
@@ -333,19 +345,19 @@ const readFirstTimestamp = (path: string, start: number, end: number): number =>
 
 /** Merges sequences that are each sorted by time. */
 function* mergeByTime<T extends { readonly timeMs: number }>(sequences: readonly Generator<T>[]): Generator<T> {
-  const cursors = sequences.flatMap((rest) => {
-    const first = rest.next();
-    return first.done ? [] : [{ line: first.value, rest }];
+  const cursors = sequences.flatMap((sequence) => {
+    const firstResult = sequence.next();
+    return firstResult.done ? [] : [{ line: firstResult.value, sequence }];
   });
   while (cursors.length > 0) {
-    let next = 0;
+    let earliestIndex = 0;
     for (let i = 1; i < cursors.length; i++)
-      if ((cursors[i]?.line.timeMs ?? 0) < (cursors[next]?.line.timeMs ?? 0)) next = i;
-    const cursor = cursors[next];
+      if ((cursors[i]?.line.timeMs ?? 0) < (cursors[earliestIndex]?.line.timeMs ?? 0)) earliestIndex = i;
+    const cursor = cursors[earliestIndex];
     if (cursor === undefined) return;
     yield cursor.line;
-    const nextResult = cursor.rest.next();
-    if (nextResult.done) cursors.splice(next, 1);
+    const nextResult = cursor.sequence.next();
+    if (nextResult.done) cursors.splice(earliestIndex, 1);
     else cursor.line = nextResult.value;
   }
 }

@@ -10,7 +10,7 @@ import type { Connection } from '../connect.ts';
 import { settleRequest } from '../status/gather.ts';
 
 /** The timeout is longer than usual because a reply may contain many lines. */
-const timeout = { timeoutMs: 2_000 };
+const requestOptions = { timeoutMs: 2_000 };
 
 export class RemoteLogs {
   readonly folder = mkdtempSync(join(tmpdir(), 'isochron-logs-'));
@@ -25,17 +25,17 @@ export class RemoteLogs {
 
   /**
    * Fetches the lines written since the last call.
-   * @returns the nodes that did not reply or are too old to support this
+   * @returns the nodes that did not reply or run release 0.1, which does not support this
    */
   async fetch(): Promise<readonly string[]> {
     const didReply = await Promise.all([...this.#nextLineByNode.keys()].map((name) => this.#fetchFromNode(name)));
-    return [...this.#nextLineByNode.keys()].filter((_, at) => !didReply[at]);
+    return [...this.#nextLineByNode.keys()].filter((_, index) => !didReply[index]);
   }
 
   async #fetchFromNode(name: string): Promise<boolean> {
     for (;;) {
       const from = this.#nextLineByNode.get(name) ?? 0;
-      const { value } = await settleRequest(askVerb(this.#bus, name, 'log.read', { from }, timeout));
+      const { value } = await settleRequest(askVerb(this.#bus, name, 'log.read', { from }, requestOptions));
       if (value === undefined) return false;
       this.#nextLineByNode.set(name, value.next);
       if (value.lines.length === 0) return true;

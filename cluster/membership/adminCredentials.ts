@@ -18,20 +18,20 @@ const isNotRunning = (error: unknown): boolean => error instanceof IsochronError
 
 /**
  * Connects, or returns undefined if the cluster is not running.
- * @throws what `connectOperator` throws
+ * @throws the errors of `connectOperator`
  */
 export const connectIfRunning = (
   caller: Caller,
   files: ClusterFiles,
-  stored: VerifiedMembership,
+  storedMembership: VerifiedMembership,
 ): Promise<OperatorConnection | undefined> =>
   connectOperator(caller).then(
     (connection) =>
-      deletePreviousOperatorKey(connection) ? connection : pushNewKey(caller, files, stored, connection),
+      deletePreviousOperatorKey(connection) ? connection : pushNewKey(caller, files, storedMembership, connection),
     (error: unknown) => {
       if (isNotRunning(error)) return undefined;
       const isKeyMissing = !existsSync(clusterPaths(files.dir).key('operator'));
-      if (isKeyMissing || error instanceof BusDeniedError) return connectAsNode(caller, files, stored, error);
+      if (isKeyMissing || error instanceof BusDeniedError) return connectAsNode(caller, files, storedMembership, error);
       throw error;
     },
   );
@@ -41,9 +41,9 @@ export const connectIfRunning = (
 /** Deletes the previous operator key. Returns false if the servers do not know the new one yet. */
 const deletePreviousOperatorKey = ({ dir, login }: OperatorConnection): boolean => {
   const { formerOperator, key } = clusterPaths(dir);
-  const isKnown = login.seed === readNkey(key('operator')).seed;
-  if (isKnown) rmSync(formerOperator, { force: true });
-  return isKnown;
+  const usesNewKey = login.seed === readNkey(key('operator')).seed;
+  if (usesNewKey) rmSync(formerOperator, { force: true });
+  return usesNewKey;
 };
 
 /**
@@ -70,7 +70,7 @@ const retryIntervalMs = 200;
 
 /**
  * Reconnects with a new key, retrying until the servers accept it.
- * @throws as `connectOperator`
+ * @throws the errors of `connectOperator`
  */
 export const reconnectWithNewKey = async (caller: Caller): Promise<OperatorConnection> => {
   const { clock } = caller;
@@ -99,7 +99,7 @@ export const reconnectWithNewKey = async (caller: Caller): Promise<OperatorConne
  */
 const connectAsNode = async (
   caller: Caller,
-  { config: { cluster, nats: files }, dir }: ClusterFiles,
+  { config: { cluster, nats: natsConfig }, dir }: ClusterFiles,
   { snapshot }: VerifiedMembership,
   operatorError: unknown,
 ): Promise<OperatorConnection | undefined> => {
@@ -109,10 +109,10 @@ const connectAsNode = async (
   const nodes = snapshot.members.map(({ name, role }) => ({ name, role }));
   // Try device keys first. A connection cannot reach the node whose name it uses, and reaching validators matters more.
   for (const { name, role } of nodes.toSorted((a, b) => Number(a.role !== 'device') - Number(b.role !== 'device'))) {
-    const key = nodePaths(clusterPaths(dir).node(name)).natsKey;
-    if (!existsSync(key)) continue;
-    const { seed } = readNkey(key);
-    const login = { servers: nats, seed, ...tlsOption(dir, files.tls) };
+    const keyFile = nodePaths(clusterPaths(dir).node(name)).natsKey;
+    if (!existsSync(keyFile)) continue;
+    const { seed } = readNkey(keyFile);
+    const login = { servers: nats, seed, ...tlsOption(dir, natsConfig.tls) };
     try {
       const bus = await connectNats({ ...login, cluster, node: name, role, clock, random });
       const close = (): Promise<void> => bus.drain();

@@ -30,30 +30,32 @@ const fetchTimeoutMs = 5_000;
 export const fetchMembership = async (
   bus: Requester,
   node: string,
-  expected: SnapshotExpectations,
+  expectations: SnapshotExpectations,
 ): Promise<VerifiedMembership> => {
   const { envelope } = await askVerb(bus, node, 'membership.get', {}, { timeoutMs: fetchTimeoutMs });
-  return { envelope, snapshot: verifySnapshot(envelope, expected) };
+  return { envelope, snapshot: verifySnapshot(envelope, expectations) };
 };
 
 /**
- * Returns the newest of `known` and the snapshots that its validators hold. `known` is ignored if it was signed with a
- * clock so far ahead that nodes would reject it.
+ * Returns the newest of the local membership and the snapshots that its validators hold. The local one is ignored if
+ * it was signed with a clock so far ahead that nodes would reject it.
  */
 export const fetchNewestMembership = async (
   bus: Requester,
-  known: VerifiedMembership,
-  expected: SnapshotExpectations,
+  localMembership: VerifiedMembership,
+  expectations: SnapshotExpectations,
   time?: ClusterTime,
 ): Promise<VerifiedMembership> => {
-  const validators = known.snapshot.members.filter(({ role }) => role === 'validator').slice(0, sourcesMax);
-  const replies = await Promise.allSettled(validators.map(({ name }) => fetchMembership(bus, name, expected)));
-  const nodeMemberships = replies.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
-  const issuedAtMs = Number(known.snapshot.issuedAtNs / 1_000_000n);
-  const isRefused = time !== undefined && issuedAtMs > time.toMs + issuerClockSkewMs;
-  const [first = known, ...others] =
-    isRefused && nodeMemberships.length > 0 ? nodeMemberships : [known, ...nodeMemberships];
-  return others.reduce((a, b) => (compareSnapshots(b.snapshot, a.snapshot) > 0 ? b : a), first);
+  const validators = localMembership.snapshot.members.filter(({ role }) => role === 'validator').slice(0, sourcesMax);
+  const replies = await Promise.allSettled(validators.map(({ name }) => fetchMembership(bus, name, expectations)));
+  const nodeMemberships = replies.flatMap((reply) => (reply.status === 'fulfilled' ? [reply.value] : []));
+  const issuedAtMs = Number(localMembership.snapshot.issuedAtNs / 1_000_000n);
+  const isFromFuture = time !== undefined && issuedAtMs > time.toMs + issuerClockSkewMs;
+  const candidates =
+    isFromFuture && nodeMemberships.length > 0 ? nodeMemberships : [localMembership, ...nodeMemberships];
+  return candidates.reduce((newest, candidate) =>
+    compareSnapshots(candidate.snapshot, newest.snapshot) > 0 ? candidate : newest,
+  );
 };
 
 /** The cluster time to within one epoch, in Unix milliseconds. */
@@ -74,10 +76,10 @@ export const fetchClusterTime = async (bus: Requester): Promise<ClusterTime | un
 
 /** The admin workstation's clock differs from the cluster time, so nodes might reject what is signed now. */
 export class ClockOffError extends IsochronError {
-  constructor(nowMs: number, offMs: number, what: string) {
+  constructor(nowMs: number, skewMs: number, messageSuffix: string) {
     const localTime = new Date(nowMs).toISOString().slice(0, 16);
-    const message = `this machine's clock reads ${localTime} UTC, ${formatClockOffset(offMs)} ${what}`;
-    super('CLOCK_OFF', 409, message, { details: { offMs } });
+    const message = `this machine's clock reads ${localTime} UTC, ${formatClockOffset(skewMs)} ${messageSuffix}`;
+    super('CLOCK_OFF', 409, message, { details: { offMs: skewMs } });
   }
 }
 
@@ -90,16 +92,17 @@ export const signingTime = (nowMs: number, time: ClusterTime | undefined): numbe
   if (time === undefined) return nowMs;
   const { fromMs, toMs, offsetMs } = time;
   const clampToEpoch = (ms: number): number => Math.min(Math.max(ms, fromMs), toMs);
-  const offMs = nowMs - clampToEpoch(nowMs);
-  const offMachineMs = nowMs + offsetMs - clampToEpoch(nowMs + offsetMs);
-  if (Math.min(Math.abs(offMs), Math.abs(offMachineMs)) > issuerClockSkewMs)
-    throw new ClockOffError(nowMs, offMs, 'the cluster; nothing was signed. Set the clock, then try again');
+  const skewMs = nowMs - clampToEpoch(nowMs);
+  const machineSkewMs = nowMs + offsetMs - clampToEpoch(nowMs + offsetMs);
+  if (Math.min(Math.abs(skewMs), Math.abs(machineSkewMs)) > issuerClockSkewMs)
+    throw new ClockOffError(nowMs, skewMs, 'the cluster; nothing was signed. Set the clock, then try again');
   return clampToEpoch(nowMs);
 };
 
 /** The result of pushing a snapshot to one node. */
 export interface PushResult {
   readonly node: string;
+  /** Whether the node accepted the snapshot as its new membership. */
   readonly taken: boolean;
   /** Why the snapshot was not accepted. Null if it was accepted or was already current. */
   readonly error: { readonly code: string; readonly message: string } | null;
@@ -137,11 +140,11 @@ export const listOutdatedNodes = async (
   bus: Requester,
   { envelope, snapshot }: VerifiedMembership,
   by: string,
-  changed: ExtensionField,
+  changedField: ExtensionField,
 ): Promise<readonly string[]> => {
   const validators = validatorNamesOf(snapshot);
   const results = await Promise.all(['host', ...validators].map((name) => pushToNode(bus, name, { envelope, by })));
-  return results.flatMap(({ ignores, node }) => (ignores?.includes(changed) ? [node] : []));
+  return results.flatMap(({ ignores, node }) => (ignores?.includes(changedField) ? [node] : []));
 };
 
 const matContextSchema = z.object({ threshold: z.int().min(1) });
@@ -149,7 +152,7 @@ const matContextSchema = z.object({ threshold: z.int().min(1) });
 /** Returns the token threshold that these members will have, or undefined if no validator replies. */
 export const fetchTokenThreshold = async (
   bus: Requester,
-  present: Snapshot,
+  currentSnapshot: Snapshot,
   members: readonly Member[],
 ): Promise<number | undefined> => {
   const validators = validatorNamesOf({ members });
@@ -158,7 +161,7 @@ export const fetchTokenThreshold = async (
     return matContextSchema.parse(context).threshold;
   });
   const threshold = await Promise.any(requests).catch(() => undefined);
-  return threshold && adjustThreshold(threshold, validatorNamesOf(present).length, validators.length);
+  return threshold && adjustThreshold(threshold, validatorNamesOf(currentSnapshot).length, validators.length);
 };
 
 /** Checks whether the node received and rejected the snapshot, as opposed to not receiving it. */
@@ -166,15 +169,16 @@ export const isRejection = ({ error }: PushResult): boolean =>
   error !== null && /^(MEMBERSHIP|ADMIN_PROOF|STORE)_/.test(error.code);
 
 /**
- * Checks whether a node is connected. It sends a small request first, because a large membership is almost a megabyte.
+ * Returns an error if the node is not connected. This small request precedes a push, because a large membership is
+ * almost a megabyte.
  */
-const checkConnected = async (bus: Requester, node: string): Promise<true | IsochronError> => {
+const findConnectionError = async (bus: Requester, node: string): Promise<IsochronError | undefined> => {
   try {
     await askVerb(bus, node, 'epoch.get', {}, { timeoutMs: connectedTimeoutMs });
   } catch (error) {
     if (error instanceof IsochronError && error.code === 'NO_RESPONDERS') return error;
   }
-  return true;
+  return undefined;
 };
 
 /** Timeout for the connection check. A node that times out is only slow, so it still receives the membership. */
@@ -189,14 +193,17 @@ export const pushMembership = async (
   { envelope, present, next, by }: MembershipPush,
 ): Promise<{ readonly nodes: readonly PushResult[]; readonly hasHost: boolean; readonly isRefused: boolean }> => {
   const push = async (node: string): Promise<PushResult> => {
-    const found = await checkConnected(bus, node);
-    if (found === true) return pushToNode(bus, node, { envelope, by });
-    return { node, taken: false, error: { code: found.code, message: found.message } };
+    const error = await findConnectionError(bus, node);
+    if (error === undefined) return pushToNode(bus, node, { envelope, by });
+    return { node, taken: false, error: { code: error.code, message: error.message } };
   };
-  const remaining = new Set(next.members.map(({ name }) => name));
+  const remainingNames = new Set(next.members.map(({ name }) => name));
   const names = present.members.flatMap(({ name, role }) => (role === 'client' ? [] : [name]));
-  const removedNodeResults = await Promise.all(names.filter((name) => !remaining.has(name)).map(push));
-  const nodes = [...removedNodeResults, ...(await Promise.all(names.filter((name) => remaining.has(name)).map(push)))];
+  const removedNodeResults = await Promise.all(names.filter((name) => !remainingNames.has(name)).map(push));
+  const nodes = [
+    ...removedNodeResults,
+    ...(await Promise.all(names.filter((name) => remainingNames.has(name)).map(push))),
+  ];
   const isRefused = nodes.some(isRejection) && nodes.every(({ error }) => error !== null);
   const host = isRefused ? undefined : await push('host');
   return { nodes, hasHost: host?.error === null || (host !== undefined && isRejection(host)), isRefused };

@@ -29,7 +29,7 @@ import { messageOf, systemCodeOf } from '../errors.ts';
 import { type NodeConfigJson, nodeConfigSchema, parametersOf, readNkey, tlsOption } from '../files/clusterFiles.ts';
 import { isBrokenJson, quarantinePath, restoreMembership } from '../files/emptiedFiles.ts';
 import { quarantineLostStore } from '../files/lostStore.ts';
-import { nodePaths, tlsFiles, urlsOf } from '../files/nodeFiles.ts';
+import { nodePaths, serverUrlList, tlsFiles } from '../files/nodeFiles.ts';
 import { readText, readValidatedJson } from '../files/read.ts';
 import { applyPendingChange, jsonText, readableFile, writeFilesAtomic } from '../files/write.ts';
 import type { VerifiedMembership } from './heldMembership.ts';
@@ -49,7 +49,7 @@ export const readJoinRequest = (dir: string): string => readText(joinRequestFile
 /** The initial retry delay. It doubles up to the maximum, because a node may wait for days. */
 const retryMs = 1_000;
 const retryMsMax = 5_000;
-const askTimeoutMs = 3_000;
+const requestTimeoutMs = 3_000;
 
 interface JoinContext {
   /** The node directory. */
@@ -133,16 +133,19 @@ const fetchOwnMembership = async (
   const { seed, publicKey } = readNkey(nodePaths(dir).natsKey);
   const { cluster, name, role, systemKey } = config;
   // Certificates cannot be verified yet, because the CA arrives with the signed membership.
-  const tls = !knowsAuthority && config.nats.tls === undefined && servers.some((url) => url.startsWith('tls:'));
-  const known = tls ? { tls: { rejectUnauthorized: false } as const } : tlsOption(dir, config.nats.tls);
-  const common = { cluster, node: name, role, clock, random, ...known };
+  const skipsVerification =
+    !knowsAuthority && config.nats.tls === undefined && servers.some((url) => url.startsWith('tls:'));
+  const tlsOptions = skipsVerification
+    ? { tls: { rejectUnauthorized: false } as const }
+    : tlsOption(dir, config.nats.tls);
+  const busOptions = { cluster, node: name, role, clock, random, ...tlsOptions };
   const { connectNats } = await import('../../bus/nats/transport.ts');
-  const bus = await connectNats({ ...common, servers, seed }).catch((error: unknown) => {
+  const bus = await connectNats({ ...busOptions, servers, seed }).catch((error: unknown) => {
     if (!(error instanceof BusUnavailableError) || problems.length === 0) throw error;
     throw new BusUnavailableError([error.message, ...problems].join('; '), { cause: error });
   });
   try {
-    const { envelope } = await askVerb(bus, 'any', 'membership.get', {}, { timeoutMs: askTimeoutMs });
+    const { envelope } = await askVerb(bus, 'any', 'membership.get', {}, { timeoutMs: requestTimeoutMs });
     const snapshot = verifyAllowingSlowClock(envelope, { systemKey, clusterId: cluster, nowMs: clock.now() });
     const isMember = snapshot.members.some((member) => member.name === name && member.natsKey === publicKey);
     if (!isMember) throw new BusDeniedError('not a member yet');
@@ -153,18 +156,19 @@ const fetchOwnMembership = async (
 };
 
 /** Writes the membership and applies its settings to the node's configuration. */
-const writeMembership = (dir: string, given: NodeConfigJson, { envelope, snapshot }: VerifiedMembership): void => {
+const writeMembership = (dir: string, nodeConfig: NodeConfigJson, { envelope, snapshot }: VerifiedMembership): void => {
   const { config: file, membership, tls } = nodePaths(dir);
   const { deltaTMs, settings } = snapshot;
-  const ca = given.nats.tls === undefined && urlsOf(given).startsWith('tls:') ? settings?.ca : undefined;
+  const ca =
+    nodeConfig.nats.tls === undefined && serverUrlList(nodeConfig).startsWith('tls:') ? settings?.ca : undefined;
   const config = {
-    ...given,
-    preset: (['lab', 'field'] as const).find((one) => one === settings?.preset) ?? given.preset,
-    parameters: { ...settings?.parameters, ...given.parameters },
-    nats: { ...given.nats, ...(ca === undefined ? {} : { tls: { caFile: tlsFiles.caFile } }) },
+    ...nodeConfig,
+    preset: (['lab', 'field'] as const).find((preset) => preset === settings?.preset) ?? nodeConfig.preset,
+    parameters: { ...settings?.parameters, ...nodeConfig.parameters },
+    nats: { ...nodeConfig.nats, ...(ca === undefined ? {} : { tls: { caFile: tlsFiles.caFile } }) },
   };
-  const isAligned = parametersOf(file, config).epochDurationMs === deltaTMs;
-  const parameters = isAligned ? config.parameters : { ...config.parameters, epochDurationMs: deltaTMs };
+  const hasSameEpochDuration = parametersOf(file, config).epochDurationMs === deltaTMs;
+  const parameters = hasSameEpochDuration ? config.parameters : { ...config.parameters, epochDurationMs: deltaTMs };
   writeFilesAtomic(dir, [
     ...(ca === undefined ? [] : [readableFile(tls('caFile'), ca)]),
     readableFile(file, jsonText({ ...config, parameters })),
@@ -182,15 +186,15 @@ export const resolveServers = async (
   snapshot: Pick<Snapshot, 'members'> | undefined,
   onProblem: (problem: string) => void,
 ): Promise<readonly string[]> => {
-  const configured = config.nats.servers ?? [config.nats.url];
+  const configuredUrls = config.nats.servers ?? [config.nats.url];
   const { bootstrap = [], dnsServers } = config;
-  const found = await findServers({ from: bootstrap, dnsServers });
-  const known = await findServers({ from: (snapshot?.members ?? []).flatMap(({ addresses }) => addresses) });
-  for (const problem of found.problems) onProblem(problem);
-  const discoveredUrls = [...found.nodes, ...known.nodes].flatMap(({ servers }) => servers);
+  const bootstrapResult = await findServers({ from: bootstrap, dnsServers });
+  const membershipResult = await findServers({ from: (snapshot?.members ?? []).flatMap(({ addresses }) => addresses) });
+  for (const problem of bootstrapResult.problems) onProblem(problem);
+  const discoveredUrls = [...bootstrapResult.nodes, ...membershipResult.nodes].flatMap(({ servers }) => servers);
   // A connection uses TLS for either all of its servers or none.
-  const isTls = configured.some((url) => url.startsWith('tls:'));
-  return [...new Set([...configured, ...discoveredUrls.filter((url) => url.startsWith('tls:') === isTls)])];
+  const isTls = configuredUrls.some((url) => url.startsWith('tls:'));
+  return [...new Set([...configuredUrls, ...discoveredUrls.filter((url) => url.startsWith('tls:') === isTls)])];
 };
 
 // ── Server discovery (`bootstrap` in `isochron.json`) ──
@@ -202,7 +206,7 @@ const lookupAttempts = 2;
 const referralsMax = 3;
 const addressesMax = 64;
 
-interface FoundNode {
+interface DiscoveredNode {
   /** The node's identity, or its host if the addresses have no identity. */
   readonly id: string;
   /** The `nats://` and `tls://` URLs, for nodes. */
@@ -211,7 +215,7 @@ interface FoundNode {
   readonly websockets: readonly string[];
 }
 
-interface FindOptions {
+interface DiscoveryOptions {
   /** Domains and multiaddrs. Multiaddrs start with a slash. */
   readonly from: readonly string[];
   /** DNS server addresses, such as `127.0.0.1:5353`. Default: the system's resolvers. */
@@ -219,17 +223,17 @@ interface FindOptions {
 }
 
 /** Resolves all sources. It never throws, and reports failed lookups in `problems`. */
-export const findServers = async ({ from, dnsServers }: FindOptions) => {
+export const findServers = async ({ from, dnsServers }: DiscoveryOptions) => {
   const finder = new ServerFinder(dnsServers);
-  for (const one of from) await finder.add(one);
-  return { nodes: nodesOf(finder.addresses), problems: finder.problems };
+  for (const source of from) await finder.add(source);
+  return { nodes: groupByNode(finder.addresses), problems: finder.problems };
 };
 
 class ServerFinder {
   readonly addresses: ServerAddress[] = [];
   readonly problems: string[] = [];
   readonly #resolver = new Resolver({ timeout: lookupTimeoutMs, tries: lookupAttempts });
-  readonly #visited = new Set<string>();
+  readonly #visitedDomains = new Set<string>();
 
   /** @throws Error if a DNS server address is invalid */
   constructor(dnsServers: readonly string[] | undefined) {
@@ -247,12 +251,12 @@ class ServerFinder {
 
   /** Looks up `_dnsaddr.<domain>`, and falls back to the domain itself if that lists nothing. */
   async #resolveDomain({ domain, node }: DnsaddrReferral, depth: number): Promise<void> {
-    if (this.#visited.has(domain) || depth > referralsMax) return;
-    this.#visited.add(domain);
+    if (this.#visitedDomains.has(domain) || depth > referralsMax) return;
+    this.#visitedDomains.add(domain);
     for (const name of [`_dnsaddr.${domain}`, domain]) {
-      const found = await this.#lookupRecords(name);
-      if (found === undefined) return;
-      if (found.length > 0) return this.#collect(found, node, depth);
+      const entries = await this.#lookupRecords(name);
+      if (entries === undefined) return;
+      if (entries.length > 0) return this.#collect(entries, node, depth);
     }
     this.problems.push(`${domain}: no address found in the TXT records of _dnsaddr.${domain} or ${domain}`);
   }
@@ -261,9 +265,9 @@ class ServerFinder {
   async #lookupRecords(name: string): Promise<readonly (ServerAddress | DnsaddrReferral)[] | undefined> {
     try {
       // A long TXT record is split into several strings.
-      const read = (await this.#resolver.resolveTxt(name)).map((strings) => parseTxtRecord(strings.join('')));
-      for (const { message } of read.flatMap(({ wrong }) => wrong)) this.problems.push(`${name}: ${message}`);
-      return read.flatMap(({ found }) => found);
+      const records = (await this.#resolver.resolveTxt(name)).map((strings) => parseTxtRecord(strings.join('')));
+      for (const { message } of records.flatMap(({ wrong }) => wrong)) this.problems.push(`${name}: ${message}`);
+      return records.flatMap(({ found }) => found);
     } catch (error) {
       const code = systemCodeOf(error);
       if (code === 'ENOTFOUND' || code === 'ENODATA') return [];
@@ -272,22 +276,22 @@ class ServerFinder {
     }
   }
 
-  /** @param only if set, only this node's addresses are collected */
+  /** @param nodeFilter if set, only this node's addresses are collected */
   async #collect(
-    found: readonly (ServerAddress | DnsaddrReferral)[],
-    only: string | undefined,
+    entries: readonly (ServerAddress | DnsaddrReferral)[],
+    nodeFilter: string | undefined,
     depth: number,
   ): Promise<void> {
-    for (const one of found) {
-      if (only !== undefined && one.node !== undefined && one.node !== only) continue;
-      if ('domain' in one) await this.#resolveDomain(one, depth + 1);
-      else if (this.addresses.length < addressesMax) this.addresses.push(one);
+    for (const entry of entries) {
+      if (nodeFilter !== undefined && entry.node !== undefined && entry.node !== nodeFilter) continue;
+      if ('domain' in entry) await this.#resolveDomain(entry, depth + 1);
+      else if (this.addresses.length < addressesMax) this.addresses.push(entry);
     }
   }
 }
 
 /** Groups addresses by node, in the order in which they were found. */
-const nodesOf = (addresses: readonly ServerAddress[]): readonly FoundNode[] => {
+const groupByNode = (addresses: readonly ServerAddress[]): readonly DiscoveredNode[] => {
   const nodes = new Map<string, Set<string>>();
   for (const { url, node } of addresses) {
     const id = node ?? new URL(url).hostname;

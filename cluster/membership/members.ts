@@ -46,16 +46,21 @@ export interface Membership {
 
 /**
  * Reads the cluster's files and queries its nodes, if any are running.
- * @throws what `findCluster` throws; FileError
+ * @throws the errors of `findCluster`; FileError
  */
 export const openMembership = async (caller: Caller): Promise<Membership> => {
   const files = { ...readClusterFiles(findCluster(caller).dir), system: caller.system };
-  const stored = readClusterMembership(files);
-  const connection = await connectIfRunning(caller, files, stored);
-  if (connection === undefined) return { files, present: stored, connection, time: undefined };
-  const expected = { systemKey: files.config.systemKey, clusterId: files.config.cluster };
+  const storedMembership = readClusterMembership(files);
+  const connection = await connectIfRunning(caller, files, storedMembership);
+  if (connection === undefined) return { files, present: storedMembership, connection, time: undefined };
+  const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster };
   const time = await fetchClusterTime(connection.bus);
-  return { files, present: await fetchNewestMembership(connection.bus, stored, expected, time), connection, time };
+  return {
+    files,
+    present: await fetchNewestMembership(connection.bus, storedMembership, expectations, time),
+    connection,
+    time,
+  };
 };
 
 /** Writes the newest membership to the directory if it has an older one, and returns whether it did. */
@@ -94,7 +99,7 @@ export const ensurePermission = async (
 
 /**
  * Writes the next membership and all related files, and pushes it to the nodes.
- * @throws what `ensurePermission` throws; the nodes' error if none accepts it, in which case the files are rolled back
+ * @throws the errors of `ensurePermission`; the nodes' error if none accepts it, after rolling the files back
  */
 export const replaceMembership = async (
   caller: Caller,
@@ -102,9 +107,13 @@ export const replaceMembership = async (
   { drafts, envelope, routeSecret, snapshot }: SignedMembership,
 ): Promise<ReplaceResult> => {
   await ensurePermission(caller, { connection, files, present }, 'membership.push');
-  const servers = singleServerDrafts(files, snapshot);
+  const serverDrafts = singleServerDrafts(files, snapshot);
   const hasNewSecret = routeSecret !== undefined && routeSecret !== readRouteSecret(files.dir, present.snapshot);
-  const allDrafts = [...drafts, ...membershipDrafts(files.dir, snapshot, envelope, drafts, routeSecret), ...servers];
+  const allDrafts = [
+    ...drafts,
+    ...membershipDrafts(files.dir, snapshot, envelope, drafts, routeSecret),
+    ...serverDrafts,
+  ];
   const undo = prepareUndo(files.dir, allDrafts);
   writeFilesAtomic(files.dir, allDrafts);
   if (connection === undefined) return { nodes: [], hasHost: false, hasOldServer: false };
@@ -115,7 +124,7 @@ export const replaceMembership = async (
     const { code = 'MEMBERSHIP_REFUSED', message = '' } = nodes.find(isRejection)?.error ?? {};
     throw new IsochronError(code, 409, `the nodes rejected this change: ${message}; nothing has changed`);
   }
-  const hasOldServer = !hasHost && servers.length > 0 && !reloadSingleServer(files.dir);
+  const hasOldServer = !hasHost && serverDrafts.length > 0 && !reloadSingleServer(files.dir);
   const isOperatorKeyReplaced = !hasOldServer && existsSync(clusterPaths(files.dir).formerOperator);
   const { servers: serverUrls } = files.config.nats;
   const remainingKeys = new Set(snapshot.members.map(({ natsKey }) => natsKey));
@@ -123,8 +132,8 @@ export const replaceMembership = async (
     isOperatorKeyReplaced || present.snapshot.members.some(({ natsKey }) => !remainingKeys.has(natsKey));
   if (serverUrls !== undefined && (hasRemovedUser || hasNewSecret)) {
     // Validators added later also have servers, which are not in that list.
-    const count = Math.max(serverUrls.length, validatorNamesOf(present.snapshot).length);
-    await delay(caller.clock, routeRecoveryMs(count));
+    const serverCount = Math.max(serverUrls.length, validatorNamesOf(present.snapshot).length);
+    await delay(caller.clock, routeRecoveryMs(serverCount));
   }
   return { nodes: isOperatorKeyReplaced ? await retryWithNewKey(caller, push, nodes) : nodes, hasHost, hasOldServer };
 };
@@ -135,5 +144,5 @@ export const replaceMembership = async (
  */
 const retryWithNewKey = async (caller: Caller, push: MembershipPush, nodes: readonly PushResult[]) => {
   const { bus } = await reconnectWithNewKey(caller);
-  return Promise.all(nodes.map((one) => (one.error === null ? one : pushToNode(bus, one.node, push))));
+  return Promise.all(nodes.map((result) => (result.error === null ? result : pushToNode(bus, result.node, push))));
 };

@@ -27,8 +27,8 @@ export const gatherHealthReport = async (node: ServedNode, clock: Clock): Promis
   };
   const members = facts.get(membersFact)?.all.map(({ name, role }) => ({ name, role })) ?? [];
   const self = { name: identity.name, role: identity.role === 'validator' ? 'validator' : 'device' } as const;
-  const find = async () => (members.some(({ name }) => name === self.name) ? members : [self]);
-  const gatherer = new Gatherer({ bus: { ask, cluster: bus.cluster }, clock, find });
+  const listNodes = async () => (members.some(({ name }) => name === self.name) ? members : [self]);
+  const gatherer = new Gatherer({ bus: { ask, cluster: bus.cluster }, clock, find: listNodes });
   const report = healthReportOf(await gatherer.gather({ trees: true, elections: true }));
   return {
     ...report,

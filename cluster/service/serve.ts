@@ -44,7 +44,7 @@ const firstInheritedFd = 3;
 /** Returns the sockets passed by systemd socket activation, which queue connections while the node starts. */
 const inheritedFds = ({ LISTEN_FDS, LISTEN_PID }: NonNullable<NodeServiceOptions['env']>): readonly number[] =>
   LISTEN_PID === String(process.pid)
-    ? Array.from({ length: Number(LISTEN_FDS) || 0 }, (_, at) => firstInheritedFd + at)
+    ? Array.from({ length: Number(LISTEN_FDS) || 0 }, (_, index) => firstInheritedFd + index)
     : [];
 
 /**
@@ -55,8 +55,8 @@ export const serveNode = async (options: NodeServiceOptions): Promise<() => Prom
   const { env = {}, files, world } = options;
   const paths = nodePaths(files.dir);
   const listeners: Listener[] = [];
-  const stop = new AbortController();
-  const open = async (
+  const abortController = new AbortController();
+  const openListener = async (
     address: string,
     listen: (server: Server) => Promise<string>,
     isRetry = false,
@@ -70,26 +70,26 @@ export const serveNode = async (options: NodeServiceOptions): Promise<() => Prom
     } catch (error) {
       if (!isRetry) world.log.warn('service_unavailable', { url: address, reason: messageOf(error) });
       if (isPortTaken(error))
-        void sleepUnlessAborted(world.clock, portRetryMs, stop.signal).then(async () => {
-          if (!stop.signal.aborted) await open(address, listen, true);
+        void sleepUnlessAborted(world.clock, portRetryMs, abortController.signal).then(async () => {
+          if (!abortController.signal.aborted) await openListener(address, listen, true);
         });
       return undefined;
     }
   };
   const isProxied = env[serviceProxiedEnvVar] !== undefined;
-  const socket = isProxied ? paths.nodeSocket : paths.serviceSocket;
+  const socketPath = isProxied ? paths.nodeSocket : paths.serviceSocket;
   const inheritedUrls = await Promise.all(
-    inheritedFds(env).map((fd) => open(`descriptor ${fd}`, (server) => listenOnFd(server, fd))),
+    inheritedFds(env).map((fd) => openListener(`descriptor ${fd}`, (server) => listenOnFd(server, fd))),
   );
   const isPort = (url: string | undefined): boolean => url?.startsWith('http:') === true;
   if (inheritedUrls.every((url) => url === undefined || isPort(url)))
-    await open(socket, (server) => listenOnSocket(server, socket));
+    await openListener(socketPath, (server) => listenOnSocket(server, socketPath));
   if (files.config.service !== undefined && !isProxied && !inheritedUrls.some(isPort)) {
     const { host = serviceHostDefault, port } = files.config.service;
-    await open(`http://${addressText(host, port)}`, (server) => listenOnPort(server, host, port));
+    await openListener(`http://${addressText(host, port)}`, (server) => listenOnPort(server, host, port));
   }
   return async () => {
-    stop.abort();
+    abortController.abort();
     await Promise.all(listeners.map(({ close }) => close()));
   };
 };
@@ -103,20 +103,20 @@ interface Listener {
 const createListener = ({ world, system, askOwn }: NodeServiceOptions, token: BearerToken): Listener => {
   const { clock, log } = world;
   const node = { ...world, facts: system.facts, memory: system.memory, askOwn };
-  const load = async (): Promise<HttpServer> => {
+  const loadHttpServer = async (): Promise<HttpServer> => {
     const http = (await import('./http.ts')).createServiceServer({ node, clock, log, token });
     connections.watch(http);
     return http;
   };
   let http: Promise<HttpServer> | undefined;
   const server = createServer((socket) => {
-    http ??= load();
+    http ??= loadHttpServer();
     http.then(
-      (loaded) => loaded.emit('connection', socket),
+      (httpServer) => httpServer.emit('connection', socket),
       () => socket.destroy(),
     );
   });
-  const connections = new Connections(server, { clock, requestMsMax, answerMsMax: requestMsMax });
+  const connections = new Connections(server, { clock, requestMsMax, responseMsMax: requestMsMax });
   return { server, close: () => connections.close() };
 };
 

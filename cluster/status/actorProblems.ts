@@ -29,9 +29,9 @@ const intentionalExits: readonly string[] = ['normal', 'shutdown'];
 /** @param earlierMailbox the mailbox size a minute ago, or undefined if it is unknown */
 export const actorProblemOf = (actor: TreeNode, earlierMailbox?: number): ActorProblem | undefined => {
   const { status, restarts, mailbox, oldestMs = 0, uptimeMs, lastExit, killedBy } = actor;
-  const why = lastExit === undefined ? '' : `: ${lastExit.detail ?? lastExit.type}`;
-  if (status === 'failed') return { rank: 4, text: `has failed and will not be restarted${why}` };
-  if (status === 'restarting') return { rank: 4, text: `is down and restarting${why}` };
+  const reasonSuffix = lastExit === undefined ? '' : `: ${lastExit.detail ?? lastExit.type}`;
+  if (status === 'failed') return { rank: 4, text: `has failed and will not be restarted${reasonSuffix}` };
+  if (status === 'restarting') return { rank: 4, text: `is down and restarting${reasonSuffix}` };
   if (oldestMs > blockedAfterMs) return { rank: 3, text: `is blocked: ${queuedText(mailbox)}`, sinceMs: oldestMs };
   if (earlierMailbox !== undefined && mailbox >= growingMailboxMin && mailbox > 2 * earlierMailbox)
     return { rank: 2, text: `cannot keep up: ${queuedText(mailbox)}, up from ${earlierMailbox} a minute ago` };
@@ -40,7 +40,7 @@ export const actorProblemOf = (actor: TreeNode, earlierMailbox?: number): ActorP
   const isRecent = restarts > 0 && uptimeMs < noticeMs && !intentionalExits.includes(lastExit?.type ?? 'normal');
   if (!isRecent || status !== 'running') return undefined;
   const times = restarts === 1 ? 'once' : `${restarts} times`;
-  const text = killedBy === undefined ? `${times}${why}` : `after a manual kill by ${killedBy}`;
+  const text = killedBy === undefined ? `${times}${reasonSuffix}` : `after a manual kill by ${killedBy}`;
   return { rank: 1, text: `was restarted ${text}`, sinceMs: uptimeMs };
 };
 

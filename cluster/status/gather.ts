@@ -54,7 +54,7 @@ export interface GatherOptions {
   readonly find?: (() => Promise<readonly MemberView[]>) | undefined;
   readonly timeoutMs?: number;
   /** Looks for missing nodes through the cluster's other servers (`partitions.ts`). */
-  readonly lookElsewhere?: (missing: readonly NodeView[]) => Promise<PartitionView>;
+  readonly lookElsewhere?: (missingNodes: readonly NodeView[]) => Promise<PartitionView>;
 }
 
 export type PartitionView = Pick<ClusterView, 'otherSides' | 'unreached'>;
@@ -93,15 +93,15 @@ export class Gatherer {
     }
     const nodes = await Promise.all(this.#listNodes(processes).map((node) => this.#fetchNodeView(node, selection)));
     // `host` already knows why a node that it runs is not responding.
-    const missing = nodes.filter((node) => node.process === undefined && !isResponding(node));
-    const shouldLookElsewhere = selection.elsewhere === true && missing.length > 0;
+    const missingNodes = nodes.filter((node) => node.process === undefined && !isResponding(node));
+    const shouldLookElsewhere = selection.elsewhere === true && missingNodes.length > 0;
     return {
       cluster: this.#options.bus.cluster,
       atMs: this.#options.clock.now(),
       host: host.value,
       hostTrouble: host.trouble,
       nodes: nodes.sort(byRoleThenName),
-      ...(shouldLookElsewhere ? await this.#options.lookElsewhere?.(missing) : {}),
+      ...(shouldLookElsewhere ? await this.#options.lookElsewhere?.(missingNodes) : {}),
     };
   }
 
@@ -125,7 +125,7 @@ export class Gatherer {
   #fetchMembers(names: readonly string[]): Promise<readonly MemberView[]> {
     return new Promise((resolve, reject) => {
       const requests = names.map(async (name) => {
-        const { value } = await settleRequest(this.#ask(name, 'membership.get'));
+        const { value } = await settleRequest(this.#request(name, 'membership.get'));
         const members = parseMembers(value?.envelope);
         if (members.length > 0) resolve(members);
       });
@@ -133,24 +133,24 @@ export class Gatherer {
     });
   }
 
-  #ask<V extends 'supervisor.tree' | 'epoch.get' | 'election.get' | 'membership.get'>(to: string, verb: V) {
+  #request<V extends 'supervisor.tree' | 'epoch.get' | 'election.get' | 'membership.get'>(to: string, verb: V) {
     const emptyRequest = {} as VerbRequest<V>;
     return askVerb(this.#options.bus, to, verb, emptyRequest, { timeoutMs: this.#timeoutMs });
   }
 
   async #fetchHostTree(): Promise<RequestResult<TreeNode>> {
     const { host } = this.#options;
-    return host === undefined ? settleRequest(this.#ask('host', 'supervisor.tree')) : { value: host() };
+    return host === undefined ? settleRequest(this.#request('host', 'supervisor.tree')) : { value: host() };
   }
 
   /** Lists the members that run a node. Until the membership is known, lists the nodes run by `host`. */
   #listNodes(processes: readonly TreeNode[]): Pick<NodeView, 'name' | 'role' | 'process'>[] {
-    const processOf = (name: string) => processes.find(({ id }) => id === name);
+    const findProcess = (name: string) => processes.find(({ id }) => id === name);
     if (this.#members.length === 0) {
       return filterNodeProcesses(processes).map((process) => ({ name: process.id, role: undefined, process }));
     }
     return this.#members
-      .map(({ name, role }) => ({ name, role, process: processOf(name) }))
+      .map(({ name, role }) => ({ name, role, process: findProcess(name) }))
       .filter(({ role, process }) => nodeRoles.has(role) || process !== undefined);
   }
 
@@ -159,11 +159,11 @@ export class Gatherer {
     selection: GatherSelection,
   ): Promise<NodeView> {
     const { name, role } = node;
-    const asksElection = selection.elections === true && (role === undefined || role === 'validator');
+    const needsElection = selection.elections === true && (role === undefined || role === 'validator');
     const [epoch, tree, election] = await Promise.all([
       settleRequest(this.#fetchEpoch(name)),
       selection.trees === true ? settleRequest(this.#fetchTree(name)) : undefined,
-      asksElection ? settleRequest(this.#ask(name, 'election.get')) : undefined,
+      needsElection ? settleRequest(this.#request(name, 'election.get')) : undefined,
     ]);
     return {
       ...node,
@@ -182,14 +182,14 @@ export class Gatherer {
   async #fetchTree(name: string): Promise<{ readonly tree: TreeNode; readonly aheadMs: number | undefined }> {
     const { clock } = this.#options;
     const sentMs = clock.now();
-    const tree = await this.#ask(name, 'supervisor.tree');
+    const tree = await this.#request(name, 'supervisor.tree');
     return { tree, aheadMs: tree.nowMs && tree.nowMs - (sentMs + clock.now()) / 2 };
   }
 
   async #fetchEpoch(name: string): Promise<TimedEpoch> {
     const { clock } = this.#options;
     const sentMs = clock.now();
-    const reply = await this.#ask(name, 'epoch.get');
+    const reply = await this.#request(name, 'epoch.get');
     return { ...reply, atMs: (sentMs + clock.now()) / 2 };
   }
 }
@@ -274,9 +274,9 @@ export const gatherPresence = async ({
   timeoutMs = gatherTimeoutMsDefault,
 }: PresenceOptions): Promise<PresenceView> => {
   const nodes = members.filter(({ role }) => role !== 'client');
-  const asked = [...nodes].sort((a, b) => Number(b.role === 'validator') - Number(a.role === 'validator'));
+  const validatorsFirst = [...nodes].sort((a, b) => Number(b.role === 'validator') - Number(a.role === 'validator'));
   const replies = await Promise.all(
-    asked.slice(0, observersMax).map(async ({ name }) => {
+    validatorsFirst.slice(0, observersMax).map(async ({ name }) => {
       // An unreachable node, or one running version 0.1, provides no view.
       const { value: status } = await settleRequest(askVerb(bus, name, 'presence.status', {}, { timeoutMs }));
       return { name, status };
@@ -300,20 +300,20 @@ export const mergePresence = (
       lastSeenMs.set(name, Math.max(lastSeenMs.get(name) ?? 0, heardMs ?? 0));
     }
   }
-  const seenMembers = members.map(({ name, role }): MemberPresence => {
+  const presences = members.map(({ name, role }): MemberPresence => {
     const views = statesByMember.get(name) ?? new Map<string, PeerState>();
     const state = majorityState([...views.values()], observers.includes(name));
     return { name, role, state, heardMs: lastSeenMs.get(name) || null, seenBy: Object.fromEntries(views) };
   });
-  return { members: seenMembers, observers, silent };
+  return { members: presences, observers, silent };
 };
 
 /** Returns the state that most observers report, ignoring `unknown`. The healthier state wins a tie. */
-const majorityState = (states: readonly PeerState[], hasAnswered: boolean): PeerState => {
-  const votes = (state: PeerState): number => states.filter((one) => one === state).length;
-  const known = peerStates.filter((state) => state !== 'unknown' && votes(state) > 0);
-  const [first = hasAnswered ? 'here' : 'unknown', ...others] = known;
-  return others.reduce((best, state) => (votes(state) > votes(best) ? state : best), first);
+const majorityState = (states: readonly PeerState[], hasReplied: boolean): PeerState => {
+  const countVotes = (state: PeerState): number => states.filter((reportedState) => reportedState === state).length;
+  const candidates = peerStates.filter((state) => state !== 'unknown' && countVotes(state) > 0);
+  if (candidates.length === 0) return hasReplied ? 'here' : 'unknown';
+  return candidates.reduce((winner, state) => (countVotes(state) > countVotes(winner) ? state : winner));
 };
 
 // ── Choosing a validator ──
@@ -327,8 +327,8 @@ const readyTimeoutMs = 2_000;
  * Returns the first validator that reports being synchronised. If none does, returns `any`, so that the caller's
  * request fails with the real reason. `any` is a last resort, because the server may route it to a hung validator.
  */
-export const findReadyValidator = (asked: { bus: Asker; nodes: PresenceOptions['members'] }): Promise<string> => {
-  const { bus, nodes } = asked;
+export const findReadyValidator = (connection: { bus: Asker; nodes: PresenceOptions['members'] }): Promise<string> => {
+  const { bus, nodes } = connection;
   const validators = nodes.filter(({ role }) => role === 'validator');
   const requests = validators.map(async ({ name }) => {
     const { synchronized } = await askVerb(bus, name, 'epoch.get', {}, { timeoutMs: readyTimeoutMs });

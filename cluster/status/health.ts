@@ -51,21 +51,22 @@ const componentByCheckName = new Map<string, ComponentName>([
   ['deliveries', 'deliveries'],
 ]);
 
-const componentOf = ({ name }: HealthCheck): ComponentName => componentByCheckName.get(name) ?? 'nodes';
+const componentForCheck = ({ name }: HealthCheck): ComponentName => componentByCheckName.get(name) ?? 'nodes';
 
-const statusOf = ({ ready, reason, status }: HealthCheck): ComponentStatus =>
-  status ?? (ready ? (reason === undefined ? 'ok' : 'warning') : 'failed');
+const checkStatus = ({ ready, reason, status }: HealthCheck): ComponentStatus => {
+  if (status !== undefined) return status;
+  if (!ready) return 'failed';
+  return reason === undefined ? 'ok' : 'warning';
+};
 
 const worstStatus = (statuses: readonly ComponentStatus[]): ComponentStatus =>
   componentStatuses.findLast((status) => statuses.includes(status)) ?? 'unknown';
 
 /** Returns the status of each component that these checks cover. */
-export const componentStatusesOf = (
-  checks: readonly HealthCheck[],
-): readonly Pick<ComponentHealth, 'name' | 'status'>[] =>
+export const summarizeChecks = (checks: readonly HealthCheck[]): readonly Pick<ComponentHealth, 'name' | 'status'>[] =>
   componentNames.flatMap((name) => {
-    const own = checks.filter((check) => componentOf(check) === name);
-    return own.length === 0 ? [] : { name, status: worstStatus(own.map(statusOf)) };
+    const componentChecks = checks.filter((check) => componentForCheck(check) === name);
+    return componentChecks.length === 0 ? [] : { name, status: worstStatus(componentChecks.map(checkStatus)) };
   });
 
 /** Checks whether a supervised child stays down until an operator starts it. */
@@ -82,7 +83,7 @@ export const showLogFix = (node: string, advice = 'look for the cause in the log
 
 export const startChildFix = (id: string): Fix => ({ advice: 'start it', command: ['start', id] });
 
-/** The fallback for checks that include no fix, such as all checks from earlier releases. */
+/** The fallback for checks that include no fix, such as all checks from releases up to 0.4. */
 const defaultFix = (check: string, node: string): Fix => {
   if (check.startsWith(duplicateNameCheckPrefix))
     return {
@@ -100,40 +101,45 @@ const defaultFix = (check: string, node: string): Fix => {
 
 interface ReportedCheck extends HealthCheck {
   /** The reporting node, or `host`. */
-  readonly by: string;
+  readonly reporter: string;
 }
 
-const reportsOf = ({ host, nodes }: ClusterView, component: ComponentName): readonly ReportedCheck[] =>
+const collectReports = ({ host, nodes }: ClusterView, component: ComponentName): readonly ReportedCheck[] =>
   [...nodes.map(({ name, tree }) => ({ name, tree })), { name: 'host', tree: host }].flatMap(({ name, tree }) =>
-    (tree?.checks ?? []).flatMap((check) => (componentOf(check) === component ? { ...check, by: name } : [])),
+    (tree?.checks ?? []).flatMap((check) =>
+      componentForCheck(check) === component ? { ...check, reporter: name } : [],
+    ),
   );
 
 /** Builds one finding per reason, with the names of all nodes that report it. */
 const groupFindings = (reports: readonly ReportedCheck[]): readonly Finding[] => {
   const groups = new Map<string, ReportedCheck[]>();
   for (const report of reports) {
-    if (['ok', 'unknown'].includes(statusOf(report))) continue;
+    if (['ok', 'unknown'].includes(checkStatus(report))) continue;
     const reason = report.reason ?? `${report.name} is not ready`;
     const group = groups.get(reason) ?? [];
     groups.set(reason, group);
     group.push(report);
   }
   return [...groups].flatMap(([reason, group]) => {
-    const [first] = group;
-    if (first === undefined) return [];
+    const [firstReport] = group;
+    if (firstReport === undefined) return [];
     // These reasons already name the nodes that they are about.
-    const isNamed = first.by === 'host' || first.name.startsWith(duplicateNameCheckPrefix);
+    const isNamed = firstReport.reporter === 'host' || firstReport.name.startsWith(duplicateNameCheckPrefix);
     return {
-      status: group.some((one) => statusOf(one) === 'failed') ? 'failed' : 'warning',
-      cause: isNamed ? reason : `${formatNameList(group.map(({ by }) => by))}: ${reason}`,
-      fix: first.fix ?? defaultFix(first.name, first.by),
+      status: group.some((report) => checkStatus(report) === 'failed') ? 'failed' : 'warning',
+      cause: isNamed ? reason : `${formatNameList(group.map(({ reporter }) => reporter))}: ${reason}`,
+      fix: firstReport.fix ?? defaultFix(firstReport.name, firstReport.reporter),
     };
   });
 };
 
-type Result = Omit<ComponentHealth, 'name'>;
+type ComponentResult = Omit<ComponentHealth, 'name'>;
 
-const resultOf = (findings: readonly Finding[], fallback: Omit<Result, 'findings'>): Result =>
+const toComponentResult = (
+  findings: readonly Finding[],
+  fallback: Omit<ComponentResult, 'findings'>,
+): ComponentResult =>
   findings.length === 0
     ? { ...fallback, findings: [] }
     : { status: worstStatus(findings.map(({ status }) => status)), detail: '', findings: [...findings] };
@@ -142,18 +148,22 @@ const asWarning = (finding: Finding): Finding => ({ ...finding, status: 'warning
 
 /**
  * Returns the status of a component that has no findings.
- * @param required the nodes whose report is needed
+ * @param requiredNodes the nodes whose report is needed
  */
 const statusWithoutFindings = (
   reports: readonly ReportedCheck[],
-  required: readonly NodeView[],
-): Omit<Result, 'findings'> => {
-  const pending = reports.find((report) => statusOf(report) === 'unknown');
-  if (pending !== undefined) return { status: 'unknown', detail: `${pending.by}: ${pending.detail ?? 'no result'}` };
-  const missing = required.filter(({ name }) => !reports.some(({ by }) => by === name));
-  if (missing.length > 0) {
-    const why = missing.some(isResponding) ? ', which may be starting, stopping or on an earlier release' : '';
-    return { status: 'unknown', detail: `no report from ${formatNameList(missing.map(({ name }) => name))}${why}` };
+  requiredNodes: readonly NodeView[],
+): Omit<ComponentResult, 'findings'> => {
+  const pendingReport = reports.find((report) => checkStatus(report) === 'unknown');
+  if (pendingReport !== undefined)
+    return { status: 'unknown', detail: `${pendingReport.reporter}: ${pendingReport.detail ?? 'no result'}` };
+  const missingNodes = requiredNodes.filter(({ name }) => !reports.some(({ reporter }) => reporter === name));
+  if (missingNodes.length > 0) {
+    const hint = missingNodes.some(isResponding) ? ', which may be starting, stopping or on an earlier release' : '';
+    return {
+      status: 'unknown',
+      detail: `no report from ${formatNameList(missingNodes.map(({ name }) => name))}${hint}`,
+    };
   }
   if (reports.length === 0) return { status: 'unknown', detail: 'no validator reports this check' };
   return { status: 'ok', detail: reports.find(({ detail }) => detail !== undefined)?.detail ?? '' };
@@ -161,14 +171,15 @@ const statusWithoutFindings = (
 
 // ── The components ──────────────────────────────────────────────────────────
 
-const validatorsOf = ({ nodes }: ClusterView): readonly NodeView[] => nodes.filter(({ role }) => role === 'validator');
+const listValidators = ({ nodes }: ClusterView): readonly NodeView[] =>
+  nodes.filter(({ role }) => role === 'validator');
 
 const hasClusterTime = (view: ClusterView): boolean =>
   leaderOf(view).head !== null && view.nodes.some(({ epoch }) => epoch?.synchronized === true);
 
 const unavailableNodeFix = ({ name, process, tree }: NodeView): Fix => {
-  const stopped = tree && findStoppedChildren(tree).find(({ id }) => /\/(time|epoch)$/.test(id));
-  if (tree !== undefined) return stopped === undefined ? showLogFix(name) : startChildFix(stopped.id);
+  const stoppedActor = tree && findStoppedChildren(tree).find(({ id }) => /\/(time|epoch)$/.test(id));
+  if (tree !== undefined) return stoppedActor === undefined ? showLogFix(name) : startChildFix(stoppedActor.id);
   if (process === undefined)
     return {
       advice: `check its machine and network, then run on that machine: sudo systemctl restart isochron@${name}`,
@@ -176,7 +187,7 @@ const unavailableNodeFix = ({ name, process, tree }: NodeView): Fix => {
   return process.status === 'stopped' ? startChildFix(name) : showLogFix(name);
 };
 
-const nodesHealth = (view: ClusterView, withCodes: boolean): Result => {
+const nodesHealth = (view: ClusterView, withCodes: boolean): ComponentResult => {
   const { nodes, hostProcess, hostTrouble } = view;
   const status = nodes.some(isResponding) ? 'warning' : 'failed';
   const partitionFix = { advice: 'repair the network; the sides then merge automatically', command: ['servers'] };
@@ -186,7 +197,7 @@ const nodesHealth = (view: ClusterView, withCodes: boolean): Result => {
       ({ node, text }): Finding => ({ status, cause: text, fix: unavailableNodeFix(node) }),
     ),
     // One node with a problem does not stop the others.
-    ...groupFindings(reportsOf(view, 'nodes')).map(asWarning),
+    ...groupFindings(collectReports(view, 'nodes')).map(asWarning),
   ];
   if (nodes.length === 0)
     findings.push({ status, cause: 'no nodes are known', fix: { advice: 'check the cluster', command: ['doctor'] } });
@@ -195,12 +206,12 @@ const nodesHealth = (view: ClusterView, withCodes: boolean): Result => {
     const cause = `isochron up (process ${hostProcess}) is not responding, so failed nodes are not restarted`;
     findings.push({ status, cause, fix: showLogFix('host') });
   }
-  return resultOf(findings, { status: 'ok', detail: `${nodes.length} of ${nodes.length} responding` });
+  return toComponentResult(findings, { status: 'ok', detail: `${nodes.length} of ${nodes.length} responding` });
 };
 
 const timeActorPattern = /\/(election|beacon)$/;
 
-const timeHealth = (view: ClusterView): Result => {
+const timeHealth = (view: ClusterView): ComponentResult => {
   const { head: leader } = leaderOf(view);
   const status = hasClusterTime(view) ? 'warning' : 'failed';
   const compareFix = { advice: 'if this persists, compare the nodes and check their connections', command: ['epoch'] };
@@ -210,20 +221,20 @@ const timeHealth = (view: ClusterView): Result => {
     ...timeDisagreements(view).map((cause) => ({ cause, fix: compareFix })),
   ];
   // A stopped actor is harmless on a follower, but it is the likely cause when nodes disagree.
-  const stopped =
+  const stoppedActors =
     findings.length === 0 ? [] : view.nodes.flatMap(({ tree }) => (tree ? findStoppedChildren(tree) : []));
-  const causes = stopped
+  const causes = stoppedActors
     .filter(({ id }) => timeActorPattern.test(id))
     .map(({ id, status: state }) => ({ cause: `${id} is ${state}`, fix: startChildFix(id) }));
-  return resultOf(
+  return toComponentResult(
     [...causes, ...findings].map((finding) => ({ ...finding, status })),
     { status: 'ok', detail: `synchronized with ${leader}` },
   );
 };
 
-const routesHealth = (view: ClusterView): Result => {
-  const reports = reportsOf(view, 'routes');
-  const down = (view.host?.children ?? [])
+const routesHealth = (view: ClusterView): ComponentResult => {
+  const reports = collectReports(view, 'routes');
+  const serverFindings = (view.host?.children ?? [])
     .filter(({ id, status }) => isNatsServer(id) && status !== 'running')
     .map(({ id, status }): Finding => {
       return {
@@ -233,49 +244,49 @@ const routesHealth = (view: ClusterView): Result => {
       };
     });
   const routeReports = reports.filter(({ name }) => name === 'routes');
-  return resultOf([...down, ...groupFindings(reports)], statusWithoutFindings(routeReports, []));
+  return toComponentResult([...serverFindings, ...groupFindings(reports)], statusWithoutFindings(routeReports, []));
 };
 
-const tokensHealth = (view: ClusterView): Result => {
-  const reports = reportsOf(view, 'tokens');
-  const signing = reports.filter(({ name }) => name === 'signing');
+const tokensHealth = (view: ClusterView): ComponentResult => {
+  const reports = collectReports(view, 'tokens');
+  const signingReports = reports.filter(({ name }) => name === 'signing');
   const findings = groupFindings(reports);
-  const verdict = hasClusterTime(view)
-    ? statusWithoutFindings(signing, validatorsOf(view).filter(isResponding))
+  const fallback = hasClusterTime(view)
+    ? statusWithoutFindings(signingReports, listValidators(view).filter(isResponding))
     : { status: 'unknown' as const, detail: 'tokens depend on the cluster time' };
-  return resultOf(signing.some(({ ready }) => ready) ? findings.map(asWarning) : findings, verdict);
+  return toComponentResult(signingReports.some(({ ready }) => ready) ? findings.map(asWarning) : findings, fallback);
 };
 
 /** A block needs the votes of more than two thirds of the validators. */
-export const ledgerQuorumOf = (validators: number): number => Math.floor((2 * validators) / 3) + 1;
+export const ledgerQuorum = (validators: number): number => Math.floor((2 * validators) / 3) + 1;
 
-const ledgerHealth = (view: ClusterView): Result => {
-  const reports = reportsOf(view, 'ledger');
-  const validators = validatorsOf(view);
+const ledgerHealth = (view: ClusterView): ComponentResult => {
+  const reports = collectReports(view, 'ledger');
+  const validators = listValidators(view);
   const findings = [...groupFindings(reports)];
   // Each validator knows only about its own vote, so several warnings can add up to a lost quorum.
-  const voters = validators.length - reports.filter((report) => statusOf(report) === 'warning').length;
-  const quorum = ledgerQuorumOf(validators.length);
+  const voters = validators.length - reports.filter((report) => checkStatus(report) === 'warning').length;
+  const quorum = ledgerQuorum(validators.length);
   if (findings.length > 0 && voters < quorum) {
     const cause = `the ledger cannot commit blocks: it needs ${quorum} of ${validators.length} validators and only ${voters} are voting`;
     findings.unshift({ status: 'failed', cause, fix: { advice: 'resume voting', command: ['ledger', 'start'] } });
   }
-  const verdict = hasClusterTime(view)
+  const fallback = hasClusterTime(view)
     ? statusWithoutFindings(reports, validators.filter(isResponding))
     : { status: 'unknown' as const, detail: 'no leader is proposing blocks' };
-  return resultOf(findings, verdict);
+  return toComponentResult(findings, fallback);
 };
 
-const deliveriesHealth = (view: ClusterView): Result => {
-  const reports = reportsOf(view, 'deliveries');
+const deliveriesHealth = (view: ClusterView): ComponentResult => {
+  const reports = collectReports(view, 'deliveries');
   // A validator reports a detail only while it is serving deliveries. If none does, any of them might hold the data, so
   // all must report.
   const isServed = reports.some(({ detail }) => detail !== undefined);
-  const verdict = statusWithoutFindings(reports, isServed ? [] : validatorsOf(view));
-  return resultOf(groupFindings(reports), { ...verdict, detail: verdict.detail || 'not in use' });
+  const fallback = statusWithoutFindings(reports, isServed ? [] : listValidators(view));
+  return toComponentResult(groupFindings(reports), { ...fallback, detail: fallback.detail || 'not in use' });
 };
 
-const clocksHealth = (view: ClusterView): Result => {
+const clocksHealth = (view: ClusterView): ComponentResult => {
   const findings = findSkewedClocks(view).map(
     ({ name, offMs }): Finding => ({
       status: 'warning',
@@ -283,7 +294,7 @@ const clocksHealth = (view: ClusterView): Result => {
       fix: { advice: 'set that clock, for example with: sudo timedatectl set-ntp true' },
     }),
   );
-  return resultOf(
+  return toComponentResult(
     findings,
     view.nodes.some(({ aheadMs }) => aheadMs !== undefined)
       ? { status: 'ok', detail: 'system clocks agree' }
@@ -291,12 +302,12 @@ const clocksHealth = (view: ClusterView): Result => {
   );
 };
 
-const radiosHealth = (view: ClusterView): Result => {
-  const reports = reportsOf(view, 'radios');
-  return resultOf(groupFindings(reports), statusWithoutFindings(reports, []));
+const radiosHealth = (view: ClusterView): ComponentResult => {
+  const reports = collectReports(view, 'radios');
+  return toComponentResult(groupFindings(reports), statusWithoutFindings(reports, []));
 };
 
-const healthEvaluators: Readonly<Record<ComponentName, (view: ClusterView, withCodes: boolean) => Result>> = {
+const healthEvaluators: Readonly<Record<ComponentName, (view: ClusterView, withCodes: boolean) => ComponentResult>> = {
   nodes: nodesHealth,
   time: timeHealth,
   routes: routesHealth,
@@ -312,27 +323,28 @@ export const healthReportOf = (view: ClusterView, withCodes = true): HealthRepor
   const { cluster, nodes, atMs } = view;
   const components = componentNames
     .map((name) => ({ name, ...healthEvaluators[name](view, withCodes) }))
-    .filter((component) => reportsOf(view, component.name).length > 0 || isCoreComponent(component));
+    .filter((component) => collectReports(view, component.name).length > 0 || isCoreComponent(component));
   // Cluster time does not depend on system clocks, so a wrong clock does not degrade the cluster.
   const isDegraded = components.some(({ name, findings }) => name !== 'clocks' && findings.length > 0);
   const { head: leader, term } = leaderOf(view);
-  const reference = nodes.find(({ name }) => name === leader)?.epoch ?? nodes.find(({ epoch }) => epoch)?.epoch;
+  const referenceEpoch = nodes.find(({ name }) => name === leader)?.epoch ?? nodes.find(({ epoch }) => epoch)?.epoch;
+  const healthWithClusterTime = isDegraded ? 'degraded' : 'healthy';
   return {
     cluster,
-    health: hasClusterTime(view) ? (isDegraded ? 'degraded' : 'healthy') : 'down',
+    health: hasClusterTime(view) ? healthWithClusterTime : 'down',
     head: leader,
     term,
     leadsMs: leaderTenureMs(view),
-    ...(reference === undefined ? { epoch: null, phase: null } : epochAndPhaseAt(reference, atMs)),
+    ...(referenceEpoch === undefined ? { epoch: null, phase: null } : epochAndPhaseAt(referenceEpoch, atMs)),
     nodes: nodes.length,
     answering: nodes.filter(isResponding).length,
     synchronized: nodes.filter(({ epoch }) => epoch?.synchronized === true).length,
     problems: components.flatMap(({ findings }) => findings.map(({ cause }) => cause)),
     components,
-    settling: componentNames.some((name) => reportsOf(view, name).some(({ status }) => status === 'unknown')),
+    settling: componentNames.some((name) => collectReports(view, name).some(({ status }) => status === 'unknown')),
   };
 };
 
-/** @param commandOf converts a command's arguments into a line that can be pasted */
-export const fixText = ({ advice, command }: Fix, commandOf: (words: readonly string[]) => string): string =>
-  command === undefined ? advice : `${advice}: ${commandOf(command)}`;
+/** @param formatCommand converts a command's arguments into a line that can be pasted */
+export const fixText = ({ advice, command }: Fix, formatCommand: (words: readonly string[]) => string): string =>
+  command === undefined ? advice : `${advice}: ${formatCommand(command)}`;

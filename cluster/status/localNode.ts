@@ -21,10 +21,10 @@ export const findNodeDir = ({ cwd, env, globals }: Pick<Caller, 'cwd' | 'env' | 
   if (explicitDir !== undefined)
     return isNodeDir(resolve(cwd, explicitDir)) ? realDir(resolve(cwd, explicitDir)) : undefined;
   if (globals.nats !== undefined) return undefined;
-  let found: string | undefined;
+  let nodeDir: string | undefined;
   for (let dir = resolve(cwd); !isClusterDir(dir); dir = dirname(dir)) {
-    if (found === undefined && isNodeDir(dir)) found = realDir(dir);
-    if (dirname(dir) === dir) return found;
+    if (nodeDir === undefined && isNodeDir(dir)) nodeDir = realDir(dir);
+    if (dirname(dir) === dir) return nodeDir;
   }
   return undefined;
 };

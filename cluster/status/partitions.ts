@@ -28,17 +28,19 @@ type ProbeResult = RemotePartition | { readonly unreached: string };
 export const probeOtherServers = async (
   caller: Caller,
   connection: OperatorLink,
-  missing: readonly NodeView[],
+  missingNodes: readonly NodeView[],
 ): Promise<PartitionView> => {
   const { servers = [] } = readClusterFiles(connection.dir).config.nats;
-  const others = servers.filter((url) => new URL(url).host !== new URL(connection.login.server).host);
-  const results = await Promise.all(others.map((server) => probeServer(caller, connection, server, missing)));
-  const sides = results.flatMap((one) => (one !== undefined && 'nodes' in one ? [one] : []));
-  const names = sides.map(({ nodes }) => nodes.map(({ name }) => name).join());
+  const otherServers = servers.filter((url) => new URL(url).host !== new URL(connection.login.server).host);
+  const results = await Promise.all(
+    otherServers.map((server) => probeServer(caller, connection, server, missingNodes)),
+  );
+  const sides = results.flatMap((result) => (result !== undefined && 'nodes' in result ? [result] : []));
+  const sideKeys = sides.map(({ nodes }) => nodes.map(({ name }) => name).join());
   return {
     // Servers on the same side reach the same nodes, so report only one of them.
-    otherSides: sides.filter((_, at) => names.indexOf(names[at] ?? '') === at),
-    unreached: results.flatMap((one) => (one !== undefined && 'unreached' in one ? [one.unreached] : [])),
+    otherSides: sides.filter((_, index) => sideKeys.indexOf(sideKeys[index] ?? '') === index),
+    unreached: results.flatMap((result) => (result !== undefined && 'unreached' in result ? [result.unreached] : [])),
   };
 };
 
@@ -49,12 +51,12 @@ const probeServer = async (
   caller: Caller,
   { bus: ownBus, dir, login }: OperatorLink,
   server: string,
-  missing: readonly NodeView[],
+  missingNodes: readonly NodeView[],
 ): Promise<ProbeResult | undefined> => {
   const { clock, random } = caller;
   const { connectNats } = await import('../../bus/nats/transport.ts');
   const { config } = readClusterFiles(dir);
-  const connecting = connectNats({
+  const pendingBus = connectNats({
     servers: server,
     seed: login.seed,
     ...tlsOption(dir, config.nats.tls),
@@ -65,19 +67,19 @@ const probeServer = async (
     random,
   });
   // Close the connection even if it is established after the timeout.
-  caller.onExit(() => void connecting.then((bus) => bus.drain()).catch(() => undefined));
+  caller.onExit(() => void pendingBus.then((bus) => bus.drain()).catch(() => undefined));
   try {
-    const bus = await deadline(clock, connectTimeoutMs, () => connecting);
-    const members = missing.flatMap(({ name, role }) => (role === undefined ? [] : [{ name, role }]));
-    const respondingNodes = async (at: Bus): Promise<readonly NodeView[]> => {
-      const { nodes } = await new Gatherer({ bus: at, clock, members }).gather({ trees: true });
+    const bus = await deadline(clock, connectTimeoutMs, () => pendingBus);
+    const members = missingNodes.flatMap(({ name, role }) => (role === undefined ? [] : [{ name, role }]));
+    const respondingNodes = async (viaBus: Bus): Promise<readonly NodeView[]> => {
+      const { nodes } = await new Gatherer({ bus: viaBus, clock, members }).gather({ trees: true });
       return nodes.filter((node) => isResponding(node) && members.some(({ name }) => name === node.name));
     };
-    const found = await respondingNodes(bus);
-    if (found.length === 0) return undefined;
+    const remoteNodes = await respondingNodes(bus);
+    if (remoteNodes.length === 0) return undefined;
     // A node that was merely slow may be responding through our own server by now.
     const slowNodes = new Set((await respondingNodes(ownBus)).map(({ name }) => name));
-    const nodes = found.filter(({ name }) => !slowNodes.has(name));
+    const nodes = remoteNodes.filter(({ name }) => !slowNodes.has(name));
     return nodes.length === 0 ? undefined : { server, nodes };
   } catch (error) {
     // A server that rejects the credentials is still reachable.

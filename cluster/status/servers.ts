@@ -65,35 +65,53 @@ export const inspectServers = async (
   clock: Clock,
   hasHost: boolean,
 ): Promise<ServersView> => {
-  const expected = expectedServers(files, membership);
-  const greetings = await Promise.all(expected.map(({ url }) => probeServerInfo(url, clock, greetingTimeoutMs)));
-  const reachableServers = expected.filter((_, at) => greetings[at] !== undefined);
+  const configuredServers = expectedServers(files, membership);
+  const greetings = await Promise.all(
+    configuredServers.map(({ url }) => probeServerInfo(url, clock, greetingTimeoutMs)),
+  );
+  const reachableServers = configuredServers.filter((_, index) => greetings[index] !== undefined);
   const stats = await collectServerStats(files, reachableServers, hasHost);
-  const known = expected.map((one, at) => ({ ...one, greeting: greetings[at], stats: stats.find(matchesServer(one)) }));
-  const others = stats.filter((one) => !expected.some((server) => matchesServer(server)(one)));
+  const probedServers = configuredServers.map((server, index) => ({
+    ...server,
+    greeting: greetings[index],
+    stats: stats.find(matchesServer(server)),
+  }));
+  const extraServerStats = stats.filter(
+    (serverStats) => !configuredServers.some((server) => matchesServer(server)(serverStats)),
+  );
   const shortName = (name: string): string =>
-    expected.find((one) => matchesServer(one)({ name }))?.name ??
+    configuredServers.find((server) => matchesServer(server)({ name }))?.name ??
     name.replace(serverName(files.config.cluster, ''), '');
-  const viewOf = (name: string, url: string | null, reported: ServerStats | undefined, version: string | null) => ({
+  const toServerView = (
+    name: string,
+    url: string | null,
+    serverStats: ServerStats | undefined,
+    version: string | null,
+  ) => ({
     name,
     url,
-    running: reported !== undefined || version !== null,
-    version: reported?.version ?? version,
-    uptimeMs: reported === undefined ? null : Math.max(0, Math.round(clock.now() - reported.startedMs)),
-    clients: reported?.clients ?? null,
-    routes: reported?.routes.map(shortName).sort() ?? null,
+    running: serverStats !== undefined || version !== null,
+    version: serverStats?.version ?? version,
+    uptimeMs: serverStats === undefined ? null : Math.max(0, Math.round(clock.now() - serverStats.startedMs)),
+    clients: serverStats?.clients ?? null,
+    routes: serverStats?.routes.map(shortName).sort() ?? null,
   });
   const servers = [
-    ...known.map((one) =>
-      viewOf(one.name, one.url, one.stats, isExpectedServer(one) ? (one.greeting?.version ?? null) : null),
+    ...probedServers.map((server) =>
+      toServerView(
+        server.name,
+        server.url,
+        server.stats,
+        isExpectedServer(server) ? (server.greeting?.version ?? null) : null,
+      ),
     ),
-    ...others.map((one) => viewOf(shortName(one.name), null, one, null)),
+    ...extraServerStats.map((serverStats) => toServerView(shortName(serverStats.name), null, serverStats, null)),
   ];
-  const isSilent = stats.length === 0 && reachableServers.length > 0;
+  const lacksStats = stats.length === 0 && reachableServers.length > 0;
   return {
     servers,
-    problems: [...known.flatMap(describeMissingServer), ...missingRoutes(servers)],
-    silence: isSilent
+    problems: [...probedServers.flatMap(describeMissingServer), ...missingRoutes(servers)],
+    silence: lacksStats
       ? "cannot list the servers' clients and routes: the servers run with the permissions of an earlier version, or this directory lacks the host and validator keys"
       : null,
   };
@@ -116,13 +134,13 @@ interface ProbedServer extends ExpectedServer {
   readonly stats: ServerStats | undefined;
 }
 
-const isExpectedServer = ({ greeting, ...one }: ProbedServer): boolean =>
-  greeting !== undefined && matchesServer(one)({ name: greeting.server_name });
+const isExpectedServer = ({ greeting, ...server }: ProbedServer): boolean =>
+  greeting !== undefined && matchesServer(server)({ name: greeting.server_name });
 
-const describeMissingServer = (one: ProbedServer): readonly string[] => {
-  const { greeting, name, stats, url } = one;
+const describeMissingServer = (server: ProbedServer): readonly string[] => {
+  const { greeting, name, stats, url } = server;
   const serverLabel = name === natsServerName ? 'the nats-server' : `${name}'s nats-server`;
-  if (isExpectedServer(one)) return [];
+  if (isExpectedServer(server)) return [];
   if (greeting !== undefined)
     return [`${serverLabel} is missing: another server (${greeting.server_name || 'unnamed'}) answers at ${url}`];
   if (stats !== undefined) return [`${serverLabel} is running, but ${url} cannot be reached from here`];
@@ -137,10 +155,10 @@ const lacksRoute = (from: ServerView, to: ServerView): boolean =>
  * route. A report from either end is enough.
  */
 const missingRoutes = (servers: readonly ServerView[]): readonly string[] =>
-  servers.flatMap((server, at) =>
+  servers.flatMap((server, index) =>
     servers
-      .slice(at + 1)
-      .filter((other) => lacksRoute(server, other) || lacksRoute(other, server))
+      .slice(index + 1)
+      .filter((peer) => lacksRoute(server, peer) || lacksRoute(peer, server))
       .map(
         ({ name }) => `${server.name} and ${name} are not connected: messages do not pass between their nats-servers`,
       ),
@@ -158,12 +176,15 @@ const collectServerStats = async (
 ): Promise<readonly ServerStats[]> => {
   const { key, node } = clusterPaths(files.dir);
   const tls = resolveTlsFiles(files.dir, files.config.nats.tls);
-  const hostCredentials = reachableServers.map((one) => ({ ...one, file: key('host') }));
-  const validatorCredentials = reachableServers.map((one) => ({ ...one, file: nodePaths(node(one.name)).natsKey }));
+  const hostCredentials = reachableServers.map((server) => ({ ...server, file: key('host') }));
+  const validatorCredentials = reachableServers.map((server) => ({
+    ...server,
+    file: nodePaths(node(server.name)).natsKey,
+  }));
   const isRunByHost = hasHost || files.config.nats.servers === undefined;
-  const found = new Map<string, ServerStats>();
+  const statsByName = new Map<string, ServerStats>();
   for (const { file, server, url } of isRunByHost ? hostCredentials : [...validatorCredentials, ...hostCredentials]) {
-    if (!existsSync(file) || [...found.values()].some(matchesServer({ server }))) continue;
+    if (!existsSync(file) || [...statsByName.values()].some(matchesServer({ server }))) continue;
     const login = {
       servers: url,
       seed: deriveSystemAccountKey(readNkey(file).seed).seed,
@@ -175,7 +196,7 @@ const collectServerStats = async (
     );
     if (connection === undefined) continue;
     try {
-      for (const stats of await fetchServerStats(connection)) found.set(stats.name, stats);
+      for (const stats of await fetchServerStats(connection)) statsByName.set(stats.name, stats);
     } catch (error) {
       if (error instanceof IsochronError) throw error;
       // The connection was closed, or the server does not permit the request.
@@ -183,5 +204,5 @@ const collectServerStats = async (
       await connection.close();
     }
   }
-  return [...found.values()];
+  return [...statsByName.values()];
 };

@@ -41,7 +41,7 @@ export const findDeniedMethods = async (
       ),
     ),
   );
-  return methods.filter((_, at) => isForbidden[at]);
+  return methods.filter((_, index) => isForbidden[index]);
 };
 
 /** Makes the server reload `nats.conf` if it runs on this machine. Returns false if it cannot be found. */
@@ -51,12 +51,14 @@ export const reloadSingleServer = (dir: string): boolean => {
 };
 
 /** Finds the PID of the nats-server that uses this configuration file. It works only on Linux. */
-const findServerPid = (conf: string): number | undefined =>
+const findServerPid = (configFile: string): number | undefined =>
   listPids().find((pid) => {
     try {
       const [executable = '', ...args] = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
       const file = basename(executable).startsWith('nats-server') ? configPathFromArgs(args) : undefined;
-      return file !== undefined && realpathSync(resolve(readlinkSync(`/proc/${pid}/cwd`), file)) === realpathSync(conf);
+      return (
+        file !== undefined && realpathSync(resolve(readlinkSync(`/proc/${pid}/cwd`), file)) === realpathSync(configFile)
+      );
     } catch {
       // The process has exited, belongs to another user, or its file is gone.
       return false;
@@ -73,8 +75,8 @@ const listPids = (): readonly number[] => {
 
 /** Extracts the file from `-c file`, `--config file` or `--config=file`. */
 const configPathFromArgs = (args: readonly string[]): string | undefined => {
-  const at = args.findIndex((arg) => /^--?c(?:onfig)?(?:=|$)/.test(arg));
-  return args[at]?.includes('=') ? args[at].replace(/^[^=]*=/, '') : args[at + 1];
+  const index = args.findIndex((arg) => /^--?c(?:onfig)?(?:=|$)/.test(arg));
+  return args[index]?.includes('=') ? args[index].replace(/^[^=]*=/, '') : args[index + 1];
 };
 
 const reloadTimeoutMs = 3_000;

@@ -35,16 +35,16 @@ const noStreams: StreamsHealth = { streams: 0, replicas: null, underReplicated: 
 
 const fetchStorageReport = async (
   login: CommandLogin,
-  wantedReplicas: typeof defaultReplicasFor,
-  syncSettings: () => Promise<readonly boolean[]>,
+  targetReplicas: typeof defaultReplicasFor,
+  readSyncSettings: () => Promise<readonly boolean[]>,
 ): Promise<StorageReport> => {
   const connection = await connectJetStream({ ...login, node: 'operator' });
   try {
     const { version = '', cluster } = connection.info ?? {};
     const isClustered = Boolean(cluster);
-    const settings = { replicas: wantedReplicas(connection, login.domain), domain: login.domain };
+    const settings = { replicas: targetReplicas(connection, login.domain), domain: login.domain };
     const health = await inspectStreams(connection, settings).then(
-      (found) => ({ ...found, error: null }),
+      (streamsHealth) => ({ ...streamsHealth, error: null }),
       (error: unknown) => ({
         ...noStreams,
         error: messageWithRemedy(error),
@@ -53,8 +53,8 @@ const fetchStorageReport = async (
     );
     // With a domain, the data is on other servers than the one whose version is known.
     const canSync = login.domain !== undefined || isAtLeast(version, isClustered ? fsyncVersionMin : [2, 10]);
-    const syncs = canSync ? await syncSettings() : [false];
-    return { ...health, version, isClustered, fsync: syncs.length === 0 ? null : syncs.every(Boolean) };
+    const syncSettings = canSync ? await readSyncSettings() : [false];
+    return { ...health, version, isClustered, fsync: syncSettings.length === 0 ? null : syncSettings.every(Boolean) };
   } finally {
     await connection.close();
   }
@@ -103,13 +103,13 @@ export const inspectClusterStorage = async (dir: string, server: string): Promis
   if (!existsSync(keyFile)) return undefined;
   const { nats } = readClusterFiles(dir).config;
   const { seed } = readNkey(keyFile);
-  const common = { servers: server, ...tlsOption(dir, nats.tls) };
-  const login = { ...common, seed: hostStoreKey(seed).seed };
+  const connectionOptions = { servers: server, ...tlsOption(dir, nats.tls) };
+  const login = { ...connectionOptions, seed: hostStoreKey(seed).seed };
   try {
     return await fetchStorageReport(
       login,
-      () => replicasOf(nats.servers ?? []),
-      () => askSyncSettings({ ...common, seed }),
+      () => replicaCountFor(nats.servers ?? []),
+      () => fetchSyncSettings({ ...connectionOptions, seed }),
     );
   } catch (error) {
     if (error instanceof BusDeniedError) return undefined;
@@ -124,48 +124,51 @@ export const inspectClusterStorage = async (dir: string, server: string): Promis
 export const inspectNodeStorage = async (dir: string, config: NodeConfigJson): Promise<StorageReport | undefined> => {
   if (config.role !== 'validator') return undefined;
   const { memberKey, natsKey } = nodePaths(dir);
-  const { url, servers: all = [url], tls } = config.nats;
-  const servers = jetStreamServers(config, dir, all);
+  const { url, servers: allServers = [url], tls } = config.nats;
+  const servers = jetStreamServers(config, dir, allServers);
   const login = { servers: servers.join(), seed: readNkey(memberKey).seed, ...tlsOption(dir, tls) };
-  const owner = { ...login, servers: readServerFile(dir)?.url ?? url, seed: readNkey(natsKey).seed };
+  const ownerLogin = { ...login, servers: readServerFile(dir)?.url ?? url, seed: readNkey(natsKey).seed };
   return fetchStorageReport(
     login,
-    () => replicasOf(servers),
-    () => askSyncSettings(owner),
+    () => replicaCountFor(servers),
+    () => fetchSyncSettings(ownerLogin),
   );
 };
 
-const replicasOf = (servers: readonly string[]): number => (servers.length < 3 ? 1 : 3);
+const replicaCountFor = (servers: readonly string[]): number => (servers.length < 3 ? 1 : 3);
 
 /** Only the process that runs a server has its system credentials. Without them, the setting is reported as unknown. */
-const askSyncSettings = async (owner: CommandLogin & { readonly seed: string }): Promise<readonly boolean[]> => {
-  const { seed } = deriveSystemAccountKey(owner.seed);
-  const system = await connectJetStream({ ...owner, seed, node: 'operator' }).catch(() => undefined);
-  if (system === undefined) return [];
+const fetchSyncSettings = async (ownerLogin: CommandLogin & { readonly seed: string }): Promise<readonly boolean[]> => {
+  const { seed } = deriveSystemAccountKey(ownerLogin.seed);
+  const connection = await connectJetStream({ ...ownerLogin, seed, node: 'operator' }).catch(() => undefined);
+  if (connection === undefined) return [];
   try {
-    const found: boolean[] = [];
+    const syncSettings: boolean[] = [];
     const options = { strategy: 'stall', stall: 100, maxWait: timeoutMs } as const;
-    for await (const reply of await system.requestMany('$SYS.REQ.SERVER.PING.JSZ', '', options)) {
+    for await (const reply of await connection.requestMany('$SYS.REQ.SERVER.PING.JSZ', '', options)) {
       const { data } = z.object({ data: jszSchema }).safeParse(reply.json());
-      if (data !== undefined) found.push(data.data.config.sync_always);
+      if (data !== undefined) syncSettings.push(data.data.config.sync_always);
     }
-    return found;
+    return syncSettings;
   } finally {
-    await system.close();
+    await connection.close();
   }
 };
 
 /** Returns the report of an inspection that has failed. */
 export const unknownStorage = (reason: string): StorageReport => ({
   ...noStreams,
-  ...{ version: '', isClustered: false, fsync: null, error: reason },
+  version: '',
+  isClustered: false,
+  fsync: null,
+  error: reason,
 });
 
 /** Describes the problems, with one line for all streams that have the same one. */
 export const storageProblemsOf = ({ error, nearlyFull, underReplicated }: StorageReport): readonly string[] => [
   ...(error === null ? [] : [`the streams cannot be listed: ${error}`]),
   ...[...new Set(underReplicated.map(({ problem }) => problem))].map((problem) => {
-    const streams = underReplicated.filter((one) => one.problem === problem).map(({ stream }) => stream);
+    const streams = underReplicated.filter((entry) => entry.problem === problem).map(({ stream }) => stream);
     return `under-replicated: ${formatNameList(streams)}: ${problem}`;
   }),
   ...(nearlyFull.length === 0 ? [] : [`nearly full: ${formatNameList(nearlyFull)}: raise nats.maxBytes (--max-bytes)`]),

@@ -11,6 +11,7 @@ export const keyProof = (seed: string): string => toHex(sha256(utf8(`isochron ti
 export type NodeActivity = 'leads' | 'follows' | 'alone' | 'away';
 
 export interface Span {
+  /** The node's activity during this span. */
   readonly doing: NodeActivity;
   readonly fromMs: number;
   toMs: number;
@@ -32,8 +33,8 @@ export interface ClockOffsetRange {
 const retentionMs = 3_600_000;
 const changesMax = 500;
 /**
- * Maximum gap between samples. During a longer gap, node states count as unknown. Large clusters are sampled every 40
- * s.
+ * Maximum gap between samples. During a longer gap, node states count as unknown. The limit allows for large clusters,
+ * which are sampled every 40 s.
  */
 const sampleGapMsMax = 90_000;
 
@@ -42,7 +43,7 @@ export interface TimelineHistory {
   readonly spans: readonly (readonly [node: string, spans: readonly Span[]])[];
   readonly changes: readonly TimelineChange[];
   readonly spreads?: readonly ClockOffsetRange[];
-  /** The restart count of each actor at the last poll, so that a restart right before the handover is not missed. */
+  /** The restart count of each actor at the last poll, so that the browser detects a restart since that poll. */
   readonly restarts?: readonly (readonly [id: string, count: number])[];
 }
 
@@ -84,7 +85,7 @@ export class Timeline {
     const { atMs, nodes } = view;
     const skews = nodes.flatMap((node) => skewOf(view, node) ?? []);
     if (skews.length < 2) return;
-    const recentSpreads = this.#spreads.filter((one) => one.atMs > atMs - retentionMs);
+    const recentSpreads = this.#spreads.filter((spread) => spread.atMs > atMs - retentionMs);
     this.#spreads = [...recentSpreads, { atMs, from: Math.min(...skews), to: Math.max(...skews) }];
   }
 
@@ -92,52 +93,61 @@ export class Timeline {
     this.#compareClocks(view);
     const { atMs } = view;
     for (const node of view.nodes) this.#extendSpan(node, view);
-    const last = this.#lastView;
-    const actors = view.nodes.flatMap(({ tree }) => descendantsOf(tree));
-    const texts = [
-      ...(last === undefined ? [] : changesBetween(last, view)),
+    const previousView = this.#lastView;
+    const actors = view.nodes.flatMap(({ tree }) => listDescendants(tree));
+    const descriptions = [
+      ...(previousView === undefined ? [] : changesBetween(previousView, view)),
       ...describeRestarts(this.#restarts, actors),
     ];
     this.#restarts = new Map(actors.map(({ id, restarts }) => [id, restarts]));
     // After a gap in the polling, the time of a change is unknown.
-    const timingNote = last !== undefined && atMs - last.atMs > sampleGapMsMax ? ' (while not monitored)' : '';
-    const changes = texts.map((text) => ({ atMs, text: text + timingNote })).reverse();
+    const timingNote =
+      previousView !== undefined && atMs - previousView.atMs > sampleGapMsMax ? ' (while not monitored)' : '';
+    const changes = descriptions.map((text) => ({ atMs, text: text + timingNote })).reverse();
     this.#changes = [...changes, ...this.#changes].slice(0, changesMax);
-    this.#lastView = last === undefined ? view : withLastKnownProcesses(view, last);
+    this.#lastView = previousView === undefined ? view : withLastKnownProcesses(view, previousView);
   }
 
   #extendSpan(node: NodeView, view: ClusterView): void {
     const spans = this.#spans.get(node.name) ?? [];
     if (!this.#spans.has(node.name)) this.#spans.set(node.name, spans);
-    const doing = activityOf(node, leaderOf(view).head);
-    const last = spans.at(-1);
-    const isContinuous = last !== undefined && view.atMs - last.toMs <= sampleGapMsMax;
-    if (isContinuous) last.toMs = view.atMs;
-    if (!isContinuous || last.doing !== doing) spans.push({ doing, fromMs: view.atMs, toMs: view.atMs });
+    const activity = classifyActivity(node, leaderOf(view).head);
+    const lastSpan = spans.at(-1);
+    const isContinuous = lastSpan !== undefined && view.atMs - lastSpan.toMs <= sampleGapMsMax;
+    if (isContinuous) lastSpan.toMs = view.atMs;
+    if (!isContinuous || lastSpan.doing !== activity)
+      spans.push({ doing: activity, fromMs: view.atMs, toMs: view.atMs });
     while (spans[0] !== undefined && spans[0].toMs < view.atMs - retentionMs) spans.shift();
   }
 }
 
 /** If `host` did not reply, reuses its previous processes. Otherwise old exits would be reported again. */
-const withLastKnownProcesses = (view: ClusterView, last: ClusterView): ClusterView => {
+const withLastKnownProcesses = (view: ClusterView, previousView: ClusterView): ClusterView => {
   if (view.host !== undefined) return view;
-  const processOf = (name: string) => last.nodes.find((node) => node.name === name)?.process;
-  return { ...view, host: last.host, nodes: view.nodes.map((node) => ({ ...node, process: processOf(node.name) })) };
+  const findProcess = (name: string) => previousView.nodes.find((node) => node.name === name)?.process;
+  return {
+    ...view,
+    host: previousView.host,
+    nodes: view.nodes.map((node) => ({ ...node, process: findProcess(node.name) })),
+  };
 };
 
-const descendantsOf = (tree: TreeNode | undefined): readonly TreeNode[] =>
-  (tree?.children ?? []).flatMap((child) => [child, ...descendantsOf(child)]);
+const listDescendants = (tree: TreeNode | undefined): readonly TreeNode[] =>
+  (tree?.children ?? []).flatMap((child) => [child, ...listDescendants(child)]);
 
 /** Describes the actors that were restarted after a failure or a kill. Siblings restarted with them are omitted. */
-const describeRestarts = (earlier: ReadonlyMap<string, number>, actors: readonly TreeNode[]): readonly string[] =>
+const describeRestarts = (
+  previousRestarts: ReadonlyMap<string, number>,
+  actors: readonly TreeNode[],
+): readonly string[] =>
   actors.flatMap(({ id, restarts, lastExit, killedBy }) => {
-    if (restarts <= (earlier.get(id) ?? restarts) || lastExit === undefined) return [];
+    if (restarts <= (previousRestarts.get(id) ?? restarts) || lastExit === undefined) return [];
     if (killedBy !== undefined) return `${id} was restarted after a manual kill by ${killedBy}`;
     const { type, detail = type } = lastExit;
     return type === 'normal' || type === 'shutdown' ? [] : `${id} was restarted: ${detail}`;
   });
 
-const activityOf = (node: NodeView, leader: string | null): NodeActivity => {
+const classifyActivity = (node: NodeView, leader: string | null): NodeActivity => {
   if (!isResponding(node)) return 'away';
   if (node.name === leader && node.election?.state === 'leading') return 'leads';
   return node.epoch?.synchronized === true ? 'follows' : 'alone';

@@ -38,7 +38,7 @@ export interface NodeView {
   readonly election: ElectionReply | undefined;
   /** How far the node's system clock is ahead of this machine's. Undefined if its tree was not requested. */
   readonly aheadMs?: number | undefined;
-  /** Undefined if the node replied to every request. */
+  /** The failure of a request to the node, or undefined if it replied to every request. */
   readonly trouble: RequestFailure | undefined;
 }
 
@@ -55,6 +55,7 @@ export interface ClusterView {
   readonly atMs: number;
   /** The supervision tree of `host`, or undefined if it did not reply. */
   readonly host: TreeNode | undefined;
+  /** Why `host` did not reply. */
   readonly hostTrouble: RequestFailure | undefined;
   /** The PID of the `up` that should be running this cluster on this machine, if known. */
   readonly hostProcess?: number | undefined;
@@ -91,30 +92,31 @@ export const isResponding = (node: NodeView): boolean =>
 
 /** Returns the leader that most nodes follow in the highest term, or null if none follows one. */
 export const leaderOf = ({ nodes }: ClusterView): { readonly head: string | null; readonly term: number } => {
-  const seen = nodes.flatMap(({ epoch }) => epoch ?? []);
-  const term = Math.max(0, ...seen.map((epoch) => epoch.term));
-  const followedLeaders = seen.flatMap((epoch) =>
+  const epochs = nodes.flatMap(({ epoch }) => epoch ?? []);
+  const term = Math.max(0, ...epochs.map((epoch) => epoch.term));
+  const followedLeaders = epochs.flatMap((epoch) =>
     epoch.term === term && epoch.clusterHead !== null ? [epoch.clusterHead] : [],
   );
   const votes = new Map<string, number>();
   for (const name of followedLeaders) votes.set(name, (votes.get(name) ?? 0) + 1);
-  const [[head] = [null]] = [...votes].sort(([, a], [, b]) => b - a);
-  return { head, term };
+  const [mostFollowed] = [...votes].sort(([, a], [, b]) => b - a).map(([name]) => name);
+  return { head: mostFollowed ?? null, term };
 };
 
 /** Returns how long the leader has led, or null if it does not claim to lead, for example after a restart. */
 export const leaderTenureMs = (view: ClusterView): number | null => {
-  const { head } = leaderOf(view);
-  const election = view.nodes.find(({ name }) => name === head)?.election;
+  const { head: leader } = leaderOf(view);
+  const election = view.nodes.find(({ name }) => name === leader)?.election;
   return election?.state === 'leading' ? election.sinceMs : null;
 };
 
 /** Returns the node's cluster clock minus the leader's, or null unless `host` runs both. */
 export const skewOf = (view: ClusterView, node: NodeView): number | null => {
   const { head: leader } = leaderOf(view);
-  const head = view.nodes.find(({ name }) => name === leader);
-  if (head?.epoch === undefined || node.epoch === undefined || !isLocal(head) || !isLocal(node)) return null;
-  return node.epoch.offsetMs - head.epoch.offsetMs;
+  const leaderNode = view.nodes.find(({ name }) => name === leader);
+  if (leaderNode?.epoch === undefined || node.epoch === undefined || !isLocal(leaderNode) || !isLocal(node))
+    return null;
+  return node.epoch.offsetMs - leaderNode.epoch.offsetMs;
 };
 
 /** Extrapolates the current epoch and its phase (0 to 1) from the node's last reply. */
@@ -158,11 +160,14 @@ export const disagreements = (view: ClusterView, withCodes = true): readonly str
 
 /** Describes how the nodes that report their time differ from the leader. */
 export const timeDisagreements = (view: ClusterView): readonly string[] => {
-  const { head, term } = leaderOf(view);
+  const { head: leader, term } = leaderOf(view);
   const reference =
-    view.nodes.find(({ name }) => name === head)?.epoch ?? view.nodes.flatMap(({ epoch }) => epoch ?? [])[0];
+    view.nodes.find(({ name }) => name === leader)?.epoch ?? view.nodes.flatMap(({ epoch }) => epoch ?? [])[0];
   return problemSentences(
-    view.nodes.map((node) => ({ name: node.name, problem: disagreementOf(view, node, reference, { head, term }) })),
+    view.nodes.map((node) => ({
+      name: node.name,
+      problem: describeDisagreement(view, node, reference, { head: leader, term }),
+    })),
   );
 };
 
@@ -171,9 +176,9 @@ export const timeDisagreements = (view: ClusterView): readonly string[] => {
  * each text refers to.
  */
 export const describeAbsentNodes = (view: ClusterView, withCodes: boolean) => {
-  const elsewhere = new Set((view.otherSides ?? []).flatMap(({ nodes }) => nodes.map(({ name }) => name)));
-  const absent = view.nodes.filter(({ name, epoch }) => epoch === undefined && !elsewhere.has(name));
-  return groupProblems(absent.map((node) => ({ ...node, problem: describeAbsence(node, withCodes) })));
+  const partitionedNames = new Set((view.otherSides ?? []).flatMap(({ nodes }) => nodes.map(({ name }) => name)));
+  const absentNodes = view.nodes.filter(({ name, epoch }) => epoch === undefined && !partitionedNames.has(name));
+  return groupProblems(absentNodes.map((node) => ({ ...node, problem: describeAbsence(node, withCodes) })));
 };
 
 interface Problem {
@@ -187,12 +192,12 @@ const individualReportsMax = 5;
 const plurals: Readonly<Record<string, string>> = { is: 'are', does: 'do', follows: 'follow', has: 'have' };
 
 /** Returns one sentence per node, or a summary such as `697 nodes are not connected: device-2, device-3 …`. */
-export const problemSentences = (found: readonly Problem[]): readonly string[] =>
-  groupProblems(found).map(({ text }) => text);
+export const problemSentences = (problems: readonly Problem[]): readonly string[] =>
+  groupProblems(problems).map(({ text }) => text);
 
-const groupProblems = <T extends Problem>(found: readonly T[]): readonly { node: T; text: string }[] => {
+const groupProblems = <T extends Problem>(problems: readonly T[]): readonly { node: T; text: string }[] => {
   const groups = new Map<string, { node: T; text: string }[]>();
-  for (const node of found) {
+  for (const node of problems) {
     if (node.problem === undefined) continue;
     const problemText = node.problem.replace(`${node.name} `, '');
     const group = groups.get(problemText) ?? [];
@@ -208,17 +213,18 @@ const groupProblems = <T extends Problem>(found: readonly T[]): readonly { node:
   });
 };
 
-const disagreementOf = (
+const describeDisagreement = (
   view: ClusterView,
   node: NodeView,
   reference: EpochReply | undefined,
-  { head, term }: { readonly head: string | null; readonly term: number },
+  { head: leader, term }: { readonly head: string | null; readonly term: number },
 ): string | undefined => {
   const { name, epoch } = node;
   if (epoch === undefined) return undefined;
   if (!epoch.synchronized) return `${name} is not synchronized`;
-  if (epoch.clusterHead === name && head !== name && head !== null) return `two leaders: ${name} and ${head} both lead`;
-  if (epoch.clusterHead !== head) return `${name} follows ${epoch.clusterHead ?? 'no leader'}`;
+  if (epoch.clusterHead === name && leader !== name && leader !== null)
+    return `two leaders: ${name} and ${leader} both lead`;
+  if (epoch.clusterHead !== leader) return `${name} follows ${epoch.clusterHead ?? 'no leader'}`;
   if (epoch.term !== term) return `${name} is in term ${epoch.term}`;
   if (reference !== undefined && !epochsAgree(reference, epoch)) return `${name} is in epoch ${epoch.epoch}`;
   const skew = skewOf(view, node) ?? 0;
@@ -238,33 +244,34 @@ const unreachableMachinesMin = 2;
 export const partitionProblems = (view: ClusterView): readonly string[] => {
   const { nodes, otherSides = [], unreached = [] } = view;
   const lostValidators = nodes.filter((node) => node.role === 'validator' && !isResponding(node)).length;
-  const known = otherSides.map((side) => {
-    const { head } = leaderOf({ ...view, nodes: side.nodes });
-    const leaderClause = side.nodes.some(({ name }) => name === head) ? `, with ${head} as its leader` : '';
+  const confirmedPartitions = otherSides.map((side) => {
+    const { head: leader } = leaderOf({ ...view, nodes: side.nodes });
+    const leaderClause = side.nodes.some(({ name }) => name === leader) ? `, with ${leader} as its leader` : '';
     const names = formatNameList(side.nodes.map(({ name }) => name));
     return `network partition: the other side has ${names}${leaderClause}${describeTokenAvailability(side)}; it is reachable through another server, so query it with --nats ${side.server}`;
   });
-  if (known.length > 0 || Math.min(lostValidators, unreached.length) < unreachableMachinesMin) return known;
+  if (confirmedPartitions.length > 0 || Math.min(lostValidators, unreached.length) < unreachableMachinesMin)
+    return confirmedPartitions;
   const servers = unreached.map((url) => `--nats ${url}`).join(' or ');
   return [`network partition, or ${unreached.length} machines are down: query the other side with ${servers}`];
 };
 
 /** Describes whether that side can issue tokens, according to its validators. */
 const describeTokenAvailability = ({ nodes }: RemotePartition): string => {
-  const signing = nodes.flatMap(({ tree }) => tree?.checks?.filter(({ name }) => name === 'signing') ?? []);
-  if (signing.length === 0) return '';
-  return signing.some(({ ready }) => ready) ? ', and can issue tokens' : ', and cannot issue tokens';
+  const signingChecks = nodes.flatMap(({ tree }) => tree?.checks?.filter(({ name }) => name === 'signing') ?? []);
+  if (signingChecks.length === 0) return '';
+  return signingChecks.some(({ ready }) => ready) ? ', and can issue tokens' : ', and cannot issue tokens';
 };
 
-const listedMax = 10;
+const listedNamesMax = 10;
 
 /** Checks whether a problem's list of nodes was truncated. */
 export const isTruncated = (problem: string): boolean => /and \d+ more\b/.test(problem);
 
 /** Joins names with commas, truncating a long list. */
 export const formatNameList = (names: readonly string[]): string => {
-  const more = names.length - listedMax;
-  return names.slice(0, listedMax).join(', ') + (more > 0 ? ` and ${more} more` : '');
+  const omittedCount = names.length - listedNamesMax;
+  return names.slice(0, listedNamesMax).join(', ') + (omittedCount > 0 ? ` and ${omittedCount} more` : '');
 };
 
 // ── Clocks and absent nodes ─────────────────────────────────────────────────
@@ -276,27 +283,31 @@ export const thisMachineLabel = 'this machine';
 
 /** Lists the machines, including this one, whose clock differs from the majority. */
 export const findSkewedClocks = ({ nodes }: Pick<ClusterView, 'nodes'>) => {
-  const known = nodes.flatMap(({ name, aheadMs }) => (aheadMs === undefined ? [] : [{ name, aheadMs }]));
-  const all = [{ name: thisMachineLabel, aheadMs: 0 }, ...known];
+  const nodeClocks = nodes.flatMap(({ name, aheadMs }) => (aheadMs === undefined ? [] : [{ name, aheadMs }]));
+  const clocks = [{ name: thisMachineLabel, aheadMs: 0 }, ...nodeClocks];
   const isNear = (a: number, b: number): boolean => Math.abs(a - b) <= reportedSkewMsMin;
-  const agreeing = (ms: number): number => all.filter(({ aheadMs }) => isNear(aheadMs, ms)).length;
-  const majorityMs = all.reduce((best, { aheadMs }) => (agreeing(aheadMs) > agreeing(best) ? aheadMs : best), 0);
-  return all.flatMap(({ name, aheadMs }) =>
+  const countAgreeing = (ms: number): number => clocks.filter(({ aheadMs }) => isNear(aheadMs, ms)).length;
+  const majorityMs = clocks.reduce(
+    (best, { aheadMs }) => (countAgreeing(aheadMs) > countAgreeing(best) ? aheadMs : best),
+    0,
+  );
+  return clocks.flatMap(({ name, aheadMs }) =>
     isNear(aheadMs, majorityMs) ? [] : [{ name, offMs: aheadMs - majorityMs }],
   );
 };
 
 const durationUnits = [
-  ['days', 86_400_000],
-  ['hours', 3_600_000],
-  ['minutes', 60_000],
+  { unit: 'days', unitMs: 86_400_000 },
+  { unit: 'hours', unitMs: 3_600_000 },
+  { unit: 'minutes', unitMs: 60_000 },
 ] as const;
 
 /** Formats a clock offset as `8 hours ahead of` or `90 seconds behind`. */
-export const formatClockOffset = (offMs: number): string => {
-  const off = Math.abs(offMs);
-  const [unit, ms] = durationUnits.find(([, one]) => off >= 2 * one) ?? ['seconds', 1_000];
-  return `${Math.round(off / ms)} ${unit} ${offMs > 0 ? 'ahead of' : 'behind'}`;
+export const formatClockOffset = (offsetMs: number): string => {
+  const distanceMs = Math.abs(offsetMs);
+  const largestUnit = durationUnits.find(({ unitMs }) => distanceMs >= 2 * unitMs);
+  const { unit, unitMs } = largestUnit ?? { unit: 'seconds', unitMs: 1_000 };
+  return `${Math.round(distanceMs / unitMs)} ${unit} ${offsetMs > 0 ? 'ahead of' : 'behind'}`;
 };
 
 /** The error code for other nodes in a view that a node has gathered without a NATS connection. */
@@ -333,12 +344,12 @@ export const nodeStatusOf = (node: NodeView): string => {
 
 /** Describes the changes as sentences without a full stop, most important first. */
 export const changesBetween = (before: ClusterView, after: ClusterView): readonly string[] => {
-  const nodes = new Map(before.nodes.map((node) => [node.name, node]));
-  const others = new Map(serverProcesses(before).map((process) => [process.id, process]));
+  const previousNodes = new Map(before.nodes.map((node) => [node.name, node]));
+  const previousServers = new Map(serverProcesses(before).map((process) => [process.id, process]));
   return [
     ...leaderChange(before, after),
-    ...after.nodes.flatMap((node) => nodeChanges(nodes.get(node.name), node)),
-    ...serverProcesses(after).flatMap((process) => processChanges(others.get(process.id), process)),
+    ...after.nodes.flatMap((node) => nodeChanges(previousNodes.get(node.name), node)),
+    ...serverProcesses(after).flatMap((process) => processChanges(previousServers.get(process.id), process)),
     ...(isAgreed(after) && !isAgreed(before) ? ['all nodes agree'] : []),
   ];
 };
@@ -357,8 +368,10 @@ const leaderChange = (before: ClusterView, after: ClusterView): string[] => {
 
 const nodeChanges = (previous: NodeView | undefined, current: NodeView): string[] => {
   if (previous === undefined) return [`${current.name} joined the membership`];
-  const isKnown = [previous, current].every(({ process, tree }) => process !== undefined || tree !== undefined);
-  const restarts = isKnown ? restartsOf(current) - restartsOf(previous) : 0;
+  const hasRestartCounts = [previous, current].every(
+    ({ process, tree }) => process !== undefined || tree !== undefined,
+  );
+  const restarts = hasRestartCounts ? restartsOf(current) - restartsOf(previous) : 0;
   const statusTexts = statusChanges(
     current.name,
     nodeStatusOf(previous),

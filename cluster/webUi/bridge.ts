@@ -21,34 +21,41 @@ export const bridgeWebSocket = async (
   const { createWebSocketStream, WebSocketServer } = await import('ws');
   const { buildConnectAuthFields } = await import('../../bus/nats/credentials.ts');
   const upstream = await openUpstream(login, clock);
-  const end = (): void => {
+  const closeSockets = (): void => {
     upstream?.socket.destroy();
     client.destroy();
   };
-  if (upstream === undefined || client.destroyed) return end();
+  if (upstream === undefined || client.destroyed) return closeSockets();
   const { socket: server, greeting, nonce } = upstream;
-  for (const socket of [server, client]) socket.on('error', end).on('close', end);
-  const handshakes = new WebSocketServer({ noServer: true, clientTracking: false });
+  for (const socket of [server, client]) socket.on('error', closeSockets).on('close', closeSockets);
+  const websocketServer = new WebSocketServer({ noServer: true, clientTracking: false });
   // A browser sends nothing before the handshake is complete, so there are no bytes to pass on.
-  handshakes.handleUpgrade(request, client, Buffer.alloc(0), (websocket) => {
+  websocketServer.handleUpgrade(request, client, Buffer.alloc(0), (websocket) => {
     const browser = createWebSocketStream(websocket);
     const injector = createCredentialInjector(() => buildConnectAuthFields(login, nonce));
     browser.write(greeting);
-    pipeline(browser, injector, server, browser, end);
+    pipeline(browser, injector, server, browser, closeSockets);
   });
 };
 
 /** Adds the credentials to the client's first message, `CONNECT {…}`, because the browser does not have them. */
-const createCredentialInjector = (fieldsOf: () => object): Transform => {
-  let isFirst = true;
+const createCredentialInjector = (getAuthFields: () => object): Transform => {
+  let isFirstChunk = true;
   return new Transform({
     transform(bytes: Buffer, _encoding, done) {
-      if (!isFirst) return done(null, bytes);
-      isFirst = false;
+      if (!isFirstChunk) return done(null, bytes);
+      isFirstChunk = false;
       try {
-        const fields = JSON.stringify(fieldsOf()).slice(1, -1);
-        const at = bytes.indexOf('{') + 1;
-        done(null, Buffer.concat([bytes.subarray(0, at), Buffer.from(fields && `${fields},`), bytes.subarray(at)]));
+        const fields = JSON.stringify(getAuthFields()).slice(1, -1);
+        const insertIndex = bytes.indexOf('{') + 1;
+        done(
+          null,
+          Buffer.concat([
+            bytes.subarray(0, insertIndex),
+            Buffer.from(fields && `${fields},`),
+            bytes.subarray(insertIndex),
+          ]),
+        );
       } catch (error) {
         done(error as Error);
       }

@@ -12,7 +12,7 @@ import type { Random } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { FileError } from '../errors.ts';
 import { loadMachine, type Machine } from '../machineFile.ts';
-import type { HubMember, ProgramHub } from './programs.ts';
+import type { HubConnection, ProgramHub } from './programs.ts';
 
 const idBytes = 8;
 /** The delay before a report is sent, which batches consecutive steps. */
@@ -45,37 +45,37 @@ export const simulateMachine = async (
 ): Promise<Simulation> => {
   const machine = await loadMachine(file, name);
   let currentRun: SimulationRun | undefined;
-  const begin = (machineInput: unknown, replayedInputs: readonly MachineInput[]): SimulationRun => {
-    const beginMs = replayedInputs[0]?.atMs ?? clock.now();
+  const startRun = (machineInput: unknown, replayedInputs: readonly MachineInput[]): SimulationRun => {
+    const startMs = replayedInputs[0]?.atMs ?? clock.now();
     const run = new SimulationRun(machine, {
       clock,
       program: toHex(random.bytes(idBytes)),
       input: machineInput,
-      beginMs,
+      startMs,
     });
     const { status, error } = run.actor.getSnapshot();
     if (status === 'error')
       throw new FileError(file, '', explainStartFailure(machine, clock, machineInput, error), error);
-    currentRun?.end();
+    currentRun?.stop();
     currentRun = run;
-    run.begin(hub, basename(file), replayedInputs, ({ input: next, until }) => {
-      if (typeof until !== 'number') return void begin(next, []);
-      const restart = run.inputs.filter(({ atMs }) => atMs <= until);
-      if (restart.length === inputsMax)
+    run.start(hub, basename(file), replayedInputs, ({ input: newInput, until }) => {
+      if (typeof until !== 'number') return void startRun(newInput, []);
+      const earlierInputs = run.inputs.filter(({ atMs }) => atMs <= until);
+      if (earlierInputs.length === inputsMax)
         throw new UnitStateError(basename(file), 'has too many steps to replay; choose an earlier step');
-      begin(machineInput, restart);
+      startRun(machineInput, earlierInputs);
     });
     return run;
   };
   // The recorder numbers actors in order of creation, so the root actor is number 1.
-  return { actor: `${begin(input, []).program}/1`, end: () => currentRun?.end() };
+  return { actor: `${startRun(input, []).program}/1`, end: () => currentRun?.stop() };
 };
 
 /** An input to the machine: its start, an event from the web UI, or an expired timer. */
 interface MachineInput {
   readonly atMs: number;
   readonly message?: ProgramMessage;
-  readonly delay?: number;
+  readonly timerId?: number;
 }
 
 interface RunOptions {
@@ -83,7 +83,7 @@ interface RunOptions {
   /** The prefix of the ids of this run's actors. */
   readonly program: string;
   readonly input: unknown;
-  readonly beginMs: number;
+  readonly startMs: number;
 }
 
 class SimulationRun {
@@ -94,16 +94,16 @@ class SimulationRun {
   readonly #clock: Clock;
   readonly #recorder: Recorder;
   readonly #timers: SimulatedTimers;
-  #member: HubMember | undefined;
+  #hubConnection: HubConnection | undefined;
   #nowMs: number;
-  #isReporting = false;
+  #isReportScheduled = false;
 
-  constructor(machine: Machine, { beginMs, clock, input, program }: RunOptions) {
+  constructor(machine: Machine, { startMs, clock, input, program }: RunOptions) {
     this.program = program;
     this.#clock = clock;
-    this.#nowMs = beginMs;
-    this.inputs = [{ atMs: beginMs }];
-    this.#timers = new SimulatedTimers(clock, (delay) => this.#apply({ atMs: clock.now(), delay }));
+    this.#nowMs = startMs;
+    this.inputs = [{ atMs: startMs }];
+    this.#timers = new SimulatedTimers(clock, (timerId) => this.#apply({ atMs: clock.now(), timerId }));
     this.#recorder = new Recorder({ program, now: () => this.#nowMs, onWork: this.#scheduleReport });
     this.actor = createSimulatedActor(machine, {
       delays: this.#timers,
@@ -113,57 +113,57 @@ class SimulationRun {
     });
   }
 
-  begin(
+  start(
     hub: Pick<ProgramHub, 'join'>,
     name: string,
     replayedInputs: readonly MachineInput[],
     restart: (event: ProgramMessage['event']) => void,
   ): void {
     const programInfo = { id: this.program, name, runtime: 'file', pid: process.pid, startedAtMs: this.#nowMs };
-    const member = hub.join(programInfo, (message) => {
+    const connection = hub.join(programInfo, (message) => {
       const { event, preview } = message;
       if (event.type === 'xstate.init' && preview === undefined) return restart(event);
-      const answer = this.#recorder.handleMessage({ ...message, preview: preview ?? 0 });
-      if (preview !== undefined && answer !== undefined) return member.answer(answer);
+      const reply = this.#recorder.handleMessage({ ...message, preview: preview ?? 0 });
+      if (preview !== undefined && reply !== undefined) return connection.answer(reply);
       // An event that would crash the machine is rejected, so that the simulation can continue.
-      if (answer !== undefined && 'error' in answer.found) throw new PreviewError(name, event.type, answer.found.error);
+      if (reply !== undefined && 'error' in reply.found) throw new PreviewError(name, event.type, reply.found.error);
       this.#apply({ atMs: this.#clock.now(), message });
     });
-    this.#member = member;
+    this.#hubConnection = connection;
     this.#recorder.begin();
     this.actor.start();
-    for (const one of replayedInputs.slice(1)) {
-      this.#apply(one);
+    for (const input of replayedInputs.slice(1)) {
+      this.#apply(input);
       this.#report();
     }
-    this.#timers.run();
+    this.#timers.start();
   }
 
-  end(): void {
+  stop(): void {
     this.actor.stop();
     this.#report();
-    this.#member?.leave();
+    this.#hubConnection?.leave();
   }
 
-  #apply(one: MachineInput): void {
-    const { atMs, delay, message } = one;
+  #apply(input: MachineInput): void {
+    const { atMs, timerId, message } = input;
     this.#nowMs = atMs;
-    if (this.inputs.length < inputsMax) this.inputs.push(one);
-    if (delay !== undefined) this.#timers.end(delay);
+    if (this.inputs.length < inputsMax) this.inputs.push(input);
+    if (timerId !== undefined) this.#timers.fire(timerId);
     // Actors have the same numbers in every run, so only the prefix of the id changes.
     else if (message !== undefined)
       this.#recorder.handleMessage({ ...message, actor: message.actor.replace(/^[^/]*/, this.program) });
   }
 
   readonly #scheduleReport = (): void => {
-    if (!this.#isReporting) this.#clock.after(batchMs, () => this.#report());
-    this.#isReporting = true;
+    if (!this.#isReportScheduled) this.#clock.after(batchMs, () => this.#report());
+    this.#isReportScheduled = true;
   };
 
   #report(): void {
-    this.#isReporting = false;
+    this.#isReportScheduled = false;
     const part = this.#recorder.take();
-    if (part !== undefined) this.#member?.report(part);
+    if (part !== undefined) this.#hubConnection?.report(part);
   }
 }
 
@@ -176,12 +176,12 @@ const explainStartFailure = (machine: Machine, clock: Clock, input: unknown, err
 
 /** Finds the input fields that a machine reads at startup, by starting it with a proxy that has no values. */
 const findRequiredInputFields = (machine: Machine, clock: Clock): readonly string[] => {
-  const read = new Set<string>();
-  const get = (_: object, field: string | symbol): undefined => void read.add(String(field));
+  const accessedFields = new Set<string>();
+  const get = (_: object, field: string | symbol): undefined => void accessedFields.add(String(field));
   createSimulatedActor(machine, {
     delays: new SimulatedTimers(clock, () => {}),
     input: new Proxy({}, { get }),
     inspect: () => {},
   });
-  return [...read];
+  return [...accessedFields];
 };

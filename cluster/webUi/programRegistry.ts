@@ -31,11 +31,11 @@ interface Run {
   readonly program: Program;
   readonly definitions: Map<string, unknown>;
   /** The ids of the finished actors, oldest first. */
-  readonly ended: Set<string>;
+  readonly finishedActorIds: Set<string>;
   /** Sends a message to the application. It is undefined once the application has disconnected. */
   deliver: ((message: ProgramMessage) => void) | undefined;
   /** The sequence number of the last report. */
-  reports: number;
+  lastReportNumber: number;
   endedAtMs?: number | undefined;
   end?: ProgramExitReport | undefined;
   isCutOff?: boolean | undefined;
@@ -45,10 +45,10 @@ interface Run {
 interface RegistryOptions {
   readonly clock: { now(): number };
   /** Persists a finished run. */
-  readonly keep?: (run: StoredRun) => void;
+  readonly persist?: (run: StoredRun) => void;
 }
 
-interface Actor {
+interface ActorEntry {
   readonly run: Run;
   /** An `@xstate.actor` envelope with the current state. */
   readonly envelope: ProgramEnvelope;
@@ -68,12 +68,12 @@ export class ProgramRegistry {
   readonly #options: RegistryOptions;
   readonly #runs = new Map<string, Run>();
   /** The actors, least recently changed first. */
-  readonly #actors = new Map<string, Actor>();
+  readonly #actors = new Map<string, ActorEntry>();
   readonly #histories = new Map<string, ActorHistory>();
   /** Each listener maps to whether it also receives runs restored from disk. */
   readonly #listeners = new Map<(update: Partial<ProgramUpdate>) => void, boolean>();
   /** Preview requests that are waiting for an application's reply. */
-  readonly #previews = new Map<number, { readonly run: Run; resolve(found: PreviewReply['found']): void }>();
+  readonly #previews = new Map<number, { readonly run: Run; resolve(result: PreviewReply['found']): void }>();
   #lastPreviewId = 0;
   #size = 0;
 
@@ -90,7 +90,7 @@ export class ProgramRegistry {
     const isIncluded = ({ isRestored = false }: Run): boolean => withRestored || !isRestored;
     const runs = [...this.#runs.values()].filter(isIncluded);
     listener({
-      programs: runs.map(summaryOf),
+      programs: runs.map(summarizeRun),
       definitions: Object.fromEntries(runs.flatMap(({ definitions }) => [...definitions])),
       envelopes: [...this.#actors.values()].flatMap(({ run, envelope }) => (isIncluded(run) ? [envelope] : [])),
     });
@@ -103,41 +103,44 @@ export class ProgramRegistry {
     const run = this.#ensureRun(program);
     // A simulation restarts whenever its input changes, so its old runs are not worth keeping.
     if (program.runtime === simulatedRuntime)
-      for (const old of this.#finishedRuns())
-        if (old !== run && isSameApplication(old.program, program)) this.#evictRun(old);
+      for (const finishedRun of this.#finishedRuns())
+        if (finishedRun !== run && isSameApplication(finishedRun.program, program)) this.#evictRun(finishedRun);
     Object.assign(run, { deliver, endedAtMs: undefined, end: undefined, isCutOff: undefined, isRestored: false });
-    this.#notify({ programs: [summaryOf(run)] });
+    this.#notify({ programs: [summarizeRun(run)] });
     return () => {
       if (run.deliver !== deliver) return;
       run.deliver = undefined;
-      for (const [preview, call] of this.#previews)
-        if (call.run === run) this.answer({ preview, found: { error: 'its program has ended' } });
+      for (const [preview, pendingPreview] of this.#previews)
+        if (pendingPreview.run === run) this.answer({ preview, found: { error: 'its program has ended' } });
       this.#endRun(run);
     };
   }
 
-  report({ program, definitions: machines, end, envelopes, number }: Report): void {
+  report({ program, definitions: reportedDefinitions, end, envelopes, number }: Report): void {
     const run = this.#ensureRun(program);
-    if (number !== undefined && number <= run.reports) return;
-    run.reports = number ?? 0;
+    if (number !== undefined && number <= run.lastReportNumber) return;
+    run.lastReportNumber = number ?? 0;
     run.end = end;
-    const isOwn = (id: string): boolean => id.startsWith(`${program.id}/`);
-    const definitions = Object.fromEntries(Object.entries(machines).filter(([key]) => isOwn(key)));
+    const belongsToProgram = (id: string): boolean => id.startsWith(`${program.id}/`);
+    const definitions = Object.fromEntries(
+      Object.entries(reportedDefinitions).filter(([key]) => belongsToProgram(key)),
+    );
     this.#addDefinitions(run, definitions);
     const latestByActor = new Map<string, ProgramEnvelope>();
-    const nameOf = (id: string): string | undefined => (latestByActor.get(id) ?? this.#actors.get(id)?.envelope)?.name;
+    const findActorName = (id: string): string | undefined =>
+      (latestByActor.get(id) ?? this.#actors.get(id)?.envelope)?.name;
     const ownSteps: ProgramEnvelope[] = [];
-    for (const next of envelopes.filter(({ actor }) => isOwn(actor))) {
-      const before = latestByActor.get(next.actor) ?? this.#actors.get(next.actor)?.envelope;
-      const step = this.#addStep(next, program.name, nameOf);
-      latestByActor.set(next.actor, applyEnvelope(before, step));
+    for (const envelope of envelopes.filter(({ actor }) => belongsToProgram(actor))) {
+      const previous = latestByActor.get(envelope.actor) ?? this.#actors.get(envelope.actor)?.envelope;
+      const step = this.#addStep(envelope, program.name, findActorName);
+      latestByActor.set(envelope.actor, applyEnvelope(previous, step));
       ownSteps.push(step);
     }
     for (const [id, envelope] of latestByActor) {
       this.#removeActor(id);
       this.#setActor(id, run, envelope);
-      if (isRunning(envelope)) run.ended.delete(id);
-      else run.ended.add(id);
+      if (isRunning(envelope)) run.finishedActorIds.delete(id);
+      else run.finishedActorIds.add(id);
     }
     this.#notify({ definitions, envelopes: ownSteps });
     this.#enforceLimits(run);
@@ -147,22 +150,22 @@ export class ProgramRegistry {
     else this.#evictFinishedRuns();
   }
 
-  #addDefinitions({ definitions }: Run, machines: Readonly<Record<string, unknown>>): void {
-    for (const [key, definition] of Object.entries(machines)) {
+  #addDefinitions({ definitions }: Run, reportedDefinitions: Readonly<Record<string, unknown>>): void {
+    for (const [key, definition] of Object.entries(reportedDefinitions)) {
       this.#size += jsonLength(definition) - jsonLength(definitions.get(key));
       definitions.set(key, definition);
     }
   }
 
   /** Adds a run that was read from disk. */
-  restore({ actors, definitions, program, steps, ...ended }: StoredRun): void {
+  restore({ actors, definitions, program, steps, ...outcome }: StoredRun): void {
     if (this.#runs.has(program.id)) return;
-    const run = Object.assign(this.#ensureRun(program), ended, { isRestored: true });
+    const run = Object.assign(this.#ensureRun(program), outcome, { isRestored: true });
     this.#addDefinitions(run, definitions);
     for (const envelope of actors) this.#setActor(envelope.actor, run, envelope);
     for (const step of steps) this.#appendToHistory(step);
     for (const [notify, withRestored] of this.#listeners)
-      if (withRestored) notify({ programs: [summaryOf(run)], definitions, envelopes: actors });
+      if (withRestored) notify({ programs: [summarizeRun(run)], definitions, envelopes: actors });
     this.#enforceLimits(run);
     this.#evictFinishedRuns();
   }
@@ -178,18 +181,18 @@ export class ProgramRegistry {
 
   #endRun(run: Run): void {
     run.endedAtMs = this.#options.clock.now();
-    this.#notify({ programs: [summaryOf(run)] });
-    if (run.program.runtime !== simulatedRuntime) this.#options.keep?.(this.#toStoredRun(run, run.endedAtMs));
+    this.#notify({ programs: [summarizeRun(run)] });
+    if (run.program.runtime !== simulatedRuntime) this.#options.persist?.(this.#toStoredRun(run, run.endedAtMs));
     this.#evictFinishedRuns();
   }
 
   #toStoredRun({ definitions, end, isCutOff, program }: Run, endedAtMs: number): StoredRun {
-    const isOwn = (id: string): boolean => id.startsWith(`${program.id}/`);
-    const actors = [...this.#actors].flatMap(([id, { envelope }]) => (isOwn(id) ? [envelope] : []));
+    const belongsToProgram = (id: string): boolean => id.startsWith(`${program.id}/`);
+    const actors = [...this.#actors].flatMap(([id, { envelope }]) => (belongsToProgram(id) ? [envelope] : []));
     const steps = actors
       .flatMap(({ actor }) => this.#histories.get(actor)?.steps ?? [])
       .map(({ envelope }) => envelope)
-      .sort((one, other) => one.atMs - other.atMs);
+      .sort((a, b) => a.atMs - b.atMs);
     return { program, endedAtMs, end, isCutOff, definitions: Object.fromEntries(definitions), actors, steps };
   }
 
@@ -200,11 +203,17 @@ export class ProgramRegistry {
   }
 
   /** Adds a step to its actor's history, and returns it with its number and the sender's name. */
-  #addStep(envelope: ProgramEnvelope, program: string, nameOf: (id: string) => string | undefined): ProgramEnvelope {
+  #addStep(
+    envelope: ProgramEnvelope,
+    program: string,
+    findActorName: (id: string) => string | undefined,
+  ): ProgramEnvelope {
     const history = this.#ensureHistory(envelope.actor);
     const { event, snapshot, source = '' } = envelope;
     if (snapshot === undefined) {
-      history.sender = source === '' ? program : source === webUiSource ? 'web UI' : (nameOf(source) ?? source);
+      if (source === '') history.sender = program;
+      else if (source === webUiSource) history.sender = 'web UI';
+      else history.sender = findActorName(source) ?? source;
       return envelope;
     }
     const step = {
@@ -234,7 +243,6 @@ export class ProgramRegistry {
     return history;
   }
 
-  /** Evicts the oldest step. */
   #evictOldestStep(history: ActorHistory): void {
     const { size = 0 } = history.steps.shift() ?? {};
     history.size -= size;
@@ -256,12 +264,12 @@ export class ProgramRegistry {
   async preview(event: ProgramEvent): Promise<object> {
     const { run, deliver, name } = this.#requireConnectedRun(event.actor);
     const preview = ++this.#lastPreviewId;
-    const found = await new Promise<PreviewReply['found']>((resolve) => {
+    const result = await new Promise<PreviewReply['found']>((resolve) => {
       this.#previews.set(preview, { run, resolve });
       deliver({ ...event, preview });
     });
-    if ('error' in found) throw new PreviewError(name, event.event.type, found.error);
-    return found;
+    if ('error' in result) throw new PreviewError(name, event.event.type, result.error);
+    return result;
   }
 
   answer({ preview, found }: PreviewReply): void {
@@ -283,17 +291,23 @@ export class ProgramRegistry {
   }
 
   #ensureRun(program: Program): Run {
-    const known = this.#runs.get(program.id);
-    if (known !== undefined) return known;
-    const run: Run = { program, definitions: new Map(), ended: new Set(), deliver: undefined, reports: 0 };
+    const existingRun = this.#runs.get(program.id);
+    if (existingRun !== undefined) return existingRun;
+    const run: Run = {
+      program,
+      definitions: new Map(),
+      finishedActorIds: new Set(),
+      deliver: undefined,
+      lastReportNumber: 0,
+    };
     this.#runs.set(program.id, run);
     return run;
   }
 
   /** Returns the finished runs, oldest first. */
   #finishedRuns(): readonly Run[] {
-    const ended = [...this.#runs.values()].filter(({ deliver }) => deliver === undefined);
-    return ended.sort((one, other) => (one.endedAtMs ?? 0) - (other.endedAtMs ?? 0));
+    const runs = [...this.#runs.values()].filter(({ deliver }) => deliver === undefined);
+    return runs.sort((a, b) => (a.endedAtMs ?? 0) - (b.endedAtMs ?? 0));
   }
 
   #setActor(id: string, run: Run, envelope: ProgramEnvelope): void {
@@ -315,11 +329,11 @@ export class ProgramRegistry {
 
   /** Evicts old finished runs, including those of applications that sent reports but never opened an inbox. */
   #evictFinishedRuns(): void {
-    const ended = this.#finishedRuns();
-    const isOld = (run: Run, at: number): boolean =>
-      at < ended.length - endedRunsMax ||
-      ended.slice(at + 1).filter((later) => isSameApplication(later.program, run.program)).length >= runsMax;
-    for (const old of ended.filter(isOld)) this.#evictRun(old);
+    const finishedRuns = this.#finishedRuns();
+    const isOld = (run: Run, index: number): boolean =>
+      index < finishedRuns.length - endedRunsMax ||
+      finishedRuns.slice(index + 1).filter((later) => isSameApplication(later.program, run.program)).length >= runsMax;
+    for (const run of finishedRuns.filter(isOld)) this.#evictRun(run);
   }
 
   #evictRun(run: Run): void {
@@ -329,17 +343,18 @@ export class ProgramRegistry {
     this.#notify({ forgotten: [run.program.id] });
   }
 
-  #enforceLimits({ ended }: Run): void {
-    const evictedIds = [...ended].slice(0, -finishedActorsMax);
+  #enforceLimits({ finishedActorIds }: Run): void {
+    const evictedIds = [...finishedActorIds].slice(0, -finishedActorsMax);
     for (const id of evictedIds) {
-      ended.delete(id);
+      finishedActorIds.delete(id);
       this.#removeActorAndHistory(id);
     }
     if (this.#size > charactersMax) this.#evictUnusedDefinitions();
     // The longest histories are halved before any actor is evicted.
-    for (const history of [...this.#histories.values()].sort((one, other) => other.size - one.size)) {
+    for (const history of [...this.#histories.values()].sort((a, b) => b.size - a.size)) {
       if (this.#size <= charactersMax) break;
-      for (const half = history.size / 2; history.size > half; ) this.#evictOldestStep(history);
+      const targetSize = history.size / 2;
+      while (history.size > targetSize) this.#evictOldestStep(history);
     }
     for (const id of this.#actors.keys()) {
       if (this.#actors.size <= actorsMax && this.#size <= charactersMax) break;
@@ -352,10 +367,10 @@ export class ProgramRegistry {
 
   /** Evicts definitions that no retained actor uses. An application may create a new machine for every actor. */
   #evictUnusedDefinitions(): void {
-    const used = new Set([...this.#actors.values()].map(({ envelope }) => envelope.definition));
+    const usedKeys = new Set([...this.#actors.values()].map(({ envelope }) => envelope.definition));
     for (const { definitions } of this.#runs.values()) {
       for (const [key, definition] of definitions) {
-        if (used.has(key)) continue;
+        if (usedKeys.has(key)) continue;
         definitions.delete(key);
         this.#size -= jsonLength(definition);
       }
@@ -370,7 +385,7 @@ export class ProgramRegistry {
 /** The `runtime` value of a machine that is simulated from a file. */
 const simulatedRuntime = 'file';
 
-const summaryOf = ({
+const summarizeRun = ({
   end,
   endedAtMs,
   deliver,
@@ -386,18 +401,17 @@ const summaryOf = ({
   isRestored,
 });
 
-const isSameApplication = (one: Program, other: Program): boolean =>
-  one.name === other.name && one.runtime === other.runtime;
+const isSameApplication = (a: Program, b: Program): boolean => a.name === b.name && a.runtime === b.runtime;
 
 const isRunning = ({ snapshot }: ProgramEnvelope): boolean => snapshot?.status === 'active';
 
 const jsonLength = (value: unknown): number => JSON.stringify(value)?.length ?? 0;
 
 /** Applies an envelope to an actor's current state. */
-const applyEnvelope = (before: ProgramEnvelope | undefined, next: ProgramEnvelope): ProgramEnvelope => {
-  if (next.type === '@xstate.actor' || before === undefined) return { ...next, type: '@xstate.actor' };
-  if (next.snapshot === undefined) return before;
+const applyEnvelope = (previous: ProgramEnvelope | undefined, next: ProgramEnvelope): ProgramEnvelope => {
+  if (next.type === '@xstate.actor' || previous === undefined) return { ...next, type: '@xstate.actor' };
+  if (next.snapshot === undefined) return previous;
   const { atMs, number, snapshot } = next;
-  const { context = before.snapshot?.context } = snapshot;
-  return { ...before, atMs, number, snapshot: { ...snapshot, context } };
+  const { context = previous.snapshot?.context } = snapshot;
+  return { ...previous, atMs, number, snapshot: { ...snapshot, context } };
 };

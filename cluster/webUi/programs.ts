@@ -63,7 +63,7 @@ export interface ProgramHub {
   /** Handles requests under `/programs/`, and resolves with false for any other path. */
   handle(request: IncomingMessage, response: ServerResponse): Promise<boolean>;
   /** Adds an application that runs in this process. */
-  join(program: Program, deliver: (message: ProgramMessage) => void): HubMember;
+  join(program: Program, deliver: (message: ProgramMessage) => void): HubConnection;
   /** Resolves when all runs have been persisted. */
   close(): Promise<void>;
 }
@@ -74,14 +74,14 @@ interface HubOptions {
   readonly runs?: RunStore | undefined;
 }
 
-export interface HubMember {
+export interface HubConnection {
   report(part: Omit<Report, 'program'>): void;
   answer(answer: PreviewReply): void;
   leave(): void;
 }
 
 export const createProgramHub = ({ clock, runs }: HubOptions): ProgramHub => {
-  const registry = new ProgramRegistry({ clock, keep: (run) => runs?.save(run) });
+  const registry = new ProgramRegistry({ clock, persist: (run) => runs?.save(run) });
   void restoreRuns(registry, runs);
   return {
     handle: async (request, response) => {

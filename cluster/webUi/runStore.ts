@@ -17,10 +17,10 @@ const filesMax = 100;
 const readCharactersMax = 16_000_000;
 /** The size limit for the steps of one run. The newest steps are kept. */
 const runCharactersMax = 2_000_000;
-const version = 1;
+const formatVersion = 1;
 
 const storedRunSchema = z.object({
-  v: z.literal(version),
+  v: z.literal(formatVersion),
   program: programSchema,
   endedAtMs: z.number(),
   end: programExitSchema.optional(),
@@ -68,7 +68,7 @@ export class RunStore {
     const { program, endedAtMs } = run;
     const applicationHash = digest(JSON.stringify([program.runtime, program.name]), 12);
     const name = `${applicationHash}-${Math.round(endedAtMs)}-${digest(program.id, 16)}.json`;
-    const text = JSON.stringify({ v: version, ...redactRun(run) });
+    const text = JSON.stringify({ v: formatVersion, ...redactRun(run) });
     this.#writeQueue = this.#writeQueue.then(() => this.#write(name, text)).catch(() => {});
   }
 
@@ -83,20 +83,24 @@ export class RunStore {
     await writeFile(`${file}.new`, text, { mode: 0o600 });
     await rename(`${file}.new`, file);
     const names = await this.#listRunFiles();
-    const [, applicationHash, , run] = fileNamePattern.exec(name) ?? [];
-    const earlierCopies = names.filter((one) => one !== name && fileNamePattern.exec(one)?.[3] === run);
-    const surplus = names
-      .filter((one) => fileNamePattern.exec(one)?.[1] === applicationHash && !earlierCopies.includes(one))
+    const [, applicationHash, , runHash] = fileNamePattern.exec(name) ?? [];
+    const earlierCopies = names.filter(
+      (fileName) => fileName !== name && fileNamePattern.exec(fileName)?.[3] === runHash,
+    );
+    const surplusFiles = names
+      .filter(
+        (fileName) => fileNamePattern.exec(fileName)?.[1] === applicationHash && !earlierCopies.includes(fileName),
+      )
       .slice(0, -runsMax);
-    for (const one of new Set([...earlierCopies, ...surplus, ...names.slice(0, -filesMax)]))
-      await rm(join(this.#folder, one));
+    for (const fileName of new Set([...earlierCopies, ...surplusFiles, ...names.slice(0, -filesMax)]))
+      await rm(join(this.#folder, fileName));
   }
 
   /** Lists the run files by end time, oldest first. */
   async #listRunFiles(): Promise<readonly string[]> {
     const names = await readdir(this.#folder).catch(() => []);
-    const endOf = (name: string): number => Number(fileNamePattern.exec(name)?.[2]);
-    return names.filter((name) => fileNamePattern.test(name)).sort((one, other) => endOf(one) - endOf(other));
+    const parseEndTime = (name: string): number => Number(fileNamePattern.exec(name)?.[2]);
+    return names.filter((name) => fileNamePattern.test(name)).sort((a, b) => parseEndTime(a) - parseEndTime(b));
   }
 }
 
@@ -114,19 +118,19 @@ type Envelope = StoredRun['steps'][number];
 
 const redactRun = ({ actors, definitions, end, steps, ...run }: StoredRun): StoredRun => {
   let remainingCharacters = runCharactersMax;
-  const newest: Envelope[] = [];
+  const newestSteps: Envelope[] = [];
   for (const step of steps.toReversed()) {
-    const redacted = redactEnvelope(step);
-    remainingCharacters -= JSON.stringify(redacted).length;
+    const redactedStep = redactEnvelope(step);
+    remainingCharacters -= JSON.stringify(redactedStep).length;
     if (remainingCharacters < 0) break;
-    newest.push(redacted);
+    newestSteps.push(redactedStep);
   }
   return {
     ...run,
     end: redact(end) as StoredRun['end'],
     definitions: redact(definitions, true) as StoredRun['definitions'],
     actors: actors.map(redactEnvelope),
-    steps: newest.reverse(),
+    steps: newestSteps.reverse(),
   };
 };
 

@@ -44,7 +44,7 @@ interface ClusterWebUiOptions {
   readonly files: Pick<ClusterFiles, 'dir' | 'config'>;
   /** The role whose key is put into the URL. */
   readonly as: Extract<ClusterKey, 'viewer' | 'operator'>;
-  /** The port to listen on. See `ConsoleOptions` for the default. */
+  /** The port to listen on. See `WebUiOptions` for the default. */
   readonly port?: number | undefined;
   /** Records a timeline, so that a browser that connects later can show earlier events. */
   readonly gatherer?: Pick<Gatherer, 'gather'>;
@@ -58,13 +58,13 @@ export const serveClusterWebUi = async (
   { clock, env, onExit }: Pick<Caller, 'clock' | 'env' | 'onExit'>,
   { files, as, port, gatherer }: ClusterWebUiOptions,
 ): Promise<string> => {
-  const seedOf = (key: ClusterKey): string => readNkey(clusterPaths(files.dir).key(key)).seed;
+  const readSeed = (key: ClusterKey): string => readNkey(clusterPaths(files.dir).key(key)).seed;
   const { cluster: name, systemKey } = files.config;
   const websockets = listWebsocketAddresses(files);
-  const recording = gatherer === undefined ? undefined : recordTimeline(clock, gatherer);
-  const isKnown = (proof: string): boolean => {
+  const recorder = gatherer === undefined ? undefined : recordTimeline(clock, gatherer);
+  const isValidProof = (proof: string): boolean => {
     try {
-      return [seedOf('viewer'), seedOf('operator')].some((seed) => keyProof(seed) === proof);
+      return [readSeed('viewer'), readSeed('operator')].some((seed) => keyProof(seed) === proof);
     } catch {
       // The keys of a temporary cluster are deleted with it.
       return false;
@@ -72,7 +72,7 @@ export const serveClusterWebUi = async (
   };
   const logs = (id: string, sinceMs: number): readonly LogLine[] =>
     readLogs(clusterPaths(files.dir).logs, id, Math.max(sinceMs, clock.now() - logWindowMs));
-  const history = { isKnown, timeline: () => recording?.past(), logs };
+  const history = { isValidProof, timeline: () => recorder?.past(), logs };
   const cluster = { name, systemKey, websockets: () => websockets, past: history };
   const { url, close } = await serveConsole({
     clock,
@@ -81,10 +81,10 @@ export const serveClusterWebUi = async (
     programs: createProgramHub({ clock, runs: createRunStore(env) }),
   });
   onExit(() => {
-    recording?.end();
+    recorder?.end();
     return close();
   });
-  return `${url}/#${as}=${seedOf(as)}`;
+  return `${url}/#${as}=${readSeed(as)}`;
 };
 
 /** Returns the on-disk store for runs of inspected applications. All of this user's web UI servers share it. */
@@ -120,7 +120,7 @@ const recordTimeline = (clock: Clock, gatherer: Pick<Gatherer, 'gather'>) => {
 };
 
 /** The default port that inspected applications report to. */
-const consolePortDefault = 4290;
+const webUiPortDefault = 4290;
 const host = '127.0.0.1';
 /** Maximum number of open connections. It allows for several tabs, each with its own WebSocket. */
 const connectionsMax = 256;
@@ -130,14 +130,14 @@ const requestMsMax = 30_000;
 /** The cluster's recent history, which is served only to clients that hold a cluster key. */
 interface ClusterHistory {
   /** Whether `proof` is the `keyProof` of the viewer or operator key. */
-  isKnown(proof: string): boolean;
+  isValidProof(proof: string): boolean;
   /** Returns undefined if no timeline is being recorded. */
   timeline(): object | undefined;
   /** Returns the most recent log lines of a node or an actor, oldest first. */
   logs(id: string, sinceMs: number): readonly LogLine[];
 }
 
-interface ConsoleOptions {
+interface WebUiOptions {
   readonly clock: Clock;
   /** This is undefined if the web UI runs without a cluster. */
   readonly cluster:
@@ -154,28 +154,28 @@ interface ConsoleOptions {
   readonly programs: ProgramHub;
   /** The request handler for synced folders, if any are shown. */
   readonly folders?: Pick<ProgramHub, 'handle'>;
-  /** The default is `consolePortDefault`, or any free port if that one is in use. */
+  /** The default is `webUiPortDefault`, or any free port if that one is in use. */
   readonly port?: number | undefined;
 }
 
-interface Console {
+interface WebUiServer {
   /** The base URL, such as `http://127.0.0.1:4290`. */
   readonly url: string;
   close(): Promise<void>;
 }
 
 /** @throws a system error if the port cannot be opened */
-export const serveConsole = (options: ConsoleOptions): Promise<Console> => {
+export const serveConsole = (options: WebUiOptions): Promise<WebUiServer> => {
   const { port } = options;
-  return listen(options, port ?? consolePortDefault).catch((error: unknown) => {
+  return listen(options, port ?? webUiPortDefault).catch((error: unknown) => {
     if (port !== undefined || systemCodeOf(error) !== 'EADDRINUSE') throw error;
     return listen(options, 0);
   });
 };
 
-const listen = async (options: ConsoleOptions, port: number): Promise<Console> => {
+const listen = async (options: WebUiOptions, port: number): Promise<WebUiServer> => {
   const server = createServer((request, response) => void handleRequest(options, request, response));
-  const limits = { clock: options.clock, connectionsMax, requestMsMax, answerMsMax: Number.POSITIVE_INFINITY };
+  const limits = { clock: options.clock, connectionsMax, requestMsMax, responseMsMax: Number.POSITIVE_INFINITY };
   const connections = new Connections(server, limits);
   connections.watch(server);
   server.on('upgrade', (request, socket: Socket) => {
@@ -203,7 +203,7 @@ const securityHeaders = {
 };
 
 const handleRequest = async (
-  options: ConsoleOptions,
+  options: WebUiOptions,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> => {
@@ -223,18 +223,18 @@ const handleRequest = async (
       return writeResponse(request, response, toHttpErrorResponse(error));
     }
   }
-  const caching = file.isImmutable ? 'public, max-age=31536000, immutable' : 'no-cache';
-  const headers = { 'Content-Type': file.type, 'Content-Length': file.body.length, 'Cache-Control': caching };
+  const cacheControl = file.isImmutable ? 'public, max-age=31536000, immutable' : 'no-cache';
+  const headers = { 'Content-Type': file.type, 'Content-Length': file.body.length, 'Cache-Control': cacheControl };
   response.writeHead(200, { ...securityHeaders, ...headers });
   response.end(request.method === 'HEAD' ? undefined : file.body);
 };
 
 const apiResponse = (
-  { cluster, folders, server }: ConsoleOptions,
+  { cluster, folders, server }: WebUiOptions,
   path: string,
   { headers: { authorization = '' }, url = '' }: IncomingMessage,
 ): HttpResponse => {
-  if (cluster?.past.isKnown(authorization.replace(/^Bearer /, ''))) {
+  if (cluster?.past.isValidProof(authorization.replace(/^Bearer /, ''))) {
     const query = new URL(url, 'http://localhost').searchParams;
     const timeline = path === '/timeline' ? cluster.past.timeline() : undefined;
     if (timeline !== undefined) return jsonResponse(200, timeline);
@@ -288,7 +288,7 @@ const readStaticFile = async (path: string): Promise<StaticFile | undefined> => 
 // ── WebSocket proxy ─────────────────────────────────────────────────────────
 
 const handleUpgrade = async (
-  { cluster, clock, server }: ConsoleOptions,
+  { cluster, clock, server }: WebUiOptions,
   request: IncomingMessage,
   socket: Socket,
 ): Promise<void> => {
@@ -316,12 +316,15 @@ const listWebsocketAddresses = ({ dir, config }: Pick<ClusterFiles, 'dir' | 'con
   const validatorServers = names.flatMap((name) => readServerFile(join(nodes, name)) ?? []);
   const caFile = resolveTlsFiles(dir, config.nats.tls)?.caFile;
   const ca = caFile === undefined ? undefined : readFileSync(caFile, 'utf8');
-  const found = [config.nats, ...validatorServers].flatMap(({ url, websocketPort: port }) => {
+  const addresses = [config.nats, ...validatorServers].flatMap(({ url, websocketPort: port }) => {
     if (port === undefined) return [];
     const { host } = hostAndPort(url);
     return [{ host, port, ...(url.startsWith('tls:') || config.nats.tls !== undefined ? { tls: { ca } } : {}) }];
   });
-  return found.filter((one, at) => found.findIndex(({ host, port }) => host === one.host && port === one.port) === at);
+  return addresses.filter(
+    (address, index) =>
+      addresses.findIndex(({ host, port }) => host === address.host && port === address.port) === index,
+  );
 };
 
 const connectMsMax = 2_000;
@@ -362,9 +365,11 @@ const connectToServer = ({ host, port, tls }: WebsocketAddress, clock: Clock): P
       clock.cancel(timeout);
       resolve(socket);
     };
-    const name = isIpAddress(host) ? {} : { servername: host };
+    const serverNameOption = isIpAddress(host) ? {} : { servername: host };
     const socket =
-      tls === undefined ? connect({ host, port }, onConnect) : connectTls({ host, port, ...name, ...tls }, onConnect);
+      tls === undefined
+        ? connect({ host, port }, onConnect)
+        : connectTls({ host, port, ...serverNameOption, ...tls }, onConnect);
     const timeout = clock.after(connectMsMax, () => socket.destroy(new Error('no answer')));
     socket.on('error', () => {
       clock.cancel(timeout);

@@ -20,7 +20,7 @@ export interface Upstream {
 export const openUpstream = async (login: ServerLogin, clock: Clock): Promise<Upstream | undefined> => {
   const { servers, tls } = checkServers(login);
   for (const address of servers) {
-    const upstream = await deadline(clock, loginTimeoutMs, (signal) => open(address, tls, signal)).catch(
+    const upstream = await deadline(clock, loginTimeoutMs, (signal) => connectToServer(address, tls, signal)).catch(
       () => undefined,
     );
     if (upstream !== undefined) return upstream;
@@ -28,33 +28,37 @@ export const openUpstream = async (login: ServerLogin, clock: Clock): Promise<Up
   return undefined;
 };
 
-const open = async (address: string, tls: ServerTlsOptions | undefined, signal: AbortSignal): Promise<Upstream> => {
-  const at = address.lastIndexOf(':');
-  const host = address.slice(0, at).replace(/^\[|\]$/g, '');
-  const plain = connect({ host, port: Number(address.slice(at + 1)) });
+const connectToServer = async (
+  address: string,
+  tls: ServerTlsOptions | undefined,
+  signal: AbortSignal,
+): Promise<Upstream> => {
+  const colonIndex = address.lastIndexOf(':');
+  const host = address.slice(0, colonIndex).replace(/^\[|\]$/g, '');
+  const tcpSocket = connect({ host, port: Number(address.slice(colonIndex + 1)) });
   const chunks: Buffer[] = [];
   try {
     const info = await readServerInfo(
-      plain.on('data', (chunk: Buffer) => chunks.push(chunk)),
+      tcpSocket.on('data', (chunk: Buffer) => chunks.push(chunk)),
       signal,
     );
     if (info === undefined) throw new Error(`${address} is not a nats-server`);
-    plain.removeAllListeners('data');
-    const found = { greeting: Buffer.concat(chunks), nonce: info.nonce };
-    if (tls === undefined && !info.tls_required) return { ...found, socket: plain.pause() };
-    const read = (file: string | undefined) => (file === undefined ? undefined : readFileSync(file));
+    tcpSocket.removeAllListeners('data');
+    const handshake = { greeting: Buffer.concat(chunks), nonce: info.nonce };
+    if (tls === undefined && !info.tls_required) return { ...handshake, socket: tcpSocket.pause() };
+    const readOptionalFile = (file: string | undefined) => (file === undefined ? undefined : readFileSync(file));
     const socket = connectTls({
-      socket: plain,
+      socket: tcpSocket,
       host,
       ...(!isIpAddress(host) && { servername: host }),
-      ca: read(tls?.caFile),
-      cert: read(tls?.certFile),
-      key: read(tls?.keyFile),
+      ca: readOptionalFile(tls?.caFile),
+      cert: readOptionalFile(tls?.certFile),
+      key: readOptionalFile(tls?.keyFile),
     });
     await once(socket, 'secureConnect', { signal });
-    return { ...found, socket };
+    return { ...handshake, socket };
   } catch (error) {
-    plain.destroy();
+    tcpSocket.destroy();
     throw error;
   }
 };

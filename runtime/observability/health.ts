@@ -32,7 +32,7 @@ const requestTimeoutMs = 10_000;
 const headerBytesMax = 8_192;
 const secondsPerMs = 1e-3;
 /** Delays are rounded to hundredths of a millisecond. */
-const hundredths = 100;
+const hundredthsPerMs = 100;
 
 export interface HealthOptions {
   /** The address to listen on. Default: `127.0.0.1`. */
@@ -62,8 +62,8 @@ export interface HealthServer {
  */
 export class HealthPortError extends IsochronError {
   constructor(address: string, cause: unknown) {
-    const why = errorText(cause);
-    super('HEALTH_PORT', 503, `cannot serve health checks on ${address}: ${why}`, { cause, details: { address } });
+    const reason = errorText(cause);
+    super('HEALTH_PORT', 503, `cannot serve health checks on ${address}: ${reason}`, { cause, details: { address } });
   }
 }
 
@@ -76,37 +76,37 @@ export const serveHealth = async (options: HealthOptions): Promise<HealthServer>
   // The HTTP module is loaded lazily.
   const { createServer } = await import('node:http');
   const { clock, metrics, host = hostDefault, port } = options;
-  const lag = measureLoopLag(clock);
-  const stopGauges = registerProcessGauges(options, lag);
-  const release = (): void => {
+  const lagMeter = measureLoopLag(clock);
+  const stopGauges = registerProcessGauges(options, lagMeter);
+  const stopMeasuring = (): void => {
     stopGauges();
-    lag.close();
+    lagMeter.close();
   };
-  const server = createServer({ maxHeaderSize: headerBytesMax }, requestListener(createRoutes(options, lag)));
+  const server = createServer({ maxHeaderSize: headerBytesMax }, requestListener(createRoutes(options, lagMeter)));
   const onDropped = (): void => metrics.count('health_dropped_total');
   const connections = new Connections(server, {
     clock,
     requestMsMax: requestTimeoutMs,
-    answerMsMax: requestTimeoutMs,
+    responseMsMax: requestTimeoutMs,
     onDropped,
   });
   connections.watch(server);
   const close = (): Promise<void> => {
-    release();
+    stopMeasuring();
     return connections.close();
   };
   try {
     return { url: await listenOnPort(server, host, port), close };
   } catch (error) {
-    release();
+    stopMeasuring();
     throw new HealthPortError(addressText(host, port), error);
   }
 };
 
-const registerProcessGauges = ({ metrics, about }: HealthOptions, lag: LoopLagMeter): (() => void) => {
+const registerProcessGauges = ({ metrics, about }: HealthOptions, lagMeter: LoopLagMeter): (() => void) => {
   metrics.gauge('info', 1, about);
   return metrics.beforeRead(() => {
-    for (const [stat, ms] of Object.entries(lag.read())) {
+    for (const [stat, ms] of Object.entries(lagMeter.read())) {
       metrics.gauge('loop_lag_seconds', ms * secondsPerMs, { stat });
     }
   });
@@ -116,17 +116,17 @@ const registerProcessGauges = ({ metrics, about }: HealthOptions, lag: LoopLagMe
 
 type Routes = Readonly<Record<string, () => HttpResponse | Promise<HttpResponse>>>;
 
-const createRoutes = ({ clock, metrics, checks, about }: HealthOptions, lag: LoopLagMeter): Routes => {
+const createRoutes = ({ clock, metrics, checks, about }: HealthOptions, lagMeter: LoopLagMeter): Routes => {
   const startedAtMs = clock.elapsed();
   const { node } = about;
   // Load prom-client at startup rather than at the first scrape, because loading blocks the event loop for 50 ms.
   const processRegistry = loadProcessMetrics();
   processRegistry.catch(() => undefined);
-  let rendering: Promise<HttpResponse> | undefined;
+  let pendingScrape: Promise<HttpResponse> | undefined;
   const runChecks = async (): Promise<readonly Check[]> => {
-    const found = await checks();
-    for (const { name, ready } of found) metrics.gauge('ready', ready ? 1 : 0, { check: name });
-    return found;
+    const results = await checks();
+    for (const { name, ready } of results) metrics.gauge('ready', ready ? 1 : 0, { check: name });
+    return results;
   };
   const render = async (): Promise<HttpResponse> => {
     // A check that throws fails `/readyz`, but the other metrics must still be served.
@@ -137,25 +137,27 @@ const createRoutes = ({ clock, metrics, checks, about }: HealthOptions, lag: Loo
   return {
     '/livez': () => {
       const uptimeMs = Math.round(clock.elapsed() - startedAtMs);
-      return jsonResponse(200, { alive: true, node, uptimeMs, loopLagMs: roundedLag(lag) });
+      return jsonResponse(200, { alive: true, node, uptimeMs, loopLagMs: roundedLag(lagMeter) });
     },
     '/readyz': async () => {
-      const found = await runChecks();
-      const ready = found.every((check) => check.ready);
-      return jsonResponse(ready ? 200 : 503, { ready, node, checks: found });
+      const results = await runChecks();
+      const ready = results.every((check) => check.ready);
+      return jsonResponse(ready ? 200 : 503, { ready, node, checks: results });
     },
     '/metrics': () => {
       // Concurrent scrapes share one rendering.
-      rendering ??= render().finally(() => {
-        rendering = undefined;
+      pendingScrape ??= render().finally(() => {
+        pendingScrape = undefined;
       });
-      return rendering;
+      return pendingScrape;
     },
   };
 };
 
-const roundedLag = (lag: LoopLagMeter): Readonly<Record<string, number>> =>
-  Object.fromEntries(Object.entries(lag.read()).map(([stat, ms]) => [stat, Math.round(ms * hundredths) / hundredths]));
+const roundedLag = (lagMeter: LoopLagMeter): Readonly<Record<string, number>> =>
+  Object.fromEntries(
+    Object.entries(lagMeter.read()).map(([stat, ms]) => [stat, Math.round(ms * hundredthsPerMs) / hundredthsPerMs]),
+  );
 
 const allowedMethods = 'GET, HEAD';
 
@@ -203,21 +205,24 @@ const transitionalStatuses: ReadonlySet<TreeNode['status']> = new Set(['starting
 
 export const flattenTree = (tree: TreeNode): TreeNode[] => [tree, ...tree.children.flatMap(flattenTree)];
 
-/** A readiness check that passes while the tree is running, its store's files are in place, and no child is starting, restarting or stopping. */
+/**
+ * A readiness check that passes while the tree is running, its store's files are in place, and no child is starting,
+ * restarting or stopping.
+ */
 export const checkTree = (tree: TreeNode): Check => {
   if (tree.status === 'stopped') return { name: 'tree', ready: false, reason: 'stopped' };
   const storeLoss = tree.checks?.find(({ name, ready }) => name === 'store' && !ready)?.reason;
   if (storeLoss !== undefined) return { name: 'tree', ready: false, reason: storeLoss };
-  const [root, ...units] = flattenTree(tree).filter(({ status }) => transitionalStatuses.has(status));
-  if (root === undefined) return { name: 'tree', ready: true };
+  const [firstNode, ...otherNodes] = flattenTree(tree).filter(({ status }) => transitionalStatuses.has(status));
+  if (firstNode === undefined) return { name: 'tree', ready: true };
   // List the children rather than the root, which is in transition whenever one of its children is.
-  const named = root === tree && units.length > 0 ? units : [root, ...units];
-  const omittedCount = named.length - listedChildrenMax;
-  const texts = named.slice(0, listedChildrenMax).map(({ id, status }) => `${id} ${status}`);
+  const listedNodes = firstNode === tree && otherNodes.length > 0 ? otherNodes : [firstNode, ...otherNodes];
+  const omittedCount = listedNodes.length - listedChildrenMax;
+  const descriptions = listedNodes.slice(0, listedChildrenMax).map(({ id, status }) => `${id} ${status}`);
   return {
     name: 'tree',
     ready: false,
-    reason: texts.join(', ') + (omittedCount > 0 ? ` and ${omittedCount} more` : ''),
+    reason: descriptions.join(', ') + (omittedCount > 0 ? ` and ${omittedCount} more` : ''),
   };
 };
 

@@ -28,8 +28,8 @@ export const errorResponse = (
 ): HttpResponse => jsonResponse(status, { error: { code, message, details: {} } }, headers);
 
 /** Writes the response and closes the connection, so that idle clients hold no resources. */
-export const writeResponse = ({ method }: IncomingMessage, response: ServerResponse, answer: HttpResponse): void => {
-  const { status, type, body, headers } = answer;
+export const writeResponse = ({ method }: IncomingMessage, response: ServerResponse, reply: HttpResponse): void => {
+  const { status, type, body, headers } = reply;
   response.writeHead(status, {
     'Content-Type': type,
     'Content-Length': Buffer.byteLength(body),
@@ -62,7 +62,7 @@ export interface ConnectionLimits {
   /** How long a client may take to send a request, measured from the connection or from the previous response. */
   readonly requestMsMax: number;
   /** The timeout from a complete request until the client has read the response. Use `Infinity` for streams. */
-  readonly answerMsMax: number;
+  readonly responseMsMax: number;
   readonly onDropped?: () => void;
 }
 
@@ -79,7 +79,7 @@ interface Connection {
  * Identifies a client by its address, because TLS wraps the accepted socket in another one and gRPC exposes only the
  * address.
  */
-const connectionKeyOf = (socket: Socket): Socket | string =>
+const connectionKey = (socket: Socket): Socket | string =>
   socket.remoteAddress === undefined ? socket : `${socket.remoteAddress}:${socket.remotePort}`;
 
 /**
@@ -91,7 +91,7 @@ export class Connections {
   readonly #server: Server;
   readonly #limits: ConnectionLimits;
   /** The open connections, least recently served first. */
-  readonly #open = new Map<Socket | string, Connection>();
+  readonly #connections = new Map<Socket | string, Connection>();
 
   constructor(server: Server, limits: ConnectionLimits) {
     this.#server = server;
@@ -100,7 +100,7 @@ export class Connections {
   }
 
   get size(): number {
-    return this.#open.size;
+    return this.#connections.size;
   }
 
   /** Tracks the requests of an HTTP server that serves these connections. */
@@ -126,15 +126,15 @@ export class Connections {
    * response.
    */
   beginRequest(client: Socket | string): () => void {
-    const peer = typeof client === 'string' ? client : connectionKeyOf(client);
-    const connection = this.#open.get(peer);
+    const key = typeof client === 'string' ? client : connectionKey(client);
+    const connection = this.#connections.get(key);
     if (connection === undefined) return () => undefined;
     connection.activeRequests++;
-    this.#setTimeout(connection, this.#limits.answerMsMax);
+    this.#setTimeout(connection, this.#limits.responseMsMax);
     return () => {
-      if (--connection.activeRequests > 0 || this.#open.get(peer) !== connection) return;
-      this.#open.delete(peer);
-      this.#open.set(peer, connection);
+      if (--connection.activeRequests > 0 || this.#connections.get(key) !== connection) return;
+      this.#connections.delete(key);
+      this.#connections.set(key, connection);
       this.#setTimeout(connection, this.#limits.requestMsMax);
     };
   }
@@ -143,27 +143,27 @@ export class Connections {
   close(): Promise<void> {
     return new Promise((resolve) => {
       this.#server.close(() => resolve());
-      for (const { socket } of this.#open.values()) socket.destroy();
+      for (const { socket } of this.#connections.values()) socket.destroy();
     });
   }
 
   #accept(socket: Socket): void {
-    const peer = connectionKeyOf(socket);
+    const key = connectionKey(socket);
     const connection: Connection = {
       socket,
       address: socket.remoteAddress ?? '',
       activeRequests: 0,
       timeout: undefined,
     };
-    this.#open.set(peer, connection);
+    this.#connections.set(key, connection);
     this.#setTimeout(connection, this.#limits.requestMsMax);
     // The client may reset the connection before Node's server has added its own error listener.
     socket.on('error', () => undefined);
     socket.once('close', () => {
       this.#setTimeout(connection, Number.POSITIVE_INFINITY);
-      if (this.#open.get(peer) === connection) this.#open.delete(peer);
+      if (this.#connections.get(key) === connection) this.#connections.delete(key);
     });
-    if (this.#open.size > (this.#limits.connectionsMax ?? connectionsMax)) this.#evict();
+    if (this.#connections.size > (this.#limits.connectionsMax ?? connectionsMax)) this.#evict();
   }
 
   #setTimeout(connection: Connection, ms: number): void {
@@ -176,11 +176,11 @@ export class Connections {
   /** Evicts the longest-idle connection of the address that has the most connections. */
   #evict(): void {
     const counts = new Map<string, number>();
-    for (const { address } of this.#open.values()) counts.set(address, (counts.get(address) ?? 0) + 1);
+    for (const { address } of this.#connections.values()) counts.set(address, (counts.get(address) ?? 0) + 1);
     const highestCount = Math.max(...counts.values());
-    const candidates = [...this.#open].filter(([, { address }]) => counts.get(address) === highestCount);
-    const [peer, connection] = candidates.find(([, { activeRequests }]) => activeRequests === 0) ?? candidates[0] ?? [];
-    if (peer !== undefined) this.#open.delete(peer);
+    const candidates = [...this.#connections].filter(([, { address }]) => counts.get(address) === highestCount);
+    const [key, connection] = candidates.find(([, { activeRequests }]) => activeRequests === 0) ?? candidates[0] ?? [];
+    if (key !== undefined) this.#connections.delete(key);
     connection?.socket.destroy();
     this.#limits.onDropped?.();
   }

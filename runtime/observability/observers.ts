@@ -43,18 +43,18 @@ export class Observers {
   readonly #emittedListeners = new WeakSet<Observer>();
   readonly #leases = new Map<string, WatchLease>();
 
-  /** @param look returns an actor's state without activating it */
-  constructor(world: World, directory: Directory, look: (id: string) => ReturnType<Destination['peek']>) {
+  /** @param readView returns an actor's state without activating it */
+  constructor(world: World, directory: Directory, readView: (id: string) => ReturnType<Destination['peek']>) {
     this.#world = world;
     this.#directory = directory;
-    this.#readView = look;
+    this.#readView = readView;
   }
 
-  /** Observes a child's dispatches or, with `emitted`, its emitted events. Returns a function that unsubscribes. */
-  watch(id: string, observer: Observer, emitted = false): () => void {
+  /** Observes a child's dispatches or, with `wantsEmitted`, its emitted events. Returns a function that unsubscribes. */
+  watch(id: string, observer: Observer, wantsEmitted = false): () => void {
     const watchers = this.#watchers.get(id) ?? new Set();
-    const guarded: Observer = (event, snapshot, taken, isEmitted = false) => {
-      if (isEmitted !== emitted) return;
+    const guardedObserver: Observer = (event, snapshot, taken, isEmitted = false) => {
+      if (isEmitted !== wantsEmitted) return;
       try {
         observer(event, snapshot, taken);
       } catch (error) {
@@ -63,13 +63,13 @@ export class Observers {
       }
     };
     const unwatch = (): void => {
-      watchers.delete(guarded);
+      watchers.delete(guardedObserver);
       if (watchers.size === 0 && this.#watchers.get(id) === watchers) this.#watchers.delete(id);
       this.#updateObservers(id);
     };
     this.#watchers.set(id, watchers);
-    watchers.add(guarded);
-    if (emitted) this.#emittedListeners.add(guarded);
+    watchers.add(guardedObserver);
+    if (wantsEmitted) this.#emittedListeners.add(guardedObserver);
     this.#updateObservers(id);
     return unwatch;
   }
@@ -98,9 +98,9 @@ export class Observers {
     const child = this.#directory.idOf(actor);
     const id = key === undefined ? child : `${child}/${idPartOf(actor, key)}`;
     const isNew = !this.#leases.has(id) || this.#runningUnit(id) === undefined;
-    const current = isNew || joins ? await this.#readView(id) : undefined;
-    const lease = this.#leases.get(id) ?? this.#newLease(id, actor, key);
-    if (current !== undefined) lease.publisher.present(current);
+    const currentView = isNew || joins ? await this.#readView(id) : undefined;
+    const lease = this.#leases.get(id) ?? this.#createLease(id, actor, key);
+    if (currentView !== undefined) lease.publisher.publishState(currentView);
     if (lease.timer !== undefined) clock.cancel(lease.timer);
     lease.timer = clock.after(ttlMs, () => this.#endLease(id));
     return { subject: `live.${bus.node}.${actor}`, ttlMs };
@@ -111,12 +111,12 @@ export class Observers {
     for (const id of this.#leases.keys()) this.#endLease(id);
   }
 
-  #newLease(id: string, actor: string, key: string | undefined): WatchLease {
+  #createLease(id: string, actor: string, key: string | undefined): WatchLease {
     const publisher = new LivePublisher(this.#world, actor, { actor: id, ...(key !== undefined && { key }) });
-    const unwatch = this.watch(id, (event, snapshot, taken) => publisher.step(event, snapshot, taken));
+    const unwatch = this.watch(id, (event, snapshot, taken) => publisher.publishStep(event, snapshot, taken));
     const unsubscribe = this.#directory.notices.hear(id, (notice) => {
       if (notice.type === 'started') void this.#publishCurrent(id, publisher);
-      if (notice.type === 'ended') publisher.ended(notice.reason);
+      if (notice.type === 'ended') publisher.publishExit(notice.reason);
     });
     const release = (): void => {
       unwatch();
@@ -132,7 +132,7 @@ export class Observers {
   async #publishCurrent(id: string, publisher: LivePublisher): Promise<void> {
     try {
       const view = await this.#readView(id);
-      if (view !== undefined) publisher.present(view);
+      if (view !== undefined) publisher.publishState(view);
     } catch (error) {
       // The actor has already exited again. The next incarnation is published instead.
       this.#world.log.debug('actor_not_shown', { unit: id, error: errorText(error) });
@@ -209,44 +209,44 @@ class LivePublisher {
   }
 
   /** Publishes the actor's current state. */
-  present(view: MachineView): void {
-    this.#enqueue('@xstate.actor', { snapshot: this.#snapshotOf(view, true) });
-    this.#publish();
+  publishState(view: MachineView): void {
+    this.#enqueue('@xstate.actor', { snapshot: this.#serializeSnapshot(view, true) });
+    this.#flush();
   }
 
   /** Publishes an event, the resulting state and the transitions taken. */
-  step(event: AnyEventObject, view: MachineView, taken: readonly TakenTransition[]): void {
+  publishStep(event: AnyEventObject, view: MachineView, taken: readonly TakenTransition[]): void {
     const isWithinRate = this.#throttleDelayMs() === 0;
     const payload = isWithinRate ? this.#truncate(event, eventBytesMax).value : { type: event.type, cut: true };
     this.#enqueue('@xstate.event', { event: payload, source: eventSourceOf(event) });
-    this.#enqueue('@xstate.snapshot', { event: payload, snapshot: this.#snapshotOf(view, isWithinRate), taken });
+    this.#enqueue('@xstate.snapshot', { event: payload, snapshot: this.#serializeSnapshot(view, isWithinRate), taken });
     const waitMs = this.#writeBudgetUsedUntilMs - immediateWritesMax * writeIntervalMs - this.#world.clock.elapsed();
-    if (waitMs <= 0) this.#publish();
-    else this.#writeTimer ??= this.#world.clock.after(waitMs, () => this.#publish());
+    if (waitMs <= 0) this.#flush();
+    else this.#writeTimer ??= this.#world.clock.after(waitMs, () => this.#flush());
     if (!isWithinRate) this.#scheduleCatchUp(view);
   }
 
   /** Publishes a failure as the outcome of the event that the actor was handling. */
-  ended(reason: ExitReason): void {
+  publishExit(reason: ExitReason): void {
     if (reason.type === 'normal' || reason.type === 'shutdown' || this.#lastPublishedState === undefined) return;
     const type = 'at' in reason && reason.at?.event ? reason.at.event : 'xstate.stop';
     const { value, tags } = this.#lastPublishedState;
     const message = reason.type === 'error' ? reason.message : describeExit(reason);
     const snapshot = { value, tags: [...tags], status: 'error', error: { name: 'Error', message }, cut: true };
     this.#enqueue('@xstate.snapshot', { event: { type }, snapshot });
-    this.#publish();
+    this.#flush();
   }
 
   close(): void {
     if (this.#catchUpTimer !== undefined) this.#world.clock.cancel(this.#catchUpTimer);
-    this.#publish();
+    this.#flush();
   }
 
   #enqueue(type: string, content: object): void {
     this.#batch.push({ v: envelopeVersion, type, ...this.#identity, atMs: this.#world.clock.now(), ...content });
   }
 
-  #publish(): void {
+  #flush(): void {
     const { bus, clock, log } = this.#world;
     if (this.#writeTimer !== undefined) clock.cancel(this.#writeTimer);
     this.#writeTimer = undefined;
@@ -261,20 +261,20 @@ class LivePublisher {
     }
   }
 
-  #snapshotOf(view: MachineView, withContext: boolean): object {
+  #serializeSnapshot(view: MachineView, withContext: boolean): object {
     const { value, tags, context, status } = view;
     this.#lastPublishedState = { value, tags };
     const state = { value, tags: [...tags], status };
     if (!withContext) return { ...state, cut: true };
-    const { value: shown, isCut } = this.#truncate(context, contextBytesMax);
-    return { ...state, context: shown, ...(isCut && { cut: true }) };
+    const { value: contextCopy, isCut } = this.#truncate(context, contextBytesMax);
+    return { ...state, context: contextCopy, ...(isCut && { cut: true }) };
   }
 
   #truncate(value: unknown, bytesMax: number): { readonly value: unknown; readonly isCut: boolean } {
-    const found = toBoundedPlainData(value, bytesMax);
+    const copy = toBoundedPlainData(value, bytesMax);
     this.#dataBudgetUsedUntilMs =
-      Math.max(this.#dataBudgetUsedUntilMs, this.#world.clock.elapsed()) + found.bytes / bytesPerMs;
-    return found;
+      Math.max(this.#dataBudgetUsedUntilMs, this.#world.clock.elapsed()) + copy.bytes / bytesPerMs;
+    return copy;
   }
 
   /** Returns how long the rate limit suppresses further data. */
@@ -286,7 +286,7 @@ class LivePublisher {
     this.#lastView = view;
     this.#catchUpTimer ??= this.#world.clock.after(this.#throttleDelayMs(), () => {
       this.#catchUpTimer = undefined;
-      if (this.#lastView !== undefined) this.present(this.#lastView);
+      if (this.#lastView !== undefined) this.publishState(this.#lastView);
     });
   }
 }

@@ -28,10 +28,10 @@ const definitionDataFields = ['context', 'input', 'params'];
 export const toPlainData = (value: unknown, options: CopyOptions = {}): unknown =>
   toBoundedPlainData(value, Number.MAX_SAFE_INTEGER, { bytes: 'unchanged', errors: 'brief', ...options }).value;
 
-const redacted = '[redacted]';
+const redactedText = '[redacted]';
 /** Marks omitted content. */
 const ellipsis = '…';
-const unreadable = '(unreadable)';
+const unreadableText = '(unreadable)';
 const credentialsLengthMax = 1_024;
 const shortNameLengthMax = 48;
 /** The approximate JSON size of a number, a boolean or a container's brackets. */
@@ -60,15 +60,16 @@ export const toPlainDefinition = (config: unknown): unknown =>
  * called. It never throws, even if a getter or proxy does.
  */
 export const toBoundedPlainData = (value: unknown, bytesMax: number, options: CopyOptions = {}): BoundedCopy => {
-  const whole = new BoundedCopier(bytesMax, options, false);
-  const found = whole.of(value, 0);
-  if (!whole.isCut) return { value: found, bytes: bytesMax - whole.left, isCut: false };
-  const shared = new BoundedCopier(bytesMax, options, true);
-  return { value: shared.of(value, 0), bytes: bytesMax - shared.left, isCut: true };
+  const copier = new BoundedCopier(bytesMax, options, false);
+  const copy = copier.copy(value, 0);
+  if (!copier.isCut) return { value: copy, bytes: bytesMax - copier.bytesLeft, isCut: false };
+  // The value is too large. Copy it again with a split budget, so that one large field does not hide the later ones.
+  const splittingCopier = new BoundedCopier(bytesMax, options, true);
+  return { value: splittingCopier.copy(value, 0), bytes: bytesMax - splittingCopier.bytesLeft, isCut: true };
 };
 
 class BoundedCopier {
-  left: number;
+  bytesLeft: number;
   isCut = false;
   readonly #depthMax: number;
   readonly #options: CopyOptions;
@@ -79,97 +80,105 @@ class BoundedCopier {
   /** The containers that enclose the current value. */
   readonly #ancestors: object[] = [];
 
-  constructor(bytesMax: number, options: CopyOptions, isShared: boolean) {
-    this.left = bytesMax;
+  constructor(bytesMax: number, options: CopyOptions, splitsBudget: boolean) {
+    this.bytesLeft = bytesMax;
     this.#options = options;
     this.#depthMax = options.depthMax ?? depthMax;
     this.#position = options.isDefinition ? 'definition' : 'data';
-    this.#splitsBudget = isShared;
+    this.#splitsBudget = splitsBudget;
   }
 
-  /** Copies a value, leaving at least `floor` bytes of the budget unused. */
-  of(value: unknown, floor: number): unknown {
+  /** Copies a value, leaving at least `reservedBytes` of the budget unused. */
+  copy(value: unknown, reservedBytes: number): unknown {
     const depth = this.#ancestors.length;
     try {
-      return this.#copyValue(value, floor);
+      return this.#copyValue(value, reservedBytes);
     } catch {
       this.#ancestors.length = depth;
-      return unreadable;
+      return unreadableText;
     }
   }
 
-  #copyValue(value: unknown, floor: number): unknown {
+  #copyValue(value: unknown, reservedBytes: number): unknown {
     const isSecret = this.#position === 'secret' && (typeof value === 'string' || value instanceof Uint8Array);
-    if (isSecret) return this.#copyText(redacted, floor);
-    if (typeof value === 'string') return this.#copyText(value, floor);
-    this.left -= smallValueBytes;
+    if (isSecret) return this.#copyText(redactedText, reservedBytes);
+    if (typeof value === 'string') return this.#copyText(value, reservedBytes);
+    this.bytesLeft -= smallValueBytes;
     if (typeof value === 'function') {
       // XState's `and`, `or` and `not` hold the guards that they combine.
       const guards: unknown = Reflect.get(value, 'guards');
-      return { type: functionText(value), ...(Array.isArray(guards) && { guards: this.#copyList(guards, floor) }) };
+      return {
+        type: functionText(value),
+        ...(Array.isArray(guards) && { guards: this.#copyList(guards, reservedBytes) }),
+      };
     }
     if (typeof value === 'bigint' || typeof value === 'symbol' || value instanceof RegExp) return String(value);
     if (typeof value === 'number') return Number.isFinite(value) ? value : String(value);
     if (typeof value !== 'object' || value === null) return value;
     if (this.#options.bytes === 'length' && ArrayBuffer.isView(value)) return `${value.byteLength} bytes`;
-    if (value instanceof Uint8Array) return this.#copyBytes(value, floor);
-    if (value instanceof Error) return this.#copyError(value, floor);
-    return elementText(value) ?? this.#copyContainer(value, floor);
+    if (value instanceof Uint8Array) return this.#copyBytes(value, reservedBytes);
+    if (value instanceof Error) return this.#copyError(value, reservedBytes);
+    return elementText(value) ?? this.#copyContainer(value, reservedBytes);
   }
 
   /** Copies an error. The stack comes last, so that it is the first part to be truncated. */
-  #copyError(error: Error, floor: number): unknown {
+  #copyError(error: Error, reservedBytes: number): unknown {
     if (this.#ancestors.length === this.#depthMax || this.#ancestors.includes(error)) return ellipsis;
     const { name, cause, stack } = error;
-    if (this.#options.errors === 'text') return this.#copyText(`${name}: ${error.message}`, floor);
-    const message = this.#copyText(error.message, floor);
+    if (this.#options.errors === 'text') return this.#copyText(`${name}: ${error.message}`, reservedBytes);
+    const message = this.#copyText(error.message, reservedBytes);
     if (this.#options.errors === 'brief') return { name, message };
     this.#ancestors.push(error);
-    const causeField = cause === undefined ? {} : { cause: this.of(cause, floor) };
+    const causeField = cause === undefined ? {} : { cause: this.copy(cause, reservedBytes) };
     this.#ancestors.pop();
-    return { name, message, ...causeField, ...(typeof stack === 'string' && { stack: this.#copyText(stack, floor) }) };
+    return {
+      name,
+      message,
+      ...causeField,
+      ...(typeof stack === 'string' && { stack: this.#copyText(stack, reservedBytes) }),
+    };
   }
 
-  #copyContainer(value: object, floor: number): unknown {
+  #copyContainer(value: object, reservedBytes: number): unknown {
     // Like a function, an invoked actor is shown by its name.
     if ('getInitialSnapshot' in value) return { type: String((value as { readonly id?: unknown }).id ?? 'inline') };
     const { toJSON } = value as { readonly toJSON?: unknown };
     const source: unknown = typeof toJSON === 'function' ? toJSON.call(value) : value;
-    if (typeof source !== 'object' || source === null) return this.of(source, floor);
+    if (typeof source !== 'object' || source === null) return this.copy(source, reservedBytes);
     if (this.#ancestors.length === this.#depthMax || this.#ancestors.includes(source)) return ellipsis;
     this.#ancestors.push(source);
     const copy = isList(source)
-      ? this.#copyList(source, floor)
-      : this.#copyRecord(source as Record<string, unknown>, floor);
+      ? this.#copyList(source, reservedBytes)
+      : this.#copyRecord(source as Record<string, unknown>, reservedBytes);
     this.#ancestors.pop();
     return copy;
   }
 
-  #copyList(source: Iterable<unknown>, floor: number): unknown[] {
+  #copyList(source: Iterable<unknown>, reservedBytes: number): unknown[] {
     const copy: unknown[] = [];
     // An item of an array is read by its index, because it may have a getter that throws.
     for (const item of Array.isArray(source) ? source.keys() : source) {
-      if (this.#isFull(floor)) return [...copy, ellipsis];
-      if (Array.isArray(source)) copy.push(this.#copyPart(source, item as number, floor));
-      else if (source instanceof Map) copy.push(this.#copyEntry(item as [unknown, unknown], floor));
-      else copy.push(this.of(item, floor));
+      if (this.#isFull(reservedBytes)) return [...copy, ellipsis];
+      if (Array.isArray(source)) copy.push(this.#copyPart(source, item as number, reservedBytes));
+      else if (source instanceof Map) copy.push(this.#copyEntry(item as [unknown, unknown], reservedBytes));
+      else copy.push(this.copy(item, reservedBytes));
     }
     return copy;
   }
 
-  #copyEntry([key, value]: readonly [unknown, unknown], floor: number): unknown[] {
+  #copyEntry([key, value]: readonly [unknown, unknown], reservedBytes: number): unknown[] {
     const name = typeof key === 'string' ? key : '';
-    return [this.of(key, floor), this.#copyField({ [name]: value }, name, floor)];
+    return [this.copy(key, reservedBytes), this.#copyField({ [name]: value }, name, reservedBytes)];
   }
 
-  #copyRecord(source: Readonly<Record<string, unknown>>, floor: number): Record<string, unknown> {
+  #copyRecord(source: Readonly<Record<string, unknown>>, reservedBytes: number): Record<string, unknown> {
     const copy: Record<string, unknown> = {};
     const keys = Object.keys(source);
-    for (const [at, key] of keys.entries()) {
-      if (this.#isFull(floor)) return { ...copy, [ellipsis]: ellipsis };
-      const name = this.#copyName(key, floor);
-      const reserve = this.#splitsBudget && at + 1 < keys.length ? (this.left - floor) / 2 : 0;
-      const value = this.#copyField(source, key, floor + reserve);
+    for (const [index, key] of keys.entries()) {
+      if (this.#isFull(reservedBytes)) return { ...copy, [ellipsis]: ellipsis };
+      const name = this.#copyName(key, reservedBytes);
+      const reserve = this.#splitsBudget && index + 1 < keys.length ? (this.bytesLeft - reservedBytes) / 2 : 0;
+      const value = this.#copyField(source, key, reservedBytes + reserve);
       // An assignment to `__proto__` would change the prototype.
       if (key === '__proto__') Object.defineProperty(copy, key, { value, enumerable: true });
       else copy[name] = value;
@@ -177,60 +186,60 @@ class BoundedCopier {
     return copy;
   }
 
-  /** A name may be a URL with credentials, or be long enough to use up the budget. */
-  #copyName(key: string, floor: number): string {
-    if (key.length > shortNameLengthMax || key.includes('@')) return this.#copyText(key, floor);
-    this.left -= key.length;
+  /** Copies a field name. It is treated as text if it could be a URL with credentials, or could use up the budget. */
+  #copyName(key: string, reservedBytes: number): string {
+    if (key.length > shortNameLengthMax || key.includes('@')) return this.#copyText(key, reservedBytes);
+    this.bytesLeft -= key.length;
     return key;
   }
 
-  #copyField(source: Readonly<Record<string, unknown>>, key: string, floor: number): unknown {
-    const outer = this.#position;
-    if (outer !== 'definition' || definitionDataFields.includes(key))
+  #copyField(source: Readonly<Record<string, unknown>>, key: string, reservedBytes: number): unknown {
+    const outerPosition = this.#position;
+    if (outerPosition !== 'definition' || definitionDataFields.includes(key))
       this.#position = isSecretName(key) ? 'secret' : 'data';
-    const copy = this.#copyPart(source, key, floor);
-    this.#position = outer;
+    const copy = this.#copyPart(source, key, reservedBytes);
+    this.#position = outerPosition;
     return copy;
   }
 
   /** Copies one field or item. If its getter throws, only this part is marked as unreadable. */
-  #copyPart(source: object, key: string | number, floor: number): unknown {
+  #copyPart(source: object, key: string | number, reservedBytes: number): unknown {
     try {
-      return this.of(Reflect.get(source, key), floor);
+      return this.copy(Reflect.get(source, key), reservedBytes);
     } catch (error) {
       // For a part that could not be copied from a thread, the error says why.
-      return this.#options.errors === 'brief' ? this.of(error, floor) : unreadable;
+      return this.#options.errors === 'brief' ? this.copy(error, reservedBytes) : unreadableText;
     }
   }
 
-  #isFull(floor: number): boolean {
-    if (this.left > floor) return false;
+  #isFull(reservedBytes: number): boolean {
+    if (this.bytesLeft > reservedBytes) return false;
     this.isCut = true;
     return true;
   }
 
-  #copyText(whole: string, floor: number): string {
-    const available = Math.max(Math.floor(this.left - floor), 0);
+  #copyText(fullText: string, reservedBytes: number): string {
+    const availableBytes = Math.max(Math.floor(this.bytesLeft - reservedBytes), 0);
     // Redact before truncating, because half a credential would not be recognised. Only the visible part and a margin
     // are searched.
-    const isLong = whole.length > available + credentialsLengthMax;
-    const text = withoutSecrets(isLong ? whole.slice(0, available + credentialsLengthMax) : whole);
-    if (!isLong && text.length <= available) {
-      this.left -= text.length + 2;
+    const isLong = fullText.length > availableBytes + credentialsLengthMax;
+    const text = withoutSecrets(isLong ? fullText.slice(0, availableBytes + credentialsLengthMax) : fullText);
+    if (!isLong && text.length <= availableBytes) {
+      this.bytesLeft -= text.length + 2;
       return text;
     }
     this.isCut = true;
-    this.left -= available;
-    return text.slice(0, available) + ellipsis;
+    this.bytesLeft -= availableBytes;
+    return text.slice(0, availableBytes) + ellipsis;
   }
 
-  #copyBytes(bytes: Uint8Array, floor: number): unknown {
+  #copyBytes(bytes: Uint8Array, reservedBytes: number): unknown {
     if (this.#options.bytes === 'unchanged') return bytes;
-    const available = Math.max((this.left - floor) >> 1, 0);
-    if (bytes.length <= available) return this.#copyText(toHex(bytes), floor);
+    const availableBytes = Math.max((this.bytesLeft - reservedBytes) >> 1, 0);
+    if (bytes.length <= availableBytes) return this.#copyText(toHex(bytes), reservedBytes);
     this.isCut = true;
-    this.left -= 2 * available;
-    return toHex(bytes.subarray(0, available)) + ellipsis;
+    this.bytesLeft -= 2 * availableBytes;
+    return toHex(bytes.subarray(0, availableBytes)) + ellipsis;
   }
 }
 

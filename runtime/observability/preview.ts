@@ -32,24 +32,24 @@ interface ListedAction {
 const paramsBytesMax = 2_048;
 
 /**
- * Computes what an event would do. `like` is any actor from the same copy of XState, and is not affected.
+ * Computes what an event would do. `templateActor` is any actor from the same copy of XState, and is not affected.
  * @throws the error that the machine would throw if the event were sent
  */
 export const previewEvent = (
-  like: AnyActorRef,
+  templateActor: AnyActorRef,
   machine: AnyStateMachine,
   view: { readonly context: unknown },
   event: AnyEventObject,
 ): EventPreview => {
-  const listed: ListedAction[] = [];
-  const scope = createSandboxScope(like, (action) => listed.push(action));
+  const listedActions: ListedAction[] = [];
+  const scope = createSandboxScope(templateActor, (action) => listedActions.push(action));
   const snapshot = { ...view, context: deepCopy(view.context) };
   const advance = () => machine.transition(snapshot as never, event, scope as never) as NextSnapshot;
   const { next, taken } = collectMicrosteps(scope, advance);
   // A machine can also fail without throwing, if the event reports an error that it does not handle.
   if (next.status === 'error') throw next.error;
   const { value, tags, status } = next;
-  const actions = listed.filter(isPending).map(describeAction);
+  const actions = listedActions.filter(isPending).map(describeAction);
   return { value, tags: [...tags], status, changed: taken.length > 0, taken: [...taken], actions };
 };
 

@@ -44,15 +44,15 @@ const hexRadix = 16;
 class OpenTelemetryTracing implements Tracing {
   readonly #api: OpenTelemetryApi;
   readonly #tracer: Tracer;
-  readonly #kinds: Readonly<Record<TracedMessage['kind'], number>>;
-  /** The spans of dispatches that have not failed. Any other active span is not this class's to mark. */
+  readonly #spanKinds: Readonly<Record<TracedMessage['kind'], number>>;
+  /** The spans of dispatches that have not failed. `fail` marks only these, never a span of the application. */
   readonly #dispatchSpans = new WeakSet<Span>();
 
   constructor(api: OpenTelemetryApi, tracer: Tracer) {
     const { CLIENT, CONSUMER, PRODUCER, SERVER } = api.SpanKind;
     this.#api = api;
     this.#tracer = tracer;
-    this.#kinds = { say: PRODUCER, tell: PRODUCER, ask: CLIENT, hear: CONSUMER, receive: CONSUMER, answer: SERVER };
+    this.#spanKinds = { say: PRODUCER, tell: PRODUCER, ask: CLIENT, hear: CONSUMER, receive: CONSUMER, answer: SERVER };
   }
 
   here(): TraceContext {
@@ -75,7 +75,7 @@ class OpenTelemetryTracing implements Tracing {
 
   message<T>({ kind, name, peer, traceparent }: TracedMessage, run: (traceparent: string) => T): T {
     const options: SpanOptions = {
-      kind: this.#kinds[kind],
+      kind: this.#spanKinds[kind],
       attributes: {
         'messaging.system': 'nats',
         'messaging.operation.name': kind,
@@ -84,12 +84,12 @@ class OpenTelemetryTracing implements Tracing {
       },
     };
     const parent = this.#parseParent(traceparent) ?? this.#api.context.active();
-    return this.#inSpan(`${kind} ${name}`, options, parent, (span) => run(traceparentOf(span)));
+    return this.#inSpan(`${kind} ${name}`, options, parent, (span) => run(formatTraceparent(span)));
   }
 
   traceparent(): string | undefined {
     const span = this.#api.trace.getActiveSpan();
-    return span && this.#api.isSpanContextValid(span.spanContext()) ? traceparentOf(span) : undefined;
+    return span && this.#api.isSpanContextValid(span.spanContext()) ? formatTraceparent(span) : undefined;
   }
 
   carrier(): string | undefined {
@@ -150,20 +150,20 @@ class OpenTelemetryTracing implements Tracing {
     const parts = traceparentPattern.exec(traceparent ?? '')?.groups;
     if (parts === undefined) return undefined;
     const { traceId = '', spanId = '', flags = '' } = parts;
-    const remote = {
+    const remoteContext = {
       traceId,
       spanId,
       traceFlags: Number.parseInt(flags, hexRadix),
       isRemote: true,
       ...(tracestate !== '' && { traceState: this.#api.createTraceState(tracestate) }),
     };
-    return this.#api.isSpanContextValid(remote)
-      ? this.#api.trace.setSpanContext(this.#api.ROOT_CONTEXT, remote)
+    return this.#api.isSpanContextValid(remoteContext)
+      ? this.#api.trace.setSpanContext(this.#api.ROOT_CONTEXT, remoteContext)
       : undefined;
   }
 }
 
-const traceparentOf = (span: Span): string => {
+const formatTraceparent = (span: Span): string => {
   const { traceId, spanId, traceFlags } = span.spanContext();
   return `00-${traceId}-${spanId}-${traceFlags.toString(hexRadix).padStart(2, '0')}`;
 };

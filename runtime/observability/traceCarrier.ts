@@ -10,29 +10,29 @@ type TraceHeaders = Readonly<Record<'traceparent' | 'tracestate' | 'baggage', st
 /** A carrier is stored with each event. A header that would exceed this length is left out. */
 const carrierLengthMax = 512;
 
-export const formatCarrier = ({ traceparent, ...others }: TraceHeaders): string => {
+export const formatCarrier = ({ traceparent, ...otherHeaders }: TraceHeaders): string => {
   let carrier = traceparent;
-  for (const [name, value] of Object.entries(others)) {
+  for (const [name, value] of Object.entries(otherHeaders)) {
     if (value === '') continue;
-    const longer = `${carrier}${carrier === traceparent ? '?' : '&'}${new URLSearchParams({ [name]: value })}`;
-    if (longer.length <= carrierLengthMax) carrier = longer;
+    const extendedCarrier = `${carrier}${carrier === traceparent ? '?' : '&'}${new URLSearchParams({ [name]: value })}`;
+    if (extendedCarrier.length <= carrierLengthMax) carrier = extendedCarrier;
   }
   return carrier;
 };
 
-const headersOf = (traceparent: string, others: Pick<Headers, 'get'>): TraceHeaders => ({
+const toTraceHeaders = (traceparent: string, otherHeaders: Pick<Headers, 'get'>): TraceHeaders => ({
   traceparent,
-  tracestate: others.get('tracestate') ?? '',
-  baggage: others.get('baggage') ?? '',
+  tracestate: otherHeaders.get('tracestate') ?? '',
+  baggage: otherHeaders.get('baggage') ?? '',
 });
 
 export const parseCarrier = (carrier: string): TraceHeaders => {
   const [traceparent = '', query] = carrier.split('?');
-  return headersOf(traceparent, new URLSearchParams(query));
+  return toTraceHeaders(traceparent, new URLSearchParams(query));
 };
 
 export const carrierOfHeaders = (headers: Headers): string =>
-  formatCarrier(headersOf(headers.get('traceparent') ?? '', headers));
+  formatCarrier(toTraceHeaders(headers.get('traceparent') ?? '', headers));
 
 /** Returns the carrier of the current trace, if there is one. */
 export const currentCarrier = (tracing: Tracing | undefined): string | undefined =>
@@ -42,7 +42,7 @@ export const currentCarrier = (tracing: Tracing | undefined): string | undefined
 export const parseBaggage = (header: string): readonly (readonly [name: string, value: string])[] =>
   header.split(',').flatMap((member) => {
     const [pair = ''] = member.split(';');
-    // `URLSearchParams` tolerates invalid escapes, but gives two more characters a meaning.
+    // `URLSearchParams` tolerates invalid escapes. It would treat `+` and `&` as syntax, so they are escaped first.
     const query = pair.split('=').map((part) => part.trim().replace(/[+&]/g, encodeURIComponent));
     return [...new URLSearchParams(query.join('='))];
   });

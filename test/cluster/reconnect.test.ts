@@ -25,7 +25,7 @@ const monitorDevice = (cluster: SimulatedCluster, onReconnect = () => {}, clock:
       log: silentLog,
       random: { fraction: () => 0.5 },
       bus: { status: () => connected, ask: ask as Bus['ask'] },
-      others: () => validators,
+      peerNames: () => validators,
       servers: () => servers,
       reconnect: (given) => {
         seen.push({ atMs: cluster.clock.elapsed(), servers: given });
@@ -71,10 +71,10 @@ test.each([
         clock,
         log: silentLog,
         random: { fraction: () => 0.5 },
-        others: () => validators,
+        peerNames: () => validators,
         servers: () => servers,
         bus: { status: () => connected, ask: () => Promise.reject(gone) },
-        answers: async () => isServerUp,
+        isServerUp: async () => isServerUp,
         reconnect: (given) => tried.push(given),
       },
       new AbortController().signal,
@@ -98,7 +98,7 @@ test.each([
     {
       clock: createVirtualClock(),
       log: silentLog,
-      others: () => validators,
+      peerNames: () => validators,
       servers: () => servers,
       bus: { status: () => connected, ask: ask as Bus['ask'] },
       reconnect: (given) => tried.push(given),
@@ -126,7 +126,7 @@ test('a disconnected node tries each newly discovered server once', async () => 
   const bus = { status: () => status, ask: () => Promise.reject(new Error('nobody asks')) };
   const find = async () => found;
   void rediscoverServers(
-    { bus, clock, find, log: silentLog, servers, reconnect: (given) => tried.push(given) },
+    { bus, clock, discoverServers: find, log: silentLog, servers, reconnect: (given) => tried.push(given) },
     new AbortController().signal,
   );
   found = ['tls://new.example.com:4222'];

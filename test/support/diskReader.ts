@@ -51,7 +51,7 @@ export const secretsIn = async (dir: string, keys: ServerKeys, held: readonly Sh
       .rows("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
       .flat();
     for (const name of names) cells.push(...tables.rows(`SELECT * FROM ${name}`).flat());
-    const opener = keys.openerOf(tables, secrets.map(createAgreer));
+    const opener = keys.createBackupDecryptor(tables, secrets.map(createAgreer));
     if (opener !== undefined) openers.push(opener);
     tables.close();
   }

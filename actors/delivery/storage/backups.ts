@@ -34,7 +34,7 @@ export const listBackupNames = ({ backups }: Pick<NodeActorWorld, 'backups'>): r
   (backups?.names() ?? []).filter((name) => name.startsWith(`${deliveryTablesName}-`));
 
 /** Returns the suffix of a backup name, which is empty for a daily backup. */
-const suffixOf = (name: string): string | undefined => name.match(/Z(.*)\.sqlite$/)?.[1];
+const backupSuffix = (name: string): string | undefined => name.match(/Z(.*)\.sqlite$/)?.[1];
 
 /** Writes a backup when the newest one is a day old, and deletes all but the last seven. */
 export const backUpIfDue = async (server: ServerContext): Promise<void> => {
@@ -42,8 +42,10 @@ export const backUpIfDue = async (server: ServerContext): Promise<void> => {
   // Skip the backup while there are no deliveries. Otherwise the first delivery would wait a day to be backed up.
   if (records.list({}, 1).length === 0) return;
   // Ignore backups dated in the future, so that daily backups continue after the clock was temporarily ahead.
-  const daily = listBackupNames(world).filter((name) => suffixOf(name) === '' && name <= backupNameAt(now()));
-  if (world.backups === undefined || (daily.at(-1) ?? '') > backupNameAt(now() - dayMs)) return;
+  const dailyBackups = listBackupNames(world).filter(
+    (name) => backupSuffix(name) === '' && name <= backupNameAt(now()),
+  );
+  if (world.backups === undefined || (dailyBackups.at(-1) ?? '') > backupNameAt(now() - dayMs)) return;
   await saveBackup(world, server.tables);
 };
 
@@ -59,22 +61,23 @@ export const saveBackup = async (
   for (let ms = clock.now(); backups.names().includes(name); name = backupNameAt(ms, suffix)) ms += 1_000;
   await backups.write(name, tables.copy());
   log.info('delivery_backup', { name });
-  const backupsOfSameKind = listBackupNames(world).filter((one) => suffixOf(one) === suffix);
-  for (const old of backupsOfSameKind.slice(0, -retainedBackups)) backups.remove(old);
+  const backupsOfSameKind = listBackupNames(world).filter((backupName) => backupSuffix(backupName) === suffix);
+  for (const expiredBackup of backupsOfSameKind.slice(0, -retainedBackups)) backups.remove(expiredBackup);
   removeFormerKeys(backups);
   return name;
 };
 
 /** Removes old copies of `kex.key` (cluster/files/newNode.ts) once no backup needs them. */
 const removeFormerKeys = (backups: Backups): void => {
-  const timeOf = (name: string): string => /\d{8}T\d{6}Z/.exec(name)?.[0] ?? '';
-  const oldest =
+  const parseTimestamp = (name: string): string => /\d{8}T\d{6}Z/.exec(name)?.[0] ?? '';
+  const oldestTimestamp =
     backups
       .names()
       .filter((name) => name.startsWith(`${deliveryTablesName}-`))
-      .map(timeOf)
+      .map(parseTimestamp)
       .sort()[0] ?? '';
-  for (const name of backups.names()) if (name.startsWith('former-') && timeOf(name) < oldest) backups.remove(name);
+  for (const name of backups.names())
+    if (name.startsWith('former-') && parseTimestamp(name) < oldestTimestamp) backups.remove(name);
 };
 
 // ── Restore ─────────────────────────────────────────────────────────────────
@@ -97,28 +100,28 @@ export const restoreDeliveries = async (
     return { backups: names, restored: noBackup };
   }
   if (!names.includes(backup)) {
-    const found = names.length === 0 ? 'no backups exist' : `available backups: ${names.join(', ')}`;
-    throw new DeliveryError('BACKUP_UNKNOWN', `there is no delivery backup named ${backup}; ${found}`);
+    const hint = names.length === 0 ? 'no backups exist' : `available backups: ${names.join(', ')}`;
+    throw new DeliveryError('BACKUP_UNKNOWN', `there is no delivery backup named ${backup}; ${hint}`);
   }
   const draft = await backups.open(backup, deliverySchema);
   try {
     await addLaterTables(draft);
     await reencryptShares(server, draft, await createBackupDecryptor(server, backups, backup, draft));
-    const forgotten = resharingsMissingFrom(tables, draft);
+    const lostResharings = resharingsMissingFrom(tables, draft);
     await draft.write(() => {
       preserveKeys(server, draft);
       preserveResealedShares(server, draft);
       recordEvent({ now: server.now, tables: draft }, { did: 'restored', who: by, more: backup });
     });
-    const saved = keys.isLost ? undefined : await saveBackup(world, tables, beforeRestoreSuffix);
+    const safetyBackup = keys.isLost ? undefined : await saveBackup(world, tables, beforeRestoreSuffix);
     await tables.restore(() => draft.copy());
-    log.warn('delivery_restored', { name: backup, saved });
-    const named = new DeliveryRecords(tables).namesOf(forgotten.map((one) => one.backup_id));
+    log.warn('delivery_restored', { name: backup, saved: safetyBackup });
+    const nameFields = new DeliveryRecords(tables).displayNames(lostResharings.map((resharing) => resharing.backup_id));
     return {
       backups: [...listBackupNames(world)].reverse(),
       restored: backup,
-      ...(saved === undefined ? {} : { saved }),
-      ...(forgotten.length === 0 ? {} : { forgotten, ...named }),
+      ...(safetyBackup === undefined ? {} : { saved: safetyBackup }),
+      ...(lostResharings.length === 0 ? {} : { forgotten: lostResharings, ...nameFields }),
     };
   } finally {
     draft.close();
@@ -132,11 +135,11 @@ const resharingsMissingFrom = (tables: Tables, draft: Tables) => {
   const records = new DeliveryRecords(draft);
   return tables
     .rows(sql)
-    .map(([old, next]) => ({ backup_id: String(old), next_backup_id: String(next) }))
-    .filter((one) => !records.hasBackup(one.next_backup_id));
+    .map(([backupId, nextId]) => ({ backup_id: String(backupId), next_backup_id: String(nextId) }))
+    .filter((resharing) => !records.hasBackup(resharing.next_backup_id));
 };
 
-type ShareDecryptor = (retainedBackups: Uint8Array, location: string) => Uint8Array;
+type ShareDecryptor = (ciphertext: Uint8Array, location: string) => Uint8Array;
 
 /** @throws DeliveryError if the backup comes from another validator whose key is not available */
 const createBackupDecryptor = async (
@@ -146,31 +149,31 @@ const createBackupDecryptor = async (
   draft: Tables,
 ): Promise<ShareDecryptor> => {
   const keyFiles = await readKeyFiles(backups);
-  const opener = keys.openerOf(draft, keyFiles);
-  if (opener !== undefined) return opener;
+  const decryptor = keys.createBackupDecryptor(draft, keyFiles);
+  if (decryptor !== undefined) return decryptor;
   const advice = "copy that validator's kex.key into this validator's backups/ directory, and restore again";
   throw new DeliveryError('KEY_MISMATCH', `${name} was created by another validator; ${advice}. Nothing was changed`);
 };
 
 /** Re-encrypts the shares of a backup with the current disk key. */
-const reencryptShares = async ({ keys }: ServerContext, draft: Tables, open: ShareDecryptor): Promise<void> => {
+const reencryptShares = async ({ keys }: ServerContext, draft: Tables, decrypt: ShareDecryptor): Promise<void> => {
   const records = new DeliveryRecords(draft);
   for (let after: number | undefined = 0; after !== undefined; )
     after = await draft.write((): number | undefined => {
       const shares = records.storedShares(after);
-      for (const [number, deliveryId, share] of shares) {
-        const text = tryDecryptShare(open, share, deliveryId);
-        if (text === undefined) continue;
-        records.updateStoredShare(number, keys.encrypt(text, deliveryId));
+      for (const { number, deliveryId, ciphertext } of shares) {
+        const plaintext = tryDecryptShare(decrypt, ciphertext, deliveryId);
+        if (plaintext === undefined) continue;
+        records.updateStoredShare(number, keys.encrypt(plaintext, deliveryId));
       }
-      return shares.at(-1)?.[0];
+      return shares.at(-1)?.number;
     });
 };
 
 /** Returns undefined for a corrupt share, which `repair` reports. */
-const tryDecryptShare = (open: ShareDecryptor, share: Uint8Array, deliveryId: string): Uint8Array | undefined => {
+const tryDecryptShare = (decrypt: ShareDecryptor, share: Uint8Array, deliveryId: string): Uint8Array | undefined => {
   try {
-    return open(share, deliveryId);
+    return decrypt(share, deliveryId);
   } catch {
     return undefined;
   }
@@ -203,14 +206,16 @@ const preserveKeys = (server: ServerContext, draft: Tables): void => {
   const { tables } = server;
   const records = new DeliveryRecords(draft);
   for (const [name, publicKey] of tables.rows('SELECT client_id, public_key FROM client')) {
-    const before = records.client(String(name));
-    if (before === undefined || equalBytes(before.publicKey, publicKey as Uint8Array)) continue;
+    const restoredClient = records.client(String(name));
+    if (restoredClient === undefined || equalBytes(restoredClient.publicKey, publicKey as Uint8Array)) continue;
     const reason = 'the client has another key now';
-    for (const sent of records.list({ clientId: before.clientId, status: 'DELIVERED' }, -1))
-      transitionDelivery({ ...server, records, tables: draft }, sent, { type: 'share.rejected', reason });
+    for (const delivery of records.list({ clientId: restoredClient.clientId, status: 'DELIVERED' }, -1))
+      transitionDelivery({ ...server, records, tables: draft }, delivery, { type: 'share.rejected', reason });
   }
-  const named = tables.rows("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'").flat();
-  for (const table of named.filter((name) => !restoredTables.includes(name))) {
+  const tableNames = tables
+    .rows("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
+    .flat();
+  for (const table of tableNames.filter((name) => !restoredTables.includes(name))) {
     if (!mergedTables.includes(table)) draft.change(`DELETE FROM ${table}`);
     for (const row of tables.rows(`SELECT * FROM ${table}`))
       draft.change(`INSERT OR REPLACE INTO ${table} VALUES (${row.map(() => '?').join()})`, ...row);

@@ -127,7 +127,7 @@ const createTableCommands: Commands['commands'] = Object.fromEntries(
 export const runCommand = (tables: Pick<Tables, 'change'>, name: CommandName, ...cells: readonly SqlValue[]): number =>
   tables.change(commands[name][1], ...cells);
 
-/** SQL statements that older versions wrote to the log. */
+/** SQL statements that release 0.2 wrote to the log. */
 const legacyStatements: readonly string[] = [
   'INSERT INTO client VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET public_key = excluded.public_key',
 ];
@@ -144,22 +144,23 @@ const createCommandChecks = (cluster: string, systemKey: string): CommandChecks 
     const sql = `SELECT replaced, challenge, signature, admin_proof FROM signed_key WHERE client_id = ? AND public_key = ?`;
     const [replaced, challenge, signature, proof] = tables.row(sql, clientId, publicKey) ?? [];
     if (typeof proof !== 'string') return false;
-    const [before = '', asked = '', by = ''] = [replaced, challenge, signature].map((cell) =>
-      toBase64(cell as Uint8Array),
-    );
+    const encode = (cell: SqlValue | undefined): string => toBase64(cell as Uint8Array);
+    const signedFields = { replaced: encode(replaced), challenge: encode(challenge), signature: encode(signature) };
     try {
-      const signed = { replaced: before, challenge: asked, signature: by, admin_proof: JSON.parse(proof) };
-      return findApprovingAdmin({ cluster, systemKey }, { clientId, publicKey }, signed) !== undefined;
+      const approval = { ...signedFields, admin_proof: JSON.parse(proof) };
+      return findApprovingAdmin({ cluster, systemKey }, { clientId, publicKey }, approval) !== undefined;
     } catch {
       return false;
     }
   };
   return {
-    'client.put': (tables, [name = '', key, at]) => {
-      const [before] = tables.row('SELECT public_key FROM client WHERE client_id = ?', name) ?? [];
-      const [clientId, publicKey] = [String(name), key as Uint8Array];
-      const isFree = before === undefined || equalBytes(before as Uint8Array, publicKey);
-      if (isFree && Number(at) < 0) return undefined;
+    'client.put': (tables, [name = '', key, registeredAt]) => {
+      const [storedKey] = tables.row('SELECT public_key FROM client WHERE client_id = ?', name) ?? [];
+      const clientId = String(name);
+      const publicKey = key as Uint8Array;
+      const replacesKey = storedKey !== undefined && !equalBytes(storedKey as Uint8Array, publicKey);
+      // A negative registration time marks a key that does not claim an administrator's approval.
+      if (!replacesKey && Number(registeredAt) < 0) return undefined;
       return () => (isSigned(tables, clientId, publicKey) ? undefined : rejectUnsignedKey(name));
     },
   };

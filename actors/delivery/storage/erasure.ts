@@ -38,7 +38,7 @@ export class ErasureSchedule {
   #pending: { readonly firstMs: number; readonly lastMs: number } | undefined;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
-  deleted(nowMs: number): void {
+  recordDeletion(nowMs: number): void {
     this.#pending = { firstMs: this.#pending?.firstMs ?? nowMs, lastMs: nowMs };
   }
 
@@ -47,12 +47,12 @@ export class ErasureSchedule {
     return nowMs >= Math.min(this.#pending.lastMs + debounceMs, this.#pending.firstMs + debounceMaxMs);
   }
 
-  erased(nowMs: number, tableBytes: number): void {
+  recordErasure(nowMs: number, tableBytes: number): void {
     this.#pending = undefined;
     this.#notBeforeMs = nowMs + tableBytes * spacingMsPerByte;
   }
 
-  failed(nowMs: number): void {
+  recordFailure(nowMs: number): void {
     this.#notBeforeMs = nowMs + retryMs;
   }
 }

@@ -27,8 +27,8 @@ import { Replicas } from './replicas.ts';
 import { deliverySchema, deliveryTablesName } from './schema.ts';
 import { removeBackups } from './upgrade.ts';
 
-const stream = 'delivery';
-const bucket = 'leases';
+const streamName = 'delivery';
+const leaseBucket = 'leases';
 
 export interface DeliveryPrimary {
   /**
@@ -74,44 +74,44 @@ const notPrimaryError = (primary: string): DeliveryError =>
 
 /**
  * @param onUsed called when this node begins to store deliveries
- * @throws DeliveryError where the node has no disk
+ * @throws DeliveryError if the node has no persistent storage
  */
-export const openPrimary = (world: NodeActorWorld, onUsed: () => void, exclusively: RunExclusive): DeliveryPrimary => {
+export const openPrimary = (world: NodeActorWorld, onUsed: () => void, runExclusive: RunExclusive): DeliveryPrimary => {
   const { jetStream, openTables } = world;
   if (openTables === undefined)
     throw new DeliveryError('DELIVERY_AWAY', 'share delivery is unavailable: this node has no persistent storage');
   const tables = (): Tables => {
-    const opened = openTables(deliveryTablesName, deliverySchema);
+    const localTables = openTables(deliveryTablesName, deliverySchema);
     onUsed();
-    return opened;
+    return localTables;
   };
   return jetStream === undefined || jetStream.replicas === 1
     ? new FixedPrimary(world, tables)
-    : new LeasedPrimary(world, tables, jetStream, exclusively);
+    : new LeasedPrimary(world, tables, jetStream, runExclusive);
 };
 
-const lowestRanked = ({ facts, identity }: NodeActorWorld): string =>
+const lowestRankedValidator = ({ facts, identity }: NodeActorWorld): string =>
   facts.get(membersFact)?.validators.at(-1)?.name ?? identity.name;
 
 /** A lazily opened resource. If opening fails, the next caller tries again. */
 class Lazy<T> {
   readonly #open: () => Promise<T>;
-  #opened: Promise<T> | undefined;
+  #resource: Promise<T> | undefined;
 
   constructor(open: () => Promise<T>) {
     this.#open = open;
   }
 
   get(): Promise<T> {
-    if (this.#opened !== undefined) return this.#opened;
-    const opened = this.#open();
-    this.#opened = opened;
-    opened.catch(() => this.reset());
-    return opened;
+    if (this.#resource !== undefined) return this.#resource;
+    const resource = this.#open();
+    this.#resource = resource;
+    resource.catch(() => this.reset());
+    return resource;
   }
 
   reset(): void {
-    this.#opened = undefined;
+    this.#resource = undefined;
   }
 }
 
@@ -125,7 +125,7 @@ class FixedPrimary implements DeliveryPrimary {
   }
 
   async context(): Promise<ServerContext> {
-    const primary = lowestRanked(this.#world);
+    const primary = lowestRankedValidator(this.#world);
     if (primary !== this.#world.identity.name) throw notPrimaryError(primary);
     return this.#context.get();
   }
@@ -147,37 +147,40 @@ class FixedPrimary implements DeliveryPrimary {
 /** This validator's role for the deliveries. */
 type Role =
   /** The validator has not received a delivery request yet. */
-  | { readonly is: 'idle' }
+  | { readonly kind: 'idle' }
   /** The validator is waiting for the lease, or holds it but has not opened the database yet. */
-  | { readonly is: 'candidate'; readonly lease: Lease }
-  | { readonly is: 'keeper'; readonly lease: Lease; readonly desk: Promise<ServerContext> }
+  | { readonly kind: 'candidate'; readonly lease: Lease }
+  | { readonly kind: 'primary'; readonly lease: Lease; readonly server: Promise<ServerContext> }
   /** The validator has released the lease, and does not compete for it until `resume` is called. */
-  | { readonly is: 'leaving' };
+  | { readonly kind: 'leaving' };
 
 class LeasedPrimary implements DeliveryPrimary {
   readonly #world: NodeActorWorld;
   readonly #openTables: () => Tables;
   readonly #jetStream: JetStreamAccess;
   readonly #replicas: Replicas;
-  readonly #renewedStreams: LeaderlessStreamReaper;
+  readonly #streamReaper: LeaderlessStreamReaper;
   readonly #replicatedTables = new Lazy(() => this.#open());
   readonly #erasure = new ErasureSchedule();
-  #role: Role = { is: 'idle' };
+  #role: Role = { kind: 'idle' };
 
-  constructor(world: NodeActorWorld, tables: () => Tables, jetStream: JetStreamAccess, exclusively: RunExclusive) {
+  constructor(world: NodeActorWorld, tables: () => Tables, jetStream: JetStreamAccess, runExclusive: RunExclusive) {
     this.#world = world;
     this.#openTables = tables;
     this.#jetStream = jetStream;
     this.#replicas = new Replicas(world);
-    this.#renewedStreams = new LeaderlessStreamReaper([stream, `KV_${bucket}`, `KV_${bucket}-followers`], world.clock);
+    this.#streamReaper = new LeaderlessStreamReaper(
+      [streamName, `KV_${leaseBucket}`, `KV_${leaseBucket}-followers`],
+      world.clock,
+    );
     void this.#watch();
-    void this.#eraseWhenDue(exclusively);
+    void this.#eraseWhenDue(runExclusive);
   }
 
   async #watch(): Promise<void> {
     const { clock, log } = this.#world;
     const checkStreams = async (): Promise<void> => {
-      const names = await this.#renewedStreams.look(await this.#jetStream.open());
+      const names = await this.#streamReaper.look(await this.#jetStream.open());
       if (names.length > 0) log.warn('delivery_streams_renewed', { streams: names.join(' ') });
     };
     for (;;) {
@@ -188,17 +191,17 @@ class LeasedPrimary implements DeliveryPrimary {
 
   // ── Erasing deleted shares from the log ───────────────────────────────────
 
-  async #eraseWhenDue(exclusively: RunExclusive): Promise<void> {
+  async #eraseWhenDue(runExclusive: RunExclusive): Promise<void> {
     const { clock, log } = this.#world;
     const warnings = createBurstLog(log, clock, erasureWarningIntervalMs);
     for (;;) {
       await delay(clock, erasurePollMs);
-      if (this.#role.is !== 'keeper' || !this.#erasure.isDue(clock.elapsed())) continue;
+      if (this.#role.kind !== 'primary' || !this.#erasure.isDue(clock.elapsed())) continue;
       try {
-        await this.#erase(exclusively);
+        await this.#erase(runExclusive);
         log.info('delivery_log_erased');
       } catch (error) {
-        this.#erasure.failed(clock.elapsed());
+        this.#erasure.recordFailure(clock.elapsed());
         warnings.warn('delivery_erasure_delayed', { reason: errorText(error) });
       }
     }
@@ -209,23 +212,24 @@ class LeasedPrimary implements DeliveryPrimary {
    * That guarantees that no change exists only in the stream, and that no in-flight write from a former primary can
    * land in the new stream.
    */
-  async #erase(exclusively: RunExclusive): Promise<void> {
+  async #erase(runExclusive: RunExclusive): Promise<void> {
     const { tables, changes } = await this.#replicatedTables.get();
     const assertCaughtUp = async (): Promise<void> => {
-      const lagging = await this.#replicas.lagging(tables.position);
-      if (lagging.length > 0) throw new Error(`waiting for ${lagging.join(', ')} to catch up with the delivery log`);
+      const laggingReplicas = await this.#replicas.findLagging(tables.position);
+      if (laggingReplicas.length > 0)
+        throw new Error(`waiting for ${laggingReplicas.join(', ')} to catch up with the delivery log`);
     };
     if (!(await changes.isReplicated())) throw new Error('waiting for all stream replicas to come online');
     // Check before taking the lock too, so that a validator that is down does not block requests.
     await assertCaughtUp();
-    await exclusively(async () => {
+    await runExclusive(async () => {
       // This validator may have lost the lease in the meantime, or may still be taking over.
       await this.context();
       await assertCaughtUp();
       await tables.restartLog(() => changes.remove());
-      this.#erasure.erased(this.#world.clock.elapsed(), tables.bytes);
+      this.#erasure.recordErasure(this.#world.clock.elapsed(), tables.bytes);
       // Notify the replicas now. One that sees the new stream before its first entry can skip downloading the snapshot.
-      await this.#replicas.lagging(tables.position);
+      await this.#replicas.findLagging(tables.position);
     });
   }
 
@@ -250,7 +254,8 @@ class LeasedPrimary implements DeliveryPrimary {
   }
 
   #assertNotLeaving(): void {
-    if (this.#role.is === 'leaving') throw new DeliveryError('DELIVERY_AWAY', 'this validator is about to be replaced');
+    if (this.#role.kind === 'leaving')
+      throw new DeliveryError('DELIVERY_AWAY', 'this validator is about to be replaced');
   }
 
   /** Returns the lease, and starts competing for it if this validator was not already doing so. */
@@ -260,10 +265,10 @@ class LeasedPrimary implements DeliveryPrimary {
     const { clock, identity, log, random } = this.#world;
     const lease = new Lease({
       broker,
-      bucket,
+      bucket: leaseBucket,
       clock,
       random,
-      key: stream,
+      key: streamName,
       holder: identity.name,
       onHeld: (fence) => log.info('delivery_lease_held', { fence }),
       onLost: () => {
@@ -271,20 +276,20 @@ class LeasedPrimary implements DeliveryPrimary {
         log.warn('delivery_lease_lost');
       },
     });
-    this.#role = { is: 'candidate', lease };
+    this.#role = { kind: 'candidate', lease };
     return lease;
   }
 
   /** Takes over as the primary. If that fails, it releases the lease to another validator. */
   #becomePrimary(lease: Lease): Promise<ServerContext> {
-    if (this.#role.is === 'keeper') return this.#role.desk;
+    if (this.#role.kind === 'primary') return this.#role.server;
     const server = this.#takeOver().catch(async (error: unknown) => {
-      const leaving = await this.#leave();
+      const leavingRole = await this.#leave();
       // Do not resume if an operator has drained this validator in the meantime.
-      if (this.#role === leaving) this.resume();
+      if (this.#role === leavingRole) this.resume();
       throw error;
     });
-    this.#role = { is: 'keeper', lease, desk: server };
+    this.#role = { kind: 'primary', lease, server };
     return server;
   }
 
@@ -293,18 +298,20 @@ class LeasedPrimary implements DeliveryPrimary {
     // Another validator may have entries that the log has lost. Deliveries that predate the log are on the
     // lowest-ranked validator.
     const isLogged = await tables.catchUp().catch(() => false);
-    const first = isLogged || tables.position ? undefined : lowestRanked(this.#world);
-    const source = (await this.#replicas.ahead(tables.position)) ?? first;
-    if (source !== undefined && source !== this.#world.identity.name) await this.#replicas.ask(source, { copy: true });
+    const initialSource = isLogged || tables.position ? undefined : lowestRankedValidator(this.#world);
+    const source = (await this.#replicas.findFurthestAhead(tables.position)) ?? initialSource;
+    if (source !== undefined && source !== this.#world.identity.name)
+      await this.#replicas.catchUp(source, { copy: true });
     await tables.catchUp();
     await tables.takeOver();
-    // A former primary, a restore or an older version may have left deleted shares in the log.
-    if (tables.row('SELECT 1 FROM backup LIMIT 1') !== undefined) this.#erasure.deleted(this.#world.clock.elapsed());
+    // A former primary, a restore or a release up to 0.4 may have left deleted shares in the log.
+    if (tables.row('SELECT 1 FROM backup LIMIT 1') !== undefined)
+      this.#erasure.recordDeletion(this.#world.clock.elapsed());
     return this.#shareKey(await openServerContext(this.#world, tables));
   }
 
   reopen(): void {
-    if (this.#role.is === 'keeper') this.#role = { is: 'candidate', lease: this.#role.lease };
+    if (this.#role.kind === 'primary') this.#role = { kind: 'candidate', lease: this.#role.lease };
   }
 
   async handOver(): Promise<void> {
@@ -312,23 +319,23 @@ class LeasedPrimary implements DeliveryPrimary {
   }
 
   async #leave(): Promise<Role> {
-    const before = this.#role;
-    const leaving: Role = { is: 'leaving' };
-    this.#role = leaving;
-    if ('lease' in before) await before.lease.close();
-    return leaving;
+    const previousRole = this.#role;
+    const leavingRole: Role = { kind: 'leaving' };
+    this.#role = leavingRole;
+    if ('lease' in previousRole) await previousRole.lease.close();
+    return leavingRole;
   }
 
   resume(): void {
-    if (this.#role.is === 'leaving') this.#role = { is: 'idle' };
+    if (this.#role.kind === 'leaving') this.#role = { kind: 'idle' };
   }
 
   // ── Replication ──
 
   async follow(): Promise<void> {
     const { tables } = await this.#replicatedTables.get();
-    if (this.#role.is !== 'keeper') await tables.catchUp();
-    else await Promise.all([this.#role.desk.then((server) => this.#shareKey(server)), tables.tidy()]);
+    if (this.#role.kind !== 'primary') await tables.catchUp();
+    else await Promise.all([this.#role.server.then((server) => this.#shareKey(server)), tables.tidy()]);
   }
 
   assertUpdated(): void {
@@ -344,7 +351,7 @@ class LeasedPrimary implements DeliveryPrimary {
 
   async position({ copy = false, forget = false, to }: VerbRequest<'delivery.follow'>): Promise<string | undefined> {
     const { tables } = await this.#replicatedTables.get();
-    if (this.#role.is !== 'keeper') await tables.catchUp(parsePosition(to));
+    if (this.#role.kind !== 'primary') await tables.catchUp(parsePosition(to));
     if (forget) removeBackups(this.#world);
     if (copy) await tables.putCopy();
     return tables.position && formatPosition(tables.position);
@@ -352,7 +359,7 @@ class LeasedPrimary implements DeliveryPrimary {
 
   /** Shares the disk key with the current validators, because some may have joined or left. */
   async #shareKey(server: ServerContext): Promise<ServerContext> {
-    await server.keys.share(this.#world.facts.get(membersFact)?.validators ?? []);
+    await server.keys.shareDiskKey(this.#world.facts.get(membersFact)?.validators ?? []);
     return server;
   }
 
@@ -371,12 +378,12 @@ class LeasedPrimary implements DeliveryPrimary {
   async #open(): Promise<{ readonly tables: ReplicatedTables; readonly changes: JetStreamLog }> {
     const { clock, config, identity, log, random } = this.#world;
     const { open, replicas } = this.#jetStream;
-    const own = this.#openLocalTables();
-    const changes = await JetStreamLog.open({ connection: await open(), name: stream, replicas }).catch(
+    const localTables = this.#openLocalTables();
+    const changes = await JetStreamLog.open({ connection: await open(), name: streamName, replicas }).catch(
       throwUnavailable,
     );
     const tables = new ReplicatedTables({
-      own,
+      own: localTables,
       log: withRetryableErrors(changes),
       version: deliverySchema.length,
       random,
@@ -387,21 +394,21 @@ class LeasedPrimary implements DeliveryPrimary {
         if (!('lease' in this.#role) || this.#role.lease.fence === undefined)
           throw new DeliveryError('DELIVERY_AWAY', 'another validator is the primary for deliveries');
       },
-      onStored: (position) => this.#replicas.reach(position),
+      onStored: (position) => this.#replicas.waitForMajority(position),
       onAppend: (commands) => {
-        if (commands.some(({ name }) => erasesShare(name))) this.#erasure.deleted(clock.elapsed());
+        if (commands.some(({ name }) => erasesShare(name))) this.#erasure.recordDeletion(clock.elapsed());
       },
       onBroughtBack: (entries) => log.warn('delivery_log_completed', { entries }),
-      onLost: (entries) => this.#backUpUnreplicated(own, entries),
+      onLost: (entries) => this.#backUpUnreplicated(localTables, entries),
     });
     return { tables, changes };
   }
 
   /** Writes a backup of the changes that only this validator had, so that an operator can recover them. */
-  async #backUpUnreplicated(own: Tables, entries: number | undefined): Promise<void> {
+  async #backUpUnreplicated(localTables: Tables, entries: number | undefined): Promise<void> {
     const { log } = this.#world;
-    if (own.row('SELECT 1 FROM backup LIMIT 1') === undefined) return;
-    const backup = await saveBackup(this.#world, own, unreplicatedSuffix);
+    if (localTables.row('SELECT 1 FROM backup LIMIT 1') === undefined) return;
+    const backup = await saveBackup(this.#world, localTables, unreplicatedSuffix);
     if (entries === undefined) log.info('delivery_tables_replaced', { backup });
     else log.warn('delivery_changes_lost', { lost: entries, backup });
   }

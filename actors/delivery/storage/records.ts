@@ -31,7 +31,7 @@ export interface Delivery {
   readonly retryCount: number;
   readonly lastError: string;
   /**
-   * A share stored by an older version, or the parts of a reshared one, encrypted with the disk key. Null once
+   * A share stored by release 0.2 or 0.3, or the parts of a reshared one, encrypted with the disk key. Null once
    * confirmed.
    */
   readonly keptShare: Uint8Array | null;
@@ -48,9 +48,9 @@ export interface Delivery {
 const columns =
   'number, delivery_id, client_id, backup_id, share, status, created_at, delivered_at, confirmed_at, retry_count, last_error, kept_share, encrypted_share, sealed_at, proof';
 
-const deliveryOf = (row: Row): Delivery => {
-  const [number, deliveryId, clientId, backupId, share, status, createdAt, ...more] = row;
-  const [deliveredAt, confirmedAt, retryCount, lastError, keptShare, encryptedShare, sealedAt, proof] = more;
+const parseDeliveryRow = (row: Row): Delivery => {
+  const [number, deliveryId, clientId, backupId, share, status, createdAt, ...remainingCells] = row;
+  const [deliveredAt, confirmedAt, retryCount, lastError, keptShare, encryptedShare, sealedAt, proof] = remainingCells;
   return {
     number,
     deliveryId,
@@ -71,7 +71,7 @@ const deliveryOf = (row: Row): Delivery => {
 };
 
 /** Returns the public fields of a delivery. */
-export const deliveryRecordOf = (delivery: Delivery): DeliveryRecord => ({
+export const toDeliveryRecord = (delivery: Delivery): DeliveryRecord => ({
   delivery_id: delivery.deliveryId,
   client_id: delivery.clientId,
   backup_id: delivery.backupId,
@@ -113,14 +113,14 @@ type NewSealedDelivery = Pick<Delivery, 'deliveryId' | 'clientId' | 'backupId' |
   readonly sealedAt: number;
 };
 
-export interface Filter {
+export interface DeliveryFilter {
   readonly backupId?: string | undefined;
   readonly clientId?: string | undefined;
   readonly status?: DeliveryStatus | undefined;
   /** Selects only deliveries with a lower number. */
   readonly before?: number | undefined;
   /** Selects only deliveries with an unanswered proof request from before this time. */
-  readonly askedBefore?: number | undefined;
+  readonly proofRequestedBefore?: number | undefined;
 }
 
 /** The changes that one statechart transition makes to a row. */
@@ -133,7 +133,10 @@ export interface DeliveryChange {
   readonly sent?: { readonly encryptedShare: Uint8Array; readonly sealedAt: number; readonly proof: Uint8Array | null };
 }
 
-type StoredShare = readonly [number: number, deliveryId: string, share: Uint8Array];
+interface StoredShare extends Pick<Delivery, 'number' | 'deliveryId'> {
+  /** The share, encrypted with the disk key. */
+  readonly ciphertext: Uint8Array;
+}
 
 /** The SQL condition for a `proof` row whose request predates a given time and is unanswered. */
 export const overdueCondition = 'asked_at <= ? AND coalesce(proven_at, 0) < asked_at';
@@ -171,19 +174,19 @@ export class DeliveryRecords {
 
   putSignedKey(key: KeyApproval): void {
     const { admin, adminProof, challenge, clientId, generation, publicKey, replaced, signature } = key;
-    const signed = [challenge, signature, adminProof, admin, generation];
-    runCommand(this.#tables, 'client.sign', clientId, publicKey, replaced, ...signed);
+    const signatureCells = [challenge, signature, adminProof, admin, generation];
+    runCommand(this.#tables, 'client.sign', clientId, publicKey, replaced, ...signatureCells);
   }
 
   /** Returns the generation of the administrator who signed a client's key. */
-  generationOf(clientId: string): number {
+  signerGeneration(clientId: string): number {
     const sql = `SELECT coalesce((SELECT generation FROM signed_key WHERE client_id = ?),
       (SELECT value FROM meta WHERE name = 'generation'), 0)`;
     return Number(this.#tables.row(sql, clientId)?.[0]);
   }
 
   /** Returns another client that has the same key, if there is one. */
-  otherWith(publicKey: Uint8Array, clientId: string): string | undefined {
+  findOtherClientWithKey(publicKey: Uint8Array, clientId: string): string | undefined {
     const row = this.#tables.row(
       'SELECT client_id FROM client WHERE public_key = ? AND client_id <> ?',
       publicKey,
@@ -199,34 +202,35 @@ export class DeliveryRecords {
   }
 
   /** Returns the display names of these backups as a reply field, which is omitted if none has a name. */
-  namesOf(backupIds: Iterable<string>): { readonly names?: Record<string, string> } {
-    const named = [...new Set(backupIds)].flatMap((id) => {
+  displayNames(backupIds: Iterable<string>): { readonly names?: Record<string, string> } {
+    const entries = [...new Set(backupIds)].flatMap((id) => {
       const row = this.#tables.row('SELECT name FROM name WHERE backup_id = ?', id);
       return row === undefined ? [] : [[id, String(row[0])] as const];
     });
-    return named.length === 0 ? {} : { names: Object.fromEntries(named) };
+    return entries.length === 0 ? {} : { names: Object.fromEntries(entries) };
   }
 
   /**
    * Returns the name under which a key is registered. If there are several, it prefers one that holds a share of the
    * backup.
    */
-  nameOf(publicKey: Uint8Array, backupId: string): string | undefined {
-    const holds = 'EXISTS (SELECT 1 FROM delivery WHERE backup_id = ? AND delivery.client_id = client.client_id)';
-    const sql = `SELECT client_id FROM client WHERE public_key = ? ORDER BY ${holds} DESC LIMIT 1`;
+  findClientIdByKey(publicKey: Uint8Array, backupId: string): string | undefined {
+    const holdsShareSql =
+      'EXISTS (SELECT 1 FROM delivery WHERE backup_id = ? AND delivery.client_id = client.client_id)';
+    const sql = `SELECT client_id FROM client WHERE public_key = ? ORDER BY ${holdsShareSql} DESC LIMIT 1`;
     const row = this.#tables.row(sql, publicKey, backupId);
     return row && String(row[0]);
   }
 
   /**
    * Stores a client. A negative registration time marks an unapproved key. With this encoding, keys stored before
-   * approvals existed stay valid, older versions can still open the tables, and copying a row also copies the flag.
+   * approvals existed stay valid, release 0.2 can still open the tables, and copying a row also copies the flag.
    */
   putClient({ clientId, publicKey, isApproved }: RegisteredClient, now: number): void {
     runCommand(this.#tables, 'client.put', clientId, publicKey, isApproved ? now : -now);
   }
 
-  /** Checks whether the administrator's signature for this key is stored. Older versions did not store it. */
+  /** Checks whether the administrator's signature for this key is stored. Releases up to 0.3 did not store it. */
   isSignedKey({ clientId, publicKey }: Pick<RegisteredClient, 'clientId' | 'publicKey'>): boolean {
     const sql = 'SELECT 1 FROM signed_key WHERE client_id = ? AND public_key = ?';
     return this.#tables.row(sql, clientId, publicKey) !== undefined;
@@ -273,34 +277,40 @@ export class DeliveryRecords {
 
   delivery(deliveryId: string): Delivery | undefined {
     const row = this.#tables.row(`SELECT ${columns} FROM delivery WHERE delivery_id = ?`, deliveryId);
-    return row && deliveryOf(row);
+    return row && parseDeliveryRow(row);
   }
 
   deliveryTo(clientId: string, backupId: string): Delivery | undefined {
-    const where = 'backup_id = ? AND client_id = ?';
-    const row = this.#tables.row(`SELECT ${columns} FROM delivery WHERE ${where}`, backupId, clientId);
-    return row && deliveryOf(row);
+    const condition = 'backup_id = ? AND client_id = ?';
+    const row = this.#tables.row(`SELECT ${columns} FROM delivery WHERE ${condition}`, backupId, clientId);
+    return row && parseDeliveryRow(row);
   }
 
   /** Returns the deliveries whose state has expired, oldest first. */
-  due(now: number, limit: number): readonly Delivery[] {
+  listExpired(now: number, limit: number): readonly Delivery[] {
     const sql = `SELECT ${columns} FROM delivery WHERE due_at <= ? ORDER BY due_at LIMIT ?`;
-    return this.#tables.rows(sql, now, limit).map(deliveryOf);
+    return this.#tables.rows(sql, now, limit).map(parseDeliveryRow);
   }
 
   /** Lists the matching deliveries, newest first. */
-  list({ backupId, clientId, status, before, askedBefore }: Filter, limit: number): readonly Delivery[] {
+  list(
+    { backupId, clientId, status, before, proofRequestedBefore }: DeliveryFilter,
+    limit: number,
+  ): readonly Delivery[] {
     const conditions = {
       'backup_id = ?': backupId,
       'client_id = ?': clientId,
       'status = ?': status,
       'number < ?': before,
-      [`number IN (SELECT delivery FROM proof WHERE ${overdueCondition})`]: askedBefore,
+      [`number IN (SELECT delivery FROM proof WHERE ${overdueCondition})`]: proofRequestedBefore,
     };
-    const active = Object.entries(conditions).filter((one): one is [string, string | number] => one[1] !== undefined);
-    const where = active.length === 0 ? '' : `WHERE ${active.map(([condition]) => condition).join(' AND ')}`;
-    const sql = `SELECT ${columns} FROM delivery ${where} ORDER BY number DESC LIMIT ?`;
-    return this.#tables.rows(sql, ...active.map(([, value]) => value), limit).map(deliveryOf);
+    const activeConditions = Object.entries(conditions).filter(
+      (entry): entry is [string, string | number] => entry[1] !== undefined,
+    );
+    const whereClause =
+      activeConditions.length === 0 ? '' : `WHERE ${activeConditions.map(([condition]) => condition).join(' AND ')}`;
+    const sql = `SELECT ${columns} FROM delivery ${whereClause} ORDER BY number DESC LIMIT ?`;
+    return this.#tables.rows(sql, ...activeConditions.map(([, value]) => value), limit).map(parseDeliveryRow);
   }
 
   /** Moves a delivery to its next state. A confirmed share is deleted, so that only its holder has it. */
@@ -330,7 +340,9 @@ export class DeliveryRecords {
   storedShares(after = 0): readonly StoredShare[] {
     const sql = `SELECT number, delivery_id, kept_share FROM delivery
       WHERE number > ? AND kept_share IS NOT NULL ORDER BY number LIMIT 200`;
-    return this.#tables.rows(sql, after) as unknown as readonly StoredShare[];
+    return this.#tables
+      .rows(sql, after)
+      .map(([number, deliveryId, ciphertext]) => ({ number, deliveryId, ciphertext }) as StoredShare);
   }
 
   /** Replaces a stored share with its re-encrypted form. */

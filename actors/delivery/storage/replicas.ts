@@ -30,20 +30,21 @@ const retryMs = 250;
 const warningIntervalMs = 60_000;
 const noQuorumFields = { reason: 'too few validators are responding' };
 
-/** Resolves with whether at least `enough` of the promises succeed, as soon as the result is certain. */
-const succeedsAtLeast = (enough: number, promises: readonly Promise<unknown>[]): Promise<boolean> =>
+/** Resolves with whether at least `requiredCount` of the promises succeed, as soon as the result is certain. */
+const succeedsAtLeast = (requiredCount: number, promises: readonly Promise<unknown>[]): Promise<boolean> =>
   new Promise((resolve) => {
-    let [missing, open] = [enough, promises.length];
+    let successesNeeded = requiredCount;
+    let pendingCount = promises.length;
     const check = (): void => {
-      if (missing <= 0) resolve(true);
-      else if (open < missing) resolve(false);
+      if (successesNeeded <= 0) resolve(true);
+      else if (pendingCount < successesNeeded) resolve(false);
     };
-    const settle = (isDone: boolean) => (): void => {
-      open -= 1;
-      missing -= Number(isDone);
+    const settle = (isFulfilled: boolean) => (): void => {
+      pendingCount -= 1;
+      successesNeeded -= Number(isFulfilled);
       check();
     };
-    for (const work of promises) work.then(settle(true), settle(false));
+    for (const promise of promises) promise.then(settle(true), settle(false));
     check();
   });
 
@@ -55,7 +56,7 @@ export class Replicas {
   /** Whether each validator supports the log's commands, according to its last reply. */
   readonly #supportsCommands = new Map<string, boolean>();
   readonly #warnings: BurstLog;
-  #newest: LogPosition | undefined;
+  #newestPosition: LogPosition | undefined;
 
   constructor(world: NodeActorWorld) {
     this.#world = world;
@@ -63,32 +64,32 @@ export class Replicas {
   }
 
   /** Resolves once a majority has the entry. If too few validators reply, it logs a warning and resolves anyway. */
-  async reach(position: LogPosition): Promise<void> {
-    this.#newest = position;
+  async waitForMajority(position: LogPosition): Promise<void> {
+    this.#newestPosition = position;
     const names = this.#peerNames();
-    const reached = names.map((name) => this.#waitForPosition(name, position));
-    if (!(await succeedsAtLeast(peersForMajority(names), reached)))
+    const catchUps = names.map((name) => this.#waitForPosition(name, position));
+    if (!(await succeedsAtLeast(peersForMajority(names), catchUps)))
       this.#warnings.warn('delivery_stored_once', noQuorumFields);
   }
 
   /** Returns the validator that is furthest ahead of this one, if any. It waits for a majority, up to a timeout. */
-  async ahead(own: LogPosition | undefined): Promise<string | undefined> {
+  async findFurthestAhead(ownPosition: LogPosition | undefined): Promise<string | undefined> {
     const { clock } = this.#world;
-    const found = new Map<string, LogPosition | undefined>();
+    const positions = new Map<string, LogPosition | undefined>();
     for (const endMs = clock.elapsed() + majorityTimeoutMs; ; await delay(clock, retryMs)) {
       const names = this.#peerNames();
-      const results = names.map(async (name) => found.set(name, await this.ask(name)));
-      const isAnswered = await succeedsAtLeast(peersForMajority(names), results);
-      if (!isAnswered && clock.elapsed() < endMs) continue;
-      if (!isAnswered) this.#warnings.warn('delivery_majority_missing', noQuorumFields);
-      return findReplicaAhead(own, found);
+      const results = names.map(async (name) => positions.set(name, await this.catchUp(name)));
+      const hasMajority = await succeedsAtLeast(peersForMajority(names), results);
+      if (!hasMajority && clock.elapsed() < endMs) continue;
+      if (!hasMajority) this.#warnings.warn('delivery_majority_missing', noQuorumFields);
+      return findReplicaAhead(ownPosition, positions);
     }
   }
 
   /**
    * Makes a validator catch up with the log, and returns its position. With `copy`, it uploads its tables to the log.
    */
-  async ask(name: string, request: VerbRequest<'delivery.follow'> = {}): Promise<LogPosition | undefined> {
+  async catchUp(name: string, request: VerbRequest<'delivery.follow'> = {}): Promise<LogPosition | undefined> {
     const options = { timeoutMs: request.copy ? copyTimeoutMs : requestTimeoutMs };
     const { commands = false, position } = await askVerb(this.#world.bus, name, 'delivery.follow', request, options);
     this.#supportsCommands.set(name, commands);
@@ -96,23 +97,28 @@ export class Replicas {
   }
 
   /**
-   * Makes all validators catch up with the log. Returns those that are unreachable, behind, or run an older version.
+   * Makes all validators catch up with the log. Returns those that are unreachable, behind, or run 0.3 or earlier.
    */
-  async lagging(position: LogPosition | undefined): Promise<readonly string[]> {
+  async findLagging(position: LogPosition | undefined): Promise<readonly string[]> {
     const isCaughtUp = async (name: string): Promise<boolean> => {
-      const theirs = await this.ask(name);
-      return this.#supportsCommands.get(name) === true && !!theirs && !!position && hasAllEntries(theirs, position);
+      const peerPosition = await this.catchUp(name);
+      return (
+        this.#supportsCommands.get(name) === true &&
+        !!peerPosition &&
+        !!position &&
+        hasAllEntries(peerPosition, position)
+      );
     };
     const names = this.#peerNames();
     const results = await Promise.allSettled(names.map(isCaughtUp));
-    return names.filter((_, at) => results[at]?.status !== 'fulfilled' || !results[at].value);
+    return names.filter((_, index) => results[index]?.status !== 'fulfilled' || !results[index].value);
   }
 
   /** Makes all validators delete their backups. Returns those that did not reply. */
   async deleteBackups(): Promise<readonly string[]> {
     const names = this.#peerNames();
-    const results = await Promise.allSettled(names.map((name) => this.ask(name, { forget: true })));
-    return names.filter((_, at) => results[at]?.status === 'rejected');
+    const results = await Promise.allSettled(names.map((name) => this.catchUp(name, { forget: true })));
+    return names.filter((_, index) => results[index]?.status === 'rejected');
   }
 
   /** Checks whether every other validator has reported that it supports the log's commands. */
@@ -120,7 +126,7 @@ export class Replicas {
     return this.#peerNames().every((name) => this.#supportsCommands.get(name) === true);
   }
 
-  /** @throws DeliveryError if a validator runs an older version that could not deliver pre-sealed shares */
+  /** @throws DeliveryError if a validator runs release 0.3 or earlier, which could not deliver pre-sealed shares */
   assertUpdated(): void {
     const outdatedValidators = this.#peerNames().filter((name) => this.#supportsCommands.get(name) === false);
     if (outdatedValidators.length === 0) return;
@@ -134,8 +140,8 @@ export class Replicas {
    */
   async #waitForPosition(name: string, position: LogPosition): Promise<void> {
     const hasReachedPosition = (): boolean => {
-      const known = this.#positions.get(name);
-      return known !== undefined && hasAllEntries(known, position);
+      const peerPosition = this.#positions.get(name);
+      return peerPosition !== undefined && hasAllEntries(peerPosition, position);
     };
     await this.#inFlight.get(name)?.catch(() => undefined);
     if (!hasReachedPosition()) await (this.#inFlight.get(name) ?? this.#requestCatchUp(name));
@@ -145,7 +151,7 @@ export class Replicas {
   #requestCatchUp(name: string): Promise<void> {
     const { clock } = this.#world;
     if (clock.elapsed() < (this.#skipUntil.get(name) ?? 0)) return Promise.reject(new Error(`${name} is unreachable`));
-    const request = this.ask(name, this.#newest && { to: formatPosition(this.#newest) })
+    const request = this.catchUp(name, this.#newestPosition && { to: formatPosition(this.#newestPosition) })
       .then((position) => void (position && this.#positions.set(name, position)))
       .catch((error: unknown) => {
         this.#skipUntil.set(name, clock.elapsed() + skipUnreachableMs);
@@ -164,4 +170,4 @@ export class Replicas {
 }
 
 /** Returns how many other validators are needed to form a majority with this node. */
-const peersForMajority = (others: readonly string[]): number => Math.floor((others.length + 1) / 2);
+const peersForMajority = (peers: readonly string[]): number => Math.floor((peers.length + 1) / 2);

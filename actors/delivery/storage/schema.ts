@@ -2,9 +2,8 @@
  * The database schema of share delivery: who holds a share of which backup, the state of each delivery, and its
  * history.
  *
- * Format of deliveries. Where: `nodes/<name>/delivery.sqlite`. The entries `delivery.used` and `delivery.kept` of the
- * node's store are true once the file exists and has a key. What: an SQLite database with `user_version` 1, which
- * version 0.1 did not have.
+ * The database is `nodes/<name>/delivery.sqlite`, with `user_version` 1. Release 0.1 did not have it. The entries
+ * `delivery.used` and `delivery.kept` of the node's store are true once the file exists and has a key.
  *
  * If validators replicate the database, `meta` has a `disk_key.<kex key>` for each validator, and `log_at`, the last
  * log entry that was applied. It may also have `log_position`, which holds that number, the number of entries, and each
@@ -14,7 +13,7 @@
  *
  * A negative `client.registered_at` marks a key that no administrator has signed. An empty `public_key` marks a removed
  * client. A delivery with a row in `sealing` has no `kept_share`. The tables in `laterTables` are created if they are
- * missing, and older versions ignore them.
+ * missing, and releases 0.2 and 0.3 ignore those that they do not know.
  *
  * Backup names may end in `-before-restore` or `-lost-elsewhere`. A file `former-<time>.key` next to them is a previous
  * `kex.key`, which is retained until everything that it decrypts has been re-encrypted.
@@ -67,7 +66,7 @@ export const deliverySchema: readonly string[] = [
 ];
 
 /**
- * Tables that were added later. They do not increase the schema version, because older validators would reject it, and
+ * Tables added in 0.3 and 0.4. They do not increase the schema version, because 0.2 validators would reject it, and
  * old and new validators may replicate the same database.
  */
 export const laterTables: readonly string[] = [

@@ -1,5 +1,5 @@
 /**
- * Upgrades secrets stored by older versions, whose shares the validators could decrypt. The shares are sealed for their
+ * Upgrades secrets stored by 0.2 and 0.3, whose shares the validators could decrypt. The shares are sealed for their
  * holders, and the remaining copies are deleted. `primary.ts` deals with the stream and the other validators.
  */
 import { sealForHolder } from '../../../protocol/delivery/dealing.ts';
@@ -12,7 +12,7 @@ import type { ServerContext } from '../serverContext.ts';
 import { listBackupNames, saveBackup } from './backups.ts';
 
 /**
- * Lists the secrets that a validator has seen in plaintext because an older client shared them. Secrets that have since
+ * Lists the secrets that a validator has seen in plaintext because a 0.2 or 0.3 client shared them. Secrets that have since
  * been reshared are included.
  */
 export const listExposedSecrets = ({ tables }: Pick<ServerContext, 'tables'>): string[] =>
@@ -33,28 +33,28 @@ export const listExposedSecrets = ({ tables }: Pick<ServerContext, 'tables'>): s
 const sealStoredShares = async (server: ServerContext): Promise<number> => {
   const { keys, now, records, tables, world } = server;
   const random = (length: number): Uint8Array => world.random.bytes(length);
-  let sealed = 0;
+  let sealedCount = 0;
   for (let after: number | undefined = 0; after !== undefined; )
     after = await tables.write((): number | undefined => {
       const shares = records.storedShares(after);
-      for (const [, deliveryId, stored] of shares) {
+      for (const { deliveryId, ciphertext } of shares) {
         const delivery = records.delivery(deliveryId);
-        const text = keys.open(stored, deliveryId);
+        const plaintext = keys.decrypt(ciphertext, deliveryId);
         // The holders have already sealed the parts of a reshared share for each other.
-        if (delivery === undefined || isSubShareBundle(text)) continue;
+        if (delivery === undefined || isSubShareBundle(plaintext)) continue;
         const client = records.client(delivery.clientId);
         if (client === undefined) records.setSealed(delivery, new Uint8Array(), now());
         else {
           const options = { systemKey: world.config.systemKey, now: now(), random };
-          const one = sealForHolder(readShare(text), client, deliveryId, options);
-          records.setSealed(delivery, one.encryptedShare, one.sealedAt);
-          putSealMetadata(server, one);
+          const sealedShare = sealForHolder(readShare(plaintext), client, deliveryId, options);
+          records.setSealed(delivery, sealedShare.encryptedShare, sealedShare.sealedAt);
+          putSealMetadata(server, sealedShare);
         }
-        sealed += 1;
+        sealedCount += 1;
       }
-      return shares.at(-1)?.[0];
+      return shares.at(-1)?.number;
     });
-  return sealed;
+  return sealedCount;
 };
 
 /** Deletes this validator's backups. An upgrade runs it on every validator. */
@@ -67,9 +67,9 @@ export const upgrade = async (
   server: ServerContext,
   purge: () => Promise<readonly string[]>,
 ): Promise<VerbReply<'delivery.upgrade'>> => {
-  const sealed = await sealStoredShares(server);
+  const sealedCount = await sealStoredShares(server);
   const unreachable = await purge();
   removeBackups(server.world);
   await saveBackup(server.world, server.tables);
-  return { sealed, away: [...unreachable], seen: listExposedSecrets(server) };
+  return { sealed: sealedCount, away: [...unreachable], seen: listExposedSecrets(server) };
 };

@@ -69,7 +69,7 @@ export const issueAddedServerCertificate = (
   { config, dir }: ClusterFiles,
   { name, url }: Server,
 ): readonly FileDraft[] => {
-  const hosts = (config.nats.servers ?? []).map((one) => hostAndPort(one).host);
+  const hosts = (config.nats.servers ?? []).map((serverUrl) => hostAndPort(serverUrl).host);
   return issueServerCertificate(
     dir,
     loadAuthority(config.cluster, dir, openAuthority),
@@ -103,9 +103,11 @@ export const reissueCertificates = (files: ClusterFiles): Pick<Required<Settings
   const authority = loadAuthority(config.cluster, dir, (cluster, { key }) => renewAuthority(cluster, key));
   const hosts = (config.nats.servers ?? []).map((url) => hostAndPort(url).host);
   const certificates = listServers(dir).flatMap(({ file, name }) => {
-    const key = nodePaths(clusterPaths(dir).node(name)).tls('keyFile');
-    if (!file.url.startsWith('tls://') || !existsSync(key)) return [];
-    return [[name, authority.certify(readText(key), ...certificateHosts(hostAndPort(file.url).host, hosts))] as const];
+    const keyFile = nodePaths(clusterPaths(dir).node(name)).tls('keyFile');
+    if (!file.url.startsWith('tls://') || !existsSync(keyFile)) return [];
+    return [
+      [name, authority.certify(readText(keyFile), ...certificateHosts(hostAndPort(file.url).host, hosts))] as const,
+    ];
   });
   return { ca: authority.cert, certificates: Object.fromEntries(certificates) };
 };
@@ -137,15 +139,19 @@ const nodeCertificateDrafts = (
   { ca, certificates }: Partial<Settings>,
 ): readonly FileDraft[] => {
   const { tls } = nodePaths(dir);
-  const own = certificates?.[name];
-  const shouldReplace = (next: string | undefined, file: string): next is string => {
-    if (next === undefined || !existsSync(file)) return false;
-    const before = readText(file);
-    return before !== next && isSameKey(before, next) && (hasKeyIdentifier(next) || !hasKeyIdentifier(before));
+  const ownCertificate = certificates?.[name];
+  const shouldReplace = (newPem: string | undefined, file: string): newPem is string => {
+    if (newPem === undefined || !existsSync(file)) return false;
+    const currentPem = readText(file);
+    return (
+      currentPem !== newPem &&
+      isSameKey(currentPem, newPem) &&
+      (hasKeyIdentifier(newPem) || !hasKeyIdentifier(currentPem))
+    );
   };
   return [
     ...(shouldReplace(ca, tls('caFile')) ? [readableFile(tls('caFile'), ca)] : []),
-    ...(shouldReplace(own, tls('certFile')) ? [readableFile(tls('certFile'), own)] : []),
+    ...(shouldReplace(ownCertificate, tls('certFile')) ? [readableFile(tls('certFile'), ownCertificate)] : []),
   ];
 };
 

@@ -38,8 +38,8 @@ const utf8StringTag = 0x0c;
 const utcTimeTag = 0x17;
 const sequenceTag = 0x30;
 const setTag = 0x31;
-const explicitTag = (n: number): number => 0xa0 + n;
-const implicitTag = (n: number): number => 0x80 + n;
+const explicitTag = (tagNumber: number): number => 0xa0 + tagNumber;
+const implicitTag = (tagNumber: number): number => 0x80 + tagNumber;
 
 const der = (tag: number, ...parts: readonly Uint8Array[]): Buffer => {
   const body = Buffer.concat(parts);
@@ -66,7 +66,8 @@ const commonName = (value: string): Buffer =>
  */
 const validFromDefault = new Date(0);
 const utcTime = (date: Date): Buffer => derString(utcTimeTag, `${date.toISOString().replace(/\D/g, '').slice(2, 14)}Z`);
-const validity = (from: Date): Buffer => der(sequenceTag, utcTime(from), derString(utcTimeTag, '491231235959Z'));
+const validity = (validFrom: Date): Buffer =>
+  der(sequenceTag, utcTime(validFrom), derString(utcTimeTag, '491231235959Z'));
 
 // ── Extensions that strict clients such as Python 3.13 require (RFC 5280 §4.2.1) ──
 
@@ -81,13 +82,13 @@ const serverKeyUsages = [
   extension('551d25', der(sequenceTag, objectId('2b06010505070301'), objectId('2b06010505070302'))),
 ];
 /** Computes a key identifier: the first 160 bits of the SubjectPublicKeyInfo digest (RFC 7093 §2). */
-const keyIdOf = (key: KeyObject): Buffer => {
+const keyIdentifier = (key: KeyObject): Buffer => {
   const bytes = (key.type === 'private' ? createPublicKey(key) : key).export({ format: 'der', type: 'spki' });
   return createHash('sha256').update(bytes).digest().subarray(0, 20);
 };
-const subjectKeyId = (key: KeyObject): Buffer => extension('551d0e', der(octetStringTag, keyIdOf(key)));
+const subjectKeyId = (key: KeyObject): Buffer => extension('551d0e', der(octetStringTag, keyIdentifier(key)));
 const authorityKeyId = (key: KeyObject): Buffer =>
-  extension('551d23', der(sequenceTag, der(implicitTag(0), keyIdOf(key))));
+  extension('551d23', der(sequenceTag, der(implicitTag(0), keyIdentifier(key))));
 
 const alternativeName = (host: string): Buffer => {
   const address = host.replace(/^\[|\]$/g, '');
@@ -98,9 +99,12 @@ const alternativeName = (host: string): Buffer => {
 
 const addressBytes = (address: string): readonly number[] => {
   if (isIPv4(address)) return address.split('.').map(Number);
-  const [head = '', tail] = address.split('::').map((part) => (part === '' ? [] : part.split(':')));
-  const [start, end] = [[...head], [...(tail ?? [])]];
-  const groups = [...start, ...Array.from({ length: 8 - start.length - end.length }, () => '0'), ...end];
+  // In an IPv6 address, `::` stands for as many zero groups as are needed to reach eight groups.
+  const [leadingGroups = [], trailingGroups = []] = address
+    .split('::')
+    .map((part) => (part === '' ? [] : part.split(':')));
+  const zeroGroups = Array.from({ length: 8 - leadingGroups.length - trailingGroups.length }, () => '0');
+  const groups = [...leadingGroups, ...zeroGroups, ...trailingGroups];
   return groups.map((group) => Number.parseInt(group, 16)).flatMap((group) => [group >> 8, group & 0xff]);
 };
 
@@ -113,18 +117,18 @@ interface TbsCertificate {
   readonly issuer: string;
   readonly subject: string;
   readonly publicKey: KeyObject;
-  readonly from: Date;
+  readonly validFrom: Date;
   readonly extensions: readonly Buffer[];
 }
 
 const serialBytes = 8;
 
 /** Derives the serial number from the key, so that certificates for different keys never share one. */
-const serialOf = (publicKey: KeyObject): Buffer => {
+const serialNumber = (publicKey: KeyObject): Buffer => {
   const hash = createHash('sha256').update(publicKey.export({ format: 'der', type: 'spki' }));
-  const [first = 0, ...others] = hash.digest().subarray(0, serialBytes);
+  const [firstByte = 0, ...otherBytes] = hash.digest().subarray(0, serialBytes);
   // The number must be positive and have no leading zero byte.
-  return der(integerTag, Buffer.of((first & 0x7f) | 0x40, ...others));
+  return der(integerTag, Buffer.of((firstByte & 0x7f) | 0x40, ...otherBytes));
 };
 
 const signCertificate = (contents: TbsCertificate, signer: KeyObject): string => {
@@ -135,14 +139,14 @@ const signCertificate = (contents: TbsCertificate, signer: KeyObject): string =>
 const signedPem = (contents: Uint8Array, signature: Uint8Array): string =>
   pem('CERTIFICATE', der(sequenceTag, contents, ecdsaWithSha256, bitString(signature)));
 
-const encodeTbsCertificate = ({ issuer, subject, publicKey, from, extensions }: TbsCertificate): Uint8Array =>
+const encodeTbsCertificate = ({ issuer, subject, publicKey, validFrom, extensions }: TbsCertificate): Uint8Array =>
   der(
     sequenceTag,
     der(explicitTag(0), der(integerTag, Buffer.of(2))),
-    serialOf(publicKey),
+    serialNumber(publicKey),
     ecdsaWithSha256,
     commonName(issuer),
-    validity(from),
+    validity(validFrom),
     commonName(subject),
     publicKey.export({ format: 'der', type: 'spki' }),
     der(explicitTag(3), der(sequenceTag, ...extensions)),
@@ -154,34 +158,34 @@ const privateKeyPem = (key: KeyObject): string => key.export({ format: 'pem', ty
 /**
  * Returns the names that a server's certificate must cover. A server with an IP address also gets the other servers'
  * host names, because peers verify it against a host name if they know one.
- * @param all the hosts of all servers
+ * @param allHosts the hosts of all servers
  */
-export const certificateHosts = (host: string, all: readonly string[]): readonly string[] => {
-  const isAddress = (one: string): boolean => isIP(one.replace(/^\[|\]$/g, '')) !== 0;
-  return isAddress(host) ? [host, ...all.filter((one) => !isAddress(one))] : [host];
+export const certificateHosts = (host: string, allHosts: readonly string[]): readonly string[] => {
+  const isAddress = (candidate: string): boolean => isIP(candidate.replace(/^\[|\]$/g, '')) !== 0;
+  return isAddress(host) ? [host, ...allHosts.filter((candidate) => !isAddress(candidate))] : [host];
 };
 
-export const createAuthority = (cluster: string, from = validFromDefault): Authority =>
-  createSelfSignedAuthority(cluster, generateEcKeyPair().privateKey, from);
+export const createAuthority = (cluster: string, validFrom = validFromDefault): Authority =>
+  createSelfSignedAuthority(cluster, generateEcKeyPair().privateKey, validFrom);
 
 /** Issues a new CA certificate for the same key, so that the old and new certificates are interchangeable. */
 export const renewAuthority = (cluster: string, key: string): Authority =>
   createSelfSignedAuthority(cluster, createPrivateKey(key), validFromDefault);
 
-const createSelfSignedAuthority = (cluster: string, privateKey: KeyObject, from: Date): Authority => {
-  const contents = authorityTbsCertificate(cluster, createPublicKey(privateKey), from);
+const createSelfSignedAuthority = (cluster: string, privateKey: KeyObject, validFrom: Date): Authority => {
+  const contents = authorityTbsCertificate(cluster, createPublicKey(privateKey), validFrom);
   return buildAuthority(
     { cert: signCertificate(contents, privateKey), key: privateKeyPem(privateKey) },
     privateKey,
     contents.issuer,
-    from,
+    validFrom,
   );
 };
 
-const authorityTbsCertificate = (cluster: string, publicKey: KeyObject, from: Date): TbsCertificate => {
-  const issuer = issuerOf(cluster);
+const authorityTbsCertificate = (cluster: string, publicKey: KeyObject, validFrom: Date): TbsCertificate => {
+  const issuer = issuerName(cluster);
   const extensions = [basicConstraints, authorityKeyUsage, subjectKeyId(publicKey)];
-  return { issuer, subject: issuer, publicKey, from, extensions };
+  return { issuer, subject: issuer, publicKey, validFrom, extensions };
 };
 
 // ── A CA identified only by its public key ──
@@ -203,8 +207,8 @@ export const compressedPublicKeyOf = (cert: string): Uint8Array => {
  * signature is never checked, so the certificate is unsigned.
  * @throws Error if the key is malformed
  */
-export const buildTrustAnchor = (cluster: string, shortKey: Uint8Array): string => {
-  const point = ECDH.convertKey(shortKey, curve, undefined, undefined, 'uncompressed') as Buffer;
+export const buildTrustAnchor = (cluster: string, compressedKey: Uint8Array): string => {
+  const point = ECDH.convertKey(compressedKey, curve, undefined, undefined, 'uncompressed') as Buffer;
   const publicKey = createPublicKey({ key: Buffer.concat([spkiPrefix, point]), format: 'der', type: 'spki' });
   return signedPem(
     encodeTbsCertificate(authorityTbsCertificate(cluster, publicKey, validFromDefault)),
@@ -217,21 +221,26 @@ export const buildTrustAnchor = (cluster: string, shortKey: Uint8Array): string 
  * @throws Error if the key is damaged
  */
 export const openAuthority = (cluster: string, files: TlsCertificate): Authority =>
-  buildAuthority(files, createPrivateKey(files.key), issuerOf(cluster), validFromDefault);
+  buildAuthority(files, createPrivateKey(files.key), issuerName(cluster), validFromDefault);
 
-const issuerOf = (cluster: string): string => `Isochron cluster ${cluster}`;
+const issuerName = (cluster: string): string => `Isochron cluster ${cluster}`;
 
-const buildAuthority = (own: TlsCertificate, privateKey: KeyObject, issuer: string, from: Date): Authority => {
+const buildAuthority = (
+  caCertificate: TlsCertificate,
+  privateKey: KeyObject,
+  issuer: string,
+  validFrom: Date,
+): Authority => {
   const certify = (key: KeyObject, hosts: readonly string[]): string => {
     const names = extension('551d11', der(sequenceTag, ...hosts.map(alternativeName)));
     const extensions = [names, ...serverKeyUsages, subjectKeyId(key), authorityKeyId(privateKey)];
     return signCertificate(
-      { issuer, subject: hosts[0] ?? '', publicKey: createPublicKey(key), from, extensions },
+      { issuer, subject: hosts[0] ?? '', publicKey: createPublicKey(key), validFrom, extensions },
       privateKey,
     );
   };
   return {
-    ...own,
+    ...caCertificate,
     issue: (...hosts) => {
       const { privateKey: key } = generateEcKeyPair();
       return { cert: certify(key, hosts), key: privateKeyPem(key) };
@@ -240,12 +249,13 @@ const buildAuthority = (own: TlsCertificate, privateKey: KeyObject, issuer: stri
   };
 };
 
-/** Checks for the key identifier that strict clients require, which certificates from early versions lack. */
+/** Checks for the key identifier that strict clients require, which certificates from releases up to 0.3 lack. */
 export const hasKeyIdentifier = (cert: string): boolean => {
   return new X509Certificate(cert).raw.includes(objectId('551d0e'));
 };
 
-export const isSameKey = (one: string, other: string): boolean => {
-  const [a, b] = [one, other].map((pem) => new X509Certificate(pem).publicKey.export({ format: 'der', type: 'spki' }));
-  return a !== undefined && b?.equals(a) === true;
-};
+const exportPublicKey = (cert: string): Buffer =>
+  new X509Certificate(cert).publicKey.export({ format: 'der', type: 'spki' });
+
+export const isSameKey = (firstCert: string, secondCert: string): boolean =>
+  exportPublicKey(firstCert).equals(exportPublicKey(secondCert));

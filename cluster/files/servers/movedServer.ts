@@ -8,16 +8,16 @@ import { nodePaths } from '../nodeFiles.ts';
 import { readText, withFileErrors } from '../read.ts';
 import { type FileDraft, readableFile, secretFile } from '../write.ts';
 import { serverFilePath } from './serverFile.ts';
-import { multiaddrsOf, type PlannedServer } from './serverPlan.ts';
+import { type PlannedServer, serverMultiaddrs } from './serverPlan.ts';
 
 const addressStrings = ({ url, websocketPort, routePort }: PlannedServer): readonly string[] => {
   const { host } = hostAndPort(url);
-  const websockets = url.startsWith('tls://') ? 'wss' : 'ws';
+  const websocketScheme = url.startsWith('tls://') ? 'wss' : 'ws';
   return [
     url,
-    `${websockets}://${host}:${websocketPort}`,
+    `${websocketScheme}://${host}:${websocketPort}`,
     `${host}:${routePort}`,
-    ...multiaddrsOf({ url, websocketPort }),
+    ...serverMultiaddrs({ url, websocketPort }),
   ];
 };
 
@@ -25,49 +25,53 @@ const escapeRegExp = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/
 
 /** Returns a function that replaces each of a server's addresses with the new one, matching whole addresses only. */
 const createAddressReplacer = (from: PlannedServer, to: PlannedServer): ((text: string) => string) => {
-  const next = addressStrings(to);
-  const all = addressStrings(from).map(
-    (text, at) => [new RegExp(`(?<![\\w.-])${escapeRegExp(text)}(?![\\w.])`, 'g'), next[at] ?? ''] as const,
-  );
-  return (text) => all.reduce((moved, [before, after]) => moved.replace(before, () => after), text);
+  const newAddresses = addressStrings(to);
+  const replacements = addressStrings(from).map((oldAddress, index) => ({
+    pattern: new RegExp(`(?<![\\w.-])${escapeRegExp(oldAddress)}(?![\\w.])`, 'g'),
+    newAddress: newAddresses[index] ?? '',
+  }));
+  return (text) =>
+    replacements.reduce((result, { pattern, newAddress }) => result.replace(pattern, () => newAddress), text);
 };
 
 /**
  * @param name the validator whose server has moved; its own `server.json` is written elsewhere
- * @param others drafts that are written together with these and may contain a newer admin bundle
+ * @param otherDrafts drafts that are written together with these and may contain a newer admin bundle
  */
 export const movedServerDrafts = (
   { config: { nats }, dir }: ClusterFiles,
   name: string,
   [from, to]: readonly [PlannedServer, PlannedServer],
-  others: readonly FileDraft[],
+  otherDrafts: readonly FileDraft[],
 ): readonly FileDraft[] => {
   const { adminBundle, config, dns, node, nodes } = clusterPaths(dir);
-  const move = createAddressReplacer(from, to);
+  const replaceAddresses = createAddressReplacer(from, to);
   // The `websocketPort` in the cluster's file belongs to the first server.
-  const port = (one: PlannedServer): string => (nats.url === from.url ? `"websocketPort": ${one.websocketPort}` : '');
-  const moveAll = (text: string): string => move(text).replace(port(from), port(to));
+  const portSetting = (server: PlannedServer): string =>
+    nats.url === from.url ? `"websocketPort": ${server.websocketPort}` : '';
+  const replaceAddressesAndPort = (text: string): string =>
+    replaceAddresses(text).replace(portSetting(from), portSetting(to));
   const names = readdirSync(nodes);
-  const publicFiles = [config, dns, ...names.map((one) => nodePaths(node(one)).config)];
-  const secretFiles = names.filter((one) => one !== name).map((one) => serverFilePath(node(one)));
-  const moved = (draft: typeof secretFile) => (file: string) => {
+  const publicFiles = [config, dns, ...names.map((nodeName) => nodePaths(node(nodeName)).config)];
+  const secretFiles = names.filter((nodeName) => nodeName !== name).map((nodeName) => serverFilePath(node(nodeName)));
+  const rewriteAs = (createDraft: typeof secretFile) => (file: string) => {
     const text = existsSync(file) ? readText(file) : '';
-    const next = file === config ? moveAll(text) : move(text);
-    return next === text ? [] : [draft(file, next)];
+    const newText = file === config ? replaceAddressesAndPort(text) : replaceAddresses(text);
+    return newText === text ? [] : [createDraft(file, newText)];
   };
   const bundle =
-    others.find(({ file }) => file === adminBundle)?.content ?? (existsSync(adminBundle) && readText(adminBundle));
+    otherDrafts.find(({ file }) => file === adminBundle)?.content ?? (existsSync(adminBundle) && readText(adminBundle));
   return [
-    ...publicFiles.flatMap(moved(readableFile)),
-    ...secretFiles.flatMap(moved(secretFile)),
+    ...publicFiles.flatMap(rewriteAs(readableFile)),
+    ...secretFiles.flatMap(rewriteAs(secretFile)),
     ...(bundle === false
       ? []
-      : [secretFile(adminBundle, `${rewriteBundleAddresses(adminBundle, String(bundle), move)}\n`)]),
+      : [secretFile(adminBundle, `${rewriteBundleAddresses(adminBundle, String(bundle), replaceAddresses)}\n`)]),
   ];
 };
 
-const rewriteBundleAddresses = (file: string, text: string, move: (text: string) => string): string =>
+const rewriteBundleAddresses = (file: string, text: string, replaceAddresses: (text: string) => string): string =>
   withFileErrors(file, () => {
     const bundle = decodeAdminBundle(text.trim());
-    return encodeAdminBundle({ ...bundle, bootstrap: bundle.bootstrap.map(move) });
+    return encodeAdminBundle({ ...bundle, bootstrap: bundle.bootstrap.map(replaceAddresses) });
   });

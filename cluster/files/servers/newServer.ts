@@ -13,7 +13,7 @@ import { nodePaths, tlsFiles } from '../nodeFiles.ts';
 import type { FileDraft } from '../write.ts';
 import { issueAddedServerCertificate } from './certificateFiles.ts';
 import { initialValidatorNames, type KnownServer, listServers, type ServerJson, serverDraft } from './serverFile.ts';
-import { multiaddrsOf, planServer, serverJson } from './serverPlan.ts';
+import { planServer, serverJson, serverMultiaddrs } from './serverPlan.ts';
 
 export interface NewServer {
   readonly url: string;
@@ -36,25 +36,27 @@ export const planNewServer = async (
   random: Random,
 ): Promise<NewServer | undefined> => {
   const { dir, config } = files;
-  const known = listServers(dir);
-  const isFull = members.filter((one) => known.some((server) => server.name === one.name)).length >= serversMax;
-  const first = known.find(({ file, name: one }) => initialValidatorNames(file.routes.others.length + 1).includes(one));
-  if (config.nats.servers === undefined || first === undefined) return undefined;
-  const previousFile = known.find((one) => one.name === name)?.file;
+  const servers = listServers(dir);
+  const isFull = members.filter((member) => servers.some((server) => server.name === member.name)).length >= serversMax;
+  const initialServer = servers.find(({ file, name: validator }) =>
+    initialValidatorNames(file.routes.others.length + 1).includes(validator),
+  );
+  if (config.nats.servers === undefined || initialServer === undefined) return undefined;
+  const previousFile = servers.find((server) => server.name === name)?.file;
   const url =
     requestedUrl ??
     previousFile?.url ??
     urlOfMissingNode(files, members, name) ??
-    (isFull ? undefined : await pickLocalUrl(first.file, random));
+    (isFull ? undefined : await pickLocalUrl(initialServer.file, random));
   if (url === undefined) return undefined;
-  const planned = planServer(url, previousFile?.url === url ? previousFile : undefined);
-  const { logins, routes } = first.file;
-  const others = previousFile?.routes.others ?? routesFor(name, first);
-  const file = serverJson(planned, { logins, secret: routes.secret }, others);
+  const plan = planServer(url, previousFile?.url === url ? previousFile : undefined);
+  const { logins, routes } = initialServer.file;
+  const peerRoutes = previousFile?.routes.others ?? routesFor(name, initialServer);
+  const file = serverJson(plan, { logins, secret: routes.secret }, peerRoutes);
   const { drafts, tls } = prepareCertificate(files, name, url, previousFile?.url === url);
   return {
     url,
-    addresses: multiaddrsOf(planned),
+    addresses: serverMultiaddrs(plan),
     tls,
     drafts: [...drafts, serverDraft(clusterPaths(dir).node(name), file)],
   };
@@ -62,9 +64,9 @@ export const planNewServer = async (
 
 /** Returns the existing server URL of a member whose directory is missing here. */
 const urlOfMissingNode = ({ config }: ClusterFiles, members: Snapshot['members'], name: string): string | undefined => {
-  const member = members.find((one) => one.name === name);
-  const at = initialValidatorNames(config.nats.servers?.length ?? 0).indexOf(name);
-  return member && (member.addresses.flatMap(toServerUrls)[0] ?? config.nats.servers?.[at]);
+  const member = members.find((candidate) => candidate.name === name);
+  const index = initialValidatorNames(config.nats.servers?.length ?? 0).indexOf(name);
+  return member && (member.addresses.flatMap(toServerUrls)[0] ?? config.nats.servers?.[index]);
 };
 
 /** Picks a free port if the other servers are on this machine. */
@@ -79,13 +81,13 @@ const pickLocalUrl = async ({ url }: ServerJson, random: Random): Promise<string
  * count identifies it as an initial server. A server added later has one route and discovers the rest through the
  * membership.
  */
-const routesFor = (name: string, { file, name: known }: KnownServer): string[] => {
-  const { others, port } = file.routes;
-  const validators = initialValidatorNames(others.length + 1);
-  const own = `${hostAndPort(file.url).host}:${port}`;
-  const all = others.toSpliced(validators.indexOf(known), 0, own);
-  if (validators.includes(name)) return all.toSpliced(validators.indexOf(name), 1);
-  return others.length === 0 ? [] : [own];
+const routesFor = (name: string, { file, name: initialValidator }: KnownServer): string[] => {
+  const { others: peerRoutes, port } = file.routes;
+  const validators = initialValidatorNames(peerRoutes.length + 1);
+  const initialServerRoute = `${hostAndPort(file.url).host}:${port}`;
+  const allRoutes = peerRoutes.toSpliced(validators.indexOf(initialValidator), 0, initialServerRoute);
+  if (validators.includes(name)) return allRoutes.toSpliced(validators.indexOf(name), 1);
+  return peerRoutes.length === 0 ? [] : [initialServerRoute];
 };
 
 /** Prepares a certificate, signed by the cluster CA, for the host in the URL. */
@@ -93,11 +95,11 @@ const prepareCertificate = (
   files: ClusterFiles,
   name: string,
   url: string,
-  isKnown: boolean,
+  isSameUrl: boolean,
 ): Pick<NewServer, 'drafts' | 'tls'> => {
   const { authorityKey, node } = clusterPaths(files.dir);
   if (!url.startsWith('tls://')) return { drafts: [], tls: undefined };
   const hasCertificate = existsSync(nodePaths(node(name)).tls('certFile'));
-  if (isKnown && !existsSync(authorityKey) && hasCertificate) return { drafts: [], tls: tlsFiles };
+  if (isSameUrl && !existsSync(authorityKey) && hasCertificate) return { drafts: [], tls: tlsFiles };
   return { drafts: issueAddedServerCertificate(files, { name, url }), tls: tlsFiles };
 };

@@ -24,14 +24,14 @@ import {
   type ClusterConfigJson,
   type ClusterFiles,
   clusterPaths,
+  defaultRoutePort,
   hostAndPort,
-  listenAddressOf,
   type NodeConfigJson,
   natsUrl,
   port,
   publicKey,
+  resolveListenAddress,
   resolveTlsFiles,
-  routePortOf,
 } from '../clusterFiles.ts';
 import { parseJsonText, readValidatedJson, validateFileJson } from '../read.ts';
 import { type FileDraft, jsonText, secretFile } from '../write.ts';
@@ -46,6 +46,7 @@ const serverSchema = z.strictObject({
   routes: z.strictObject({
     port,
     secret: z.string(secretExpected).regex(/^[0-9a-f]{64}$/, secretExpected),
+    /** The route addresses of the other servers. */
     others: z.array(z.string(addressExpected).regex(/^\S+:\d{1,5}$/, addressExpected)),
   }),
   logins: z.strictObject({ host: publicKey, operator: publicKey, viewer: publicKey }),
@@ -120,26 +121,26 @@ export type AccessMembership = Pick<Snapshot, 'logins' | 'revoked'> & {
  */
 export const serverUsers = (
   { logins, members, revoked = [] }: AccessMembership,
-  { host, store, ...own }: NonMemberKeys,
+  { host, store, ...fileKeys }: NonMemberKeys,
 ): readonly ServerUser[] => [
   ...members.map(memberUser),
   { name: 'host', role: 'host', natsKey: host, ...(store === undefined ? {} : { storeKey: store }) },
   ...(['operator', 'viewer'] as const).flatMap((role) => {
-    const natsKey = (logins ?? own)[role];
-    // Old keys stay revoked even if an administrator using an older version omitted the new ones.
+    const natsKey = (logins ?? fileKeys)[role];
+    // Old keys stay revoked even if the membership was signed with release 0.1 or 0.2, which omit the new keys.
     return natsKey === undefined || revoked.includes(natsKey) ? [] : [{ name: role, role, natsKey }];
   }),
 ];
 
 /** Updates a server configuration with the users of another membership and a new route secret. */
 export const withMembership = (config: ServerConfig, membership: AccessMembership, secret?: string): ServerConfig => {
-  const known = Object.fromEntries(config.users.map(({ name, natsKey }) => [name, natsKey]));
-  const { host = '', operator, viewer } = known;
-  const store = config.users.find(({ name }) => name === 'host')?.storeKey;
+  const keysByName = Object.fromEntries(config.users.map(({ name, natsKey }) => [name, natsKey]));
+  const { host = '', operator, viewer } = keysByName;
+  const storeKey = config.users.find(({ name }) => name === 'host')?.storeKey;
   const { routes } = config;
   return {
     ...config,
-    users: serverUsers(membership, { host, operator, viewer, store }),
+    users: serverUsers(membership, { host, operator, viewer, store: storeKey }),
     ...(routes && {
       routes: {
         ...routes,
@@ -161,23 +162,26 @@ const currentRoutes = (
   const addresses = new Map(members.map((member) => [member.name, member.addresses ?? []]));
   return names
     .filter((name) => name !== server)
-    .map((name, at) => {
+    .map((name, index) => {
       const url = (addresses.get(name) ?? []).flatMap(toServerUrls)[0];
-      return url === undefined ? (others[at] ?? '') : `${hostAndPort(url).host}:${routePortOf(url)}`;
+      return url === undefined ? (others[index] ?? '') : `${hostAndPort(url).host}:${defaultRoutePort(url)}`;
     });
 };
 
 /** Returns the names of the validators that the cluster was created with. Only their servers run JetStream. */
 export const initialValidatorNames = (count: number): readonly string[] =>
-  Array.from({ length: count }, (_, at) => `validator-${at + 1}`);
+  Array.from({ length: count }, (_, index) => `validator-${index + 1}`);
 
 /** Returns the servers that run JetStream. Their number determines the replica count, so unreachable ones count too. */
 export const jetStreamServers = ({ name, nats }: NodeConfigJson, dir: string, reachableUrls: readonly string[]) => {
-  const own = readServerFile(dir);
-  const joinedLater = own !== undefined && !initialValidatorNames(own.routes.others.length + 1).includes(name);
-  const all = nats.servers?.filter((url) => !joinedLater || url !== own.url) ?? [];
-  const first = all.filter((url) => reachableUrls.includes(url));
-  return first.length === 0 ? reachableUrls : [...first, ...all.filter((url) => !first.includes(url))];
+  const ownServer = readServerFile(dir);
+  const joinedLater =
+    ownServer !== undefined && !initialValidatorNames(ownServer.routes.others.length + 1).includes(name);
+  const initialUrls = nats.servers?.filter((url) => !joinedLater || url !== ownServer.url) ?? [];
+  const preferredUrls = initialUrls.filter((url) => reachableUrls.includes(url));
+  return preferredUrls.length === 0
+    ? reachableUrls
+    : [...preferredUrls, ...initialUrls.filter((url) => !preferredUrls.includes(url))];
 };
 
 type Routes = NonNullable<ServerConfig['routes']>;
@@ -187,10 +191,10 @@ const addedValidatorRoutes = (
   { members }: AccessMembership,
   { others, server }: Pick<Routes, 'others' | 'server'>,
 ): readonly string[] => {
-  const known = new Set([...initialValidatorNames(others.length + 1), server]);
+  const excludedNames = new Set([...initialValidatorNames(others.length + 1), server]);
   return members.flatMap(({ addresses = [], name, role }) => {
-    const url = role === 'validator' && !known.has(name) ? addresses.flatMap(toServerUrls)[0] : undefined;
-    return url === undefined ? [] : [`${hostAndPort(url).host}:${routePortOf(url)}`];
+    const url = role === 'validator' && !excludedNames.has(name) ? addresses.flatMap(toServerUrls)[0] : undefined;
+    return url === undefined ? [] : [`${hostAndPort(url).host}:${defaultRoutePort(url)}`];
   });
 };
 
@@ -225,31 +229,31 @@ export const clusteredServerConfig = (
   options: {
     readonly cluster: string;
     readonly name: string;
-    readonly admitted: AccessMembership;
+    readonly membership: AccessMembership;
     readonly tls: ServerTls | undefined;
     /** The validator's directory. */
     readonly dir: string;
     readonly parameters: Parameters;
-    readonly store?: string | undefined;
+    readonly storeKey?: string | undefined;
   },
 ): ServerConfig => ({
   cluster: options.cluster,
-  users: serverUsers(options.admitted, { ...logins, store: options.store }),
+  users: serverUsers(options.membership, { ...logins, store: options.storeKey }),
   ...jetStreamSettings(options.dir, options.parameters),
-  ...listenAddressOf(url),
+  ...resolveListenAddress(url),
   routes: {
     ...routes,
     server: options.name,
-    others: currentRoutes(options.admitted, { ...routes, server: options.name }),
+    others: currentRoutes(options.membership, { ...routes, server: options.name }),
     advertise: `${hostAndPort(url).host}:${routes.port}`,
-    later: addedValidatorRoutes(options.admitted, { ...routes, server: options.name }),
+    later: addedValidatorRoutes(options.membership, { ...routes, server: options.name }),
   },
   ...(websocketPort === undefined ? {} : { websocketPort }),
   ...(options.tls === undefined ? {} : { tls: options.tls }),
 });
 
 /** Returns a server's TLS files, if it has a certificate. */
-export const tlsOf = (dir: string, files: ClusterConfigJson['nats']['tls']): ServerTls | undefined => {
+export const resolveServerTls = (dir: string, files: ClusterConfigJson['nats']['tls']): ServerTls | undefined => {
   const { certFile, keyFile, caFile } = resolveTlsFiles(dir, files) ?? {};
   return certFile && keyFile ? { certFile, keyFile, ...(caFile === undefined ? {} : { caFile }) } : undefined;
 };
@@ -264,13 +268,13 @@ export const singleServerConfig = (
   hostSeed: string,
 ): ServerConfig => {
   const { url, websocketPort } = config.nats;
-  const tls = tlsOf(dir, config.nats.tls);
+  const tls = resolveServerTls(dir, config.nats.tls);
   return {
     cluster: config.cluster,
     users,
     systemKey: deriveSystemAccountKey(hostSeed).publicKey,
     ...jetStreamSettings(dir, parameters),
-    ...listenAddressOf(url),
+    ...resolveListenAddress(url),
     ...(websocketPort === undefined ? {} : { websocketPort }),
     ...(tls === undefined ? {} : { tls }),
   };

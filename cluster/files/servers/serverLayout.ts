@@ -12,11 +12,11 @@ import {
   type ClusterConfigJson,
   type ClusterFiles,
   clusterPaths,
+  defaultWebsocketPort,
   hostAndPort,
   type NodeConfigJson,
   nodeConfigSchema,
   readNkey,
-  websocketPortOf,
   withOwnServerFirst,
 } from '../clusterFiles.ts';
 import { singleServerDrafts } from '../membershipFiles.ts';
@@ -37,11 +37,12 @@ interface Server extends PlannedServer {
  * Returns the validators that can have their own server: validator-1, validator-2 and so on, stopping at the first gap.
  */
 const listEligibleValidators = ({ dir }: ClusterFiles, { members }: Snapshot): readonly string[] => {
-  const isHere = (name: string): boolean =>
-    members.some((one) => one.name === name && one.role === 'validator') && existsSync(clusterPaths(dir).node(name));
-  const all = initialValidatorNames(serversMax);
-  const missing = all.findIndex((name) => !isHere(name));
-  return missing === -1 ? all : all.slice(0, missing);
+  const isLocalValidator = (name: string): boolean =>
+    members.some((member) => member.name === name && member.role === 'validator') &&
+    existsSync(clusterPaths(dir).node(name));
+  const names = initialValidatorNames(serversMax);
+  const firstGapIndex = names.findIndex((name) => !isLocalValidator(name));
+  return firstGapIndex === -1 ? names : names.slice(0, firstGapIndex);
 };
 
 /**
@@ -77,33 +78,33 @@ export const migrateToOwnServers = async (
       : planServersFromUrls(requestedUrls, names);
   const hasTls = servers.some(({ url }) => url.startsWith('tls://'));
   const urls = servers.map(({ url }) => url);
-  const [first] = servers;
-  if (first === undefined) return [];
+  const [firstServer] = servers;
+  if (firstServer === undefined) return [];
   const { nodeUrls: _, ...nats } = config.nats;
-  const next: ClusterConfigJson['nats'] = {
+  const newNatsConfig: ClusterConfigJson['nats'] = {
     ...nats,
-    url: first.url,
-    websocketPort: first.websocketPort,
+    url: firstServer.url,
+    websocketPort: firstServer.websocketPort,
     servers: urls,
     ...(hasTls ? { tls: { caFile: tlsFiles.caFile } } : {}),
   };
   const changedNodes = listNodeNames(dir);
   const drafts = changedNodes.map((name) => {
-    const own = servers.find((server) => server.name === name)?.url;
-    const tls = own === undefined ? { caFile: tlsFiles.caFile } : tlsFiles;
+    const ownUrl = servers.find((server) => server.name === name)?.url;
+    const tls = ownUrl === undefined ? { caFile: tlsFiles.caFile } : tlsFiles;
     return nodeDraft(dir, name, {
-      url: own ?? first.url,
-      servers: withOwnServerFirst(urls, own),
+      url: ownUrl ?? firstServer.url,
+      servers: withOwnServerFirst(urls, ownUrl),
       ...(hasTls ? { tls } : {}),
     });
   });
   writeFilesAtomic(dir, [
-    ...createServerFiles(servers, readPublicKeys(files), (length) => random.bytes(length)).map((file, at) =>
-      serverDraft(clusterPaths(dir).node(servers[at]?.name ?? ''), file),
+    ...createServerFiles(servers, readPublicKeys(files), (length) => random.bytes(length)).map((file, index) =>
+      serverDraft(clusterPaths(dir).node(servers[index]?.name ?? ''), file),
     ),
     ...(hasTls ? certificateDrafts(dir, createAuthority(config.cluster), servers, changedNodes) : []),
     ...drafts,
-    configDraft(files, next),
+    configDraft(files, newNatsConfig),
   ]);
   return changedNodes;
 };
@@ -113,21 +114,21 @@ export const migrateToOwnServers = async (
  * @throws UsageError
  */
 const assertNoJetStreamData = (dir: string): void => {
-  const store = join(dir, 'jetstream', 'jetstream');
-  const accounts = existsSync(store) ? readdirSync(store) : [];
+  const storeDir = join(dir, 'jetstream', 'jetstream');
+  const accounts = existsSync(storeDir) ? readdirSync(storeDir) : [];
   const hasStreams = accounts.some((account) => {
-    const streams = join(store, account, 'streams');
+    const streams = join(storeDir, account, 'streams');
     return existsSync(streams) && readdirSync(streams).length > 0;
   });
   if (hasStreams)
     throw new UsageError(
-      `${store} has streams that are used by deliveries or by JetStream applications and cannot be migrated to several servers; the cluster keeps its one server`,
+      `${storeDir} has streams that are used by deliveries or by JetStream applications and cannot be migrated to several servers; the cluster keeps its one server`,
     );
 };
 
 /** Plans local servers. The first keeps the address of the existing server. */
 const planLocalServers = async (
-  { url, websocketPort = websocketPortOf(url) }: ClusterConfigJson['nats'],
+  { url, websocketPort = defaultWebsocketPort(url) }: ClusterConfigJson['nats'],
   names: readonly string[],
   random: Random,
 ): Promise<readonly Server[]> => {
@@ -137,10 +138,10 @@ const planLocalServers = async (
       `expected --nats with the URLs of ${names.join(', ')}, for example tls://v1.example.com:4222,tls://v2.example.com:4222`,
     );
   const ports = await findFreePorts(random, names.length * 3);
-  return names.map((name, at) => {
-    const [port = 0, localWebsocketPort = 0, routePort = 0] = ports.slice(at * 3);
+  return names.map((name, index) => {
+    const [port = 0, localWebsocketPort = 0, routePort = 0] = ports.slice(index * 3);
     const scheme = new URL(url).protocol;
-    return at === 0
+    return index === 0
       ? { name, url, websocketPort, routePort }
       : { name, url: `${scheme}//${host}:${port}`, websocketPort: localWebsocketPort, routePort };
   });
@@ -149,16 +150,17 @@ const planLocalServers = async (
 const planServersFromUrls = (urls: readonly string[], names: readonly string[]): readonly Server[] => {
   if (urls.length !== names.length)
     throw new UsageError(`--nats: expected ${names.length} URLs, for ${names.join(', ')}; got ${urls.length}`);
-  return names.map((name, at) => ({ name, ...planServer(urls[at] ?? '') }));
+  return names.map((name, index) => ({ name, ...planServer(urls[index] ?? '') }));
 };
 
 const readPublicKeys = ({ dir }: ClusterFiles): ServerJson['logins'] => {
-  const publicKeyOf = (name: 'host' | 'operator' | 'viewer'): string => readNkey(clusterPaths(dir).key(name)).publicKey;
-  return { host: publicKeyOf('host'), operator: publicKeyOf('operator'), viewer: publicKeyOf('viewer') };
+  const readPublicKey = (name: 'host' | 'operator' | 'viewer'): string =>
+    readNkey(clusterPaths(dir).key(name)).publicKey;
+  return { host: readPublicKey('host'), operator: readPublicKey('operator'), viewer: readPublicKey('viewer') };
 };
 
 /**
- * Reverts to one shared server at the first server's address, the only layout that older versions support.
+ * Reverts to one shared server at the first server's address, the only layout that release 0.1 supports.
  * @returns the nodes whose files changed
  * @throws UsageError; FileError
  */
@@ -167,25 +169,25 @@ export const revertToSingleServer = (files: ClusterFiles, snapshot: Snapshot): r
   const { servers: urls, ...nats } = config.nats;
   if (urls === undefined) throw new UsageError('this cluster already has one nats-server for all nodes');
   const { node, natsConf } = clusterPaths(dir);
-  const [first = ''] = initialValidatorNames(1);
+  const [firstValidator = ''] = initialValidatorNames(1);
   const hasTls = nats.url.startsWith('tls://');
-  const firstValidatorFile = (name: 'certFile' | 'keyFile'): string => `nodes/${first}/${tlsFiles[name]}`;
+  const firstValidatorFile = (name: 'certFile' | 'keyFile'): string => `nodes/${firstValidator}/${tlsFiles[name]}`;
   const tls = {
     caFile: tlsFiles.caFile,
     certFile: firstValidatorFile('certFile'),
     keyFile: firstValidatorFile('keyFile'),
   };
-  const next = { ...nats, ...(hasTls ? { tls } : {}) };
+  const newNatsConfig = { ...nats, ...(hasTls ? { tls } : {}) };
   const changedNodes = listNodeNames(dir);
-  const conf = singleServerDrafts({ ...files, config: { ...config, nats: next } }, snapshot);
-  if (conf.length === 0)
+  const serverConfigDrafts = singleServerDrafts({ ...files, config: { ...config, nats: newNatsConfig } }, snapshot);
+  if (serverConfigDrafts.length === 0)
     throw new FileError(natsConf, '', "expected this file and the cluster's keys in the same directory");
   writeFilesAtomic(dir, [
     ...changedNodes.map((name) =>
       nodeDraft(dir, name, { url: nats.url, ...(hasTls ? { tls: { caFile: tlsFiles.caFile } } : {}) }),
     ),
-    ...conf,
-    configDraft(files, next),
+    ...serverConfigDrafts,
+    configDraft(files, newNatsConfig),
   ]);
   for (const name of changedNodes) rmSync(serverFilePath(node(name)), { force: true });
   return changedNodes;

@@ -2,7 +2,7 @@
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import type { RandomBytes } from '../../../protocol/identity/identity.ts';
-import { hostAndPort, routePortOf, websocketPortOf } from '../clusterFiles.ts';
+import { defaultRoutePort, defaultWebsocketPort, hostAndPort } from '../clusterFiles.ts';
 import type { ServerJson } from './serverFile.ts';
 
 export interface ServerEndpoint {
@@ -21,20 +21,20 @@ export interface PlannedServers extends ServerEndpoint {
 
 /**
  * Plans the server at a URL.
- * @param known its existing file, whose ports may differ from the defaults
+ * @param existingFile its existing file, whose ports may differ from the defaults
  */
-export const planServer = (url: string, known?: ServerJson): PlannedServer => ({
+export const planServer = (url: string, existingFile?: ServerJson): PlannedServer => ({
   url,
-  websocketPort: known?.websocketPort ?? websocketPortOf(url),
-  routePort: known?.routes.port ?? routePortOf(url),
+  websocketPort: existingFile?.websocketPort ?? defaultWebsocketPort(url),
+  routePort: existingFile?.routes.port ?? defaultRoutePort(url),
 });
 
-/** @param others the `host:port` of each server that it has a route to */
+/** @param peerRoutes the `host:port` of each server that this server has a route to */
 export const serverJson = (
   { routePort, url, websocketPort }: PlannedServer,
   { logins, secret }: Pick<ServerJson, 'logins'> & Pick<ServerJson['routes'], 'secret'>,
-  others: readonly string[],
-): ServerJson => ({ url, websocketPort, routes: { port: routePort, secret, others: [...others] }, logins });
+  peerRoutes: readonly string[],
+): ServerJson => ({ url, websocketPort, routes: { port: routePort, secret, others: [...peerRoutes] }, logins });
 
 export const routeSecretBytes = 32;
 
@@ -46,16 +46,23 @@ export const createServerFiles = (
 ): readonly ServerJson[] => {
   const secret = toHex(random(routeSecretBytes));
   const routes = servers.map(({ routePort, url }) => `${hostAndPort(url).host}:${routePort}`);
-  return servers.map((server, at) => serverJson(server, { logins, secret }, routes.toSpliced(at, 1)));
+  return servers.map((server, index) => serverJson(server, { logins, secret }, routes.toSpliced(index, 1)));
+};
+
+const multiaddrProtocol = (host: string): string => {
+  if (/^[\d.]+$/.test(host)) return 'ip4';
+  return host.startsWith('[') ? 'ip6' : 'dns4';
 };
 
 /** Returns a server's multiaddrs: one for nodes and one for browsers. */
-export const multiaddrsOf = (server: ServerEndpoint): readonly string[] => {
+export const serverMultiaddrs = (server: ServerEndpoint): readonly string[] => {
   const { host, port } = hostAndPort(server.url);
-  const kind = /^[\d.]+$/.test(host) ? 'ip4' : host.startsWith('[') ? 'ip6' : 'dns4';
-  const at = `/${kind}/${host.replace(/^\[|\]$/g, '')}`;
+  const hostPrefix = `/${multiaddrProtocol(host)}/${host.replace(/^\[|\]$/g, '')}`;
   // TLS is implied only for remote addresses, so a loopback address needs an explicit `/tls`.
   const isTls = server.url.startsWith('tls://');
-  const tls = isTls && isLoopback(host) ? '/tls' : '';
-  return [`${at}/tcp/${port}${tls}`, `${at}/tcp/${server.websocketPort}/${isTls ? 'tls/ws' : 'ws'}`];
+  const tlsSuffix = isTls && isLoopback(host) ? '/tls' : '';
+  return [
+    `${hostPrefix}/tcp/${port}${tlsSuffix}`,
+    `${hostPrefix}/tcp/${server.websocketPort}/${isTls ? 'tls/ws' : 'ws'}`,
+  ];
 };

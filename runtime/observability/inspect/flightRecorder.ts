@@ -104,33 +104,34 @@ const isSameTransition = (a: Entry, b: Entry): boolean =>
 export class FlightRecorder {
   #ring: Entry[] = [];
   #rareEntries: Entry[] | undefined;
-  #last: Entry | undefined;
+  #lastEntry: Entry | undefined;
 
   add(step: RecordedStep): void {
-    const count = this.#last?.number ?? 0;
-    const entry = { number: count + 1, from: this.#last?.step.state, step };
-    this.#last = entry;
-    const evicted = this.#ring[count % recordedStepsMax];
+    const count = this.#lastEntry?.number ?? 0;
+    const entry = { number: count + 1, from: this.#lastEntry?.step.state, step };
+    this.#lastEntry = entry;
+    const evictedEntry = this.#ring[count % recordedStepsMax];
     // A literal allocates one slot, whereas the first assignment would allocate 17. Many actors never change state.
     if (count === 0) this.#ring = [entry];
     else this.#ring[count % recordedStepsMax] = entry;
-    if (evicted === undefined || this.#ring.some((later) => isSameTransition(later, evicted))) return;
+    if (evictedEntry === undefined || this.#ring.some((laterEntry) => isSameTransition(laterEntry, evictedEntry)))
+      return;
     this.#rareEntries ??= [];
-    if (this.#rareEntries.push(evicted) > rareStepsMax) this.#rareEntries.shift();
+    if (this.#rareEntries.push(evictedEntry) > rareStepsMax) this.#rareEntries.shift();
   }
 
   /** Records the end of an incarnation. @param killedBy who requested the kill, if it was deliberate */
   addExit(atMs: number, reason: ExitReason, killedBy?: string): void {
-    const last = this.#last?.step;
+    const lastStep = this.#lastEntry?.step;
     // Supervisors and external processes record no states, so their exits are not recorded either.
-    if (last === undefined) return;
+    if (lastStep === undefined) return;
     const type = (reason.type === 'error' && reason.at?.event) || 'xstate.stop';
-    const error = (): string =>
+    const describeError = (): string =>
       killedBy === undefined ? withoutSecrets(describeExit(reason)) : `killed manually by ${killedBy}`;
     const exit = isAbnormal(reason)
-      ? { status: 'error', error: error().slice(0, eventBytesMax) }
+      ? { status: 'error', error: describeError().slice(0, eventBytesMax) }
       : { status: reason.type === 'normal' ? 'done' : 'stopped' };
-    this.add({ atMs, type, state: last.state, value: last.value, exit });
+    this.add({ atMs, type, state: lastStep.state, value: lastStep.value, exit });
   }
 
   /** Returns the recorded steps, oldest first, in the format of `actor.history`. Their numbers can have gaps. */

@@ -28,11 +28,11 @@ export const webUiSource = 'page';
 
 export class Recorder {
   readonly #options: RecorderOptions;
-  readonly #tracked = new Map<unknown, TrackedActor>();
+  readonly #trackedActors = new Map<unknown, TrackedActor>();
   readonly #writer: ReportWriter;
   #steps: InspectedStep[] = [];
   /** The actors whose current state has yet to be reported. Their steps are not recorded until then. */
-  #unreported = new Set<TrackedActor>();
+  #unreportedActors = new Set<TrackedActor>();
   /**
    * True until the first connection. Steps are buffered during that time too, so that startup failures can be
    * inspected.
@@ -47,7 +47,7 @@ export class Recorder {
 
   constructor(options: RecorderOptions) {
     this.#options = options;
-    this.#writer = new ReportWriter(options, (ref) => this.#tracked.get(ref)?.id);
+    this.#writer = new ReportWriter(options, (ref) => this.#trackedActors.get(ref)?.id);
   }
 
   /** The callback for XState's `inspect` option. */
@@ -62,23 +62,23 @@ export class Recorder {
   /** Starts reporting. If steps were missed, the current states are reported instead, newest actor first. */
   begin(): void {
     this.#writer.begin();
-    if (!this.#isRecording) this.#unreported = new Set([...this.#tracked.values()].reverse());
+    if (!this.#isRecording) this.#unreportedActors = new Set([...this.#trackedActors.values()].reverse());
     this.#isBeforeFirstConnection = false;
     this.#isRecording = true;
-    if (this.#unreported.size + this.#steps.length > 0) this.#options.onWork();
+    if (this.#unreportedActors.size + this.#steps.length > 0) this.#options.onWork();
   }
 
   /** Stops reporting, but keeps track of which actors exist. */
   pause(): void {
     this.#isRecording = false;
     this.#steps = [];
-    this.#unreported.clear();
+    this.#unreportedActors.clear();
   }
 
   /** Delivers an event from the web UI to its actor, or returns a preview of its effect. */
   handleMessage({ actor, event, preview }: ProgramMessage): PreviewReply | undefined {
-    const ref = [...this.#tracked.values()].find(({ id }) => id === actor)?.ref;
-    if (preview !== undefined) return { preview, found: previewOf(ref, event) };
+    const ref = [...this.#trackedActors.values()].find(({ id }) => id === actor)?.ref;
+    if (preview !== undefined) return { preview, found: computePreview(ref, event) };
     this.#lastUiEvent = event;
     ref?.send(event);
     return undefined;
@@ -86,9 +86,9 @@ export class Recorder {
 
   /** Marks the actor's current event as rejected with this error. Returns false if the actor is unknown. */
   refuse(ref: object, error: unknown): boolean {
-    const tracked = this.#tracked.get(ref);
-    if (tracked !== undefined) tracked.refusal = redactedErrorText(error);
-    return tracked !== undefined;
+    const trackedActor = this.#trackedActors.get(ref);
+    if (trackedActor !== undefined) trackedActor.refusal = redactedErrorText(error);
+    return trackedActor !== undefined;
   }
 
   /** Serialises an error thrown by the application. */
@@ -100,14 +100,14 @@ export class Recorder {
   take(): ReportPart | undefined {
     const steps = this.#steps;
     this.#steps = [];
-    for (const tracked of new Set([...steps.map((step) => step.tracked), ...this.#unreported]))
-      this.#recordCrash(tracked, steps);
-    const current = [...this.#unreported].slice(0, currentStatesMax);
-    for (const tracked of current) this.#unreported.delete(tracked);
-    for (const { tracked } of steps) tracked.isReported = true;
-    for (const tracked of current) tracked.isReported = true;
-    const part = this.#writer.write(current, steps);
-    if (this.#unreported.size > 0 || this.#writer.isBehind) this.#options.onWork();
+    for (const trackedActor of new Set([...steps.map((step) => step.trackedActor), ...this.#unreportedActors]))
+      this.#recordCrash(trackedActor, steps);
+    const actorsToReport = [...this.#unreportedActors].slice(0, currentStatesMax);
+    for (const trackedActor of actorsToReport) this.#unreportedActors.delete(trackedActor);
+    for (const { trackedActor } of steps) trackedActor.isReported = true;
+    for (const trackedActor of actorsToReport) trackedActor.isReported = true;
+    const part = this.#writer.write(actorsToReport, steps);
+    if (this.#unreportedActors.size > 0 || this.#writer.hasStaleContexts) this.#options.onWork();
     return part;
   }
 
@@ -122,54 +122,60 @@ export class Recorder {
       this.#updateTracked(actorRef, ({ actions }) => actions.push(event.action.type));
   }
 
-  #updateTracked(ref: ActorRefLike, note: (tracked: TrackedActor) => unknown): void {
-    const tracked = this.#isRecording ? this.#tracked.get(ref) : undefined;
-    if (tracked !== undefined && !this.#unreported.has(tracked)) note(tracked);
+  #updateTracked(ref: ActorRefLike, update: (trackedActor: TrackedActor) => unknown): void {
+    const trackedActor = this.#isRecording ? this.#trackedActors.get(ref) : undefined;
+    if (trackedActor !== undefined && !this.#unreportedActors.has(trackedActor)) update(trackedActor);
   }
 
   #recordEvent(ref: ActorRefLike, event: AnyEventObject, source: ActorRefLike | undefined): void {
-    const before = this.#tracked.get(ref);
-    const tracked = before ?? this.#track(ref);
+    const existingActor = this.#trackedActors.get(ref);
+    const trackedActor = existingActor ?? this.#track(ref);
     const snapshot = ref.getSnapshot();
-    const sender = event === this.#lastUiEvent ? webUiSource : this.#tracked.get(source)?.id;
+    const sender = event === this.#lastUiEvent ? webUiSource : this.#trackedActors.get(source)?.id;
     if (event.type !== 'xstate.init' && snapshot.status !== 'active') {
       // XState silently drops events to a finished actor, so the step is recorded here.
-      if (before === undefined) this.#tracked.delete(ref);
-      this.#push({ type: '@xstate.event', tracked, event, source: sender });
-      this.#push({ type: '@xstate.snapshot', tracked, event, snapshot, taken: [] });
+      if (existingActor === undefined) this.#trackedActors.delete(ref);
+      this.#push({ type: '@xstate.event', trackedActor, event, source: sender });
+      this.#push({ type: '@xstate.snapshot', trackedActor, event, snapshot, taken: [] });
       return;
     }
-    tracked.waiting.push(event);
-    if (before === undefined) this.#push({ type: '@xstate.actor', tracked, snapshot });
-    else this.#push({ type: '@xstate.event', tracked, event, source: sender });
+    trackedActor.pendingEvents.push(event);
+    if (existingActor === undefined) this.#push({ type: '@xstate.actor', trackedActor, snapshot });
+    else this.#push({ type: '@xstate.event', trackedActor, event, source: sender });
   }
 
   #recordSnapshot(ref: ActorRefLike, event: AnyEventObject, snapshot: Snapshot<unknown>): void {
-    const tracked = this.#track(ref);
-    const { taken, actions, refusal, waiting } = tracked;
-    Object.assign(tracked, { taken: [], actions: [], refusal: undefined });
+    const trackedActor = this.#track(ref);
+    const { taken, actions, refusal, pendingEvents: waiting } = trackedActor;
+    Object.assign(trackedActor, { taken: [], actions: [], refusal: undefined });
     waiting.splice(0, waiting.indexOf(event) + 1);
     // Some actor types keep the status `active` after they are stopped.
-    tracked.isStopped = event.type === 'xstate.stop';
-    if (tracked.isStopped || snapshot.status !== 'active') this.#tracked.delete(ref);
-    this.#push({ type: '@xstate.snapshot', tracked, event, snapshot, taken, actions, refusal });
+    trackedActor.isStopped = event.type === 'xstate.stop';
+    if (trackedActor.isStopped || snapshot.status !== 'active') this.#trackedActors.delete(ref);
+    this.#push({ type: '@xstate.snapshot', trackedActor, event, snapshot, taken, actions, refusal });
   }
 
   #track(ref: ActorRefLike): TrackedActor {
-    const found = this.#tracked.get(ref);
-    if (found !== undefined) return found;
+    const existingActor = this.#trackedActors.get(ref);
+    if (existingActor !== undefined) return existingActor;
     const id = this.#ids.get(ref) ?? `${this.#options.program}/${++this.#lastId}`;
     this.#ids.set(ref, id);
     const emptyFields = { waiting: [], taken: [], actions: [], refusal: undefined, dropped: 0 };
-    const tracked: TrackedActor = { id, ref: ref as AnyActorRef, ...emptyFields, isStopped: false, isReported: false };
-    this.#tracked.set(ref, tracked);
-    if (this.#tracked.size > actorsMax) this.#tracked.delete(this.#tracked.keys().next().value);
-    return tracked;
+    const trackedActor: TrackedActor = {
+      id,
+      ref: ref as AnyActorRef,
+      ...emptyFields,
+      isStopped: false,
+      isReported: false,
+    };
+    this.#trackedActors.set(ref, trackedActor);
+    if (this.#trackedActors.size > actorsMax) this.#trackedActors.delete(this.#trackedActors.keys().next().value);
+    return trackedActor;
   }
 
   #push(step: Omit<InspectedStep, 'atMs'>): void {
     if (!this.#isRecording) return;
-    if (this.#unreported.has(step.tracked)) {
+    if (this.#unreportedActors.has(step.trackedActor)) {
       countDropped(step);
       return;
     }
@@ -180,32 +186,33 @@ export class Recorder {
       this.pause();
       return;
     }
-    for (const dropped of this.#steps.splice(0)) {
-      const { tracked } = dropped;
-      countDropped(dropped);
+    for (const droppedStep of this.#steps.splice(0)) {
+      const { trackedActor } = droppedStep;
+      countDropped(droppedStep);
       // An actor that started and finished within the dropped steps does not need to be reported.
-      if (tracked.isReported || this.#tracked.has(tracked.ref)) this.#unreported.add(tracked);
+      if (trackedActor.isReported || this.#trackedActors.has(trackedActor.ref))
+        this.#unreportedActors.add(trackedActor);
     }
   }
 
   /** XState emits no snapshot when a machine throws, so this adds one for the event that caused the error. */
-  #recordCrash(tracked: TrackedActor, steps: InspectedStep[]): void {
-    const snapshot = tracked.ref.getSnapshot();
-    if (snapshot.status !== 'error' || !this.#tracked.delete(tracked.ref)) return;
-    const [event = { type: 'xstate.init' }] = tracked.waiting;
+  #recordCrash(trackedActor: TrackedActor, steps: InspectedStep[]): void {
+    const snapshot = trackedActor.ref.getSnapshot();
+    if (snapshot.status !== 'error' || !this.#trackedActors.delete(trackedActor.ref)) return;
+    const [event = { type: 'xstate.init' }] = trackedActor.pendingEvents;
     const isFailingStep = (step: InspectedStep): boolean =>
-      step.tracked === tracked &&
+      step.trackedActor === trackedActor &&
       (step.event ?? { type: 'xstate.init' }).type === event.type &&
       step.type !== '@xstate.snapshot';
     const index = steps.findLastIndex(isFailingStep);
     const atMs = steps[index]?.atMs ?? this.#options.now();
-    const { taken, actions } = tracked;
-    const step = { type: '@xstate.snapshot', tracked, atMs, event, snapshot, taken, actions } as const;
+    const { taken, actions } = trackedActor;
+    const step = { type: '@xstate.snapshot', trackedActor, atMs, event, snapshot, taken, actions } as const;
     steps.splice(index < 0 ? steps.length : index + 1, 0, step);
   }
 }
 
-const previewOf = (ref: AnyActorRef | undefined, event: AnyEventObject): PreviewReply['found'] => {
+const computePreview = (ref: AnyActorRef | undefined, event: AnyEventObject): PreviewReply['found'] => {
   const { logic } = (ref ?? {}) as { readonly logic?: AnyActorLogic };
   if (ref === undefined || !isMachine(logic)) return { error: 'only a running machine can preview an event' };
   try {
@@ -216,6 +223,6 @@ const previewOf = (ref: AnyActorRef | undefined, event: AnyEventObject): Preview
 };
 
 /** An event and its snapshot count as one step. */
-const countDropped = ({ type, tracked }: Pick<InspectedStep, 'type' | 'tracked'>): void => {
-  if (type === '@xstate.snapshot') tracked.dropped++;
+const countDropped = ({ type, trackedActor }: Pick<InspectedStep, 'type' | 'trackedActor'>): void => {
+  if (type === '@xstate.snapshot') trackedActor.droppedSteps++;
 };

@@ -18,14 +18,14 @@ export interface TrackedActor {
   readonly id: string;
   readonly ref: AnyActorRef;
   /** The events that were sent to the actor but not yet handled. */
-  readonly waiting: AnyEventObject[];
+  readonly pendingEvents: AnyEventObject[];
   /** The transitions and actions since the last snapshot. */
   taken: TakenTransition[];
   actions: string[];
   /** The text of the error that caused the current event to be rejected. */
   refusal: string | undefined;
   /** The number of steps dropped since the last report. */
-  dropped: number;
+  droppedSteps: number;
   isStopped: boolean;
   /** Whether the actor has appeared in a report. */
   isReported: boolean;
@@ -34,7 +34,7 @@ export interface TrackedActor {
 /** The start of an actor, an event sent to it, or the resulting snapshot. */
 export interface InspectedStep {
   readonly type: '@xstate.actor' | '@xstate.event' | '@xstate.snapshot';
-  readonly tracked: TrackedActor;
+  readonly trackedActor: TrackedActor;
   readonly atMs: number;
   readonly event?: AnyEventObject;
   readonly source?: string | undefined;
@@ -66,7 +66,7 @@ type AnySnapshot = Partial<Snapshot<unknown>> & {
 
 export class ReportWriter {
   readonly #options: RecorderOptions;
-  readonly #idOf: (ref: unknown) => string | undefined;
+  readonly #findActorId: (ref: unknown) => string | undefined;
   /**
    * The keys of the machine definitions that were already reported. An application may create a new machine for every
    * actor.
@@ -78,12 +78,12 @@ export class ReportWriter {
   #definitions: Record<string, unknown> = {};
   #bytesLeft = 0;
 
-  constructor(options: RecorderOptions, idOf: (ref: unknown) => string | undefined) {
+  constructor(options: RecorderOptions, findActorId: (ref: unknown) => string | undefined) {
     this.#options = options;
-    this.#idOf = idOf;
+    this.#findActorId = findActorId;
   }
 
-  get isBehind(): boolean {
+  get hasStaleContexts(): boolean {
     return this.#staleContexts.size > 0;
   }
 
@@ -97,47 +97,49 @@ export class ReportWriter {
     this.#staleContexts.clear();
   }
 
-  write(current: readonly TrackedActor[], steps: readonly InspectedStep[]): ReportPart | undefined {
-    const changed = new Set(steps.map(({ tracked }) => tracked));
-    const staleActors = [...this.#staleContexts].filter((tracked) => !changed.has(tracked));
+  write(unreportedActors: readonly TrackedActor[], steps: readonly InspectedStep[]): ReportPart | undefined {
+    const changedActors = new Set(steps.map(({ trackedActor }) => trackedActor));
+    const staleActors = [...this.#staleContexts].filter((trackedActor) => !changedActors.has(trackedActor));
     this.#staleContexts.clear();
     this.#bytesLeft = reportBytesMax;
     this.#definitions = {};
-    const currentStates = [...current, ...staleActors].map((tracked) => this.#serializeCurrentState(tracked));
+    const currentStates = [...unreportedActors, ...staleActors].map((trackedActor) =>
+      this.#serializeCurrentState(trackedActor),
+    );
     // The newest steps are serialised first, so that the oldest lose their data if the report is full.
     const newestFirst: ProgramEnvelope[] = [];
-    const latest = new Set<TrackedActor>();
+    const actorsWithSnapshot = new Set<TrackedActor>();
     for (const step of [...steps].reverse()) {
-      newestFirst.push(this.#serializeStep(step, !latest.has(step.tracked)));
-      if (step.snapshot !== undefined) latest.add(step.tracked);
+      newestFirst.push(this.#serializeStep(step, !actorsWithSnapshot.has(step.trackedActor)));
+      if (step.snapshot !== undefined) actorsWithSnapshot.add(step.trackedActor);
     }
     const envelopes = [...currentStates, ...newestFirst.reverse()];
     return envelopes.length === 0 ? undefined : { definitions: this.#definitions, envelopes };
   }
 
-  #serializeCurrentState(tracked: TrackedActor): ProgramEnvelope {
+  #serializeCurrentState(trackedActor: TrackedActor): ProgramEnvelope {
     const step = {
       type: '@xstate.actor',
-      tracked,
+      trackedActor,
       atMs: this.#options.now(),
-      snapshot: tracked.ref.getSnapshot(),
+      snapshot: trackedActor.ref.getSnapshot(),
     } as const;
     return this.#serializeStep(step, true);
   }
 
   #serializeStep(step: InspectedStep, isLatest: boolean): ProgramEnvelope {
-    const { type, tracked, atMs, event, source, snapshot, taken, actions, refusal } = step;
-    const dropped = snapshot === undefined ? 0 : tracked.dropped;
-    if (dropped > 0) tracked.dropped = 0;
+    const { type, trackedActor, atMs, event, source, snapshot, taken, actions, refusal } = step;
+    const dropped = snapshot === undefined ? 0 : trackedActor.droppedSteps;
+    if (dropped > 0) trackedActor.droppedSteps = 0;
     return {
       v: 1,
       type,
-      actor: tracked.id,
+      actor: trackedActor.id,
       atMs,
-      ...(type === '@xstate.actor' && this.#identityOf(tracked.ref)),
+      ...(type === '@xstate.actor' && this.#describeActor(trackedActor.ref)),
       ...(event !== undefined && { event: this.#serializeEvent(event) }),
       ...(source !== undefined && { source }),
-      ...(snapshot !== undefined && { snapshot: this.#serializeSnapshot(tracked, snapshot, isLatest) }),
+      ...(snapshot !== undefined && { snapshot: this.#serializeSnapshot(trackedActor, snapshot, isLatest) }),
       ...(taken !== undefined && { taken: [...taken] }),
       ...(actions !== undefined && actions.length > 0 && { actions: [...actions] }),
       ...(refusal !== undefined && { refusal }),
@@ -145,9 +147,9 @@ export class ReportWriter {
     };
   }
 
-  #identityOf(ref: AnyActorRef): Pick<ProgramEnvelope, 'name' | 'parent' | 'definition'> {
+  #describeActor(ref: AnyActorRef): Pick<ProgramEnvelope, 'name' | 'parent' | 'definition'> {
     const { logic } = ref as { readonly logic?: AnyActorLogic };
-    const parent = this.#idOf(parentActorOf(ref));
+    const parent = this.#findActorId(parentActorOf(ref));
     const machine = isMachine(logic) ? logic : undefined;
     // An actor without an explicit id is named after its machine.
     const name = ref.id === ref.sessionId && machine !== undefined ? machine.id : ref.id;
@@ -159,8 +161,8 @@ export class ReportWriter {
   }
 
   #registerDefinition(machine: AnyStateMachine): string {
-    const tracked = this.#definitionKeys.get(machine.config);
-    if (tracked !== undefined) return tracked;
+    const existingKey = this.#definitionKeys.get(machine.config);
+    if (existingKey !== undefined) return existingKey;
     const key = `${this.#options.program}/machine-${++this.#lastKey}`;
     this.#definitionKeys.set(machine.config, key);
     this.#definitions[key] = toPlainDefinition(machine.config);
@@ -174,12 +176,12 @@ export class ReportWriter {
   }
 
   #serializeSnapshot(
-    tracked: TrackedActor,
-    from: AnySnapshot,
+    trackedActor: TrackedActor,
+    snapshot: AnySnapshot,
     isLatest: boolean,
   ): NonNullable<ProgramEnvelope['snapshot']> {
-    const { value = null, tags = [], output, error } = from;
-    const status = tracked.isStopped && from.status === 'active' ? 'stopped' : from.status;
+    const { value = null, tags = [], output, error } = snapshot;
+    const status = trackedActor.isStopped && snapshot.status === 'active' ? 'stopped' : snapshot.status;
     const state = {
       value,
       tags: [...tags],
@@ -187,12 +189,12 @@ export class ReportWriter {
       ...(output !== undefined && { output: this.#serializeWithinBudget(output, 'context', eventBytesMax).value }),
       ...(error !== undefined && { error: this.serializeError(error) }),
     };
-    if (!('context' in from)) return state;
+    if (!('context' in snapshot)) return state;
     if (this.#bytesLeft <= 0) {
-      if (isLatest) this.#staleContexts.add(tracked);
+      if (isLatest) this.#staleContexts.add(trackedActor);
       return { ...state, cut: true };
     }
-    const { value: context, isCut } = this.#serializeWithinBudget(from.context, 'context', contextBytesMax);
+    const { value: context, isCut } = this.#serializeWithinBudget(snapshot.context, 'context', contextBytesMax);
     return { ...state, context, ...(isCut && { cut: true as const }) };
   }
 
@@ -201,9 +203,9 @@ export class ReportWriter {
     kind: 'event' | 'context',
     bytesMax: number,
   ): { readonly value: unknown; readonly isCut: boolean } {
-    const found = toBoundedPlainData(this.#sanitize(value, kind), bytesMax);
-    this.#bytesLeft -= found.bytes;
-    return found;
+    const copy = toBoundedPlainData(this.#sanitize(value, kind), bytesMax);
+    this.#bytesLeft -= copy.bytes;
+    return copy;
   }
 
   /** Applies the `sanitize` callback. If it throws, the value is withheld. */

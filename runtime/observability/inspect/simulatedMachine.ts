@@ -23,45 +23,46 @@ const delayDefaultMs = 1_000;
  */
 export class SimulatedTimers {
   readonly #clock: Clock;
-  readonly #onExpired: (delay: number) => void;
-  readonly #pending = new Map<number, { readonly run: () => void; readonly delayMs: number; timer?: Timer }>();
+  readonly #onExpired: (timerId: number) => void;
+  readonly #pendingTimers = new Map<number, { readonly run: () => void; readonly delayMs: number; timer?: Timer }>();
   #lastId = 0;
   #isRunning = false;
 
-  /** @param due called when a timer expires; the caller then fires it with `end` */
-  constructor(clock: Clock, due: (delay: number) => void) {
+  /** @param onExpired called when a timer expires; the caller then passes its id to `fire` */
+  constructor(clock: Clock, onExpired: (timerId: number) => void) {
     this.#clock = clock;
-    this.#onExpired = due;
+    this.#onExpired = onExpired;
   }
 
   readonly setTimeout = (run: () => void, delayMs: number): number => {
     this.#lastId += 1;
-    this.#pending.set(this.#lastId, { run, delayMs });
+    this.#pendingTimers.set(this.#lastId, { run, delayMs });
     if (this.#isRunning) this.#startTimer(this.#lastId);
     return this.#lastId;
   };
 
-  readonly clearTimeout = (delay: number): void => {
-    const timer = this.#pending.get(delay)?.timer;
+  readonly clearTimeout = (timerId: number): void => {
+    const timer = this.#pendingTimers.get(timerId)?.timer;
     if (timer !== undefined) this.#clock.cancel(timer);
-    this.#pending.delete(delay);
+    this.#pendingTimers.delete(timerId);
   };
 
-  end(delay: number): void {
-    const run = this.#pending.get(delay)?.run;
-    this.clearTimeout(delay);
+  fire(timerId: number): void {
+    const run = this.#pendingTimers.get(timerId)?.run;
+    this.clearTimeout(timerId);
     run?.();
   }
 
   /** Starts expiring timers in real time. Pending timers restart with their full duration. */
-  run(): void {
+  start(): void {
     this.#isRunning = true;
-    for (const delay of this.#pending.keys()) this.#startTimer(delay);
+    for (const timerId of this.#pendingTimers.keys()) this.#startTimer(timerId);
   }
 
-  #startTimer(delay: number): void {
-    const one = this.#pending.get(delay);
-    if (one !== undefined) one.timer = this.#clock.after(one.delayMs, () => this.#onExpired(delay));
+  #startTimer(timerId: number): void {
+    const pendingTimer = this.#pendingTimers.get(timerId);
+    if (pendingTimer !== undefined)
+      pendingTimer.timer = this.#clock.after(pendingTimer.delayMs, () => this.#onExpired(timerId));
   }
 }
 
@@ -119,8 +120,8 @@ const simulatedMachine = (machine: AnyStateMachine, refuse: ErrorHandler): AnySt
 };
 
 /** Wraps a table of implementations so that missing names return a default. */
-const withDefault = <T extends object>(known: T, fallback: unknown): T =>
-  new Proxy(known, { get: (from, name) => Reflect.get(from, name) ?? fallback });
+const withDefault = <T extends object>(implementations: T, fallback: unknown): T =>
+  new Proxy(implementations, { get: (target, name) => Reflect.get(target, name) ?? fallback });
 
 /** Disables custom actions and ignores undeliverable events. XState still reports both to the inspector. */
 const withoutEffects = (scope: AnyActorScope): AnyActorScope => ({

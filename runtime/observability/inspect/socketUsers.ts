@@ -25,10 +25,10 @@ export const socketFiles = ['/proc/self/net/tcp', '/proc/self/net/tcp6'];
  * Whether every socket with these ports belongs to this user or to root. Resolves with undefined if there is no such
  * socket or no socket table. Addresses are ignored, so another user cannot hide behind a socket with the same ports.
  */
-export const isOwnSocket = async (read: ReadText, socket: LocalSocket): Promise<boolean | undefined> => {
-  for (let tries = 0; tries < lookupAttemptsMax; tries++) {
+export const isOwnSocket = async (readText: ReadText, socket: LocalSocket): Promise<boolean | undefined> => {
+  for (let attempt = 0; attempt < lookupAttemptsMax; attempt++) {
     const isOwn = isOwnSocketInTables(
-      await Promise.all(socketFiles.map((file) => read(file, 'utf8').catch(() => ''))),
+      await Promise.all(socketFiles.map((file) => readText(file, 'utf8').catch(() => ''))),
       socket,
     );
     if (isOwn !== undefined) return isOwn;
@@ -41,20 +41,22 @@ export const isOwnSocketInTables = (
   tables: readonly string[],
   { port, remotePort }: LocalSocket,
 ): boolean | undefined => {
-  const own = process.getuid?.();
-  const users = tables
+  const ownUserId = process.getuid?.();
+  const userIds = tables
     .flatMap((table) => table.split('\n').slice(1))
     // The columns are: number, local address, remote address, state, queues, timers, retransmits, user.
     .map((line) => line.trim().split(/\s+/))
     .filter(
       ([, local, remote, state]) =>
-        portOf(local) === port &&
-        portOf(remote) === remotePort &&
+        parsePort(local) === port &&
+        parsePort(remote) === remotePort &&
         state === (remotePort === 0 ? listenState : establishedState),
     )
     .map((row) => Number(row[7]));
-  return own === undefined || users.length === 0 ? undefined : users.every((user) => user === own || user === 0);
+  return ownUserId === undefined || userIds.length === 0
+    ? undefined
+    : userIds.every((userId) => userId === ownUserId || userId === 0);
 };
 
 /** Extracts the port from a hexadecimal address such as `0100007F:10C2`. */
-const portOf = (address = ''): number => Number.parseInt(address.slice(address.indexOf(':') + 1), 16);
+const parsePort = (address = ''): number => Number.parseInt(address.slice(address.indexOf(':') + 1), 16);

@@ -229,13 +229,13 @@ class FileSink implements LogSink {
     if (this.#buffer === '') return;
     const bytes = Buffer.from(this.#hasPartialLine ? `\n${this.#buffer}` : this.#buffer);
     this.#buffer = '';
-    let written = 0;
+    let bytesWritten = 0;
     try {
-      while (written < bytes.length) written += writeSync(this.#fd, bytes, written);
+      while (bytesWritten < bytes.length) bytesWritten += writeSync(this.#fd, bytes, bytesWritten);
       this.#hasPartialLine = false;
     } catch (error) {
       const newline = 0x0a;
-      if (written > 0) this.#hasPartialLine = bytes[written - 1] !== newline;
+      if (bytesWritten > 0) this.#hasPartialLine = bytes[bytesWritten - 1] !== newline;
       this.#onError(toError(error));
     }
   }
@@ -316,7 +316,7 @@ const failureMessages: Readonly<Record<string, (fields: LogFields) => string>> =
 /** Maximum number of lines per period. Further lines would only bury the first ones. */
 const linesMax = 20;
 const periodMs = 10_000;
-const stderr = 2;
+const stderrFd = 2;
 
 /**
  * Writes synchronously, because the process may be about to exit. If standard error is closed or full, the line is
@@ -324,7 +324,7 @@ const stderr = 2;
  */
 const writeLine = (line: string): void => {
   try {
-    writeSync(stderr, `isochron: ${plain(toSingleLine(withoutSecrets(line)))}\n`);
+    writeSync(stderrFd, `isochron: ${plain(toSingleLine(withoutSecrets(line)))}\n`);
   } catch {}
 };
 
@@ -332,8 +332,8 @@ const writeLine = (line: string): void => {
 class RateLimitedWriter {
   readonly #clock: Pick<Clock, 'elapsed'>;
   readonly #write: (line: string) => void;
-  #sinceMs = -Infinity;
-  #written = 0;
+  #periodStartMs = -Infinity;
+  #lineCount = 0;
 
   constructor(clock: Pick<Clock, 'elapsed'>, write: (line: string) => void) {
     this.#clock = clock;
@@ -342,25 +342,25 @@ class RateLimitedWriter {
 
   add(line: string): void {
     const nowMs = this.#clock.elapsed();
-    if (nowMs - this.#sinceMs > periodMs) {
-      this.#sinceMs = nowMs;
-      this.#written = 0;
+    if (nowMs - this.#periodStartMs > periodMs) {
+      this.#periodStartMs = nowMs;
+      this.#lineCount = 0;
     }
-    this.#written++;
-    if (this.#written <= linesMax) this.#write(line);
-    else if (this.#written === linesMax + 1)
+    this.#lineCount++;
+    if (this.#lineCount <= linesMax) this.#write(line);
+    else if (this.#lineCount === linesMax + 1)
       this.#write('further failures are suppressed; use createSystem({ log }) to see them all');
   }
 }
 
 /** The default logger. It is a class so that its methods are shared, because every actor has a child logger. */
 class FailureLog implements Log {
-  readonly #lines: RateLimitedWriter;
+  readonly #writer: RateLimitedWriter;
   readonly #bindings: LogFields;
 
-  constructor(lines: RateLimitedWriter, about: LogFields) {
-    this.#lines = lines;
-    this.#bindings = about;
+  constructor(writer: RateLimitedWriter, bindings: LogFields) {
+    this.#writer = writer;
+    this.#bindings = bindings;
   }
 
   debug(): void {}
@@ -369,7 +369,7 @@ class FailureLog implements Log {
 
   warn(action: string, fields?: LogFields): void {
     const text = failureMessages[action]?.({ ...this.#bindings, ...fields });
-    if (text !== undefined) this.#lines.add(text);
+    if (text !== undefined) this.#writer.add(text);
   }
 
   error(action: string, fields?: LogFields): void {
@@ -377,7 +377,7 @@ class FailureLog implements Log {
   }
 
   child(fields: LogFields): Log {
-    return new FailureLog(this.#lines, { ...this.#bindings, ...fields });
+    return new FailureLog(this.#writer, { ...this.#bindings, ...fields });
   }
 }
 

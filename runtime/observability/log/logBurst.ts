@@ -60,9 +60,9 @@ class BurstLimitedLog implements BurstLog {
   }
 
   warn(action: string, fields: BurstFields): void {
-    const known = this.#bursts.get(burstKey(action, fields.reason));
-    const burst =
-      known ?? (this.#bursts.size < burstsMax ? undefined : this.#bursts.get(burstKey(action, otherReason)));
+    const isFull = this.#bursts.size >= burstsMax;
+    const overflowBurst = isFull ? this.#bursts.get(burstKey(action, otherReason)) : undefined;
+    const burst = this.#bursts.get(burstKey(action, fields.reason)) ?? overflowBurst;
     if (burst) this.#extendBurst(burst);
     else this.#startBurst(action, fields);
   }

@@ -25,9 +25,10 @@ export class RecentLines {
   }
 
   /** Returns as many lines from this number onwards as fit into a reply, and the number of the next line. */
-  from(number: number): { readonly lines: string[]; readonly next: number } {
-    const start = Math.max(0, number - this.#firstLineNumber);
-    let [end, chars] = [start, 0];
+  from(lineNumber: number): { readonly lines: string[]; readonly next: number } {
+    const start = Math.max(0, lineNumber - this.#firstLineNumber);
+    let end = start;
+    let chars = 0;
     for (; end < this.#lines.length; end++) {
       chars += this.#lines[end]?.length ?? 0;
       if (chars > replyCharsMax && end > start) break;

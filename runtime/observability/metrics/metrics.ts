@@ -7,7 +7,7 @@
  */
 
 import type { Counter, Histogram, HistogramSeries, Labels, MetricFamily, Metrics, Sample } from '../../world/world.ts';
-import { dispatchBuckets, type MetricTable, runtimeMetrics } from './metricsTable.ts';
+import { dispatchBuckets, type MetricKind, type MetricTable, runtimeMetrics } from './metricsTable.ts';
 
 /**
  * Maximum number of values per label. It exceeds both the number of validators in a cluster and the number of codec
@@ -21,8 +21,6 @@ export const seriesMax = 1_024;
 /** Replaces label values beyond the limit. */
 export const otherLabel = 'other';
 
-type Kind = MetricFamily['kind'];
-
 const namePattern = /^[a-z][a-z0-9_]{0,99}$/;
 
 class ScalarSeries implements Counter {
@@ -33,8 +31,8 @@ class ScalarSeries implements Counter {
     this.labels = labels;
   }
 
-  add(by = 1): void {
-    this.value += by;
+  add(amount = 1): void {
+    this.value += amount;
   }
 
   read(): Omit<Sample, 'name'> {
@@ -59,19 +57,19 @@ class BucketSeries implements Histogram {
     // Ignore invalid values, because instrumentation must not break the code that it measures.
     if (!Number.isFinite(value)) return;
     const bounds = this.#bounds;
-    let at = 0;
-    while (at < bounds.length && value > (bounds[at] as number)) at++;
-    (this.#counts[at] as number)++;
+    let index = 0;
+    while (index < bounds.length && value > (bounds[index] as number)) index++;
+    (this.#counts[index] as number)++;
     this.#sum += value;
   }
 
   read(): HistogramSeries {
     let count = 0;
-    const cumulative = this.#counts.map((bucketCount) => {
+    const cumulativeCounts = this.#counts.map((bucketCount) => {
       count += bucketCount;
       return count;
     });
-    const buckets = this.#bounds.map((le, i) => ({ le, count: cumulative[i] ?? 0 }));
+    const buckets = this.#bounds.map((le, i) => ({ le, count: cumulativeCounts[i] ?? 0 }));
     return { labels: this.labels, buckets, sum: this.#sum, count };
   }
 }
@@ -85,14 +83,14 @@ const labelsKey = (labels: readonly (readonly [string, string])[]): string => {
 
 /** One metric with its series and the known values of each label. */
 class Metric<S extends ScalarSeries | BucketSeries> {
-  readonly kind: Kind;
+  readonly kind: MetricKind;
   readonly #createSeries: (labels: Labels) => S;
   readonly #series = new Map<string, S>();
   readonly #labelValues = new Map<string, Set<string>>();
 
-  constructor(kind: Kind, make: (labels: Labels) => S) {
+  constructor(kind: MetricKind, createSeries: (labels: Labels) => S) {
     this.kind = kind;
-    this.#createSeries = make;
+    this.#createSeries = createSeries;
   }
 
   /** Returns the series in insertion order. */
@@ -115,15 +113,15 @@ class Metric<S extends ScalarSeries | BucketSeries> {
 
   #getWithinLimits(pairs: readonly [string, string][]): S {
     const isFull = this.#series.size >= seriesMax;
-    const bounded = pairs.map(
+    const boundedPairs = pairs.map(
       ([label, value]) => [label, isFull ? otherLabel : this.#limitLabelValue(label, value)] as const,
     );
-    return this.#getOrCreate(labelsKey(bounded), Object.fromEntries(bounded));
+    return this.#getOrCreate(labelsKey(boundedPairs), Object.fromEntries(boundedPairs));
   }
 
   #getOrCreate(key: string, labels: Labels): S {
-    const known = this.#series.get(key);
-    if (known !== undefined) return known;
+    const existingSeries = this.#series.get(key);
+    if (existingSeries !== undefined) return existingSeries;
     const series = this.#createSeries(labels);
     this.#series.set(key, series);
     return series;
@@ -148,10 +146,10 @@ class MetricRegistry implements Metrics {
     this.#table = table;
   }
 
-  count(name: string, labels?: Labels, by = 1): void {
-    if (!(Number.isFinite(by) && by >= 0))
-      throw new RangeError(`${name}: a counter must be incremented by 0 or more; got ${by}`);
-    this.#scalarMetric(name, 'counter').find(labels).value += by;
+  count(name: string, labels?: Labels, amount = 1): void {
+    if (!(Number.isFinite(amount) && amount >= 0))
+      throw new RangeError(`${name}: a counter must be incremented by 0 or more; got ${amount}`);
+    this.#scalarMetric(name, 'counter').find(labels).value += amount;
   }
 
   counter(name: string, labels?: Labels): Counter {
@@ -169,11 +167,11 @@ class MetricRegistry implements Metrics {
   }
 
   histogram(name: string, labels?: Labels): Histogram {
-    const known = this.#histograms.get(name);
-    if (known !== undefined) return known.find(labels);
+    const existingMetric = this.#histograms.get(name);
+    if (existingMetric !== undefined) return existingMetric.find(labels);
     this.#checkName(name, 'histogram');
     const bounds = this.#table[name]?.buckets ?? dispatchBuckets;
-    const metric = new Metric('histogram', (own) => new BucketSeries(own, bounds));
+    const metric = new Metric('histogram', (seriesLabels) => new BucketSeries(seriesLabels, bounds));
     this.#histograms.set(name, metric);
     return metric.find(labels);
   }
@@ -185,24 +183,25 @@ class MetricRegistry implements Metrics {
 
   read(): readonly Sample[] {
     this.#refresh();
-    return [...this.#scalars].flatMap(([name, metric]) => metric.all().map((one) => ({ name, ...one.read() })));
+    return [...this.#scalars].flatMap(([name, metric]) => metric.all().map((series) => ({ name, ...series.read() })));
   }
 
   families(): readonly MetricFamily[] {
     // Initialise known series to zero. Prometheus cannot detect the first increase of a series that did not exist
     // before.
     for (const [name, { kind, labels }] of Object.entries(this.#table)) {
-      if (kind !== 'gauge') for (const known of labelCombinations(Object.entries(labels))) this[kind](name, known);
+      if (kind !== 'gauge')
+        for (const combination of labelCombinations(Object.entries(labels))) this[kind](name, combination);
     }
     this.#refresh();
     const help = (name: string): string => this.#table[name]?.help ?? 'No description.';
-    const values = [...this.#scalars].map(
+    const scalars = [...this.#scalars].map(
       ([name, metric]): MetricFamily => ({
         name,
         kind: metric.kind === 'gauge' ? 'gauge' : 'counter',
         help: help(name),
         ...(this.#table[name]?.isBare === true ? { isBare: true } : {}),
-        series: metric.all().map((one) => one.read()),
+        series: metric.all().map((series) => series.read()),
       }),
     );
     const histograms = [...this.#histograms].map(
@@ -210,10 +209,10 @@ class MetricRegistry implements Metrics {
         name,
         kind: 'histogram',
         help: help(name),
-        series: metric.all().map((one) => one.read()),
+        series: metric.all().map((series) => series.read()),
       }),
     );
-    return [...values, ...histograms].sort((a, b) => (a.name < b.name ? -1 : 1));
+    return [...scalars, ...histograms].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
   #refresh(): void {
@@ -221,8 +220,8 @@ class MetricRegistry implements Metrics {
   }
 
   #scalarMetric(name: string, kind: 'counter' | 'gauge'): Metric<ScalarSeries> {
-    const known = this.#scalars.get(name);
-    if (known?.kind === kind) return known;
+    const existingMetric = this.#scalars.get(name);
+    if (existingMetric?.kind === kind) return existingMetric;
     this.#checkName(name, kind);
     const metric = new Metric(kind, (labels) => new ScalarSeries(labels));
     this.#scalars.set(name, metric);
@@ -230,9 +229,10 @@ class MetricRegistry implements Metrics {
   }
 
   /** Validates a name that is new or is already registered with another kind. */
-  #checkName(name: string, kind: Kind): void {
-    const used = this.#scalars.get(name)?.kind ?? this.#histograms.get(name)?.kind ?? this.#table[name]?.kind ?? kind;
-    if (used !== kind) throw new TypeError(`${name} is a ${used}, not a ${kind}`);
+  #checkName(name: string, kind: MetricKind): void {
+    const registeredKind =
+      this.#scalars.get(name)?.kind ?? this.#histograms.get(name)?.kind ?? this.#table[name]?.kind ?? kind;
+    if (registeredKind !== kind) throw new TypeError(`${name} is a ${registeredKind}, not a ${kind}`);
     if (!namePattern.test(name))
       throw new TypeError(
         `${JSON.stringify(name)} is not a valid metric name: use snake_case, with the unit as the suffix`,
@@ -248,7 +248,7 @@ const labelCombinations = ([first, ...rest]: readonly (readonly [
   if (first === undefined) return [{}];
   const [label, values] = first;
   if (typeof values === 'string') return [];
-  return labelCombinations(rest).flatMap((others) => values.map((value) => ({ [label]: value, ...others })));
+  return labelCombinations(rest).flatMap((otherLabels) => values.map((value) => ({ [label]: value, ...otherLabels })));
 };
 
 const checkGauge = (name: string, value: number): number => {

@@ -41,13 +41,13 @@ export class ActorMeters {
   }
 
   /** Records the end of a dispatch, whether or not it succeeded. */
-  end(beganMs: number): void {
-    if (beganMs >= 0) this.#dispatchSeconds.observe((this.#clock.elapsed() - beganMs) * secondsPerMs);
+  end(startMs: number): void {
+    if (startMs >= 0) this.#dispatchSeconds.observe((this.#clock.elapsed() - startMs) * secondsPerMs);
   }
 
-  /** Records that a message arrived at a mailbox that already held `waiting` messages. */
-  arrived(waiting: number): void {
-    this.#mailboxDepth.observe(waiting);
+  /** Records that a message arrived at a mailbox that already held `queueLength` messages. */
+  arrived(queueLength: number): void {
+    this.#mailboxDepth.observe(queueLength);
   }
 
   /** Records that a message was dequeued after `waitedMs`, which is 0 if the actor was idle. */
@@ -60,12 +60,12 @@ const metersCache = new WeakMap<Metrics, Map<string, ActorMeters>>();
 
 /** Returns the meters for a definition, creating them on first use. `clock` must be the node's clock. */
 export const actorMeters = (metrics: Metrics, clock: Clock, actor: string): ActorMeters => {
-  const all = metersCache.get(metrics) ?? new Map<string, ActorMeters>();
-  metersCache.set(metrics, all);
+  const metersByActor = metersCache.get(metrics) ?? new Map<string, ActorMeters>();
+  metersCache.set(metrics, metersByActor);
   // Bound the map for applications that generate names at run time. The label would become `other` anyway.
-  const name = all.has(actor) || all.size < labelValuesMax ? actor : otherLabel;
-  const meters = all.get(name) ?? new ActorMeters(metrics, clock, name);
-  all.set(name, meters);
+  const name = metersByActor.has(actor) || metersByActor.size < labelValuesMax ? actor : otherLabel;
+  const meters = metersByActor.get(name) ?? new ActorMeters(metrics, clock, name);
+  metersByActor.set(name, meters);
   return meters;
 };
 
@@ -100,25 +100,26 @@ type Gauge = Omit<Sample, 'name'>;
 /** Updates the per-child gauges from `readings` on every read. Returns a function that unregisters them. */
 export const registerChildGauges = (metrics: Metrics, readings: () => Iterable<ChildReading>): (() => void) =>
   metrics.beforeRead(() => {
-    const units = [...readings()];
-    const highest = (aggregate: Aggregate, value: (unit: ChildReading) => number) => topGauges(units, aggregate, value);
+    const children = [...readings()];
+    const topValues = (aggregate: Aggregate, value: (child: ChildReading) => number) =>
+      topGauges(children, aggregate, value);
     metrics.gauges(
       'unit_mailbox_depth',
-      highest(add, ({ mailbox }) => mailbox),
+      topValues(add, ({ mailbox }) => mailbox),
     );
     metrics.gauges(
       'unit_mailbox_age_seconds',
-      highest(Math.max, ({ oldestMs = 0 }) => oldestMs * secondsPerMs),
+      topValues(Math.max, ({ oldestMs = 0 }) => oldestMs * secondsPerMs),
     );
     metrics.gauges(
       'unit_restarts',
-      highest(add, ({ restarts }) => restarts),
+      topValues(add, ({ restarts }) => restarts),
     );
     metrics.gauges(
       'unit_dead_letters',
-      highest(add, ({ deadLetters = 0 }) => deadLetters),
+      topValues(add, ({ deadLetters = 0 }) => deadLetters),
     );
-    metrics.gauges('units', countByStatus(units));
+    metrics.gauges('units', countByStatus(children));
   });
 
 /** Aggregates the values of the children that are not shown individually. */
@@ -126,22 +127,24 @@ type Aggregate = (a: number, b: number) => number;
 const add: Aggregate = (a, b) => a + b;
 
 const topGauges = (
-  units: readonly ChildReading[],
+  children: readonly ChildReading[],
   aggregate: Aggregate,
-  value: (unit: ChildReading) => number,
+  value: (child: ChildReading) => number,
 ): Gauge[] => {
   // Zeros are omitted. Ties are sorted by id, so that the order is stable between readings.
-  const ranked = units
-    .map((unit) => ({ id: unit.id, value: value(unit) }))
-    .filter((one) => one.value > 0)
+  const ranking = children
+    .map((child) => ({ id: child.id, value: value(child) }))
+    .filter((entry) => entry.value > 0)
     .sort((a, b) => b.value - a.value || (a.id < b.id ? -1 : 1));
-  const shown = ranked.slice(0, topChildrenMax).map((one) => ({ labels: { unit: one.id }, value: one.value }));
-  const others = ranked.slice(topChildrenMax).reduce((sum, one) => aggregate(sum, one.value), 0);
-  return [...shown, { labels: { unit: otherLabel }, value: others }];
+  const individualGauges = ranking
+    .slice(0, topChildrenMax)
+    .map((entry) => ({ labels: { unit: entry.id }, value: entry.value }));
+  const remainder = ranking.slice(topChildrenMax).reduce((sum, entry) => aggregate(sum, entry.value), 0);
+  return [...individualGauges, { labels: { unit: otherLabel }, value: remainder }];
 };
 
-const countByStatus = (units: readonly ChildReading[]): Gauge[] => {
+const countByStatus = (children: readonly ChildReading[]): Gauge[] => {
   const counts = new Map<string, number>();
-  for (const { status } of units) counts.set(status, (counts.get(status) ?? 0) + 1);
+  for (const { status } of children) counts.set(status, (counts.get(status) ?? 0) + 1);
   return [...counts].map(([status, value]) => ({ labels: { status }, value }));
 };

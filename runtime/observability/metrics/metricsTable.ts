@@ -47,7 +47,7 @@ const ageBuckets = [0, 1e-3, 3e-3, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30] as const;
 /** These buckets range from one millisecond to 100 seconds. */
 const jobBuckets = [1e-3, 3e-3, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100] as const;
 
-const actor = 'actor name definition';
+const actor = 'name of the actor definition';
 const poolLabelHelp = 'name of the job';
 const childLabelHelp = 'child name; for a dynamic child, the name of its definition';
 const topChildrenLabelHelp = 'child id for the 20 highest values; the rest are aggregated as `other`';

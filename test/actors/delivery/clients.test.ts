@@ -74,20 +74,20 @@ test('the disk key is rotated when a validator leaves, and older backups can sti
   for (const name of ['alice', 'bob']) await sign(name, newKey());
   const id = await shareAsBefore('secret');
   const [own, other] = [kexSecret, random.bytes(32)].map((secret) => ({ kexKey: createAgreer(secret).publicKey }));
-  await (await desk()).keys.share([own!, other!]);
+  await (await desk()).keys.shareDiskKey([own!, other!]);
   const backup = await daily();
   const { keys, records } = await desk();
   const [before] = records.list({ backupId: id }, 1);
-  await keys.share([own!]);
+  await keys.shareDiskKey([own!]);
   const [after] = records.list({ backupId: id }, 1);
   expect(after!.keptShare).not.toEqual(before!.keptShare);
-  expect(() => keys.open(after!.keptShare!, after!.deliveryId)).not.toThrow();
+  expect(() => keys.decrypt(after!.keptShare!, after!.deliveryId)).not.toThrow();
   // The previous key is retained, encrypted with the new one, until nothing uses it any more.
   expect(tables.row("SELECT 1 FROM meta WHERE name = 'former_disk_key'")).toBeDefined();
   expect(await secretOf(id)).toBe('secret');
   await keys.finishDiskKeyRotation();
   expect(tables.row("SELECT 1 FROM meta WHERE name = 'former_disk_key'")).toBeUndefined();
-  expect(() => keys.open(before!.keptShare!, before!.deliveryId)).toThrow();
+  expect(() => keys.decrypt(before!.keptShare!, before!.deliveryId)).toThrow();
   expect(await secretOf(id)).toBe('secret');
   await restoreDeliveries(await desk(), { backup });
   expect(await secretOf(id)).toBe('secret');
@@ -123,7 +123,7 @@ test('the audit log survives a restore, and its oldest events are trimmed at the
   const [first] = listEvents(tables, { limit: 1 }).events;
   expect(listEvents(tables, { after: first }).events).toHaveLength(7);
   expect(listEvents(tables, { client_id: 'bob' }).events).toHaveLength(3);
-  await trimEvents(await desk(), { holders: 0, people: 2 });
+  await trimEvents(await desk(), { holders: 0, operators: 2 });
   expect(did()).toEqual(['removed bob', `restored ${backup}`]);
   tables.close();
 });

@@ -224,7 +224,7 @@ test("correcting the server's clock rejects no valid request and accepts no repl
   for (const wrongMs of [dayMs, -dayMs]) {
     let [now, elapsed] = [1_700_000_000_000 + wrongMs, 5_000];
     const clock = { now: () => now, elapsed: () => elapsed };
-    const signers = new RequestVerifier({ cluster: 'sim', curve, clock, clientOf: () => client });
+    const signers = new RequestVerifier({ cluster: 'sim', curve, clock, findClient: () => client });
     const check = (timestamp: number, nonce = String(timestamp)) => {
       const fields = { client_id: 'alice', nonce, timestamp };
       const signature = toBase64(curve.sign(secret, requestBytes('sim', 'request', fields, [])));

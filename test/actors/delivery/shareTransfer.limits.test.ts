@@ -68,13 +68,13 @@ test.each([
 
 test('the signing key survives a restart, and is replaced after 30 days, one day before it expires', async () => {
   const { server, time, restart } = await startValidator();
-  const { publicKey, untilMs } = server().keys.signing;
+  const { publicKey, untilMs } = server().keys.signingKey;
   time.elapsedMs = 30 * dayMs - 1;
   await restart();
-  expect(server().keys.signing).toMatchObject({ publicKey, untilMs });
+  expect(server().keys.signingKey).toMatchObject({ publicKey, untilMs });
   time.elapsedMs++;
   await runMaintenance(server());
-  expect(server().keys.signing.publicKey).not.toEqual(publicKey);
+  expect(server().keys.signingKey.publicKey).not.toEqual(publicKey);
   expect(untilMs - server().now()).toBe(dayMs);
 });
 

@@ -28,7 +28,7 @@ describe('requests', () => {
       cluster: 'lab',
       curve: usedCurve,
       clock: { now: () => timeMs, elapsed: () => timeMs },
-      clientOf: (name) => clients.find(({ clientId }) => clientId === name),
+      findClient: (name) => clients.find(({ clientId }) => clientId === name),
     });
     const check = (request: ReturnType<typeof sign>, atMs = 100_000) => {
       timeMs = atMs;

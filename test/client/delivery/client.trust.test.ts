@@ -10,7 +10,7 @@ test('a correctly signed server key is rejected once it has expired, even if it 
   const { share, holder, server, time } = await startValidator();
   const backupId = await share();
   const alice = holder('alice');
-  time.elapsedMs = server().keys.signing.untilMs - nowMs;
+  time.elapsedMs = server().keys.signingKey.untilMs - nowMs;
   expect(await verdictOf(() => alice.request(backupId))).toBe('accepted');
   time.elapsedMs++;
   await expect(alice.request(backupId)).rejects.toThrow('its key has expired');

@@ -5,7 +5,7 @@ import { defineSampler } from '../../../actors/radio/sampler.ts';
 import type { BusCore } from '../../../bus/core.ts';
 import { runMonitors } from '../../../cluster/checks/monitor.ts';
 import { RadioMonitor } from '../../../cluster/checks/radio.ts';
-import { componentStatusesOf } from '../../../cluster/status/health.ts';
+import { summarizeChecks } from '../../../cluster/status/health.ts';
 import { type AnyDefinition, anyDefinition } from '../../../runtime/core/define.ts';
 import { running } from '../../support/cluster/tokens.ts';
 
@@ -25,7 +25,7 @@ test.each([
   expect(checks()).toMatchObject([{ status: 'unknown' }]);
   await cluster.clock.advance(22_000);
   for (let probes = 0; probes < 5; probes++) {
-    expect(componentStatusesOf(checks())).toEqual([{ name: 'radios', status }]);
+    expect(summarizeChecks(checks())).toEqual([{ name: 'radios', status }]);
     await cluster.clock.advance(2_000);
   }
 });

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { readLogin } from '../../../client/client.ts';
 import { FileError, TargetNotEmptyError } from '../../../cluster/errors.ts';
-import { clusterPaths, hostAndPort, websocketPortOf } from '../../../cluster/files/clusterFiles.ts';
+import { clusterPaths, defaultWebsocketPort, hostAndPort } from '../../../cluster/files/clusterFiles.ts';
 import { listKeyFiles } from '../../../cluster/files/keyFiles.ts';
 import { clusterNameOf } from '../../../cluster/files/makeCluster.ts';
 import { readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
@@ -361,7 +361,7 @@ describe('sizes, names and ports', () => {
   });
 
   it('the derived WebSocket port is always valid', () => {
-    expect(websocketPortOf('nats://h:4222')).toBe(5222);
-    expect(websocketPortOf('nats://h:65000')).toBe(64_000);
+    expect(defaultWebsocketPort('nats://h:4222')).toBe(5222);
+    expect(defaultWebsocketPort('nats://h:65000')).toBe(64_000);
   });
 });

@@ -54,9 +54,9 @@ const setUp = () => {
     return bus;
   });
   const [lines, changes]: [Line[], number[]] = [[], []];
-  const whole = { ...files, snapshot: current.snapshot };
+  const loadedCluster = { ...files, snapshot: current.snapshot };
   const onChange = ({ seq }: { readonly seq: number }) => void changes.push(seq);
-  followMembership({ whole, bus: connect('host', 'host'), clock, log: keptLog(lines), onChange });
+  followMembership({ loadedCluster, bus: connect('host', 'host'), clock, log: keptLog(lines), onChange });
   return {
     asked,
     changes,

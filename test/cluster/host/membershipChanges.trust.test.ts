@@ -22,9 +22,13 @@ test.each([
   ],
 ])('only a valid successor takes effect: a membership that %s', async (_, reply, envelope) => {
   const { world, ask } = testWorld('host');
-  const whole = { dir: temporaryDirectory(), snapshot: current, config: { systemKey, cluster: 'lab' } as never };
+  const loadedCluster = {
+    dir: temporaryDirectory(),
+    snapshot: current,
+    config: { systemKey, cluster: 'lab' } as never,
+  };
   const onChange = vi.fn();
-  followMembership({ whole, bus: world.bus, log: world.log, clock: { now: () => nowMs }, onChange });
+  followMembership({ loadedCluster, bus: world.bus, log: world.log, clock: { now: () => nowMs }, onChange });
   expect(await ask('membership.push', { envelope, by: 'ada' })).toMatchObject(reply);
   expect(onChange).toHaveBeenCalledTimes('taken' in reply ? 1 : 0);
 });

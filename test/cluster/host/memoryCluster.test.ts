@@ -23,7 +23,7 @@ const dir = lastingCluster({ clock: createVirtualClock({ startMs }) });
 const startLab = async (): Promise<Lab> => {
   const clock = createVirtualClock({ startMs });
   const random = createSeededRandom(seed);
-  return { clock, cluster: startMemoryCluster({ whole: await loadCluster(dir), clock, random }) };
+  return { clock, cluster: startMemoryCluster({ loadedCluster: await loadCluster(dir), clock, random }) };
 };
 
 const ready = async ({ clock, cluster }: Lab): Promise<Agreement> => {

@@ -386,8 +386,8 @@ it.each([
   const bus = new MemoryHub({ clock }).connect(common);
   const exits: unknown[] = [];
   const hooks = { started: () => undefined, exited: (one: unknown) => void exits.push(one) } as unknown as UnitHooks;
-  const more = { isOnlyOne: () => false, onHung: () => undefined, restart: () => start() };
-  defineNatsProcess({ id: 'nats-server', first: start(), bus, clock, ...more })
+  const more = { isLastServer: () => false, onHung: () => undefined, restart: () => start() };
+  defineNatsProcess({ id: 'nats-server', firstIncarnation: start(), bus, clock, ...more })
     .start(hooks, 1)
     [how]();
   await until('its end', () => exits.length > 0 || undefined);

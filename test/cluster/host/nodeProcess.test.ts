@@ -13,7 +13,7 @@ const isStopped = (dir: string): boolean => new StoppedNodes(dir).has(name);
 test('a stopped node declines its first start, until an operator starts it', () => {
   const dir = temporaryDirectory();
   const stops = new StoppedNodes(dir);
-  stops.remember(name, true);
+  stops.setStopped(name, true);
   expect(isStopped(dir)).toBe(true);
   let declined = 0;
   const hooks = { started: () => undefined, exited: () => undefined, ignored: () => void declined++ };
@@ -24,10 +24,10 @@ test('a stopped node declines its first start, until an operator starts it', () 
     onReady: () => undefined,
     onFailedStart: () => undefined,
   };
-  const program = defineNodeProcess({ name, dir, clock: createVirtualClock(), stops, ...unusedOptions });
+  const program = defineNodeProcess({ name, dir, clock: createVirtualClock(), stoppedNodes: stops, ...unusedOptions });
   program.start(hooks, 1).start?.();
   expect(declined).toBe(1);
-  stops.remember(name, false);
+  stops.setStopped(name, false);
   expect(existsSync(join(dir, 'stopped.json'))).toBe(false);
 });
 
@@ -60,7 +60,7 @@ test('a node that stops with the whole cluster is not recorded as stopped', () =
   const dir = temporaryDirectory();
   const stops = new StoppedNodes(dir);
   stops.close();
-  stops.remember(name, true);
+  stops.setStopped(name, true);
   expect(isStopped(dir)).toBe(false);
 });
 

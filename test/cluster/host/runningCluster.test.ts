@@ -1,13 +1,13 @@
 /** When the nodes of a cluster count as agreeing. */
 
 import { describe, expect, it } from 'vitest';
-import { agreementOf } from '../../../cluster/host/runningCluster.ts';
+import { findAgreement } from '../../../cluster/host/runningCluster.ts';
 import type { TimedEpoch } from '../../../cluster/status/view.ts';
 import { epochOf } from '../../support/cluster/clusterViews.ts';
 
 describe('agreementOf', () => {
   it('returns the leader, term and epoch when all nodes are synchronised and report the same ones', () => {
-    expect(agreementOf([epochOf(), epochOf({ offsetMs: 3 })])).toEqual({ epoch: 7, term: 258, head: 'validator-2' });
+    expect(findAgreement([epochOf(), epochOf({ offsetMs: 3 })])).toEqual({ epoch: 7, term: 258, head: 'validator-2' });
   });
 
   it.each<[string, (TimedEpoch | undefined)[]]>([
@@ -19,6 +19,6 @@ describe('agreementOf', () => {
     ['a node follows a different leader', [epochOf(), epochOf({ clusterHead: 'validator-1' })]],
     ['no node knows a leader', [epochOf({ clusterHead: null }), epochOf({ clusterHead: null })]],
   ])('returns undefined when %s', (_, replies) => {
-    expect(agreementOf(replies)).toBeUndefined();
+    expect(findAgreement(replies)).toBeUndefined();
   });
 });

@@ -137,7 +137,7 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
   const secretOf = async (backupId: string, held = secrets): Promise<string> => {
     const { keys, records } = await desk();
     const shares = records.list({ backupId }, 9).map((one): Uint8Array => {
-      if (one.keptShare !== null) return keys.open(one.keptShare, one.deliveryId);
+      if (one.keptShare !== null) return keys.decrypt(one.keptShare, one.deliveryId);
       const context = { ...one, timestamp: one.sealedAt! };
       for (const secret of held.get(one.clientId)!)
         try {

@@ -3,7 +3,7 @@ import { onTestFinished } from 'vitest';
 import { readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { readServerFile, type ServerJson } from '../../../cluster/files/servers/serverFile.ts';
 import { startNatsServer } from '../../../cluster/host/natsServer.ts';
-import { serverConfigOf } from '../../../cluster/host/serverUnit.ts';
+import { validatorServerConfig } from '../../../cluster/host/serverUnit.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { relayedRoutes } from './partitionedCluster.ts';
 
@@ -12,7 +12,7 @@ export const startRelayedServers = async (nodeDirs: readonly string[]) => {
   const relays = await relayedRoutes(files.map(({ routes }) => routes.port));
   const start = async (directory: string, index: number) => {
     const node = await readNodeFiles(directory);
-    const own = serverConfigOf(node, files[index] as ServerJson, node.snapshot, node.natsSeed);
+    const own = validatorServerConfig(node, files[index] as ServerJson, node.snapshot, node.natsSeed);
     const routes = own.routes && { ...own.routes, others: relays.routesFrom(index), advertise: relays.advertise };
     return startNatsServer({ directory, config: { ...own, ...(routes && { routes }) }, clock: createClock() });
   };

@@ -9,20 +9,20 @@ import { temporaryDirectory } from '../../../support/temporary.ts';
 test('erasure follows two seconds after the last deletion, and at most a minute after the first', () => {
   const schedule = new ErasureSchedule();
   expect(schedule.isDue(0)).toBe(false);
-  schedule.deleted(0);
+  schedule.recordDeletion(0);
   expect([schedule.isDue(1_999), schedule.isDue(2_000)]).toEqual([false, true]);
-  schedule.deleted(59_000);
+  schedule.recordDeletion(59_000);
   expect([schedule.isDue(59_999), schedule.isDue(60_000)]).toEqual([false, true]);
 });
 
 test('a failed erasure is retried, and large tables are erased less often', () => {
   const schedule = new ErasureSchedule();
-  schedule.deleted(0);
-  schedule.failed(2_000);
+  schedule.recordDeletion(0);
+  schedule.recordFailure(2_000);
   expect([schedule.isDue(6_999), schedule.isDue(7_000)]).toEqual([false, true]);
-  schedule.erased(10_000, 10e6);
+  schedule.recordErasure(10_000, 10e6);
   expect(schedule.isDue(1e9)).toBe(false);
-  schedule.deleted(10_000);
+  schedule.recordDeletion(10_000);
   expect([schedule.isDue(109_999), schedule.isDue(110_000)]).toEqual([false, true]);
 });
 

@@ -40,7 +40,7 @@ test.each([
     ...Array(live - 1).fill(current),
     ...Array(total - live).fill(down),
   ]);
-  await settle(Promise.all([replicas.reach(position), replicas.ahead(position)]));
+  await settle(Promise.all([replicas.waitForMajority(position), replicas.findFurthestAhead(position)]));
   expect(logged('delivery_stored_once')).toHaveLength(isMajority ? 0 : 1);
   expect(logged('delivery_majority_missing')).toHaveLength(isMajority ? 0 : 1);
 });
@@ -50,9 +50,9 @@ test.each([
   ['has that entry from another term', '5 a:1 b:5'],
 ])('a validator that %s does not count as a copy', async (_, reported) => {
   const { replicas, settle, logged } = startPrimary([reported, current, down]);
-  await settle(replicas.reach(position));
+  await settle(replicas.waitForMajority(position));
   expect(logged('delivery_stored_once')).toHaveLength(1);
-  expect(await settle(replicas.lagging(position))).toEqual(['peer-0', 'peer-2']);
+  expect(await settle(replicas.findLagging(position))).toEqual(['peer-0', 'peer-2']);
 });
 
 test.each([
@@ -63,7 +63,7 @@ test.each([
   ['6 a:1', 'peer-0'],
 ])("if a peer is at '%s', a new primary copies the tables from %s", async (reported, source) => {
   const { replicas, settle } = startPrimary([reported]);
-  expect(await settle(replicas.ahead(position))).toBe(source);
+  expect(await settle(replicas.findFurthestAhead(position))).toBe(source);
 });
 
 test.each([
@@ -71,5 +71,5 @@ test.each([
   [down, 10_000],
 ])('if the only peer reports %s, a takeover waits for %i ms', async (reported, waitMs) => {
   const { clock, replicas, settle } = startPrimary([reported]);
-  expect(await settle(replicas.ahead(position).then(() => clock.elapsed()))).toBe(waitMs);
+  expect(await settle(replicas.findFurthestAhead(position).then(() => clock.elapsed()))).toBe(waitMs);
 });

@@ -11,7 +11,11 @@ import {
 } from '../../../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../../../cluster/files/nodeFiles.ts';
 import { planNewServer } from '../../../../cluster/files/servers/newServer.ts';
-import { clusteredServerConfig, readServerFile, tlsOf } from '../../../../cluster/files/servers/serverFile.ts';
+import {
+  clusteredServerConfig,
+  readServerFile,
+  resolveServerTls,
+} from '../../../../cluster/files/servers/serverFile.ts';
 import { dealShares } from '../../../../cluster/files/tokenKey.ts';
 import { writeFilesAtomic } from '../../../../cluster/files/write.ts';
 import { withCurrentServerName } from '../../../../cluster/host/jetStreamServers.ts';
@@ -31,7 +35,7 @@ const configOf = (name: string, { config, parameters, snapshot }: ReturnType<typ
   const own = clusterPaths(dir).node(name);
   const file = readServerFile(own);
   if (file === undefined) throw new Error(`${name} has no server`);
-  const tls = tlsOf(own, { certFile: 'cert.pem', keyFile: 'cert.key', caFile: 'ca.pem' });
+  const tls = resolveServerTls(own, { certFile: 'cert.pem', keyFile: 'cert.key', caFile: 'ca.pem' });
   const about = { cluster: config.cluster, name, admitted: snapshot, tls, dir: own, parameters };
   return withCurrentServerName(clusteredServerConfig(file, about), snapshot.members);
 };
