@@ -67,14 +67,21 @@ export const openCluster = async (
       // This fallback must also work for a user without a writable home directory.
       output.message(`Other commands will not know about this cluster: ${messageOf(error)}`);
     }
-    const cluster = startMemoryCluster({ whole, clock, random, env, metrics: health.metrics, isServed: true });
+    const cluster = startMemoryCluster({
+      loadedCluster: whole,
+      clock,
+      random,
+      env,
+      metrics: health.metrics,
+      isServed: true,
+    });
     context.onExit(() => cluster.stop());
     health.follow(cluster);
     return { cluster, health, page: null, whole };
   }
   register(context, records, record);
   const health = await serveHostHealth(context, whole, healthPort);
-  const cluster = await startNatsCluster({ whole, clock, random, env, metrics: health.metrics });
+  const cluster = await startNatsCluster({ loadedCluster: whole, clock, random, env, metrics: health.metrics });
   context.onExit(() => cluster.stop());
   const page = await serveWebUi(context, whole, cluster);
   // Other commands connect to the server in the record, so it is updated after every reconnect.
