@@ -7,25 +7,19 @@
  * themselves. Trade-off: load balancers must close idle connections to these ports within 20 s.
  */
 import { readFileSync } from 'node:fs';
-import { createServer as createHttpServer, type Server as HttpServer, type IncomingMessage } from 'node:http';
+import { createServer as createHttpServer, type Server as HttpServer } from 'node:http';
 import { createServer, type Server, type Socket } from 'node:net';
 import { resolve } from 'node:path';
 import { createServer as createTlsServer } from 'node:tls';
 import { BadRequestError } from '../../bus/errors.ts';
 import { deliveryMessageBytesMax, restPaths } from '../../protocol/delivery/proto.ts';
-import { Connections, type HttpResponse, jsonResponse, listenOnPort } from '../../runtime/observability/http.ts';
+import { Connections, jsonResponse, listenOnPort } from '../../runtime/observability/http.ts';
+import { parseQuery, type Route, serveRoutes } from '../../runtime/observability/httpRoutes.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { messageOf } from '../errors.ts';
 import type { DeliveryJson } from '../files/clusterFiles.ts';
 import type { NodeFiles } from '../files/nodeFiles.ts';
-import {
-  BodyTooLargeError,
-  HttpMethodError,
-  NoSuchPathError,
-  parseJsonBody,
-  readBody,
-  toHttpErrorResponse,
-} from '../service/requests.ts';
+import { parseJsonBody, toHttpErrorResponse } from '../service/requests.ts';
 import { type ClientVerb, createForwarder, type ForwardDelivery, type ForwardingContext } from './forward.ts';
 import { createDeliveryHealth, type DeliveryHealth } from './health.ts';
 
@@ -119,78 +113,67 @@ const createSocketServer = (
   return server;
 };
 
-// ── REST: `POST …/request`, `…/batch` and `…/confirm`, and `GET …/status/{delivery_id}` ──
-
-const routeRequest = (
-  forward: ForwardDelivery,
-  { method, url = '' }: IncomingMessage,
-  body: Uint8Array,
-): Promise<object> => {
-  // Fast path: most requests match a known path exactly, so they need no URL parsing.
-  const { pathname, searchParams } = Object.hasOwn(postRoutes, url)
-    ? { pathname: url, searchParams: [] }
-    : parseUrl(url);
-  const expect = (expected: 'GET' | 'POST'): void => {
-    if (method !== expected) throw new HttpMethodError(pathname, expected);
-  };
-  const postMethod = postRoutes[pathname];
-  if (postMethod !== undefined) {
-    expect('POST');
-    return forward(postMethod, parseJsonBody(body));
-  }
-  if (!pathname.startsWith(restPaths.status)) throw new NoSuchPathError(Object.values(restPaths));
-  expect('GET');
-  const { timestamp, ...fields } = Object.fromEntries(searchParams);
-  const delivery_id = pathname.slice(restPaths.status.length);
-  return forward('delivery.status', { ...fields, delivery_id, timestamp: Number(timestamp) });
-};
-
 const headerBytesMax = 8_192;
 /** The keep-alive timeout advertised to clients, so that they do not start a request just as the connection closes. */
 const keepAliveTimeoutMs = 20_000;
 
 /** Creates an HTTP server that does not listen itself. It receives connections as events. */
-const createRestServer = (forward: ForwardDelivery, health: DeliveryHealth): HttpServer =>
-  createHttpServer({ maxHeaderSize: headerBytesMax, keepAliveTimeout: keepAliveTimeoutMs }, (request, response) => {
-    // The client disconnected, so there is nothing left to do.
-    response.on('error', () => undefined);
-    void handleRequest(forward, request, health).then(({ status, type, body, headers }) => {
-      const length = Buffer.byteLength(body);
-      const commonHeaders = { 'Content-Type': type, 'Content-Length': length, 'Cache-Control': 'no-store' };
-      response.writeHead(status, { ...commonHeaders, ...headers });
-      response.end(body);
-    });
+const createRestServer = (forward: ForwardDelivery, health: DeliveryHealth): HttpServer => {
+  const listener = serveRoutes({
+    routes: createRoutes(forward, health),
+    parsePath,
+    bodyBytesMax: deliveryMessageBytesMax,
+    // The default headers would close the connection, which holders reuse.
+    serverHeaders: {},
+    checkRequest: async ({ body, request: { url = '' } }, route) => {
+      if (url === restPaths.health) return;
+      // Read the body first, because a client that is still sending would not see a rejection.
+      await body();
+      if (route === undefined && !URL.canParse(url, urlBase)) throw new BadRequestError('url', 'expected a path');
+    },
+    formatError: toHttpErrorResponse,
   });
-
-const handleRequest = async (
-  forward: ForwardDelivery,
-  request: IncomingMessage,
-  health: DeliveryHealth,
-): Promise<HttpResponse> => {
-  if (request.url === restPaths.health)
-    return (await health.isServing())
-      ? jsonResponse(200, { status: 'SERVING' })
-      : jsonResponse(503, { status: 'NOT_SERVING' });
-  try {
-    const body = await readBody(request, deliveryMessageBytesMax);
-    if (body === undefined) throw new BodyTooLargeError(deliveryMessageBytesMax);
-    return jsonResponse(200, await routeRequest(forward, request, body));
-  } catch (error) {
-    return toHttpErrorResponse(error);
-  }
+  return createHttpServer({ maxHeaderSize: headerBytesMax, keepAliveTimeout: keepAliveTimeoutMs }, listener);
 };
 
-const postRoutes: Readonly<Record<string, ClientVerb>> = {
-  [restPaths.request]: 'delivery.request',
-  [restPaths.batch]: 'delivery.batch',
-  [restPaths.confirm]: 'delivery.confirm',
-  [restPaths.contribute]: 'delivery.contribute',
+const createRoutes = (forward: ForwardDelivery, health: DeliveryHealth): readonly Route[] => {
+  const postRoute = (path: string, rpcMethod: ClientVerb): Route => ({
+    path,
+    methods: ['POST'],
+    handle: async ({ body }) => jsonResponse(200, await forward(rpcMethod, parseJsonBody(await body()))),
+  });
+  return [
+    postRoute(restPaths.request, 'delivery.request'),
+    postRoute(restPaths.batch, 'delivery.batch'),
+    postRoute(restPaths.confirm, 'delivery.confirm'),
+    postRoute(restPaths.contribute, 'delivery.contribute'),
+    {
+      path: restPaths.status,
+      matches: ({ path }) => path.startsWith(restPaths.status),
+      methods: ['GET'],
+      handle: async ({ path, request }) => {
+        const { timestamp, ...fields } = Object.fromEntries(parseQuery(request));
+        const query = { ...fields, delivery_id: path.slice(restPaths.status.length), timestamp: Number(timestamp) };
+        return jsonResponse(200, await forward('delivery.status', query));
+      },
+    },
+    {
+      path: restPaths.health,
+      matches: ({ request }) => request.url === restPaths.health,
+      handle: async () =>
+        (await health.isServing())
+          ? jsonResponse(200, { status: 'SERVING' })
+          : jsonResponse(503, { status: 'NOT_SERVING' }),
+    },
+  ];
 };
 
 const urlBase = 'http://localhost';
+const knownPaths: ReadonlySet<string> = new Set(Object.values(restPaths));
 
-/** @throws BadRequestError */
-const parseUrl = (url: string): Pick<URL, 'pathname' | 'searchParams'> => {
-  if (!URL.canParse(url, urlBase)) throw new BadRequestError('url', 'expected a path');
-  return new URL(url, urlBase);
+/** Also accepts the absolute URLs that proxies send. An invalid URL gets an empty path, which matches no route. */
+const parsePath = (url: string): string => {
+  // Fast path: most requests match a known path exactly, so they need no URL parsing.
+  if (knownPaths.has(url)) return url;
+  return URL.canParse(url, urlBase) ? new URL(url, urlBase).pathname : '';
 };

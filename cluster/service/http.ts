@@ -2,13 +2,7 @@
  * The HTTP server of a node's local service: it authorises and dispatches requests (docs/client.md). It is loaded on
  * the first connection, because most nodes never receive one.
  */
-import {
-  createServer,
-  type IncomingHttpHeaders,
-  type IncomingMessage,
-  type Server,
-  type ServerResponse,
-} from 'node:http';
+import { createServer, type IncomingHttpHeaders, type Server } from 'node:http';
 import { createServiceMethods, type ServedNode } from '../../actors/service/methods.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
@@ -21,22 +15,13 @@ import {
   servicePath,
   serviceTimeoutMs,
 } from '../../protocol/service/methods.ts';
-import { type HttpResponse, jsonResponse, writeResponse } from '../../runtime/observability/http.ts';
+import { jsonResponse } from '../../runtime/observability/http.ts';
+import { type Route, serveRoutes } from '../../runtime/observability/httpRoutes.ts';
 import type { Log } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { deadline } from '../../timing/waiting.ts';
 import { gatherHealthReport } from './health.ts';
-import {
-  BodyTooLargeError,
-  HttpMethodError,
-  hasLoopbackHost,
-  NoSuchPathError,
-  OriginError,
-  parseValidatedJson,
-  readBody,
-  TokenError,
-  toHttpErrorResponse,
-} from './requests.ts';
+import { hasLoopbackHost, OriginError, parseValidatedJson, TokenError, toHttpErrorResponse } from './requests.ts';
 
 const headerBytesMax = 8_192;
 
@@ -54,36 +39,43 @@ export interface HttpServiceOptions {
 
 /** Creates an HTTP server that does not listen itself. It receives connections as events. */
 export const createServiceServer = (options: HttpServiceOptions): Server => {
-  const handleRequest = createHandler(options);
-  return createServer({ maxHeaderSize: headerBytesMax }, (request, response: ServerResponse) => {
-    // The client disconnected, so there is nothing left to do.
-    response.on('error', () => undefined);
-    void handleRequest(request).then((result) => writeResponse(request, response, result));
-  });
-};
-
-const createHandler = ({ node, clock, log, token }: HttpServiceOptions) => {
-  const methods = { ...createServiceMethods(node), get_health: () => gatherHealthReport(node, clock) };
-  return async (request: IncomingMessage): Promise<HttpResponse> => {
-    try {
-      // Read the body first, because a client that is still sending would not see the reply.
-      const body = await readBody(request, serviceBodyBytesMax);
+  const listener = serveRoutes({
+    routes: createRoutes(options),
+    bodyBytesMax: serviceBodyBytesMax,
+    checkRequest: async ({ body, request }) => {
+      // Read the body first, because a client that is still sending would not see a rejection. If that fails, the
+      // route reports it after checking the token.
+      await Promise.allSettled([body()]);
       rejectBrowserRequests(request.headers);
-      const name = resolveMethodName(request);
-      const { authorization = '' } = request.headers;
-      if (!serviceMethods[name].isOpen && !equalBytes(utf8(authorization), utf8(`Bearer ${token.text}`)))
-        throw new TokenError(token.file);
-      if (body === undefined) throw new BodyTooLargeError(serviceBodyBytesMax);
-      const input = parseValidatedJson<unknown>(serviceMethods[name].request, body);
-      const run = methods[name] as (input: unknown) => Promise<object>;
-      return jsonResponse(200, await deadline(clock, serviceTimeoutMs, () => run(input), { what: name }));
-    } catch (error) {
+    },
+    formatError: (error, request) => {
       // An incomplete request means that the client disconnected, which is not worth logging.
       const isInternalError = !(error instanceof IsochronError) && request.complete;
-      if (isInternalError) log.error('service_failed', { url: request.url, error: String(error) });
+      if (isInternalError) options.log.error('service_failed', { url: request.url, error: String(error) });
       return toHttpErrorResponse(error);
-    }
-  };
+    },
+  });
+  return createServer({ maxHeaderSize: headerBytesMax }, listener);
+};
+
+const createRoutes = ({ node, clock, token }: HttpServiceOptions): readonly Route[] => {
+  const handlers = { ...createServiceMethods(node), get_health: () => gatherHealthReport(node, clock) };
+  const methodNames = Object.keys(serviceMethods) as readonly ServiceMethodName[];
+  return methodNames.map((name) => ({
+    path: servicePath(name),
+    methods: [httpMethodOf(serviceMethods[name])],
+    handle: async ({ body, request }) => {
+      if (!serviceMethods[name].isOpen) requireToken(request.headers, token);
+      const input = parseValidatedJson<unknown>(serviceMethods[name].request, await body());
+      const handler = handlers[name] as (input: unknown) => Promise<object>;
+      return jsonResponse(200, await deadline(clock, serviceTimeoutMs, () => handler(input), { what: name }));
+    },
+  }));
+};
+
+/** @throws TokenError */
+const requireToken = ({ authorization = '' }: IncomingHttpHeaders, token: BearerToken): void => {
+  if (!equalBytes(utf8(authorization), utf8(`Bearer ${token.text}`))) throw new TokenError(token.file);
 };
 
 /**
@@ -95,16 +87,4 @@ const rejectBrowserRequests = (headers: IncomingHttpHeaders): void => {
   if (!hasLoopbackHost(headers)) throw new OriginError('Host', 'expected localhost or the loopback address');
   if (origin !== undefined && origin !== `http://${host}`)
     throw new OriginError('Origin', 'expected none: web pages may not call this node');
-};
-
-const methodNames = Object.keys(serviceMethods) as readonly ServiceMethodName[];
-
-/** @throws NoSuchPathError, HttpMethodError */
-const resolveMethodName = ({ method, url = '' }: IncomingMessage): ServiceMethodName => {
-  const path = url.split('?', 1)[0] ?? '';
-  const name = methodNames.find((known) => servicePath(known) === path);
-  if (name === undefined) throw new NoSuchPathError(methodNames.map(servicePath));
-  const expected = httpMethodOf(serviceMethods[name]);
-  if (method !== expected) throw new HttpMethodError(path, expected);
-  return name;
 };

@@ -1,5 +1,5 @@
 /**
- * Helpers that local HTTP servers use to authorise, read and reject requests.
+ * Helpers that local HTTP servers use to authorise, parse and reject requests.
  *
  * Trade-off: macOS and Windows do not reveal which user owns a connection (`isOwnUser`), so every local user has access
  * there.
@@ -7,13 +7,13 @@
 import { readFile } from 'node:fs/promises';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Readable } from 'node:stream';
 import type { z } from 'zod';
 import { BadRequestError, errorReply } from '../../bus/errors.ts';
 import { isLoopback } from '../../bus/nats/servers.ts';
-import { concatBytes, fromUtf8 } from '../../protocol/bytes.ts';
+import { fromUtf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { type HttpResponse, jsonResponse } from '../../runtime/observability/http.ts';
+import { HttpMethodError } from '../../runtime/observability/httpRoutes.ts';
 import { isOwnSocket } from '../../runtime/observability/inspect/socketUsers.ts';
 import { rewordZodMessage } from '../files/read.ts';
 
@@ -39,20 +39,7 @@ export const isSameOrigin = ({ origin, host, 'sec-fetch-site': fetchSite = 'none
 export const isOwnUser = async ({ remotePort = 0, localPort = 0 }: Socket): Promise<boolean> =>
   process.platform !== 'linux' || (await isOwnSocket(readFile, { port: remotePort, remotePort: localPort })) === true;
 
-// ── Reading the body ──
-
-/** Reads the body. An oversized body is drained and discarded, and the result is undefined. */
-export const readBody = (request: Readable, bytesMax: number): Promise<Uint8Array | undefined> =>
-  new Promise((resolve, reject) => {
-    const parts: Uint8Array[] = [];
-    let size = 0;
-    request.on('data', (part: Uint8Array) => {
-      size += part.length;
-      if (size <= bytesMax) parts.push(part);
-    });
-    request.on('end', () => resolve(size <= bytesMax ? concatBytes(...parts) : undefined));
-    request.on('error', reject);
-  });
+// ── Parsing the body ──
 
 /**
  * Parses and validates a JSON body.
@@ -105,24 +92,6 @@ export class UserError extends IsochronError {
       403,
       'the web UI belongs to another user of this machine; only that user can register or view applications',
     );
-  }
-}
-
-export class BodyTooLargeError extends IsochronError {
-  constructor(limit: number) {
-    super('BODY_TOO_LARGE', 413, `expected a body of at most ${limit} bytes`, { details: { limit } });
-  }
-}
-
-export class NoSuchPathError extends IsochronError {
-  constructor(paths: readonly string[]) {
-    super('NOT_FOUND', 404, `available paths: ${paths.join(', ')}`);
-  }
-}
-
-export class HttpMethodError extends IsochronError {
-  constructor(path: string, expected: string) {
-    super('METHOD_NOT_ALLOWED', 405, `${path}: expected ${expected}`, { details: { expected } });
   }
 }
 

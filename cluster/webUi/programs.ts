@@ -6,7 +6,7 @@
  * batch their reports for 100 ms, and serialise contexts only then, outside their transitions. Trade-off: each program
  * holds one open request, and a browser allows only six per origin. `protocol/programs/reports.ts` defines the fields.
  *
- *   web UI   GET /programs/stream              the current state, then every change (`ProgramNews`); `?restored` also
+ *   web UI   GET /programs/stream              the current state, then every change (`ProgramUpdate`); `?restored` also
  *                                              includes runs from before this server started
  *            GET /programs/steps?actor=…       `{steps}`: the actor's most recent steps, oldest first
  *            POST /programs/events             sends `{actor, event}`; 404 if the actor is unknown, 409 if it has
@@ -34,18 +34,21 @@ import {
   type Report,
   reportSchema,
 } from '../../protocol/programs/reports.ts';
-import { jsonResponse, writeResponse } from '../../runtime/observability/http.ts';
+import { jsonResponse } from '../../runtime/observability/http.ts';
+import {
+  parseQuery,
+  type RequestContext,
+  type RequestListener,
+  type Route,
+  serveRoutes,
+} from '../../runtime/observability/httpRoutes.ts';
 import type { Clock } from '../../timing/clock.ts';
 import {
-  BodyTooLargeError,
-  HttpMethodError,
   hasLoopbackHost,
   isOwnUser,
   isSameOrigin,
-  NoSuchPathError,
   OriginError,
   parseValidatedJson,
-  readBody,
   toHttpErrorResponse,
   UserError,
 } from '../service/requests.ts';
@@ -60,8 +63,8 @@ const heartbeatMs = 3_000;
 const unreadBytesMax = 16 * 1_048_576;
 
 export interface ProgramHub {
-  /** Handles requests under `/programs/`, and resolves with false for any other path. */
-  handle(request: IncomingMessage, response: ServerResponse): Promise<boolean>;
+  /** Handles the requests under `/programs/`. */
+  readonly handle: RequestListener;
   /** Adds an application that runs in this process. */
   join(program: Program, deliver: (message: ProgramMessage) => void): HubConnection;
   /** Resolves when all runs have been persisted. */
@@ -76,7 +79,7 @@ interface HubOptions {
 
 export interface HubConnection {
   report(part: Omit<Report, 'program'>): void;
-  answer(answer: PreviewReply): void;
+  answer(reply: PreviewReply): void;
   leave(): void;
 }
 
@@ -84,24 +87,19 @@ export const createProgramHub = ({ clock, runs }: HubOptions): ProgramHub => {
   const registry = new ProgramRegistry({ clock, persist: (run) => runs?.save(run) });
   void restoreRuns(registry, runs);
   return {
-    handle: async (request, response) => {
-      const path = (request.url ?? '').split('?', 1)[0] ?? '';
-      if (!path.startsWith('/programs/')) return false;
-      try {
-        const route = resolveRoute(path, request);
-        const isOwn = await isOwnUser(request.socket);
-        if (request.socket.destroyed) return true;
-        if (!isOwn) throw new UserError();
-        if (route.forPrograms) allowOrigin(request, response);
-        await route.run(registry, request, response, clock);
-      } catch (error) {
-        writeResponse(request, response, toHttpErrorResponse(error));
-      }
-      return true;
-    },
+    handle: serveRoutes({
+      routes: [...createProgramRoutes(registry), ...createWebUiRoutes(registry, clock)].map(restrictToOwnUser),
+      checkRequest: checkOrigin,
+      bodyBytesMax,
+      formatError: toHttpErrorResponse,
+    }),
     join: (program, deliver) => {
       const leave = registry.join(program, deliver);
-      return { report: (part) => registry.report({ program, ...part }), answer: (one) => registry.answer(one), leave };
+      return {
+        report: (part) => registry.report({ program, ...part }),
+        answer: (reply) => registry.answer(reply),
+        leave,
+      };
     },
     close: async () => {
       registry.close();
@@ -116,29 +114,33 @@ const restoreRuns = async (registry: ProgramRegistry, runs: RunStore | undefined
 
 // ── Access control ──────────────────────────────────────────────────────────
 
-interface Route {
-  readonly method: 'GET' | 'POST';
+interface HubRoute extends Route {
   /** Whether any local origin, such as a development server, may use the route. Otherwise only the web UI may. */
-  readonly forPrograms: boolean;
-  run(
-    registry: ProgramRegistry,
-    request: IncomingMessage,
-    response: ServerResponse,
-    clock: HubOptions['clock'],
-  ): Promise<void>;
+  readonly allowsLocalOrigins?: true;
 }
 
-/** @throws NoSuchPathError, OriginError, HttpMethodError */
-const resolveRoute = (path: string, { headers, method }: IncomingMessage): Route => {
-  const route = routes[path];
-  if (route === undefined) throw new NoSuchPathError(Object.keys(routes));
+/** @throws OriginError */
+const checkOrigin = ({ request: { headers } }: RequestContext, route: HubRoute | undefined): void => {
+  if (route === undefined) return;
   if (!hasLoopbackHost(headers)) throw new OriginError('Host', 'expected a local host name, such as localhost');
-  if (route.forPrograms && !isLocalOrigin(headers)) throw new OriginError('Origin', 'expected a local origin');
-  if (!route.forPrograms && !isSameOrigin(headers))
+  if (route.allowsLocalOrigins && !isLocalOrigin(headers)) throw new OriginError('Origin', 'expected a local origin');
+  if (!route.allowsLocalOrigins && !isSameOrigin(headers))
     throw new OriginError('Origin', 'expected the origin of this web UI');
-  if (method !== route.method) throw new HttpMethodError(path, route.method);
-  return route;
 };
+
+/** Rejects the requests of other local users. Only an accepted request gets the CORS headers. */
+const restrictToOwnUser = (route: HubRoute): HubRoute => ({
+  ...route,
+  handle: async (context) => {
+    const { request, response } = context;
+    const isSameUser = await isOwnUser(request.socket);
+    // If the client left during the lookup, a stream would never see the `close` event that ends it.
+    if (request.socket.destroyed) return undefined;
+    if (!isSameUser) throw new UserError();
+    if (route.allowsLocalOrigins) allowOrigin(request, response);
+    return route.handle(context);
+  },
+});
 
 /**
  * Checks for a local origin. The origin `null` is rejected: local files send it, but so can a sandboxed frame on any
@@ -158,38 +160,46 @@ const allowOrigin = ({ headers: { origin } }: IncomingMessage, response: ServerR
 
 // ── Requests ────────────────────────────────────────────────────────────────
 
-const routes: Readonly<Record<string, Route>> = {
-  '/programs/inbox': {
-    method: 'GET',
-    forPrograms: true,
-    run: async (registry, request, response) => {
+const doneResponse = jsonResponse(200, { done: true });
+
+const createProgramRoutes = (registry: ProgramRegistry): readonly HubRoute[] => [
+  {
+    path: '/programs/inbox',
+    methods: ['GET'],
+    allowsLocalOrigins: true,
+    handle: ({ request, response }): undefined => {
       const program = parseProgramParam(request);
       const deliver = startEventStream(response);
       response.once('close', registry.join(program, deliver));
     },
   },
-  '/programs/reports': {
-    method: 'POST',
-    forPrograms: true,
-    run: async (registry, request, response) => {
-      registry.report(parseValidatedJson(reportSchema, await readFullBody(request)));
-      writeResponse(request, response, jsonResponse(200, { done: true }));
+  {
+    path: '/programs/reports',
+    methods: ['POST'],
+    allowsLocalOrigins: true,
+    handle: async ({ body }) => {
+      registry.report(parseValidatedJson(reportSchema, await body()));
+      return doneResponse;
     },
   },
-  '/programs/answers': {
-    method: 'POST',
-    forPrograms: true,
-    run: async (registry, request, response) => {
-      registry.answer(parseValidatedJson(previewReplySchema, await readFullBody(request)));
-      writeResponse(request, response, jsonResponse(200, { done: true }));
+  {
+    path: '/programs/answers',
+    methods: ['POST'],
+    allowsLocalOrigins: true,
+    handle: async ({ body }) => {
+      registry.answer(parseValidatedJson(previewReplySchema, await body()));
+      return doneResponse;
     },
   },
-  '/programs/stream': {
-    method: 'GET',
-    forPrograms: false,
-    run: async (registry, request, response, clock) => {
+];
+
+const createWebUiRoutes = (registry: ProgramRegistry, clock: HubOptions['clock']): readonly HubRoute[] => [
+  {
+    path: '/programs/stream',
+    methods: ['GET'],
+    handle: ({ request, response }): undefined => {
       const send = startEventStream(response);
-      const end = registry.listen(send, queryOf(request).has('restored'));
+      const unsubscribe = registry.listen(send, parseQuery(request).has('restored'));
       const heartbeat = (): void => {
         send({});
         timer = clock.after(heartbeatMs, heartbeat);
@@ -197,48 +207,36 @@ const routes: Readonly<Record<string, Route>> = {
       let timer = clock.after(heartbeatMs, heartbeat);
       response.once('close', () => {
         clock.cancel(timer);
-        end();
+        unsubscribe();
       });
     },
   },
-  '/programs/steps': {
-    method: 'GET',
-    forPrograms: false,
-    run: async (registry, request, response) => {
-      const actor = queryOf(request).get('actor') ?? '';
-      writeResponse(request, response, jsonResponse(200, { steps: registry.steps(actor) }));
+  {
+    path: '/programs/steps',
+    methods: ['GET'],
+    handle: ({ request }) => jsonResponse(200, { steps: registry.steps(parseQuery(request).get('actor') ?? '') }),
+  },
+  {
+    path: '/programs/events',
+    methods: ['POST'],
+    handle: async ({ body }) => {
+      registry.send(parseValidatedJson(programEventSchema, await body()));
+      return doneResponse;
     },
   },
-  '/programs/events': {
-    method: 'POST',
-    forPrograms: false,
-    run: async (registry, request, response) => {
-      registry.send(parseValidatedJson(programEventSchema, await readFullBody(request)));
-      writeResponse(request, response, jsonResponse(200, { done: true }));
+  {
+    path: '/programs/preview',
+    methods: ['POST'],
+    handle: async ({ body }) => {
+      const event = parseValidatedJson(programEventSchema, await body());
+      return jsonResponse(200, await registry.preview(event));
     },
   },
-  '/programs/preview': {
-    method: 'POST',
-    forPrograms: false,
-    run: async (registry, request, response) => {
-      const found = await registry.preview(parseValidatedJson(programEventSchema, await readFullBody(request)));
-      writeResponse(request, response, jsonResponse(200, found));
-    },
-  },
-};
-
-/** @throws BodyTooLargeError */
-const readFullBody = async (request: IncomingMessage): Promise<Uint8Array> => {
-  const body = await readBody(request, bodyBytesMax);
-  if (body === undefined) throw new BodyTooLargeError(bodyBytesMax);
-  return body;
-};
-
-const queryOf = ({ url = '' }: IncomingMessage): URLSearchParams => new URL(url, 'http://localhost').searchParams;
+];
 
 /** Parses the query parameter `program`, which is JSON. @throws BadRequestError */
 const parseProgramParam = (request: IncomingMessage): Program => {
-  const text = queryOf(request).get('program');
+  const text = parseQuery(request).get('program');
   if (text === null) throw new BadRequestError('program', 'expected the program as JSON');
   return parseValidatedJson(programSchema, utf8(text));
 };

@@ -9,14 +9,9 @@ import { connect as connectTls } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import type { ServerLogin } from '../../bus/nats/credentials.ts';
 import { checkServers, isIpAddress } from '../../bus/nats/servers.ts';
-import {
-  Connections,
-  errorResponse,
-  type HttpResponse,
-  jsonResponse,
-  listenOnPort,
-  writeResponse,
-} from '../../runtime/observability/http.ts';
+import { IsochronError } from '../../protocol/errors.ts';
+import { Connections, errorResponse, jsonResponse, listenOnPort } from '../../runtime/observability/http.ts';
+import { parseQuery, type RequestContext, type Route, serveRoutes } from '../../runtime/observability/httpRoutes.ts';
 import { withoutSecrets } from '../../runtime/observability/log/redact.ts';
 import { version } from '../../runtime/version.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -137,6 +132,11 @@ interface ClusterHistory {
   logs(id: string, sinceMs: number): readonly LogLine[];
 }
 
+/** A part of the server that checks and answers its requests itself. */
+interface RequestHandler {
+  handle(request: IncomingMessage, response: ServerResponse): Promise<unknown>;
+}
+
 interface WebUiOptions {
   readonly clock: Clock;
   /** This is undefined if the web UI runs without a cluster. */
@@ -153,7 +153,7 @@ interface WebUiOptions {
   /** The hub for inspected applications. */
   readonly programs: ProgramHub;
   /** The request handler for synced folders, if any are shown. */
-  readonly folders?: Pick<ProgramHub, 'handle'>;
+  readonly folders?: RequestHandler;
   /** The default is `webUiPortDefault`, or any free port if that one is in use. */
   readonly port?: number | undefined;
 }
@@ -174,7 +174,8 @@ export const serveConsole = (options: WebUiOptions): Promise<WebUiServer> => {
 };
 
 const listen = async (options: WebUiOptions, port: number): Promise<WebUiServer> => {
-  const server = createServer((request, response) => void handleRequest(options, request, response));
+  const routes = createRoutes(options);
+  const server = createServer(serveRoutes({ routes, checkRequest: checkHost, formatError: toHttpErrorResponse }));
   const limits = { clock: options.clock, connectionsMax, requestMsMax, responseMsMax: Number.POSITIVE_INFINITY };
   const connections = new Connections(server, limits);
   connections.watch(server);
@@ -192,6 +193,60 @@ const listen = async (options: WebUiOptions, port: number): Promise<WebUiServer>
 
 // ── Requests ────────────────────────────────────────────────────────────────
 
+const checkHost = ({ request }: RequestContext): void => {
+  if (!hasLoopbackHost(request.headers))
+    throw new IsochronError('HOST_REFUSED', 403, 'the web UI accepts only local host names, such as localhost');
+};
+
+const createRoutes = (options: WebUiOptions): readonly Route[] => {
+  const { cluster, folders, programs } = options;
+  return [
+    { matches: ({ path }) => path.startsWith('/programs/'), handle: delegateTo(programs) },
+    ...(folders === undefined ? [] : [{ path: '/folders', handle: delegateTo(folders) }]),
+    ...(cluster === undefined ? [] : createHistoryRoutes(cluster.past)),
+    { path: '/about', handle: () => jsonResponse(200, describeServer(options)) },
+    { matches: () => true, handle: serveStaticFile },
+  ];
+};
+
+const delegateTo =
+  (handler: RequestHandler) =>
+  async ({ request, response }: RequestContext): Promise<undefined> => {
+    await handler.handle(request, response);
+  };
+
+/** To a client without a cluster key, these routes look like missing files. */
+const createHistoryRoutes = (history: ClusterHistory): readonly Route[] => {
+  const hasClusterKey = ({ headers: { authorization = '' } }: IncomingMessage): boolean =>
+    history.isValidProof(authorization.replace(/^Bearer /, ''));
+  return [
+    {
+      path: '/timeline',
+      handle: ({ request }) => {
+        const timeline = hasClusterKey(request) ? history.timeline() : undefined;
+        return timeline === undefined ? notFoundResponse : jsonResponse(200, timeline);
+      },
+    },
+    {
+      path: '/logs',
+      handle: ({ request }) => {
+        if (!hasClusterKey(request)) return notFoundResponse;
+        const query = parseQuery(request);
+        return jsonResponse(200, history.logs(query.get('of') ?? '', Number(query.get('since'))));
+      },
+    },
+  ];
+};
+
+const describeServer = ({ cluster, folders, server }: WebUiOptions): object => ({
+  version,
+  cluster: cluster?.name ?? null,
+  systemKey: cluster?.systemKey ?? null,
+  server: server && checkServers(server).servers.join(', '),
+  inboxPrefix: server?.inboxPrefix,
+  hasFolders: folders !== undefined,
+});
+
 /** The web UI loads nothing from other origins, and no other site may embed it in a frame. */
 const securityHeaders = {
   'Content-Security-Policy':
@@ -202,53 +257,16 @@ const securityHeaders = {
   'X-Content-Type-Options': 'nosniff',
 };
 
-const handleRequest = async (
-  options: WebUiOptions,
-  request: IncomingMessage,
-  response: ServerResponse,
-): Promise<void> => {
-  response.on('error', () => undefined);
-  if (!hasLoopbackHost(request.headers)) {
-    const reason = 'the web UI accepts only local host names, such as localhost';
-    return writeResponse(request, response, errorResponse(403, 'HOST_REFUSED', reason));
-  }
-  if (await options.programs.handle(request, response)) return;
-  if (await options.folders?.handle(request, response)) return;
-  const path = (request.url ?? '').split('?', 1)[0] ?? '';
-  const file = path === '/about' ? undefined : await readStaticFile(path);
-  if (file === undefined) {
-    try {
-      return writeResponse(request, response, apiResponse(options, path, request));
-    } catch (error) {
-      return writeResponse(request, response, toHttpErrorResponse(error));
-    }
-  }
+const notFoundResponse = errorResponse(404, 'NOT_FOUND', 'no such file in the web UI');
+
+const serveStaticFile: Route['handle'] = async ({ path, request, response }) => {
+  const file = await readStaticFile(path);
+  if (file === undefined) return notFoundResponse;
   const cacheControl = file.isImmutable ? 'public, max-age=31536000, immutable' : 'no-cache';
   const headers = { 'Content-Type': file.type, 'Content-Length': file.body.length, 'Cache-Control': cacheControl };
   response.writeHead(200, { ...securityHeaders, ...headers });
   response.end(request.method === 'HEAD' ? undefined : file.body);
-};
-
-const apiResponse = (
-  { cluster, folders, server }: WebUiOptions,
-  path: string,
-  { headers: { authorization = '' }, url = '' }: IncomingMessage,
-): HttpResponse => {
-  if (cluster?.past.isValidProof(authorization.replace(/^Bearer /, ''))) {
-    const query = new URL(url, 'http://localhost').searchParams;
-    const timeline = path === '/timeline' ? cluster.past.timeline() : undefined;
-    if (timeline !== undefined) return jsonResponse(200, timeline);
-    if (path === '/logs')
-      return jsonResponse(200, cluster.past.logs(query.get('of') ?? '', Number(query.get('since'))));
-  }
-  const about = { version, cluster: cluster?.name ?? null, systemKey: cluster?.systemKey ?? null };
-  const dataSources = {
-    server: server && checkServers(server).servers.join(', '),
-    inboxPrefix: server?.inboxPrefix,
-    hasFolders: folders !== undefined,
-  };
-  if (path === '/about') return jsonResponse(200, { ...about, ...dataSources });
-  return errorResponse(404, 'NOT_FOUND', 'no such file in the web UI');
+  return undefined;
 };
 
 /** The folder with the built web UI. */

@@ -1,8 +1,3 @@
-/**
- * The HTTP health server for Kubernetes probes and Prometheus: `/livez`, `/readyz` and `/metrics`. It is read-only and
- * runs outside the supervision tree, so that it can report that the tree is down.
- */
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Registry } from 'prom-client';
 import type { Bus } from '../../bus/bus.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
@@ -12,15 +7,8 @@ import { type LoopLagMeter, measureLoopLag } from '../clock/clockLag.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import type { Labels, MetricFamily, Metrics } from '../world/world.ts';
-import {
-  addressText,
-  Connections,
-  errorResponse,
-  type HttpResponse,
-  jsonResponse,
-  listenOnPort,
-  writeResponse,
-} from './http.ts';
+import { addressText, Connections, errorResponse, type HttpResponse, jsonResponse, listenOnPort } from './http.ts';
+import { HttpMethodError, NoSuchPathError, type Route, serveRoutes } from './httpRoutes.ts';
 import { redactedErrorText } from './log/redact.ts';
 import { metricPrefix } from './metrics/metricsTable.ts';
 
@@ -82,7 +70,8 @@ export const serveHealth = async (options: HealthOptions): Promise<HealthServer>
     stopGauges();
     lagMeter.close();
   };
-  const server = createServer({ maxHeaderSize: headerBytesMax }, requestListener(createRoutes(options, lagMeter)));
+  const listener = serveRoutes({ routes: createRoutes(options, lagMeter), formatError });
+  const server = createServer({ maxHeaderSize: headerBytesMax }, listener);
   const onDropped = (): void => metrics.count('health_dropped_total');
   const connections = new Connections(server, {
     clock,
@@ -114,9 +103,9 @@ const registerProcessGauges = ({ metrics, about }: HealthOptions, lagMeter: Loop
 
 // ── Routes ──────────────────────────────────────────────────────────────────
 
-type Routes = Readonly<Record<string, () => HttpResponse | Promise<HttpResponse>>>;
+const allowedMethods = ['GET', 'HEAD'];
 
-const createRoutes = ({ clock, metrics, checks, about }: HealthOptions, lagMeter: LoopLagMeter): Routes => {
+const createRoutes = ({ clock, metrics, checks, about }: HealthOptions, lagMeter: LoopLagMeter): readonly Route[] => {
   const startedAtMs = clock.elapsed();
   const { node } = about;
   // Load prom-client at startup rather than at the first scrape, because loading blocks the event loop for 50 ms.
@@ -134,24 +123,29 @@ const createRoutes = ({ clock, metrics, checks, about }: HealthOptions, lagMeter
     const body = `${formatMetrics(metrics.families())}\n${await (await processRegistry).metrics()}`;
     return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body };
   };
-  return {
-    '/livez': () => {
-      const uptimeMs = Math.round(clock.elapsed() - startedAtMs);
-      return jsonResponse(200, { alive: true, node, uptimeMs, loopLagMs: roundedLag(lagMeter) });
-    },
-    '/readyz': async () => {
-      const results = await runChecks();
-      const ready = results.every((check) => check.ready);
-      return jsonResponse(ready ? 200 : 503, { ready, node, checks: results });
-    },
-    '/metrics': () => {
-      // Concurrent scrapes share one rendering.
-      pendingScrape ??= render().finally(() => {
-        pendingScrape = undefined;
-      });
-      return pendingScrape;
-    },
+  const liveness = (): HttpResponse => {
+    const uptimeMs = Math.round(clock.elapsed() - startedAtMs);
+    return jsonResponse(200, { alive: true, node, uptimeMs, loopLagMs: roundedLag(lagMeter) });
   };
+  const readiness = async (): Promise<HttpResponse> => {
+    const results = await runChecks();
+    const ready = results.every((check) => check.ready);
+    return jsonResponse(ready ? 200 : 503, { ready, node, checks: results });
+  };
+  const scrape = (): Promise<HttpResponse> => {
+    // Concurrent scrapes share one rendering.
+    pendingScrape ??= render().finally(() => {
+      pendingScrape = undefined;
+    });
+    return pendingScrape;
+  };
+  return [
+    { path: '/livez', methods: allowedMethods, handle: liveness },
+    { path: '/readyz', methods: allowedMethods, handle: readiness },
+    { path: '/metrics', methods: allowedMethods, handle: scrape },
+    // HAProxy's default health check is `OPTIONS /`, which is treated as a readiness probe.
+    { matches: ({ path, request }) => request.method === 'OPTIONS' && path === '/', handle: readiness },
+  ];
 };
 
 const roundedLag = (lagMeter: LoopLagMeter): Readonly<Record<string, number>> =>
@@ -159,30 +153,12 @@ const roundedLag = (lagMeter: LoopLagMeter): Readonly<Record<string, number>> =>
     Object.entries(lagMeter.read()).map(([stat, ms]) => [stat, Math.round(ms * hundredthsPerMs) / hundredthsPerMs]),
   );
 
-const allowedMethods = 'GET, HEAD';
-
-const requestListener =
-  (routes: Routes) =>
-  (request: IncomingMessage, response: ServerResponse): void => {
-    // The client disconnected, so there is nothing to do.
-    response.on('error', () => undefined);
-    void routeRequest(routes, request).then((answer) => writeResponse(request, response, answer));
-  };
-
-const routeRequest = async (routes: Routes, { method, url = '' }: IncomingMessage): Promise<HttpResponse> => {
-  const path = url.split('?', 1)[0] ?? '';
-  // HAProxy's default health check is `OPTIONS /`, which is treated as a readiness probe.
-  const isProxy = method === 'OPTIONS' && path === '/';
-  const routePath = isProxy ? '/readyz' : path;
-  const route = Object.hasOwn(routes, routePath) ? routes[routePath] : undefined;
-  if (route === undefined) return errorResponse(404, 'NOT_FOUND', `available paths: ${Object.keys(routes).join(', ')}`);
-  if (method !== 'GET' && method !== 'HEAD' && !isProxy)
-    return errorResponse(405, 'METHOD_NOT_ALLOWED', `allowed methods: ${allowedMethods}`, { Allow: allowedMethods });
-  try {
-    return await route();
-  } catch (error) {
-    return errorResponse(500, 'INTERNAL', redactedErrorText(error));
-  }
+/** A check that throws results in status 500, even if its error has another status. */
+const formatError = (error: unknown): HttpResponse => {
+  if (error instanceof NoSuchPathError) return errorResponse(error.status, error.code, error.message);
+  if (!(error instanceof HttpMethodError)) return errorResponse(500, 'INTERNAL', redactedErrorText(error));
+  const methodList = allowedMethods.join(', ');
+  return errorResponse(error.status, error.code, `allowed methods: ${methodList}`, { Allow: methodList });
 };
 
 // ── Readiness checks ────────────────────────────────────────────────────────

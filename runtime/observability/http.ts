@@ -27,15 +27,21 @@ export const errorResponse = (
   headers: HttpResponse['headers'] = {},
 ): HttpResponse => jsonResponse(status, { error: { code, message, details: {} } }, headers);
 
-/** Writes the response and closes the connection, so that idle clients hold no resources. */
-export const writeResponse = ({ method }: IncomingMessage, response: ServerResponse, reply: HttpResponse): void => {
-  const { status, type, body, headers } = reply;
+/** These headers close the connection after the response, so that idle clients hold no resources. */
+const defaultServerHeaders = { 'X-Content-Type-Options': 'nosniff', Connection: 'close' };
+
+/** @param serverHeaders the headers that this server adds to every response */
+export const writeResponse = (
+  { method }: IncomingMessage,
+  response: ServerResponse,
+  { status, type, body, headers }: HttpResponse,
+  serverHeaders: HttpResponse['headers'] = defaultServerHeaders,
+): void => {
   response.writeHead(status, {
     'Content-Type': type,
     'Content-Length': Buffer.byteLength(body),
     'Cache-Control': 'no-store',
-    'X-Content-Type-Options': 'nosniff',
-    Connection: 'close',
+    ...serverHeaders,
     ...headers,
   });
   response.end(method === 'HEAD' ? undefined : body);
