@@ -9,19 +9,12 @@ import { basename, isAbsolute, join } from 'node:path';
 import { z } from 'zod';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { messageOf } from '../../cluster/errors.ts';
-import {
-  BodyTooLargeError,
-  HttpMethodError,
-  isSameOrigin,
-  OriginError,
-  parseValidatedJson,
-  readBody,
-  toHttpErrorResponse,
-} from '../../cluster/service/requests.ts';
+import { isSameOrigin, OriginError, parseValidatedJson, toHttpErrorResponse } from '../../cluster/service/requests.ts';
 import { toHex, utf8 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { jsonResponse, writeResponse } from '../../runtime/observability/http.ts';
+import { HttpMethodError, readBody } from '../../runtime/observability/httpRoutes.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type ControlReplies, callReplica, controlRequestSchema, readOnlyRequests } from './controlApi.ts';
@@ -72,7 +65,6 @@ export const createFolderHub = ({ as, clock, folders: paths, random }: FolderOpt
       return { as, folders: folders.map((path) => ({ name: basename(path), path, word: shellQuote(path) })) };
     if (method !== 'POST') throw new HttpMethodError('/folders', 'GET or POST');
     const body = await readBody(request, bodyBytesMax);
-    if (body === undefined) throw new BodyTooLargeError(bodyBytesMax);
     const { folder, question } = parseValidatedJson(requestSchema, body);
     if (as === 'viewer' && !readOnlyRequests.includes(question.ask))
       throw new KeyError('This URL grants read-only access.');
