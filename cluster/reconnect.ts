@@ -15,6 +15,7 @@ import { every, sleepUnlessAborted } from '../timing/waiting.ts';
 import type { NodeConfigJson } from './files/clusterFiles.ts';
 import { probeServerInfo } from './host/serverInfo.ts';
 import { resolveServers } from './membership/joining.ts';
+import { backoffMs } from '../timing/backoff.ts';
 
 interface ConnectionContext {
   readonly bus: Pick<Bus, 'ask' | 'status'>;
@@ -75,8 +76,7 @@ const probeTimeoutMs = 5_000;
 const eventLoopLagMs = 1_000;
 const lagCheckIntervalMs = 500;
 /** Minimum interval between reconnects. If one reconnect does not help, more would only disturb the other members. */
-const reconnectBackoffMinMs = 60_000;
-const reconnectBackoffMaxMs = 30 * 60_000;
+const reconnectBackoff = { minMs: 60_000, maxMs: 30 * 60_000 };
 
 interface ProbeContext extends ConnectionContext {
   readonly random: Pick<Random, 'fraction'>;
@@ -97,7 +97,7 @@ export const monitorReachability = async (context: ProbeContext, signal: AbortSi
   const wasBlockedSince = watchEventLoopLag(clock, signal);
   let peerIndex = Math.floor(random.fraction() * peerNames().length);
   let failures = 0;
-  let reconnectDelayMs = reconnectBackoffMinMs;
+  let reconnects = 0;
   let nextReconnectMs = 0;
   while (!signal.aborted) {
     const names = peerNames();
@@ -117,14 +117,13 @@ export const monitorReachability = async (context: ProbeContext, signal: AbortSi
     // A member that replied but could not reach this node is probed again. One that did not reply may be hung, so move
     // on to the next.
     if (outcome !== 'unreachable') peerIndex++;
-    if (outcome === 'reachable' && clock.elapsed() > nextReconnectMs) reconnectDelayMs = reconnectBackoffMinMs;
+    if (outcome === 'reachable' && clock.elapsed() > nextReconnectMs) reconnects = 0;
     if (failures < failuresMax || clock.elapsed() < nextReconnectMs) continue;
     const reorderedServers = moveCurrentToEnd(servers(), status.server);
     // If no other server responds, the other validators are down and reconnecting would not help.
     if (isIsolated && !(await Promise.all(reorderedServers.slice(0, -1).map(isServerUp))).includes(true)) continue;
     log.warn('not_heard', { by: name, server: status.server, advice: 'reconnecting' });
-    nextReconnectMs = clock.elapsed() + reconnectDelayMs;
-    reconnectDelayMs = Math.min(reconnectBackoffMaxMs, 2 * reconnectDelayMs);
+    nextReconnectMs = clock.elapsed() + backoffMs(reconnects++, reconnectBackoff);
     failures = 0;
     reconnect(reorderedServers);
   }

@@ -23,6 +23,7 @@ import type { GivenRequest, Verb, VerbReply } from '../../protocol/verbs.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
+import { backoffMs } from '../../timing/backoff.ts';
 
 export interface DeliveryTransport {
   request(message: ShareRequest, limits: CallLimits): Promise<ShareReply>;
@@ -237,9 +238,8 @@ const timeoutStatus = 408;
 
 /** Exponential backoff up to 30 s, with up to 25% jitter to spread out clients. */
 const defaultBackoffMs = (attempt: number, random: Pick<Random, 'fraction'>): number => {
-  const base = Math.min(backoffMinMs * 2 ** attempt, backoffMaxMs);
-  return base + (base / 4) * random.fraction();
+  const baseMs = backoffMs(attempt, defaultBackoff);
+return baseMs + (baseMs / 4) * random.fraction();
 };
 
-const backoffMinMs = 100;
-const backoffMaxMs = 30_000;
+const defaultBackoff = { minMs: 100, maxMs: 30_000 };

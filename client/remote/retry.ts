@@ -1,11 +1,11 @@
 /** The retry policy that the remote client's requests and subscriptions share. */
 import { HttpError } from './responses.ts';
+import { backoffMs } from '../../timing/backoff.ts';
 
 /** These statuses mean that a server or a proxy is temporarily unable to respond. */
 export const isRetryableStatus = (status: number): boolean => [408, 429, 502, 503, 504].includes(status);
 
-const backoffMsMin = 200;
-const backoffMsMax = 3_000;
+const backoffPolicy = { minMs: 200, maxMs: 3_000 };
 /** A timer with a longer delay fires at once. */
 export const delayMsMax = 2 ** 31 - 1;
 
@@ -24,6 +24,6 @@ export const sleep = (delayMs: number, signal: AbortSignal): Promise<void> =>
 
 /** Returns an exponential backoff with jitter. It is added to `Retry-After`, so that clients do not all return at once. */
 export const retryDelayMs = (failures: number, cause: unknown): number => {
-  const backoffMs = Math.min(backoffMsMax, backoffMsMin * 2 ** failures) * (0.5 + Math.random() / 2);
-  return backoffMs + (cause instanceof HttpError ? cause.retryAfterMs : 0);
+  const jitteredMs = backoffMs(failures, backoffPolicy) * (0.5 + Math.random() / 2);
+  return jitteredMs + (cause instanceof HttpError ? cause.retryAfterMs : 0);
 };

@@ -16,12 +16,13 @@ import { deriveSystemAccountKey, initialValidatorNames } from '../files/servers/
 import { isServerNamed } from '../status/servers.ts';
 import { formatNameList } from '../status/view.ts';
 import { checkResultBuilders, DebouncedFault, type Monitor } from './monitor.ts';
+import { backoffMs } from '../../timing/backoff.ts';
 
 /** Grace period for a lost route, which servers redial every second. */
 const redialGraceMs = 4_000;
 const reconnectMs = 1_000;
-/** Maximum backoff after a failed query. Backing off matters because a server logs every rejected connection. */
-const retryMsMax = 30_000;
+/** The backoff after a failed query. It matters because a server logs every rejected connection. */
+const queryBackoff = { minMs: reconnectMs, maxMs: 30_000 };
 
 const { ok, problem, unknown } = checkResultBuilders('routes');
 
@@ -48,7 +49,8 @@ export class RoutesMonitor implements Monitor {
   readonly #connections = new Map<string, Connection>();
   readonly #missingRoutesFault: DebouncedFault;
   #result = unknown('not checked yet');
-  #retry = { afterMs: 0, atMs: 0 };
+  #failures = 0;
+#retryAtMs = 0;
   #isClosed = false;
 
   constructor(options: RoutesOptions) {
@@ -67,7 +69,7 @@ export class RoutesMonitor implements Monitor {
 
   async probe(): Promise<void> {
     const { clock, initialServerCount, membership, ownServers } = this.#options;
-    if (clock.elapsed() < this.#retry.atMs) return;
+    if (clock.elapsed() < this.#retryAtMs) return;
     const initialValidators = initialValidatorNames(initialServerCount);
     const expectedNames = membership()
       .members.filter(({ role }) => role === 'validator')
@@ -87,10 +89,9 @@ export class RoutesMonitor implements Monitor {
         memberServers.length === 0
           ? unknown('no nats-server is running')
           : this.#toCheckResult(incompleteServers, expectedNames);
-      this.#retry = { afterMs: 0, atMs: 0 };
+      this.#failures = 0;
     } catch (error) {
-      const afterMs = Math.min(retryMsMax, 2 * this.#retry.afterMs || reconnectMs);
-      this.#retry = { afterMs, atMs: clock.elapsed() + afterMs };
+      this.#retryAtMs = clock.elapsed() + backoffMs(this.#failures++, queryBackoff);
       this.#result = unknown(`cannot query the nats-server: ${messageOf(error)}`);
     }
   }

@@ -21,6 +21,7 @@ import { hostAndPort } from '../files/clusterFiles.ts';
 import { deriveSystemAccountKey, initialValidatorNames } from '../files/servers/serverFile.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
 import { findEphemeralPort } from './ports.ts';
+import { Timeout } from '../../timing/timeout.ts';
 
 /** The maximum number of replicas of a stream. */
 const replicasMax = 3;
@@ -220,7 +221,7 @@ export class JetStreamServers {
   readonly #connections = new Map<string, Connection>();
   #snapshot: Members;
   #peers: Peers | undefined;
-  #timer: Timer | undefined;
+  readonly #nextStep: Timeout;
   #pendingStep: Promise<void> | undefined;
   #leaderlessSinceMs: number | undefined;
   #attempt = 0;
@@ -231,6 +232,7 @@ export class JetStreamServers {
 
   private constructor(options: JetStreamServersOptions, config: ServerConfig) {
     this.#options = options;
+this.#nextStep = new Timeout(options.clock);
     this.#snapshot = options.snapshot;
     this.#cluster = config.cluster;
     this.#initialServerCount = initialServerCount(config);
@@ -260,17 +262,15 @@ export class JetStreamServers {
 
   async stop(): Promise<void> {
     this.#isClosed = true;
-    if (this.#timer !== undefined) this.#options.clock.cancel(this.#timer);
+    this.#nextStep.cancel();
     await this.#disconnect();
     await this.#pendingStep;
     await Promise.all([...this.#extraServers.values()].map((server) => server.stop()));
   }
 
   #scheduleStep(afterMs: number): void {
-    const { clock } = this.#options;
-    if (this.#timer !== undefined) clock.cancel(this.#timer);
     if (this.#isClosed) return;
-    this.#timer = clock.after(afterMs, () => {
+    this.#nextStep.start(afterMs, () => {
       const snapshot = this.#snapshot;
       this.#pendingStep = this.#reconcile(snapshot)
         .catch((error: unknown) => this.#onStepFailed(error))

@@ -22,6 +22,7 @@ import type { Clock, Timer } from '../../timing/clock.ts';
 import { systemCodeOf } from '../errors.ts';
 import { secretFile, writeFileAtomic } from '../files/write.ts';
 import { findNatsServer } from '../install/findNatsServer.ts';
+import { Timeout } from '../../timing/timeout.ts';
 
 /** The startup timeout. JetStream needs several seconds to recover a full store. */
 const startTimeoutMs = 15_000;
@@ -352,17 +353,16 @@ const withoutPeerRoutes = (config: ServerConfig): ServerConfig => {
 };
 
 export class ServerReloader {
-  readonly #clock: Clock;
   /** Replaces the configuration of the running server. Returns false if that must be retried. */
   readonly #applyConfig: (text: string) => boolean;
   #configText: string;
   #config: ServerConfig | undefined;
   #isRouteStale = false;
   #areRoutesDropped = false;
-  #timer: Timer | undefined;
+  readonly #nextStep: Timeout;
 
   constructor(clock: Clock, initialConfig: ServerConfig | string, applyConfig: (text: string) => boolean) {
-    this.#clock = clock;
+    this.#nextStep = new Timeout(clock);
     this.#applyConfig = applyConfig;
     this.#config = typeof initialConfig === 'string' ? undefined : initialConfig;
     this.#configText = typeof initialConfig === 'string' ? initialConfig : confText(initialConfig);
@@ -377,25 +377,21 @@ export class ServerReloader {
     this.#isRouteStale ||= (hasRemovedUser || hasNewSecret) && turn !== undefined;
     this.#areRoutesDropped = false;
     this.#config = newConfig;
-    this.#schedule(reloadAfterMs, () => {
+    this.#nextStep.start(reloadAfterMs, () => {
       if (this.#reload() && this.#isRouteStale)
-        this.#schedule(renewRoutesAfterMs + (turn ?? 0) * routeRenewalStaggerMs, () => this.#renewRoutes());
+        this.#nextStep.start(renewRoutesAfterMs + (turn ?? 0) * routeRenewalStaggerMs, () => this.#renewRoutes());
     });
   }
 
   stop(): void {
-    if (this.#timer !== undefined) this.#clock.cancel(this.#timer);
+    this.#nextStep.cancel();
   }
 
-  #schedule(afterMs: number, work: () => void): void {
-    this.stop();
-    this.#timer = this.#clock.after(afterMs, work);
-  }
 
   #renewRoutes(): void {
     this.#areRoutesDropped = true;
     if (!this.#reload()) return;
-    this.#schedule(routesDroppedMs, () => {
+    this.#nextStep.start(routesDroppedMs, () => {
       this.#areRoutesDropped = false;
       if (this.#reload()) this.#isRouteStale = false;
     });
@@ -408,7 +404,7 @@ export class ServerReloader {
     const text = confText(this.#areRoutesDropped ? withoutPeerRoutes(config) : config);
     const isApplied = text === this.#configText || this.#applyConfig(text);
     if (isApplied) this.#configText = text;
-    else this.#schedule(retryAfterMs, () => this.change(config));
+    else this.#nextStep.start(retryAfterMs, () => this.change(config));
     return isApplied;
   }
 }

@@ -11,6 +11,7 @@ import { type ClusterFiles, clusterPaths, readNkey, tlsOption } from '../files/c
 import { nodePaths } from '../files/nodeFiles.ts';
 import { type Caller, findCluster } from '../findCluster.ts';
 import { pushMembership, type VerifiedMembership } from './heldMembership.ts';
+import { pollUntil } from '../../timing/waiting.ts';
 
 /** Error codes that only mean that the cluster is not running. */
 const notRunningCodes: ReadonlySet<string> = new Set(['BUS_UNAVAILABLE', 'CLUSTER_UNAVAILABLE']);
@@ -73,19 +74,21 @@ const retryIntervalMs = 200;
  * @throws the errors of `connectOperator`
  */
 export const reconnectWithNewKey = async (caller: Caller): Promise<OperatorConnection> => {
-  const { clock } = caller;
-  const deadlineMs = clock.elapsed() + keyChangeTimeoutMs;
-  for (;;) {
-    const isPastDeadline = clock.elapsed() > deadlineMs;
-    const connection = await connectOperator(caller).catch((error: unknown) => {
-      const isRetryable = error instanceof BusDeniedError || isNotRunning(error);
-      if (isPastDeadline || !isRetryable) throw error;
-    });
-    if (connection && deletePreviousOperatorKey(connection)) return connection;
-    await connection?.close();
-    if (isPastDeadline) throw new BusDeniedError('the servers do not accept the new operator key');
-    await delay(clock, retryIntervalMs);
-  }
+  let lastError: unknown;
+const tryConnect = async (): Promise<OperatorConnection | undefined> => {
+const connection = await connectOperator(caller).catch((error: unknown): undefined => {
+const isRetryable = error instanceof BusDeniedError || isNotRunning(error);
+if (!isRetryable) throw error;
+lastError = error;
+});
+if (connection === undefined || deletePreviousOperatorKey(connection)) return connection;
+await connection.close();
+lastError = new BusDeniedError('the servers do not accept the new operator key');
+return undefined;
+};
+const connection = await pollUntil(caller.clock, tryConnect, { intervalMs: retryIntervalMs, timeoutMs: keyChangeTimeoutMs });
+if (connection === undefined) throw lastError;
+return connection;
 };
 
 // ── Connecting as a node ──

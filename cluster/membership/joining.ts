@@ -33,6 +33,7 @@ import { nodePaths, serverUrlList, tlsFiles } from '../files/nodeFiles.ts';
 import { readText, readValidatedJson } from '../files/read.ts';
 import { applyPendingChange, jsonText, readableFile, writeFilesAtomic } from '../files/write.ts';
 import type { VerifiedMembership } from './heldMembership.ts';
+import { backoffMs } from '../../timing/backoff.ts';
 
 /** The file that holds the join request until the node is a member. */
 export const joinRequestFile = (dir: string): string => join(dir, 'join-request.txt');
@@ -46,9 +47,8 @@ export const isAwaitingMembership = (dir: string): boolean => {
 /** @throws FileError */
 export const readJoinRequest = (dir: string): string => readText(joinRequestFile(dir)).trim();
 
-/** The initial retry delay. It doubles up to the maximum, because a node may wait for days. */
-const retryMs = 1_000;
-const retryMsMax = 5_000;
+/** Attempts back off, because a node may wait for days. */
+const joinBackoff = { minMs: 1_000, maxMs: 5_000 };
 const requestTimeoutMs = 3_000;
 
 interface JoinContext {
@@ -103,7 +103,7 @@ const awaitMembership = async (
 ): Promise<VerifiedMembership | undefined> => {
   const { clock, onWait, signal } = context;
   let lastReason = '';
-  for (let waitMs = retryMs; !signal.aborted; waitMs = Math.min(retryMsMax, 2 * waitMs)) {
+  for (let retries = 0; !signal.aborted; retries++) {
     try {
       return await fetchOwnMembership(context, config, trust);
     } catch (error) {
@@ -112,7 +112,7 @@ const awaitMembership = async (
       if (reason !== lastReason) onWait(reason);
       lastReason = reason;
     }
-    await sleepUnlessAborted(clock, waitMs, signal);
+    await sleepUnlessAborted(clock, backoffMs(retries, joinBackoff), signal);
   }
   return undefined;
 };

@@ -16,6 +16,7 @@ import { delay } from '../../timing/waiting.ts';
 import { type ClusterFiles, clusterPaths } from '../files/clusterFiles.ts';
 import { singleServerDrafts } from '../files/membershipFiles.ts';
 import { writeFilesAtomic } from '../files/write.ts';
+import { pollUntil } from '../../timing/waiting.ts';
 
 type Requester = Pick<Bus, 'ask'>;
 
@@ -92,12 +93,8 @@ export const renewPermissions = async (
   if (drafts.length === 0) return false;
   writeFilesAtomic(files.dir, drafts);
   if (!reloadSingleServer(files.dir)) return false;
-  const deadlineMs = clock.elapsed() + reloadTimeoutMs;
-  while ((await findDeniedMethods(bus)).length > 0) {
-    if (clock.elapsed() > deadlineMs) return false;
-    await delay(clock, pollIntervalMs);
-  }
-  return true;
+  const isReloaded = async (): Promise<boolean> => (await findDeniedMethods(bus)).length === 0;
+return (await pollUntil(clock, isReloaded, { intervalMs: pollIntervalMs, timeoutMs: reloadTimeoutMs })) === true;
 };
 
 /** The server's outdated permissions prevent a change from reaching the nodes. */

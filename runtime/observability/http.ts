@@ -2,6 +2,7 @@
 import type { Server as HttpServer, IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import type { Clock, Timer } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 
 /** The default limit on open connections per server. */
 const connectionsMax = 64;
@@ -78,7 +79,7 @@ interface Connection {
   /** The number of requests in progress. */
   activeRequests: number;
   /** The timeout that closes the connection. */
-  timeout: Timer | undefined;
+  readonly timeout: Timeout;
 }
 
 /**
@@ -159,25 +160,23 @@ export class Connections {
       socket,
       address: socket.remoteAddress ?? '',
       activeRequests: 0,
-      timeout: undefined,
+      timeout: new Timeout(this.#limits.clock),
     };
     this.#connections.set(key, connection);
     this.#setTimeout(connection, this.#limits.requestMsMax);
     // The client may reset the connection before Node's server has added its own error listener.
     socket.on('error', () => undefined);
     socket.once('close', () => {
-      this.#setTimeout(connection, Number.POSITIVE_INFINITY);
+      connection.timeout.cancel();
       if (this.#connections.get(key) === connection) this.#connections.delete(key);
     });
     if (this.#connections.size > (this.#limits.connectionsMax ?? connectionsMax)) this.#evict();
   }
 
-  #setTimeout(connection: Connection, ms: number): void {
-    const { clock } = this.#limits;
-    if (connection.timeout !== undefined) clock.cancel(connection.timeout);
-    connection.timeout =
-      ms === Number.POSITIVE_INFINITY ? undefined : clock.after(ms, () => connection.socket.destroy());
-  }
+  #setTimeout({ socket, timeout }: Connection, timeoutMs: number): void {
+if (timeoutMs === Number.POSITIVE_INFINITY) timeout.cancel();
+else timeout.start(timeoutMs, () => socket.destroy());
+}
 
   /** Evicts the longest-idle connection of the address that has the most connections. */
   #evict(): void {

@@ -18,11 +18,12 @@ import type { Unit } from '../supervisor/tree.ts';
 import type { Observer } from '../world/runtimeWorld.ts';
 import type { World } from '../world/world.ts';
 import { toBoundedPlainData } from './plain.ts';
+import { Timeout } from '../../timing/timeout.ts';
 
 interface WatchLease {
   readonly publisher: LivePublisher;
   readonly release: () => void;
-  timer: Timer | undefined;
+  readonly expiry: Timeout;
 }
 
 /** The payload of a `live.watch` request. */
@@ -94,15 +95,14 @@ export class Observers {
    * @throws any error from reading the actor's state
    */
   async lease({ actor, key, ttlMs, joins = false }: WatchRequest): Promise<{ subject: string; ttlMs: number }> {
-    const { bus, clock } = this.#world;
+    const { bus } = this.#world;
     const child = this.#directory.idOf(actor);
     const id = key === undefined ? child : `${child}/${idPartOf(actor, key)}`;
     const isNew = !this.#leases.has(id) || this.#runningUnit(id) === undefined;
     const currentView = isNew || joins ? await this.#readView(id) : undefined;
     const lease = this.#leases.get(id) ?? this.#createLease(id, actor, key);
     if (currentView !== undefined) lease.publisher.publishState(currentView);
-    if (lease.timer !== undefined) clock.cancel(lease.timer);
-    lease.timer = clock.after(ttlMs, () => this.#endLease(id));
+    lease.expiry.start(ttlMs, () => this.#endLease(id));
     return { subject: `live.${bus.node}.${actor}`, ttlMs };
   }
 
@@ -123,7 +123,7 @@ export class Observers {
       unsubscribe();
       publisher.close();
     };
-    const lease: WatchLease = { publisher, release, timer: undefined };
+    const lease: WatchLease = { publisher, release, expiry: new Timeout(this.#world.clock) };
     this.#leases.set(id, lease);
     return lease;
   }
@@ -143,7 +143,7 @@ export class Observers {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     this.#leases.delete(id);
-    if (lease.timer !== undefined) this.#world.clock.cancel(lease.timer);
+    lease.expiry.cancel();
     lease.release();
   }
 
@@ -188,7 +188,7 @@ class LivePublisher {
   readonly #identity: object;
   /** The messages for the next write. */
   readonly #batch: object[] = [];
-  #writeTimer: Timer | undefined;
+  readonly #writeTimer: Timeout;
   /**
    * The state of the write rate limit: the time at which all writes so far would be complete at one write per
    * `writeIntervalMs`.
@@ -197,7 +197,7 @@ class LivePublisher {
   /** The state of the data rate limit: the time at which all data so far would have been sent at `bytesPerMs`. */
   #dataBudgetUsedUntilMs = 0;
   /** The timer that publishes the latest context after the rate limit has suppressed it. */
-  #catchUpTimer: Timer | undefined;
+  readonly #catchUpTimer: Timeout;
   #lastView: MachineView | undefined;
   /** The last state that was published. */
   #lastPublishedState: Pick<MachineView, 'value' | 'tags'> | undefined;
@@ -206,6 +206,8 @@ class LivePublisher {
     this.#world = world;
     this.#actor = actor;
     this.#identity = identity;
+this.#writeTimer = new Timeout(world.clock);
+this.#catchUpTimer = new Timeout(world.clock);
   }
 
   /** Publishes the actor's current state. */
@@ -222,7 +224,7 @@ class LivePublisher {
     this.#enqueue('@xstate.snapshot', { event: payload, snapshot: this.#serializeSnapshot(view, isWithinRate), taken });
     const waitMs = this.#writeBudgetUsedUntilMs - immediateWritesMax * writeIntervalMs - this.#world.clock.elapsed();
     if (waitMs <= 0) this.#flush();
-    else this.#writeTimer ??= this.#world.clock.after(waitMs, () => this.#flush());
+    else if (!this.#writeTimer.isPending) this.#writeTimer.start(waitMs, () => this.#flush());
     if (!isWithinRate) this.#scheduleCatchUp(view);
   }
 
@@ -238,7 +240,7 @@ class LivePublisher {
   }
 
   close(): void {
-    if (this.#catchUpTimer !== undefined) this.#world.clock.cancel(this.#catchUpTimer);
+    this.#catchUpTimer.cancel();
     this.#flush();
   }
 
@@ -248,8 +250,7 @@ class LivePublisher {
 
   #flush(): void {
     const { bus, clock, log } = this.#world;
-    if (this.#writeTimer !== undefined) clock.cancel(this.#writeTimer);
-    this.#writeTimer = undefined;
+    this.#writeTimer.cancel();
     this.#writeBudgetUsedUntilMs = Math.max(this.#writeBudgetUsedUntilMs, clock.elapsed()) + writeIntervalMs;
     for (const envelope of this.#batch.splice(0)) {
       try {
@@ -284,8 +285,8 @@ class LivePublisher {
 
   #scheduleCatchUp(view: MachineView): void {
     this.#lastView = view;
-    this.#catchUpTimer ??= this.#world.clock.after(this.#throttleDelayMs(), () => {
-      this.#catchUpTimer = undefined;
+    if (this.#catchUpTimer.isPending) return;
+this.#catchUpTimer.start(this.#throttleDelayMs(), () => {
       if (this.#lastView !== undefined) this.publishState(this.#lastView);
     });
   }

@@ -26,6 +26,7 @@ import { ErasureSchedule, erasesShare } from './erasure.ts';
 import { Replicas } from './replicas.ts';
 import { deliverySchema, deliveryTablesName } from './schema.ts';
 import { removeBackups } from './upgrade.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
 
 const streamName = 'delivery';
 const leaseBucket = 'leases';
@@ -240,13 +241,15 @@ class LeasedPrimary implements DeliveryPrimary {
     await this.#replicatedTables.get();
     const { clock, identity } = this.#world;
     const broker = await openBroker(this.#jetStream, clock);
-    for (const endMs = clock.elapsed() + primaryWaitMs; clock.elapsed() < endMs; ) {
+    const checkLease = (): Promise<ServerContext> | undefined => {
       const lease = this.#competeForLease(broker);
       const { fence, holder } = lease;
       if (fence !== undefined) return this.#becomePrimary(lease);
       if (holder !== undefined && holder !== identity.name) throw notPrimaryError(holder);
-      await delay(clock, leasePollMs);
-    }
+      return undefined;
+};
+const server = await pollUntil(clock, checkLease, { intervalMs: leasePollMs, timeoutMs: primaryWaitMs });
+if (server !== undefined) return server;
     throw new DeliveryError(
       'DELIVERY_AWAY',
       'the validators have not chosen a primary for deliveries yet; retry in a moment',

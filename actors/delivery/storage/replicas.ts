@@ -19,6 +19,7 @@ import {
 import { delay } from '../../../timing/waiting.ts';
 import { membersFact } from '../../facts.ts';
 import type { NodeActorWorld } from '../../world.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
 
 const requestTimeoutMs = 3_000;
 /** A validator that did not reply is skipped for this long, so that it does not delay requests. */
@@ -76,14 +77,14 @@ export class Replicas {
   async findFurthestAhead(ownPosition: LogPosition | undefined): Promise<string | undefined> {
     const { clock } = this.#world;
     const positions = new Map<string, LogPosition | undefined>();
-    for (const endMs = clock.elapsed() + majorityTimeoutMs; ; await delay(clock, retryMs)) {
+    const queryMajority = (): Promise<boolean> => {
       const names = this.#peerNames();
       const results = names.map(async (name) => positions.set(name, await this.catchUp(name)));
-      const hasMajority = await succeedsAtLeast(peersForMajority(names), results);
-      if (!hasMajority && clock.elapsed() < endMs) continue;
+      return succeedsAtLeast(peersForMajority(names), results);
+};
+const hasMajority = await pollUntil(clock, queryMajority, { intervalMs: retryMs, timeoutMs: majorityTimeoutMs });
       if (!hasMajority) this.#warnings.warn('delivery_majority_missing', noQuorumFields);
       return findReplicaAhead(ownPosition, positions);
-    }
   }
 
   /**

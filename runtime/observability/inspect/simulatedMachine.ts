@@ -13,9 +13,16 @@ import {
 import type { Clock, Timer } from '../../../timing/clock.ts';
 import { isMachine } from '../../core/machineNames.ts';
 import { inertLogic, replaceLogic } from '../../core/xstatePrivate.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 
 /** The duration of a named delay that has no implementation. */
 const delayDefaultMs = 1_000;
+
+interface PendingTimer {
+readonly run: () => void;
+readonly delayMs: number;
+readonly timeout: Timeout;
+}
 
 /**
  * The timers of a simulated machine. They are numbered in start order, so that a replay can fire the same timers at the
@@ -24,7 +31,7 @@ const delayDefaultMs = 1_000;
 export class SimulatedTimers {
   readonly #clock: Clock;
   readonly #onExpired: (timerId: number) => void;
-  readonly #pendingTimers = new Map<number, { readonly run: () => void; readonly delayMs: number; timer?: Timer }>();
+  readonly #pendingTimers = new Map<number, PendingTimer>();
   #lastId = 0;
   #isRunning = false;
 
@@ -36,14 +43,13 @@ export class SimulatedTimers {
 
   readonly setTimeout = (run: () => void, delayMs: number): number => {
     this.#lastId += 1;
-    this.#pendingTimers.set(this.#lastId, { run, delayMs });
+    this.#pendingTimers.set(this.#lastId, { run, delayMs, timeout: new Timeout(this.#clock) });
     if (this.#isRunning) this.#startTimer(this.#lastId);
     return this.#lastId;
   };
 
   readonly clearTimeout = (timerId: number): void => {
-    const timer = this.#pendingTimers.get(timerId)?.timer;
-    if (timer !== undefined) this.#clock.cancel(timer);
+    this.#pendingTimers.get(timerId)?.timeout.cancel();
     this.#pendingTimers.delete(timerId);
   };
 
@@ -61,8 +67,7 @@ export class SimulatedTimers {
 
   #startTimer(timerId: number): void {
     const pendingTimer = this.#pendingTimers.get(timerId);
-    if (pendingTimer !== undefined)
-      pendingTimer.timer = this.#clock.after(pendingTimer.delayMs, () => this.#onExpired(timerId));
+    pendingTimer?.timeout.start(pendingTimer.delayMs, () => this.#onExpired(timerId));
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import type { Clock, Timer } from '../../../timing/clock.ts';
 import type { Log, LogFields } from '../../world/world.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 
 /**
  * Maximum number of concurrent bursts. Any further reasons share one burst, because an attacker may be able to choose
@@ -34,13 +35,14 @@ class Burst {
   repeated = 0;
   sinceMs: number;
   lastMs: number;
-  timer: Timer | undefined;
+  readonly endCheck: Timeout;
 
-  constructor(action: string, reason: string, nowMs: number) {
+  constructor(action: string, reason: string, clock: Clock) {
     this.action = action;
     this.reason = reason;
-    this.sinceMs = nowMs;
-    this.lastMs = nowMs;
+    this.sinceMs = clock.elapsed();
+    this.lastMs = this.sinceMs;
+this.endCheck = new Timeout(clock);
   }
 }
 
@@ -69,7 +71,7 @@ class BurstLimitedLog implements BurstLog {
 
   end(): void {
     for (const burst of this.#bursts.values()) {
-      if (burst.timer) this.#clock.cancel(burst.timer);
+      burst.endCheck.cancel();
       this.#report(burst);
     }
     this.#bursts.clear();
@@ -77,7 +79,7 @@ class BurstLimitedLog implements BurstLog {
 
   #startBurst(action: string, fields: BurstFields): void {
     const reason = this.#bursts.size < burstsMax ? fields.reason : otherReason;
-    const burst = new Burst(action, reason, this.#clock.elapsed());
+    const burst = new Burst(action, reason, this.#clock);
     this.#bursts.set(burstKey(action, reason), burst);
     this.#log.warn(action, fields);
     this.#scheduleEndCheck(burst, this.#windowMs);
@@ -91,7 +93,7 @@ class BurstLimitedLog implements BurstLog {
 
   /** Schedules the check for the end of a burst. There is one timer per burst rather than one per event. */
   #scheduleEndCheck(burst: Burst, delayMs: number): void {
-    burst.timer = this.#clock.after(delayMs, () => {
+    burst.endCheck.start(delayMs, () => {
       const remainingMs = this.#windowMs - (this.#clock.elapsed() - burst.lastMs);
       // The clock may read slightly less than the timer's delay, so without a minimum this would set tiny timers
       // forever.
