@@ -44,9 +44,9 @@ const isInstalled = ({ npm_command: npmCommand, PATH = '' }: NodeJS.ProcessEnv):
   );
 
 /**
- * Returns the name by which the CLI was invoked: `isochron`, the name of a link on PATH, or `npx isochron` in a checkout
- * (`npm start` runs dist/cli/main.js, and npx runs a link in node_modules/.bin). A wrapper script hides its own name, so
- * an `isochron` on PATH is preferred to npx.
+ * Returns the name by which the CLI was invoked: `isochron`, the name of a link on PATH, or `npx isochron` in a
+ * checkout (`npm start` runs dist/cli/main.js, and npx runs a link in node_modules/.bin). A wrapper script hides its
+ * own name, so an `isochron` on PATH is preferred to npx.
  */
 export const cliProgramName = (script = process.argv[1] ?? '', env = process.env): string => {
   const name = basename(script);

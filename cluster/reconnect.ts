@@ -10,12 +10,12 @@ import { askVerb } from '../bus/requester.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import type { System } from '../runtime/system/system.ts';
 import type { Log, Random, World } from '../runtime/world/world.ts';
+import { backoffMs } from '../timing/backoff.ts';
 import type { Clock } from '../timing/clock.ts';
 import { every, sleepUnlessAborted } from '../timing/waiting.ts';
 import type { NodeConfigJson } from './files/clusterFiles.ts';
 import { probeServerInfo } from './host/serverInfo.ts';
 import { resolveServers } from './membership/joining.ts';
-import { backoffMs } from '../timing/backoff.ts';
 
 interface ConnectionContext {
   readonly bus: Pick<Bus, 'ask' | 'status'>;

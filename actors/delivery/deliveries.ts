@@ -13,6 +13,7 @@ import { memo } from '../../runtime/world/memory.ts';
 import { deliveringFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { liveDeliveries } from './liveDeliveries.ts';
+import { ReadWriteLock } from './readWriteLock.ts';
 import type { DeliveryPrimary } from './storage/primary.ts';
 
 const maintenanceIntervalMs = 60_000;
@@ -210,30 +211,3 @@ const describeAuditSubject = ({ payload }: BusRequest): string => {
     .filter((name) => name !== undefined)
     .join(' ');
 };
-
-/**
- * A readers-writer lock. Requests run concurrently, but a restore or a log replacement runs exclusively, because it
- * would undo their changes.
- */
-export class ReadWriteLock {
-  readonly #readers = new Set<Promise<unknown>>();
-  #writer: Promise<unknown> | undefined;
-
-  async withReadLock<T>(work: () => Promise<T>): Promise<T> {
-    while (this.#writer !== undefined) await this.#writer;
-    const reader = work();
-    this.#readers.add(reader);
-    return reader.finally(() => this.#readers.delete(reader));
-  }
-
-  /** Runs `work` after all work in progress, and before any work that is submitted later. */
-  withWriteLock<T>(work: () => Promise<T>): Promise<T> {
-    const result = Promise.allSettled([this.#writer, ...this.#readers]).then(work);
-    const release = (): void => {
-      if (this.#writer === writer) this.#writer = undefined;
-    };
-    const writer: Promise<void> = result.then(release, release);
-    this.#writer = writer;
-    return result;
-  }
-}

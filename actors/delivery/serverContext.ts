@@ -10,10 +10,11 @@ import { DeliveryError, ShareError } from '../../protocol/delivery/limits.ts';
 import type { Tables } from '../../storage/store.ts';
 import { membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
+import { ApprovalVerifier } from './approvals.ts';
 import { recordEvent } from './auditLog.ts';
 import { ServerKeys } from './keys.ts';
 import { updateLiveDelivery } from './liveProgress.ts';
-import { ApprovalVerifier, RequestVerifier } from './signers.ts';
+import { RequestVerifier } from './signers.ts';
 import {
   addLaterTables,
   type Delivery,

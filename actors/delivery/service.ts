@@ -1,6 +1,6 @@
 /**
  * The entry point of the delivery server, loaded on first use. It has the handler for each RPC method, the operator's
- * queries and repairs, and the maintenance that runs every minute.
+ * queries, and the maintenance that runs every minute.
  */
 
 import { timerOf } from '../../machines/delivery.ts';
@@ -9,7 +9,6 @@ import { DeliveryError } from '../../protocol/delivery/limits.ts';
 import { type DeliveryRecord, deliveriesListedMax, type deliveryVerbs } from '../../protocol/delivery/verbs.ts';
 import type { GivenReply, VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import type { HistogramSeries } from '../../runtime/world/world.ts';
-import { delay } from '../../timing/waiting.ts';
 import { listEvents, recordEvent, trimEvents } from './auditLog.ts';
 import { listHolders, registerClient, removeClient } from './clients.ts';
 import { deleteAbandonedUploads, handleDeposit, handleSecretRequest, listClientKeys, reseal } from './deposits.ts';
@@ -19,8 +18,8 @@ import { advanceReshares, contribute, handleReshare } from './resharing.ts';
 import { reportDelivery, type ServerContext, stateTimeoutMs, transitionDelivery } from './serverContext.ts';
 import { createBackup, handleConfirmation, handleStatusQuery, sendShare, sendShares } from './shareTransfer.ts';
 import { backUpIfDue, restoreDeliveries } from './storage/backups.ts';
-import { runCommand } from './storage/commands.ts';
 import { type Delivery, type DeliveryFilter, toDeliveryRecord } from './storage/records.ts';
+import { repair } from './storage/repair.ts';
 import { listExposedSecrets } from './storage/upgrade.ts';
 
 type ServedVerb = Exclude<keyof typeof deliveryVerbs, 'delivery.follow' | 'delivery.ready' | 'delivery.upgrade'>;
@@ -50,7 +49,7 @@ export const handlers: {
   'delivery.log': ({ tables }, request) => listEvents(tables, request),
   'delivery.name': (server, request) => nameBackup(server, request),
   'delivery.retry': (server, request) => retryDelivery(server, request),
-  'delivery.repair': (server, request) => repair(server, request),
+  'delivery.repair': repair,
   'delivery.restore': restoreDeliveries,
   'delivery.profile': (server) => profile(server),
 };
@@ -124,67 +123,6 @@ const nameBackup = async (server: ServerContext, { backup_id, by, name }: VerbRe
     recordEvent(server, { did: 'named', backup_id, who: by, more: name });
   });
   return { backup_id };
-};
-
-// ── Repair ──────────────────────────────────────────────────────────────────
-
-interface TableFault {
-  readonly problem: string;
-  readonly countSql: string;
-  readonly repair: Parameters<typeof runCommand>[1];
-}
-
-const faults: readonly TableFault[] = [
-  {
-    problem: 'confirmed shares that are still stored',
-    countSql: "SELECT count(*) FROM delivery WHERE status = 'CONFIRMED' AND kept_share IS NOT NULL",
-    repair: 'repair.confirmed',
-  },
-  {
-    problem: 'history of deliveries that do not exist',
-    countSql: 'SELECT count(*) FROM history WHERE delivery NOT IN (SELECT number FROM delivery)',
-    repair: 'repair.history',
-  },
-  {
-    problem: 'wrong totals',
-    countSql:
-      'SELECT count(*) FROM tally WHERE count <> (SELECT count(*) FROM delivery WHERE delivery.status = tally.status)',
-    repair: 'repair.tally',
-  },
-];
-
-const repair = async (server: ServerContext, { check: isDryRun = false }: VerbRequest<'delivery.repair'>) => {
-  const { tables } = server;
-  const problems: VerbReply<'delivery.repair'>['found'] = [];
-  const damage = await tables.findDamage();
-  if (damage !== undefined)
-    problems.push({ problem: `the database file is damaged: ${damage}`, count: 1, mended: false });
-  for (const { problem, countSql, repair: repairCommand } of faults) {
-    const count = Number(tables.rows(countSql)[0]?.[0]);
-    if (count === 0) continue;
-    if (!isDryRun) await tables.write(() => runCommand(tables, repairCommand));
-    problems.push({ problem, count, mended: !isDryRun });
-  }
-  const unreadableCount = await countUnreadableShares(server);
-  if (unreadableCount > 0)
-    problems.push({ problem: 'shares that this node cannot read', count: unreadableCount, mended: false });
-  return { found: problems };
-};
-
-const countUnreadableShares = async ({ keys, records, world }: ServerContext): Promise<number> => {
-  let count = 0;
-  for (let after: number | undefined = 0; after !== undefined; await delay(world.clock, 0)) {
-    const shares = records.storedShares(after);
-    for (const { deliveryId, ciphertext } of shares) {
-      try {
-        keys.decrypt(ciphertext, deliveryId);
-      } catch {
-        count += 1;
-      }
-    }
-    after = shares.at(-1)?.number;
-  }
-  return count;
 };
 
 // ── Profile ─────────────────────────────────────────────────────────────────

@@ -21,9 +21,9 @@ import type {
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { GivenRequest, Verb, VerbReply } from '../../protocol/verbs.ts';
 import type { Random } from '../../runtime/world/world.ts';
+import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
-import { backoffMs } from '../../timing/backoff.ts';
 
 export interface DeliveryTransport {
   request(message: ShareRequest, limits: CallLimits): Promise<ShareReply>;
@@ -239,7 +239,7 @@ const timeoutStatus = 408;
 /** Exponential backoff up to 30 s, with up to 25% jitter to spread out clients. */
 const defaultBackoffMs = (attempt: number, random: Pick<Random, 'fraction'>): number => {
   const baseMs = backoffMs(attempt, defaultBackoff);
-return baseMs + (baseMs / 4) * random.fraction();
+  return baseMs + (baseMs / 4) * random.fraction();
 };
 
 const defaultBackoff = { minMs: 100, maxMs: 30_000 };

@@ -1,6 +1,6 @@
 /**
- * Sends one event until its outcome is known. A rejection describes only its own attempt, so once an earlier attempt may
- * have reached the actor, only an answer from the actor itself is certain.
+ * Sends one event until its outcome is known. A rejection describes only its own attempt, so once an earlier attempt
+ * may have reached the actor, only an answer from the actor itself is certain.
  */
 import type { WireOutcome } from '../../protocol/keyed/messages.ts';
 import { HttpError, isOutcome, readJsonBody } from './responses.ts';

@@ -1,6 +1,6 @@
 /**
- * The `isochron/remote` entry point: a typed client for the keyed actors behind `httpHandler`. It uses only web APIs, so
- * it runs in browsers and in other services.
+ * The `isochron/remote` entry point: a typed client for the keyed actors behind `httpHandler`. It uses only web APIs,
+ * so it runs in browsers and in other services.
  */
 import { RemoteActorRef } from './ref.ts';
 import { Subscriptions } from './subscriptions.ts';
@@ -29,8 +29,8 @@ export interface ConnectOptions {
 /** The keyed actors behind one URL. */
 export interface RemoteActors<Actors extends Record<keyof Actors, Definition>> {
   /**
-   * Returns a reference, without contacting the server. The same name and key give the same object, so a React component
-   * can call this while it renders.
+   * Returns a reference, without contacting the server. The same name and key give the same object, so a React
+   * component can call this while it renders.
    * @throws TypeError if the key cannot be part of a URL
    */
   actor<Name extends keyof Actors & string>(name: Name, key: string): RemoteRef<Actors[Name]>;

@@ -1,6 +1,7 @@
 /** The retry policy that the remote client's requests and subscriptions share. */
-import { HttpError } from './responses.ts';
+
 import { backoffMs } from '../../timing/backoff.ts';
+import { HttpError } from './responses.ts';
 
 /** These statuses mean that a server or a proxy is temporarily unable to respond. */
 export const isRetryableStatus = (status: number): boolean => [408, 429, 502, 503, 504].includes(status);
@@ -22,7 +23,9 @@ export const sleep = (delayMs: number, signal: AbortSignal): Promise<void> =>
     signal.addEventListener('abort', finish);
   });
 
-/** Returns an exponential backoff with jitter. It is added to `Retry-After`, so that clients do not all return at once. */
+/**
+ * Returns an exponential backoff with jitter. It is added to `Retry-After`, so that clients do not all return at once.
+ */
 export const retryDelayMs = (failures: number, cause: unknown): number => {
   const jitteredMs = backoffMs(failures, backoffPolicy) * (0.5 + Math.random() / 2);
   return jitteredMs + (cause instanceof HttpError ? cause.retryAfterMs : 0);

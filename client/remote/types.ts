@@ -1,4 +1,7 @@
-/** The types of the remote client. They are derived from the server's definitions, which the client imports as types only. */
+/**
+ * The types of the remote client. They are derived from the server's definitions, which the client imports as types
+ * only.
+ */
 import type { AnyStateMachine, EventFromLogic, Observer, Subscription } from 'xstate';
 import type { RefusalOf, Replying, ReplyOf } from '../../runtime/core/replies.ts';
 import type { View } from '../../runtime/core/view.ts';
@@ -56,8 +59,8 @@ export interface RemoteRequestOptions {
 /** Whether the subscribed states are current. */
 export interface ConnectionState {
   /**
-   * It is `idle` without subscriptions and in a hidden tab, and `connecting` until the first states have arrived. While it
-   * is `reconnecting`, states may be out of date.
+   * It is `idle` without subscriptions and in a hidden tab, and `connecting` until the first states have arrived. While
+   * it is `reconnecting`, states may be out of date.
    */
   readonly status: 'idle' | 'connecting' | 'connected' | 'reconnecting';
   /** The last network or HTTP error, while the status is `reconnecting`. */
@@ -75,8 +78,8 @@ export interface RemoteConnection {
 /** A reference to a keyed actor behind `httpHandler`. It works with `useSelector` from `@xstate/react`. */
 export interface RemoteRef<D extends Definition = Definition> {
   /**
-   * Sends an event and resolves with its outcome. Network errors are retried, and the event is handled at most once. The
-   * events of one reference are sent one at a time, in order.
+   * Sends an event and resolves with its outcome. Network errors are retried, and the event is handled at most once.
+   * The events of one reference are sent one at a time, in order.
    * @throws HttpError if the request is certainly rejected, for example because the event is invalid or not allowed
    */
   request<Event extends EventFromLogic<D['machine']>>(

@@ -9,6 +9,7 @@ import { fetchServerStats } from '../../bus/nats/serverStats.ts';
 import type { HealthCheck } from '../../protocol/health.ts';
 import { toServerUrls } from '../../protocol/membership/multiaddr.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
+import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { messageOf } from '../errors.ts';
 import { type ClusterFiles, resolveTlsFiles } from '../files/clusterFiles.ts';
@@ -16,7 +17,6 @@ import { deriveSystemAccountKey, initialValidatorNames } from '../files/servers/
 import { isServerNamed } from '../status/servers.ts';
 import { formatNameList } from '../status/view.ts';
 import { checkResultBuilders, DebouncedFault, type Monitor } from './monitor.ts';
-import { backoffMs } from '../../timing/backoff.ts';
 
 /** Grace period for a lost route, which servers redial every second. */
 const redialGraceMs = 4_000;
@@ -50,7 +50,7 @@ export class RoutesMonitor implements Monitor {
   readonly #missingRoutesFault: DebouncedFault;
   #result = unknown('not checked yet');
   #failures = 0;
-#retryAtMs = 0;
+  #retryAtMs = 0;
   #isClosed = false;
 
   constructor(options: RoutesOptions) {

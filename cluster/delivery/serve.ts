@@ -7,21 +7,17 @@
  * themselves. Trade-off: load balancers must close idle connections to these ports within 20 s.
  */
 import { readFileSync } from 'node:fs';
-import { createServer as createHttpServer, type Server as HttpServer } from 'node:http';
 import { createServer, type Server, type Socket } from 'node:net';
 import { resolve } from 'node:path';
 import { createServer as createTlsServer } from 'node:tls';
-import { BadRequestError } from '../../bus/errors.ts';
-import { deliveryMessageBytesMax, restPaths } from '../../protocol/delivery/proto.ts';
-import { Connections, jsonResponse, listenOnPort } from '../../runtime/observability/http.ts';
-import { parseQuery, type Route, serveRoutes } from '../../runtime/observability/httpRoutes.ts';
+import { Connections, listenOnPort } from '../../runtime/observability/http.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { messageOf } from '../errors.ts';
 import type { DeliveryJson } from '../files/clusterFiles.ts';
 import type { NodeFiles } from '../files/nodeFiles.ts';
-import { parseJsonBody, toHttpErrorResponse } from '../service/requests.ts';
-import { type ClientVerb, createForwarder, type ForwardDelivery, type ForwardingContext } from './forward.ts';
-import { createDeliveryHealth, type DeliveryHealth } from './health.ts';
+import { createForwarder, type ForwardingContext } from './forward.ts';
+import { createDeliveryHealth } from './health.ts';
+import { createRestServer } from './rest.ts';
 
 const connectionsMax = 512;
 /** Time allowed for the handshake and the request, which can take several seconds on slow links. */
@@ -111,69 +107,4 @@ const createSocketServer = (
   const server = createTlsServer({ cert, key, minVersion: 'TLSv1.3', ALPNProtocols: [alpn] }, accept);
   server.on('tlsClientError', (_error, socket) => socket.destroy());
   return server;
-};
-
-const headerBytesMax = 8_192;
-/** The keep-alive timeout advertised to clients, so that they do not start a request just as the connection closes. */
-const keepAliveTimeoutMs = 20_000;
-
-/** Creates an HTTP server that does not listen itself. It receives connections as events. */
-const createRestServer = (forward: ForwardDelivery, health: DeliveryHealth): HttpServer => {
-  const listener = serveRoutes({
-    routes: createRoutes(forward, health),
-    parsePath,
-    bodyBytesMax: deliveryMessageBytesMax,
-    // The default headers would close the connection, which holders reuse.
-    serverHeaders: {},
-    checkRequest: async ({ body, request: { url = '' } }, route) => {
-      if (url === restPaths.health) return;
-      // Read the body first, because a client that is still sending would not see a rejection.
-      await body();
-      if (route === undefined && !URL.canParse(url, urlBase)) throw new BadRequestError('url', 'expected a path');
-    },
-    formatError: toHttpErrorResponse,
-  });
-  return createHttpServer({ maxHeaderSize: headerBytesMax, keepAliveTimeout: keepAliveTimeoutMs }, listener);
-};
-
-const createRoutes = (forward: ForwardDelivery, health: DeliveryHealth): readonly Route[] => {
-  const postRoute = (path: string, rpcMethod: ClientVerb): Route => ({
-    path,
-    methods: ['POST'],
-    handle: async ({ body }) => jsonResponse(200, await forward(rpcMethod, parseJsonBody(await body()))),
-  });
-  return [
-    postRoute(restPaths.request, 'delivery.request'),
-    postRoute(restPaths.batch, 'delivery.batch'),
-    postRoute(restPaths.confirm, 'delivery.confirm'),
-    postRoute(restPaths.contribute, 'delivery.contribute'),
-    {
-      path: restPaths.status,
-      matches: ({ path }) => path.startsWith(restPaths.status),
-      methods: ['GET'],
-      handle: async ({ path, request }) => {
-        const { timestamp, ...fields } = Object.fromEntries(parseQuery(request));
-        const query = { ...fields, delivery_id: path.slice(restPaths.status.length), timestamp: Number(timestamp) };
-        return jsonResponse(200, await forward('delivery.status', query));
-      },
-    },
-    {
-      path: restPaths.health,
-      matches: ({ request }) => request.url === restPaths.health,
-      handle: async () =>
-        (await health.isServing())
-          ? jsonResponse(200, { status: 'SERVING' })
-          : jsonResponse(503, { status: 'NOT_SERVING' }),
-    },
-  ];
-};
-
-const urlBase = 'http://localhost';
-const knownPaths: ReadonlySet<string> = new Set(Object.values(restPaths));
-
-/** Also accepts the absolute URLs that proxies send. An invalid URL gets an empty path, which matches no route. */
-const parsePath = (url: string): string => {
-  // Fast path: most requests match a known path exactly, so they need no URL parsing.
-  if (knownPaths.has(url)) return url;
-  return URL.canParse(url, urlBase) ? new URL(url, urlBase).pathname : '';
 };

@@ -96,8 +96,8 @@ export const readRouteSecret = (dir: string, membership: MembershipInfo): string
 /**
  * Prepares the `server.json` updates for all servers in a cluster directory.
  * @param earlierDrafts drafts that are written before these
- * @param routeSecret the route secret, if known. A directory restored by custodians has no key to decrypt it. By default it
- * is decrypted from the membership.
+ * @param routeSecret the route secret, if known. A directory restored by custodians has no key to decrypt it. By
+ * default it is decrypted from the membership.
  */
 const serverFileDrafts = (
   dir: string,

@@ -4,25 +4,22 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync } from 'node:fs';
-import { isIPv6 } from 'node:net';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { BusOptionError, NatsServerFailedError, PortInUseError } from '../../bus/errors.ts';
-import { natsConfig, type ServerConfig } from '../../bus/nats/serverConfig.ts';
+import type { ServerConfig } from '../../bus/nats/serverConfig.ts';
 import { storeAccount } from '../../bus/nats/servers.ts';
-import { toHex } from '../../protocol/bytes.ts';
-import { sha256 } from '../../protocol/crypto.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { processExitReason, sendSignal } from '../../runtime/isolation/childProcess.ts';
 import { withoutSecrets } from '../../runtime/observability/log/redact.ts';
 import { describeExit, type ExitReason } from '../../runtime/supervisor/model.ts';
-import type { Clock, Timer } from '../../timing/clock.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { systemCodeOf } from '../errors.ts';
 import { secretFile, writeFileAtomic } from '../files/write.ts';
 import { findNatsServer } from '../install/findNatsServer.ts';
-import { Timeout } from '../../timing/timeout.ts';
+import { confText, ServerReloader } from './serverReloader.ts';
 
 /** The startup timeout. JetStream needs several seconds to recover a full store. */
 const startTimeoutMs = 15_000;
@@ -108,17 +105,6 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
     if (previousContent !== undefined) writeConfig(previousContent);
     throw error;
   }
-};
-
-/**
- * Returns the text of `nats.conf`. It includes a digest of the certificates, so that new certificates trigger a reload.
- */
-const confText = (config: ServerConfig): string => {
-  const { caFile = '', certFile = '' } = config.tls ?? {};
-  const certificates = [caFile, certFile].filter((file) => existsSync(file)).map((file) => readFileSync(file));
-  const digestComment =
-    certificates.length === 0 ? '' : `# Certificates ${toHex(sha256(Buffer.concat(certificates))).slice(0, 16)}\n`;
-  return natsConfig(config) + digestComment;
 };
 
 /**
@@ -293,118 +279,3 @@ const toStartError = (reason: string): PortInUseError | NatsServerFailedError =>
   const address = /listen \w+ (\S+): bind: address already in use/.exec(reason)?.[1];
   return address === undefined ? new NatsServerFailedError(reason) : new PortInUseError(address);
 };
-
-// ── Configuration reloads that keep the remaining users connected ───────────
-
-/**
- * The delay before a new configuration is applied. A reload discards the server's reply permissions, so in-flight
- * replies would be lost, and many requests are in flight just after a membership change.
- */
-const reloadAfterMs = 250;
-/**
- * nats-server 2.9 loses the subscriptions of other servers' clients when it disconnects a user, and when a route is
- * established while either end is reloading, as happens after a new route secret. New routes repair that, so each
- * server in turn drops its routes for a while and lets the others reconnect.
- *
- * This is the delay before the first turn. A route that was refused because one end still had the old secret is retried
- * after a second, and must be up by then.
- */
-const renewRoutesAfterMs = 2_000;
-/** How long a server drops its routes. The other servers retry a lost route after a second. */
-const routesDroppedMs = 2_000;
-/** The interval between two servers' turns, which is long enough to drop the routes and restore them. */
-const routeRenewalStaggerMs = 2_500;
-
-/** The delay before retrying a failed reload, for example on a full disk. */
-const retryAfterMs = 5_000;
-
-/**
- * Returns how long this many servers need to route all messages again after a user was removed or the route secret
- * changed. Until then, some requests may get no reply.
- */
-export const routeRecoveryMs = (serverCount: number): number =>
-  reloadAfterMs + renewRoutesAfterMs + (serverCount - 1) * routeRenewalStaggerMs;
-
-/**
- * Returns this server's position in the order in which servers renew their routes. The last server is skipped, because
- * all of its routes are new by then. Spare JetStream servers, which have no users, are skipped too, because no server
- * would reconnect to them. The server of a removed validator goes last.
- */
-const routeRenewalIndex = ({ routes, users }: ServerConfig): number | undefined => {
-  const validators = users.filter(({ role }) => role === 'validator').map(({ name }) => name);
-  if (routes === undefined || validators.length === 0) return undefined;
-  const lastIndex = validators.length - 1;
-  const turn = validators.indexOf(routes.server);
-  if (turn < 0) return lastIndex;
-  return turn === lastIndex ? undefined : turn;
-};
-
-/**
- * Leaves only a route to the server itself, which nats-server ignores. The list must not be empty: a reload restarts
- * JetStream if the server has disabled it, as a removed validator's server does. Without any route that restart fails,
- * and version 2.15.1 then panics.
- */
-const withoutPeerRoutes = (config: ServerConfig): ServerConfig => {
-  const { routes, host = '127.0.0.1' } = config;
-  if (routes === undefined) return config;
-  const ownHost = ['0.0.0.0', '::', '[::]'].includes(host) ? '127.0.0.1' : host;
-  const address = `${isIPv6(ownHost) ? `[${ownHost}]` : ownHost}:${routes.port}`;
-  return { ...config, routes: { ...routes, others: [address], later: [] } };
-};
-
-export class ServerReloader {
-  /** Replaces the configuration of the running server. Returns false if that must be retried. */
-  readonly #applyConfig: (text: string) => boolean;
-  #configText: string;
-  #config: ServerConfig | undefined;
-  #isRouteStale = false;
-  #areRoutesDropped = false;
-  readonly #nextStep: Timeout;
-
-  constructor(clock: Clock, initialConfig: ServerConfig | string, applyConfig: (text: string) => boolean) {
-    this.#nextStep = new Timeout(clock);
-    this.#applyConfig = applyConfig;
-    this.#config = typeof initialConfig === 'string' ? undefined : initialConfig;
-    this.#configText = typeof initialConfig === 'string' ? initialConfig : confText(initialConfig);
-  }
-
-  /** Schedules a reload. Of several changes in quick succession, only the last one is applied. */
-  change(newConfig: ServerConfig): void {
-    const hasUser = (natsKey: string): boolean => newConfig.users.some((user) => user.natsKey === natsKey);
-    const hasRemovedUser = this.#config?.users.some(({ natsKey }) => !hasUser(natsKey)) === true;
-    const hasNewSecret = this.#config?.routes?.secret !== newConfig.routes?.secret;
-    const turn = routeRenewalIndex(newConfig);
-    this.#isRouteStale ||= (hasRemovedUser || hasNewSecret) && turn !== undefined;
-    this.#areRoutesDropped = false;
-    this.#config = newConfig;
-    this.#nextStep.start(reloadAfterMs, () => {
-      if (this.#reload() && this.#isRouteStale)
-        this.#nextStep.start(renewRoutesAfterMs + (turn ?? 0) * routeRenewalStaggerMs, () => this.#renewRoutes());
-    });
-  }
-
-  stop(): void {
-    this.#nextStep.cancel();
-  }
-
-
-  #renewRoutes(): void {
-    this.#areRoutesDropped = true;
-    if (!this.#reload()) return;
-    this.#nextStep.start(routesDroppedMs, () => {
-      this.#areRoutesDropped = false;
-      if (this.#reload()) this.#isRouteStale = false;
-    });
-  }
-
-  /** Returns false if the reload failed, for example on a full disk. The whole change is then retried later. */
-  #reload(): boolean {
-    const config = this.#config;
-    if (config === undefined) return true;
-    const text = confText(this.#areRoutesDropped ? withoutPeerRoutes(config) : config);
-    const isApplied = text === this.#configText || this.#applyConfig(text);
-    if (isApplied) this.#configText = text;
-    else this.#nextStep.start(retryAfterMs, () => this.change(config));
-    return isApplied;
-  }
-}

@@ -1,6 +1,6 @@
 /**
- * A validator's own nats-server, for a node without `up`. It starts before its node and stops with it. If its port is in
- * use or nats-server is not installed, the node uses the other validators' servers and starts its own as soon as
+ * A validator's own nats-server, for a node without `up`. It starts before its node and stops with it. If its port is
+ * in use or nats-server is not installed, the node uses the other validators' servers and starts its own as soon as
  * possible.
  */
 import { isDeepStrictEqual } from 'node:util';

@@ -21,7 +21,7 @@ import {
   resolveServerTls,
   type ServerJson,
 } from '../files/servers/serverFile.ts';
-import { withCurrentServerName } from './jetStreamServers.ts';
+import { withCurrentServerName } from './jetStreamPlan.ts';
 import type { ManagedServer } from './natsServer.ts';
 import { probeServerInfo } from './serverInfo.ts';
 

@@ -5,13 +5,12 @@
 import { existsSync, rmSync } from 'node:fs';
 import { BusDeniedError } from '../../bus/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { delay } from '../../timing/waiting.ts';
+import { pollUntil } from '../../timing/waiting.ts';
 import { callerName, connectOperator, type OperatorConnection } from '../connect.ts';
 import { type ClusterFiles, clusterPaths, readNkey, tlsOption } from '../files/clusterFiles.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
 import { type Caller, findCluster } from '../findCluster.ts';
 import { pushMembership, type VerifiedMembership } from './heldMembership.ts';
-import { pollUntil } from '../../timing/waiting.ts';
 
 /** Error codes that only mean that the cluster is not running. */
 const notRunningCodes: ReadonlySet<string> = new Set(['BUS_UNAVAILABLE', 'CLUSTER_UNAVAILABLE']);
@@ -75,20 +74,23 @@ const retryIntervalMs = 200;
  */
 export const reconnectWithNewKey = async (caller: Caller): Promise<OperatorConnection> => {
   let lastError: unknown;
-const tryConnect = async (): Promise<OperatorConnection | undefined> => {
-const connection = await connectOperator(caller).catch((error: unknown): undefined => {
-const isRetryable = error instanceof BusDeniedError || isNotRunning(error);
-if (!isRetryable) throw error;
-lastError = error;
-});
-if (connection === undefined || deletePreviousOperatorKey(connection)) return connection;
-await connection.close();
-lastError = new BusDeniedError('the servers do not accept the new operator key');
-return undefined;
-};
-const connection = await pollUntil(caller.clock, tryConnect, { intervalMs: retryIntervalMs, timeoutMs: keyChangeTimeoutMs });
-if (connection === undefined) throw lastError;
-return connection;
+  const tryConnect = async (): Promise<OperatorConnection | undefined> => {
+    const connection = await connectOperator(caller).catch((error: unknown): undefined => {
+      const isRetryable = error instanceof BusDeniedError || isNotRunning(error);
+      if (!isRetryable) throw error;
+      lastError = error;
+    });
+    if (connection === undefined || deletePreviousOperatorKey(connection)) return connection;
+    await connection.close();
+    lastError = new BusDeniedError('the servers do not accept the new operator key');
+    return undefined;
+  };
+  const connection = await pollUntil(caller.clock, tryConnect, {
+    intervalMs: retryIntervalMs,
+    timeoutMs: keyChangeTimeoutMs,
+  });
+  if (connection === undefined) throw lastError;
+  return connection;
 };
 
 // ── Connecting as a node ──

@@ -12,11 +12,10 @@ import type { Snapshot } from '../../protocol/membership/types.ts';
 import { verbs } from '../../protocol/verbs.ts';
 import { sendSignal } from '../../runtime/isolation/childProcess.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { delay } from '../../timing/waiting.ts';
+import { pollUntil } from '../../timing/waiting.ts';
 import { type ClusterFiles, clusterPaths } from '../files/clusterFiles.ts';
 import { singleServerDrafts } from '../files/membershipFiles.ts';
 import { writeFilesAtomic } from '../files/write.ts';
-import { pollUntil } from '../../timing/waiting.ts';
 
 type Requester = Pick<Bus, 'ask'>;
 
@@ -94,7 +93,7 @@ export const renewPermissions = async (
   writeFilesAtomic(files.dir, drafts);
   if (!reloadSingleServer(files.dir)) return false;
   const isReloaded = async (): Promise<boolean> => (await findDeniedMethods(bus)).length === 0;
-return (await pollUntil(clock, isReloaded, { intervalMs: pollIntervalMs, timeoutMs: reloadTimeoutMs })) === true;
+  return (await pollUntil(clock, isReloaded, { intervalMs: pollIntervalMs, timeoutMs: reloadTimeoutMs })) === true;
 };
 
 /** The server's outdated permissions prevent a change from reaching the nodes. */

@@ -1,4 +1,6 @@
-/** Reports how safely JetStream stores the data: its replicas, and whether the servers fsync before they acknowledge. */
+/**
+ * Reports how safely JetStream stores the data: its replicas, and whether the servers fsync before they acknowledge.
+ */
 import { existsSync } from 'node:fs';
 import { z } from 'zod';
 import { BusDeniedError } from '../../bus/errors.ts';

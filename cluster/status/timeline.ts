@@ -2,7 +2,8 @@
 import { toHex, utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
-import { type ClusterView, changesBetween, isResponding, leaderOf, type NodeView, skewOf } from './view.ts';
+import { type ClusterView, isResponding, leaderOf, type NodeView, skewOf } from './view.ts';
+import { changesBetween } from './viewChanges.ts';
 
 /** Proves to the web UI server that a browser has one of the cluster's keys, without revealing it. */
 export const keyProof = (seed: string): string => toHex(sha256(utf8(`isochron timeline ${seed}`)));

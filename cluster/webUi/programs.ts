@@ -16,9 +16,9 @@
  *            POST /programs/reports            `{program, definitions, envelopes}` (`Report`); the last one has `end`
  *            POST /programs/answers            `{preview, found}`, the reply to a preview request
  *
- * The last ten runs of each program are kept in memory and on disk. In total, the server holds up to 10,000 actors, 100 finished
- * runs and 64 MB of data. Any local web page may report, but only the web UI's own origin may read or send. Requests from
- * other local users get status 403.
+ * The last ten runs of each program are kept in memory and on disk. In total, the server holds up to 10,000 actors, 100
+ * finished runs and 64 MB of data. Any local web page may report, but only the web UI's own origin may read or send.
+ * Requests from other local users get status 403.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { BadRequestError } from '../../bus/errors.ts';

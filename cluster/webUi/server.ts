@@ -1,30 +1,16 @@
-/** The HTTP server of the web UI. It serves the static files and cluster history, and proxies the NATS WebSocket. */
-
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import { connect, type Socket } from 'node:net';
-import { extname, join } from 'node:path';
-import { connect as connectTls } from 'node:tls';
-import { fileURLToPath } from 'node:url';
+import type { Socket } from 'node:net';
+import { join } from 'node:path';
 import type { ServerLogin } from '../../bus/nats/credentials.ts';
-import { checkServers, isIpAddress } from '../../bus/nats/servers.ts';
+import { checkServers } from '../../bus/nats/servers.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { Connections, errorResponse, jsonResponse, listenOnPort } from '../../runtime/observability/http.ts';
+import { Connections, jsonResponse, listenOnPort } from '../../runtime/observability/http.ts';
 import { parseQuery, type RequestContext, type Route, serveRoutes } from '../../runtime/observability/httpRoutes.ts';
 import { withoutSecrets } from '../../runtime/observability/log/redact.ts';
 import { version } from '../../runtime/version.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { systemCodeOf } from '../errors.ts';
-import {
-  type ClusterFiles,
-  type ClusterKey,
-  clusterPaths,
-  hostAndPort,
-  readNkey,
-  resolveTlsFiles,
-} from '../files/clusterFiles.ts';
-import { readServerFile } from '../files/servers/serverFile.ts';
+import { type ClusterFiles, type ClusterKey, clusterPaths, readNkey } from '../files/clusterFiles.ts';
 import { type Caller, stateDirectory } from '../findCluster.ts';
 import { LogReader } from '../logs/logReader.ts';
 import { hasLoopbackHost, isOwnUser, isSameOrigin, toHttpErrorResponse } from '../service/requests.ts';
@@ -34,6 +20,8 @@ import type { LogLine } from '../status/view.ts';
 import { bridgeWebSocket } from './bridge.ts';
 import { createProgramHub, type ProgramHub } from './programs.ts';
 import { RunStore } from './runStore.ts';
+import { notFoundResponse, serveStaticFile } from './staticFiles.ts';
+import { listWebsocketAddresses, proxyWebSocket, type WebsocketAddress } from './websocketProxy.ts';
 
 interface ClusterWebUiOptions {
   readonly files: Pick<ClusterFiles, 'dir' | 'config'>;
@@ -247,62 +235,6 @@ const describeServer = ({ cluster, folders, server }: WebUiOptions): object => (
   hasFolders: folders !== undefined,
 });
 
-/** The web UI loads nothing from other origins, and no other site may embed it in a frame. */
-const securityHeaders = {
-  'Content-Security-Policy':
-    "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self' 'unsafe-inline'; font-src 'self'; " +
-    "img-src 'self' data: blob:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
-  'Cross-Origin-Resource-Policy': 'same-origin',
-  'Referrer-Policy': 'no-referrer',
-  'X-Content-Type-Options': 'nosniff',
-};
-
-const notFoundResponse = errorResponse(404, 'NOT_FOUND', 'no such file in the web UI');
-
-const serveStaticFile: Route['handle'] = async ({ path, request, response }) => {
-  const file = await readStaticFile(path);
-  if (file === undefined) return notFoundResponse;
-  const cacheControl = file.isImmutable ? 'public, max-age=31536000, immutable' : 'no-cache';
-  const headers = { 'Content-Type': file.type, 'Content-Length': file.body.length, 'Cache-Control': cacheControl };
-  response.writeHead(200, { ...securityHeaders, ...headers });
-  response.end(request.method === 'HEAD' ? undefined : file.body);
-  return undefined;
-};
-
-/** The folder with the built web UI. */
-const staticDir = fileURLToPath(new URL('../../visualizer/webUi', import.meta.url));
-
-const contentTypes: Readonly<Record<string, string>> = {
-  '.html': 'text/html; charset=utf-8',
-  '.js': 'text/javascript; charset=utf-8',
-  '.css': 'text/css; charset=utf-8',
-  '.svg': 'image/svg+xml',
-  '.woff2': 'font/woff2',
-  '.txt': 'text/plain; charset=utf-8',
-};
-
-/** Matches the only paths that are served, which prevents path traversal. */
-const staticPathPattern = /^\/(assets\/)?[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)+$/;
-
-interface StaticFile {
-  readonly type: string;
-  readonly body: Uint8Array;
-  /** Whether the name contains a content hash, so that browsers may cache the file indefinitely. */
-  readonly isImmutable: boolean;
-}
-
-/** Reads a static file. Returns undefined if there is no such file. */
-const readStaticFile = async (path: string): Promise<StaticFile | undefined> => {
-  const name = path === '/' ? '/index.html' : path;
-  const type = contentTypes[extname(name)];
-  if (type === undefined || !staticPathPattern.test(name)) return undefined;
-  try {
-    return { type, body: await readFile(join(staticDir, name)), isImmutable: name.startsWith('/assets/') };
-  } catch {
-    return undefined;
-  }
-};
-
 // ── WebSocket proxy ─────────────────────────────────────────────────────────
 
 const handleUpgrade = async (
@@ -317,95 +249,4 @@ const handleUpgrade = async (
   if (isAllowed && server !== undefined && (await isOwnUser(socket)))
     return bridgeWebSocket(request, socket, server, clock);
   socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
-};
-
-/** The WebSocket address of one nats-server. */
-interface WebsocketAddress {
-  readonly host: string;
-  readonly port: number;
-  /** Set if the server uses TLS. `ca` is a PEM certificate, or undefined for the system's trust store. */
-  readonly tls?: { readonly ca: string | undefined };
-}
-
-/** Lists the cluster's main server, and then the server of each validator whose files are on this machine. */
-const listWebsocketAddresses = ({ dir, config }: Pick<ClusterFiles, 'dir' | 'config'>): readonly WebsocketAddress[] => {
-  const nodes = join(dir, 'nodes');
-  const names = config.nats.servers !== undefined && existsSync(nodes) ? readdirSync(nodes).sort() : [];
-  const validatorServers = names.flatMap((name) => readServerFile(join(nodes, name)) ?? []);
-  const caFile = resolveTlsFiles(dir, config.nats.tls)?.caFile;
-  const ca = caFile === undefined ? undefined : readFileSync(caFile, 'utf8');
-  const addresses = [config.nats, ...validatorServers].flatMap(({ url, websocketPort: port }) => {
-    if (port === undefined) return [];
-    const { host } = hostAndPort(url);
-    return [{ host, port, ...(url.startsWith('tls:') || config.nats.tls !== undefined ? { tls: { ca } } : {}) }];
-  });
-  return addresses.filter(
-    (address, index) =>
-      addresses.findIndex(({ host, port }) => host === address.host && port === address.port) === index,
-  );
-};
-
-const connectMsMax = 2_000;
-/** The RFC 6455 handshake headers that are forwarded. `Origin` is omitted, because it was already checked here. */
-const forwardedHeaders = [
-  'upgrade',
-  'connection',
-  'sec-websocket-key',
-  'sec-websocket-version',
-  'sec-websocket-protocol',
-];
-
-/**
- * Proxies the browser's WebSocket to one of the cluster's nats-servers, byte for byte. The browser then needs only one
- * address, and nats-server needs no origin list, which it cannot reload. Authentication stays end to end.
- */
-const proxyWebSocket = async (
-  request: IncomingMessage,
-  client: Socket,
-  servers: readonly WebsocketAddress[],
-  clock: Clock,
-): Promise<void> => {
-  client.on('error', () => undefined);
-  for (const address of servers) {
-    const server = await connectToServer(address, clock);
-    if (server === undefined) continue;
-    if (client.destroyed) server.destroy();
-    else pipeSockets(request, client, server, address);
-    return;
-  }
-  client.end('HTTP/1.1 502 Bad Gateway\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
-};
-
-/** Resolves with undefined if the server is unreachable. */
-const connectToServer = ({ host, port, tls }: WebsocketAddress, clock: Clock): Promise<Socket | undefined> =>
-  new Promise((resolve) => {
-    const onConnect = (): void => {
-      clock.cancel(timeout);
-      resolve(socket);
-    };
-    const serverNameOption = isIpAddress(host) ? {} : { servername: host };
-    const socket =
-      tls === undefined
-        ? connect({ host, port }, onConnect)
-        : connectTls({ host, port, ...serverNameOption, ...tls }, onConnect);
-    const timeout = clock.after(connectMsMax, () => socket.destroy(new Error('no answer')));
-    socket.on('error', () => {
-      clock.cancel(timeout);
-      resolve(undefined);
-    });
-  });
-
-const pipeSockets = (
-  { headers }: IncomingMessage,
-  client: Socket,
-  server: Socket,
-  { host, port }: WebsocketAddress,
-): void => {
-  const headerLines = forwardedHeaders.flatMap((name) =>
-    headers[name] === undefined ? [] : [`${name}: ${headers[name]}`],
-  );
-  server.write(`${['GET / HTTP/1.1', `host: ${host}:${port}`, ...headerLines].join('\r\n')}\r\n\r\n`);
-  server.on('close', () => client.destroy());
-  client.on('close', () => server.destroy());
-  client.pipe(server).pipe(client);
 };

@@ -1,4 +1,3 @@
-import type { Registry } from 'prom-client';
 import type { Bus } from '../../bus/bus.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
@@ -6,11 +5,11 @@ import type { Clock } from '../../timing/clock.ts';
 import { type LoopLagMeter, measureLoopLag } from '../clock/clockLag.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
-import type { Labels, MetricFamily, Metrics } from '../world/world.ts';
+import type { Metrics } from '../world/world.ts';
 import { addressText, Connections, errorResponse, type HttpResponse, jsonResponse, listenOnPort } from './http.ts';
 import { HttpMethodError, NoSuchPathError, type Route, serveRoutes } from './httpRoutes.ts';
 import { redactedErrorText } from './log/redact.ts';
-import { metricPrefix } from './metrics/metricsTable.ts';
+import { formatMetrics, loadProcessMetrics } from './metrics/prometheus.ts';
 
 /** The default address is loopback only, because the server has no authentication. */
 const hostDefault = '127.0.0.1';
@@ -224,49 +223,3 @@ export const registerBusMetrics = (bus: Bus, metrics: Metrics): void => {
   metrics.beforeRead(() => metrics.gauge('bus_connected', bus.status().type === 'connected' ? 1 : 0));
   bus.onStatus(({ type }) => metrics.count('bus_status_changes_total', { status: type }));
 };
-
-/**
- * The event loop sampling interval, which matches the runtime's own. prom-client's default of 10 ms would cost more
- * than all other metrics together.
- */
-const loopResolutionMs = 20;
-
-let processMetrics: Promise<Registry> | undefined;
-
-/** Registers the `process_…` and `nodejs_…` metrics once per process, because prom-client's hooks cannot be removed. */
-const loadProcessMetrics = (): Promise<Registry> => {
-  processMetrics ??= import('prom-client').then((client) => {
-    const register = new client.Registry();
-    client.collectDefaultMetrics({ register, eventLoopMonitoringPrecision: loopResolutionMs });
-    return register;
-  });
-  return processMetrics;
-};
-
-/**
- * Renders the runtime's metrics in Prometheus text format 0.0.4. prom-client's counters are not used, because they hash
- * their labels on every call and cannot limit cardinality.
- */
-const formatMetrics = (families: readonly MetricFamily[]): string => `${families.map(formatFamily).join('\n\n')}\n`;
-
-const formatFamily = (family: MetricFamily): string => {
-  const isBare = family.kind !== 'histogram' && family.isBare === true;
-  const name = isBare ? family.name : metricPrefix + family.name;
-  const samples =
-    family.kind !== 'histogram'
-      ? family.series.map(({ labels, value }) => formatSample(name, labels, value))
-      : family.series.flatMap(({ labels, buckets, sum, count }) => [
-          ...buckets.map((bucket) => formatSample(`${name}_bucket`, { ...labels, le: `${bucket.le}` }, bucket.count)),
-          formatSample(`${name}_bucket`, { ...labels, le: '+Inf' }, count),
-          formatSample(`${name}_sum`, labels, sum),
-          formatSample(`${name}_count`, labels, count),
-        ]);
-  return [`# HELP ${name} ${escapeText(family.help)}`, `# TYPE ${name} ${family.kind}`, ...samples].join('\n');
-};
-
-const formatSample = (name: string, labels: Labels, value: number): string => {
-  const pairs = Object.entries(labels).map(([label, text]) => `${label}="${escapeText(text).replaceAll('"', '\\"')}"`);
-  return `${name}${pairs.length === 0 ? '' : `{${pairs.join(',')}}`} ${value}`;
-};
-
-const escapeText = (text: string): string => text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n');

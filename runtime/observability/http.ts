@@ -1,7 +1,7 @@
 /** Shared parts of the HTTP servers: JSON responses, connection limits and timeouts, and shutdown. */
 import type { Server as HttpServer, IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo, Server, Socket } from 'node:net';
-import type { Clock, Timer } from '../../timing/clock.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 
 /** The default limit on open connections per server. */
@@ -174,9 +174,9 @@ export class Connections {
   }
 
   #setTimeout({ socket, timeout }: Connection, timeoutMs: number): void {
-if (timeoutMs === Number.POSITIVE_INFINITY) timeout.cancel();
-else timeout.start(timeoutMs, () => socket.destroy());
-}
+    if (timeoutMs === Number.POSITIVE_INFINITY) timeout.cancel();
+    else timeout.start(timeoutMs, () => socket.destroy());
+  }
 
   /** Evicts the longest-idle connection of the address that has the most connections. */
   #evict(): void {

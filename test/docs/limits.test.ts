@@ -8,7 +8,7 @@ import { requestsInFlightMax } from '../../bus/responder.ts';
 import { fleetBytesMax } from '../../cli/commands/membership/enrol.ts';
 import { manifest } from '../../cli/manifest.ts';
 import { clusterFileBytesMax } from '../../cluster/files/read.ts';
-import { lineBytesMax } from '../../cluster/logs/logReader.ts';
+import { lineBytesMax } from '../../cluster/logs/lineReader.ts';
 import { captureRecordBytesMax } from '../../hardware/csi/scanner.ts';
 import { secretBytesMax, sharesMax } from '../../protocol/delivery/limits.ts';
 import { payloadBytesMax } from '../../protocol/ledger/block.ts';

@@ -1,7 +1,8 @@
 /**
  * Decides when deleted shares are erased from JetStream. The change log still contains every share that the tables have
- * deleted, and so does the Raft log of its stream, which neither a purge nor a message deletion clears. Only deleting the
- * stream removes both, so `primary.ts` replaces the stream with a new one that begins with a snapshot of the tables.
+ * deleted, and so does the Raft log of its stream, which neither a purge nor a message deletion clears. Only deleting
+ * the stream removes both, so `primary.ts` replaces the stream with a new one that begins with a snapshot of the
+ * tables.
  *
  * Trade-off: requests wait while the snapshot is written. Deletions are therefore batched, and large tables are
  * snapshotted less often.

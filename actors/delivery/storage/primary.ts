@@ -16,7 +16,7 @@ import { LeaderlessStreamReaper } from '../../../storage/jetstream/jetStream.ts'
 import { formatPosition, parsePosition } from '../../../storage/replicatedTables/logPosition.ts';
 import { type ChangeLog, ReplicatedTables } from '../../../storage/replicatedTables/tables.ts';
 import type { Tables } from '../../../storage/store.ts';
-import { delay } from '../../../timing/waiting.ts';
+import { delay, pollUntil } from '../../../timing/waiting.ts';
 import { membersFact } from '../../facts.ts';
 import type { NodeActorWorld } from '../../world.ts';
 import { openServerContext, type ServerContext } from '../serverContext.ts';
@@ -26,7 +26,6 @@ import { ErasureSchedule, erasesShare } from './erasure.ts';
 import { Replicas } from './replicas.ts';
 import { deliverySchema, deliveryTablesName } from './schema.ts';
 import { removeBackups } from './upgrade.ts';
-import { pollUntil } from '../../../timing/waiting.ts';
 
 const streamName = 'delivery';
 const leaseBucket = 'leases';
@@ -247,9 +246,9 @@ class LeasedPrimary implements DeliveryPrimary {
       if (fence !== undefined) return this.#becomePrimary(lease);
       if (holder !== undefined && holder !== identity.name) throw notPrimaryError(holder);
       return undefined;
-};
-const server = await pollUntil(clock, checkLease, { intervalMs: leasePollMs, timeoutMs: primaryWaitMs });
-if (server !== undefined) return server;
+    };
+    const server = await pollUntil(clock, checkLease, { intervalMs: leasePollMs, timeoutMs: primaryWaitMs });
+    if (server !== undefined) return server;
     throw new DeliveryError(
       'DELIVERY_AWAY',
       'the validators have not chosen a primary for deliveries yet; retry in a moment',

@@ -16,10 +16,9 @@ import {
   type LogPosition,
   parsePosition,
 } from '../../../storage/replicatedTables/logPosition.ts';
-import { delay } from '../../../timing/waiting.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
 import { membersFact } from '../../facts.ts';
 import type { NodeActorWorld } from '../../world.ts';
-import { pollUntil } from '../../../timing/waiting.ts';
 
 const requestTimeoutMs = 3_000;
 /** A validator that did not reply is skipped for this long, so that it does not delay requests. */
@@ -81,10 +80,10 @@ export class Replicas {
       const names = this.#peerNames();
       const results = names.map(async (name) => positions.set(name, await this.catchUp(name)));
       return succeedsAtLeast(peersForMajority(names), results);
-};
-const hasMajority = await pollUntil(clock, queryMajority, { intervalMs: retryMs, timeoutMs: majorityTimeoutMs });
-      if (!hasMajority) this.#warnings.warn('delivery_majority_missing', noQuorumFields);
-      return findReplicaAhead(ownPosition, positions);
+    };
+    const hasMajority = await pollUntil(clock, queryMajority, { intervalMs: retryMs, timeoutMs: majorityTimeoutMs });
+    if (!hasMajority) this.#warnings.warn('delivery_majority_missing', noQuorumFields);
+    return findReplicaAhead(ownPosition, positions);
   }
 
   /**

@@ -12,8 +12,8 @@ import type { ServerContext } from '../serverContext.ts';
 import { listBackupNames, saveBackup } from './backups.ts';
 
 /**
- * Lists the secrets that a validator has seen in plaintext because a 0.2 or 0.3 client shared them. Secrets that have since
- * been reshared are included.
+ * Lists the secrets that a validator has seen in plaintext because a 0.2 or 0.3 client shared them. Secrets that have
+ * since been reshared are included.
  */
 export const listExposedSecrets = ({ tables }: Pick<ServerContext, 'tables'>): string[] =>
   tables

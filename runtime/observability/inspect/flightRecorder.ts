@@ -1,6 +1,6 @@
 /**
- * The flight recorder: a ring buffer of an actor's most recent state changes and exits. It is always on and outlives the
- * actor's restarts, so `actor.history` can show what led to an incident that was not being watched.
+ * The flight recorder: a ring buffer of an actor's most recent state changes and exits. It is always on and outlives
+ * the actor's restarts, so `actor.history` can show what led to an incident that was not being watched.
  *
  * Some actors cycle through the same states every second, which would soon push an incident out of the ring. A step
  * that leaves the ring therefore moves to a second, smaller buffer, unless the same transition has occurred again.

@@ -160,7 +160,7 @@ export class Recorder {
     if (existingActor !== undefined) return existingActor;
     const id = this.#ids.get(ref) ?? `${this.#options.program}/${++this.#lastId}`;
     this.#ids.set(ref, id);
-    const emptyFields = { waiting: [], taken: [], actions: [], refusal: undefined, dropped: 0 };
+    const emptyFields = { pendingEvents: [], taken: [], actions: [], refusal: undefined, droppedSteps: 0 };
     const trackedActor: TrackedActor = {
       id,
       ref: ref as AnyActorRef,

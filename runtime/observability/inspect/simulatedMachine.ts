@@ -10,18 +10,18 @@ import {
   createActor,
   type InspectionEvent,
 } from 'xstate';
-import type { Clock, Timer } from '../../../timing/clock.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 import { isMachine } from '../../core/machineNames.ts';
 import { inertLogic, replaceLogic } from '../../core/xstatePrivate.ts';
-import { Timeout } from '../../../timing/timeout.ts';
 
 /** The duration of a named delay that has no implementation. */
 const delayDefaultMs = 1_000;
 
 interface PendingTimer {
-readonly run: () => void;
-readonly delayMs: number;
-readonly timeout: Timeout;
+  readonly run: () => void;
+  readonly delayMs: number;
+  readonly timeout: Timeout;
 }
 
 /**

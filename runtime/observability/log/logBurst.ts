@@ -2,9 +2,9 @@
  * Log deduplication. Logs the first event of a burst and, when the burst ends, the number of repeats, so that a flood
  * of forged or replayed frames cannot fill the log.
  */
-import type { Clock, Timer } from '../../../timing/clock.ts';
-import type { Log, LogFields } from '../../world/world.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
+import type { Log, LogFields } from '../../world/world.ts';
 
 /**
  * Maximum number of concurrent bursts. Any further reasons share one burst, because an attacker may be able to choose
@@ -42,7 +42,7 @@ class Burst {
     this.reason = reason;
     this.sinceMs = clock.elapsed();
     this.lastMs = this.sinceMs;
-this.endCheck = new Timeout(clock);
+    this.endCheck = new Timeout(clock);
   }
 }
 

@@ -14,14 +14,9 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vit
 import { MemoryHub } from '../../../bus/memory.ts';
 import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
 import { connectNats } from '../../../bus/nats/transport.ts';
-import {
-  type ManagedServer,
-  type ManagedServerOptions,
-  routeRecoveryMs,
-  ServerReloader,
-  startNatsServer,
-} from '../../../cluster/host/natsServer.ts';
+import { type ManagedServer, type ManagedServerOptions, startNatsServer } from '../../../cluster/host/natsServer.ts';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
+import { routeRecoveryMs, ServerReloader } from '../../../cluster/host/serverReloader.ts';
 import { defineNatsProcess } from '../../../cluster/host/serverUnit.ts';
 import { findNatsServer } from '../../../cluster/install/findNatsServer.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';

@@ -1,6 +1,6 @@
 /** The configuration of a server while it renews its routes. */
 import { expect, it } from 'vitest';
-import { ServerReloader } from '../../../cluster/host/natsServer.ts';
+import { ServerReloader } from '../../../cluster/host/serverReloader.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { clusterLogins } from '../../support/servers/natsServer.ts';
 

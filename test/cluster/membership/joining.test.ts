@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { readClusterFiles, readClusterMembership } from '../../../cluster/files/clusterFiles.ts';
 import { makeCluster } from '../../../cluster/files/makeCluster.ts';
 import { planLocalServers, publicAddress } from '../../../cluster/host/ports.ts';
-import { findServers } from '../../../cluster/membership/joining.ts';
+import { findServers } from '../../../cluster/membership/discovery.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { startDnsServer } from '../../support/servers/dnsServer.ts';

@@ -6,7 +6,6 @@ import { healthReportOf } from '../../../cluster/status/health.ts';
 import { Timeline } from '../../../cluster/status/timeline.ts';
 import {
   type ClusterView,
-  changesBetween,
   disagreements,
   epochAndPhaseAt,
   isAgreed,
@@ -16,6 +15,7 @@ import {
   nodeStatusOf,
   skewOf,
 } from '../../../cluster/status/view.ts';
+import { changesBetween } from '../../../cluster/status/viewChanges.ts';
 import {
   childOf,
   epochDurationMs,

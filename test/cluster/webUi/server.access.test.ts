@@ -7,7 +7,7 @@ import { httpVerdict } from '../../support/web/requests.ts';
 
 const serve = async (): Promise<string> => {
   const clock = createVirtualClock({ startMs: 0 });
-  const past = { isKnown: (proof: string) => proof === 'proof', timeline: () => ({}), logs: () => [] };
+  const past = { isValidProof: (proof: string) => proof === 'proof', timeline: () => ({}), logs: () => [] };
   const cluster = { name: 'lab', systemKey: '', websockets: () => [], past };
   const { url, close } = await serveConsole({ clock, cluster, programs: createProgramHub({ clock }), port: 0 });
   onTestFinished(close);

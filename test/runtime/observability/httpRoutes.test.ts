@@ -13,7 +13,9 @@ const routes: readonly Route[] = [
 ];
 
 const serve = (options: Partial<Parameters<typeof serveRoutes>[0]> = {}): Promise<string> =>
-  listenDuringTest(createServer(serveRoutes({ routes, bodyBytesMax: 3, formatError: toHttpErrorResponse, ...options })));
+  listenDuringTest(
+    createServer(serveRoutes({ routes, bodyBytesMax: 3, formatError: toHttpErrorResponse, ...options })),
+  );
 
 test.each([
   { path: '/size?query', body: [1], verdict: 200 },
@@ -25,10 +27,13 @@ test.each([
   expect(await httpVerdict(await serve(), path, {}, body)).toBe(verdict);
 });
 
-test.each(['/size', '/missing', '/raw/file'])('a rejected request for %s reveals nothing about the routes', async (path) => {
-  const url = await serve({ checkRequest: () => Promise.reject(new IsochronError('DENIED', 403, 'denied')) });
-  expect(await httpVerdict(url, path)).toBe('DENIED');
-});
+test.each(['/size', '/missing', '/raw/file'])(
+  'a rejected request for %s reveals nothing about the routes',
+  async (path) => {
+    const url = await serve({ checkRequest: () => Promise.reject(new IsochronError('DENIED', 403, 'denied')) });
+    expect(await httpVerdict(url, path)).toBe('DENIED');
+  },
+);
 
 test('a handler gets a body that the request check has already read', async () => {
   const url = await serve({ checkRequest: async ({ body }) => void (await body()) });

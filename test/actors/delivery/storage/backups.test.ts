@@ -3,7 +3,7 @@ import { copyFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { ReadWriteLock } from '../../../../actors/delivery/deliveries.ts';
+import { ReadWriteLock } from '../../../../actors/delivery/readWriteLock.ts';
 import { transitionDelivery } from '../../../../actors/delivery/serverContext.ts';
 import { handlers, runMaintenance } from '../../../../actors/delivery/service.ts';
 import { restoreDeliveries } from '../../../../actors/delivery/storage/backups.ts';

@@ -18,7 +18,7 @@ import {
 } from '../../../../cluster/files/servers/serverFile.ts';
 import { dealShares } from '../../../../cluster/files/tokenKey.ts';
 import { writeFilesAtomic } from '../../../../cluster/files/write.ts';
-import { withCurrentServerName } from '../../../../cluster/host/jetStreamServers.ts';
+import { withCurrentServerName } from '../../../../cluster/host/jetStreamPlan.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { lastingCluster } from '../../../support/cluster/clusterFiles.ts';
 
@@ -36,7 +36,7 @@ const configOf = (name: string, { config, parameters, snapshot }: ReturnType<typ
   const file = readServerFile(own);
   if (file === undefined) throw new Error(`${name} has no server`);
   const tls = resolveServerTls(own, { certFile: 'cert.pem', keyFile: 'cert.key', caFile: 'ca.pem' });
-  const about = { cluster: config.cluster, name, admitted: snapshot, tls, dir: own, parameters };
+  const about = { cluster: config.cluster, name, membership: snapshot, tls, dir: own, parameters };
   return withCurrentServerName(clusteredServerConfig(file, about), snapshot.members);
 };
 

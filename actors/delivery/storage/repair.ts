@@ -1,0 +1,63 @@
+import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
+import { delay } from '../../../timing/waiting.ts';
+import type { ServerContext } from '../serverContext.ts';
+import { runCommand } from './commands.ts';
+
+interface TableFault {
+  readonly problem: string;
+  readonly countSql: string;
+  readonly repair: Parameters<typeof runCommand>[1];
+}
+
+const faults: readonly TableFault[] = [
+  {
+    problem: 'confirmed shares that are still stored',
+    countSql: "SELECT count(*) FROM delivery WHERE status = 'CONFIRMED' AND kept_share IS NOT NULL",
+    repair: 'repair.confirmed',
+  },
+  {
+    problem: 'history of deliveries that do not exist',
+    countSql: 'SELECT count(*) FROM history WHERE delivery NOT IN (SELECT number FROM delivery)',
+    repair: 'repair.history',
+  },
+  {
+    problem: 'wrong totals',
+    countSql:
+      'SELECT count(*) FROM tally WHERE count <> (SELECT count(*) FROM delivery WHERE delivery.status = tally.status)',
+    repair: 'repair.tally',
+  },
+];
+
+export const repair = async (server: ServerContext, { check: isDryRun = false }: VerbRequest<'delivery.repair'>) => {
+  const { tables } = server;
+  const problems: VerbReply<'delivery.repair'>['found'] = [];
+  const damage = await tables.findDamage();
+  if (damage !== undefined)
+    problems.push({ problem: `the database file is damaged: ${damage}`, count: 1, mended: false });
+  for (const { problem, countSql, repair: repairCommand } of faults) {
+    const count = Number(tables.rows(countSql)[0]?.[0]);
+    if (count === 0) continue;
+    if (!isDryRun) await tables.write(() => runCommand(tables, repairCommand));
+    problems.push({ problem, count, mended: !isDryRun });
+  }
+  const unreadableCount = await countUnreadableShares(server);
+  if (unreadableCount > 0)
+    problems.push({ problem: 'shares that this node cannot read', count: unreadableCount, mended: false });
+  return { found: problems };
+};
+
+const countUnreadableShares = async ({ keys, records, world }: ServerContext): Promise<number> => {
+  let count = 0;
+  for (let after: number | undefined = 0; after !== undefined; await delay(world.clock, 0)) {
+    const shares = records.storedShares(after);
+    for (const { deliveryId, ciphertext } of shares) {
+      try {
+        keys.decrypt(ciphertext, deliveryId);
+      } catch {
+        count += 1;
+      }
+    }
+    after = shares.at(-1)?.number;
+  }
+  return count;
+};

@@ -1,0 +1,146 @@
+/**
+ * The destinations of a log: a stream or a file.
+ *
+ * Files are written here rather than by pino's destination (sonic-boom 4), which retries a failed write forever and
+ * would keep the process from exiting on a full disk. Lines for files and Node streams are buffered until the current
+ * work is done, and are also flushed before the process exits or crashes. A failing destination loses lines but never
+ * stops the process.
+ */
+import { closeSync, existsSync, mkdirSync, openSync, writeSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { Clock } from '../../../timing/clock.ts';
+
+/** The buffer is flushed immediately when it exceeds this size. */
+const bufferedCharsMax = 65_536;
+
+/** Anything with `write`, such as a Node stream. */
+export interface LogDestination {
+  write(line: string): unknown;
+  cork?(): void;
+  uncork?(): void;
+  on?(event: 'error', listener: (error: Error) => void): unknown;
+}
+
+/** Called when lines could not be written and were lost. */
+export type LogErrorHandler = (error: Error) => void;
+
+interface LogSink {
+  write(line: string): void;
+  /** Writes buffered lines synchronously. A stream supplied by the caller may buffer them further. */
+  flush(): void;
+  /** Flushes, and closes a file that the sink opened. */
+  close(): void;
+}
+
+const toError = (error: unknown): Error => (error instanceof Error ? error : new Error(String(error)));
+
+class StreamSink implements LogSink {
+  readonly #stream: LogDestination;
+  readonly #clock: Pick<Clock, 'soon'>;
+  readonly #onError: LogErrorHandler;
+  readonly #atExit = (): void => this.flush();
+  #isCorked = false;
+  #isBroken = false;
+
+  constructor(stream: LogDestination, clock: Pick<Clock, 'soon'>, onError: LogErrorHandler) {
+    this.#stream = stream;
+    this.#clock = clock;
+    this.#onError = onError;
+    stream.on?.('error', (error) => this.#fail(error));
+    if (stream.cork !== undefined) process.on('exit', this.#atExit);
+  }
+
+  write(line: string): void {
+    if (this.#isBroken) return;
+    if (!this.#isCorked && this.#stream.cork !== undefined) {
+      this.#isCorked = true;
+      this.#stream.cork();
+      this.#clock.soon(() => this.flush());
+    }
+    try {
+      this.#stream.write(line);
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  flush(): void {
+    if (this.#isCorked) this.#stream.uncork?.();
+    this.#isCorked = false;
+  }
+
+  close(): void {
+    this.flush();
+    this.#isBroken = true;
+    process.off('exit', this.#atExit);
+  }
+
+  #fail(error: unknown): void {
+    // A broken pipe is permanent, but a full disk may recover.
+    this.#isBroken ||= error instanceof Error && 'code' in error && error.code === 'EPIPE';
+    this.#onError(toError(error));
+  }
+}
+
+class FileSink implements LogSink {
+  readonly #fd: number;
+  readonly #clock: Pick<Clock, 'soon'>;
+  readonly #onError: LogErrorHandler;
+  readonly #atExit = (): void => this.flush();
+  #buffer = '';
+  /** Whether the last write stopped in the middle of a line, so that the next one must start with a newline. */
+  #hasPartialLine = false;
+  #isOpen = true;
+
+  constructor(file: string, clock: Pick<Clock, 'soon'>, onError: LogErrorHandler) {
+    // On Windows, creating the root of a drive fails even with `recursive`.
+    if (!existsSync(dirname(file))) mkdirSync(dirname(file), { recursive: true });
+    this.#fd = openSync(file, 'a');
+    this.#clock = clock;
+    this.#onError = onError;
+    process.on('exit', this.#atExit);
+  }
+
+  write(line: string): void {
+    if (!this.#isOpen) return;
+    if (this.#buffer === '') this.#clock.soon(() => this.flush());
+    this.#buffer += line;
+    if (this.#buffer.length > bufferedCharsMax) this.flush();
+  }
+
+  flush(): void {
+    if (this.#buffer === '') return;
+    const bytes = Buffer.from(this.#hasPartialLine ? `\n${this.#buffer}` : this.#buffer);
+    this.#buffer = '';
+    let bytesWritten = 0;
+    try {
+      while (bytesWritten < bytes.length) bytesWritten += writeSync(this.#fd, bytes, bytesWritten);
+      this.#hasPartialLine = false;
+    } catch (error) {
+      const newline = 0x0a;
+      if (bytesWritten > 0) this.#hasPartialLine = bytes[bytesWritten - 1] !== newline;
+      this.#onError(toError(error));
+    }
+  }
+
+  close(): void {
+    if (!this.#isOpen) return;
+    this.flush();
+    this.#isOpen = false;
+    process.off('exit', this.#atExit);
+    closeSync(this.#fd);
+  }
+}
+
+/**
+ * Opens a sink for a stream, or for a file and its folder.
+ * @throws the system error if the file cannot be opened
+ */
+export const openLogSink = (
+  destination: LogDestination | string,
+  clock: Pick<Clock, 'soon'>,
+  onError: LogErrorHandler,
+): LogSink =>
+  typeof destination === 'string'
+    ? new FileSink(destination, clock, onError)
+    : new StreamSink(destination, clock, onError);
