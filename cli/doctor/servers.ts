@@ -10,7 +10,7 @@ import { messageOf } from '../../cluster/errors.ts';
 import { hostAndPort, readClusterFiles, readClusterMembership } from '../../cluster/files/clusterFiles.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { readServerInfo } from '../../cluster/host/serverInfo.ts';
-import { findServers } from '../../cluster/membership/joining.ts';
+import { findServers } from '../../cluster/membership/discovery.ts';
 import { inspectServers } from '../../cluster/status/servers.ts';
 import { findDeniedMethods } from '../../cluster/status/singleServer.ts';
 import type { Clock } from '../../timing/clock.ts';

@@ -2,7 +2,8 @@
  * The live table of `up`, with the latest events below it. It is redrawn more often than the nodes are polled. In
  * between, phases are computed from the clock, so that the bars move smoothly.
  */
-import { type ClusterView, changesBetween } from '../../cluster/status/view.ts';
+import type { ClusterView } from '../../cluster/status/view.ts';
+import { changesBetween } from '../../cluster/status/viewChanges.ts';
 import { errorText } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { every, sleepUnlessAborted } from '../../timing/waiting.ts';
