@@ -272,8 +272,8 @@ export class ProgramRegistry {
     return result;
   }
 
-  answer({ preview, found }: PreviewReply): void {
-    this.#previews.get(preview)?.resolve(found);
+  answer({ preview, found: result }: PreviewReply): void {
+    this.#previews.get(preview)?.resolve(result);
     this.#previews.delete(preview);
   }
 

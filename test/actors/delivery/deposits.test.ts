@@ -119,7 +119,7 @@ test('a signing failure rejects the whole batch without an unhandled rejection',
   const signAside = async () => {
     throw new Error('nothing signs');
   };
-  const keys = { signing: { ...desk.keys.signingKey, signAside } } as never;
+  const keys = { signingKey: { ...desk.keys.signingKey, signAside } } as never;
   const transport = {
     requestBatch: (message: object) => handlers['delivery.batch']({ ...desk, keys }, message as never),
   } as never;

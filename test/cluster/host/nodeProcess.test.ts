@@ -48,7 +48,7 @@ test.each([
     nats: '',
     env: process.env,
     clock: createClock(),
-    log: { write: () => undefined, note: () => undefined } as never,
+    log: { write: () => undefined, writeEntry: () => undefined } as never,
     onReady: () => undefined,
     onFailedStart: () => void failed++,
   });

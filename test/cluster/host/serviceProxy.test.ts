@@ -23,8 +23,8 @@ const get = (socketPath: string) =>
 test('a request gets 503 with Retry-After while the node is down, and is forwarded once it is up', async () => {
   const dir = temporaryDirectory();
   const served = deferred();
-  const note = (_level: string, action: string) => served.resolve(action);
-  const proxy = openServiceProxy({ dir, config: {} } as never, { note } as never, createClock());
+  const writeEntry = (_level: string, action: string) => served.resolve(action);
+  const proxy = openServiceProxy({ dir, config: {} } as never, { writeEntry } as never, createClock());
   onTestFinished(() => proxy.close());
   expect(await served.promise).toBe('service_served');
   expect(await get(join(dir, 'service.sock'))).toEqual([503, '2']);
@@ -40,11 +40,11 @@ test('a port that is in use is opened once it is free', async () => {
   await once(other, 'listening');
   const { port } = other.address() as { port: number };
   const actions: string[] = [];
-  const note = (_level: string, action: string, { url }: { url: string }) => {
+  const writeEntry = (_level: string, action: string, { url }: { url: string }) => {
     if (url.startsWith('http')) actions.push(action);
   };
   const clock = createVirtualClock();
-  const proxy = openServiceProxy({ dir, config: { service: { port } } } as never, { note } as never, clock);
+  const proxy = openServiceProxy({ dir, config: { service: { port } } } as never, { writeEntry } as never, clock);
   onTestFinished(() => proxy.close());
   await until('a log entry about the port', () => actions[0]);
   await clock.advance(10_000);
@@ -61,7 +61,7 @@ test('the proxy closes a connection that the client keeps half open after the re
   const served = deferred();
   const proxy = openServiceProxy(
     { dir, config: {} } as never,
-    { note: () => served.resolve(undefined) } as never,
+    { writeEntry: () => served.resolve(undefined) } as never,
     createClock(),
   );
   const node = createServer((_, response) => response.setHeader('Connection', 'close').end('{}'));

@@ -88,7 +88,14 @@ describe('a cluster in which a node and the nats-server were frozen', () => {
     const nats = { url: `nats://127.0.0.1:${port}`, websocketPort };
     await makeCluster({ dir, validators: 2, devices: 1, preset: 'lab', nats }, clock, random);
     const whole = await loadCluster(dir);
-    cluster = await startNatsCluster({ loadedCluster: whole, clock, random, env, metrics: createMetrics(), hungAfterMs });
+    cluster = await startNatsCluster({
+      loadedCluster: whole,
+      clock,
+      random,
+      env,
+      metrics: createMetrics(),
+      hungAfterMs,
+    });
     await cluster.started;
     await agreement();
     before = frozen.map(unitOf);
