@@ -1,35 +1,16 @@
-/** The HTTP server of the web UI. It serves the static files and cluster history, and proxies the NATS WebSocket. */
-
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import { connect, type Socket } from 'node:net';
-import { extname, join } from 'node:path';
-import { connect as connectTls } from 'node:tls';
-import { fileURLToPath } from 'node:url';
+import type { Socket } from 'node:net';
+import { join } from 'node:path';
 import type { ServerLogin } from '../../bus/nats/credentials.ts';
-import { checkServers, isIpAddress } from '../../bus/nats/servers.ts';
-import {
-  Connections,
-  errorResponse,
-  type HttpResponse,
-  jsonResponse,
-  listenOnPort,
-  writeResponse,
-} from '../../runtime/observability/http.ts';
+import { checkServers } from '../../bus/nats/servers.ts';
+import { IsochronError } from '../../protocol/errors.ts';
+import { Connections, jsonResponse, listenOnPort } from '../../runtime/observability/http.ts';
+import { parseQuery, type RequestContext, type Route, serveRoutes } from '../../runtime/observability/httpRoutes.ts';
 import { withoutSecrets } from '../../runtime/observability/log/redact.ts';
 import { version } from '../../runtime/version.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { systemCodeOf } from '../errors.ts';
-import {
-  type ClusterFiles,
-  type ClusterKey,
-  clusterPaths,
-  hostAndPort,
-  readNkey,
-  resolveTlsFiles,
-} from '../files/clusterFiles.ts';
-import { readServerFile } from '../files/servers/serverFile.ts';
+import { type ClusterFiles, type ClusterKey, clusterPaths, readNkey } from '../files/clusterFiles.ts';
 import { type Caller, stateDirectory } from '../findCluster.ts';
 import { LogReader } from '../logs/logReader.ts';
 import { hasLoopbackHost, isOwnUser, isSameOrigin, toHttpErrorResponse } from '../service/requests.ts';
@@ -39,12 +20,14 @@ import type { LogLine } from '../status/view.ts';
 import { bridgeWebSocket } from './bridge.ts';
 import { createProgramHub, type ProgramHub } from './programs.ts';
 import { RunStore } from './runStore.ts';
+import { notFoundResponse, serveStaticFile } from './staticFiles.ts';
+import { listWebsocketAddresses, proxyWebSocket, type WebsocketAddress } from './websocketProxy.ts';
 
 interface ClusterWebUiOptions {
   readonly files: Pick<ClusterFiles, 'dir' | 'config'>;
   /** The role whose key is put into the URL. */
   readonly as: Extract<ClusterKey, 'viewer' | 'operator'>;
-  /** The port to listen on. See `ConsoleOptions` for the default. */
+  /** The port to listen on. See `WebUiOptions` for the default. */
   readonly port?: number | undefined;
   /** Records a timeline, so that a browser that connects later can show earlier events. */
   readonly gatherer?: Pick<Gatherer, 'gather'>;
@@ -58,13 +41,13 @@ export const serveClusterWebUi = async (
   { clock, env, onExit }: Pick<Caller, 'clock' | 'env' | 'onExit'>,
   { files, as, port, gatherer }: ClusterWebUiOptions,
 ): Promise<string> => {
-  const seedOf = (key: ClusterKey): string => readNkey(clusterPaths(files.dir).key(key)).seed;
+  const readSeed = (key: ClusterKey): string => readNkey(clusterPaths(files.dir).key(key)).seed;
   const { cluster: name, systemKey } = files.config;
   const websockets = listWebsocketAddresses(files);
-  const recording = gatherer === undefined ? undefined : recordTimeline(clock, gatherer);
-  const isKnown = (proof: string): boolean => {
+  const recorder = gatherer === undefined ? undefined : recordTimeline(clock, gatherer);
+  const isValidProof = (proof: string): boolean => {
     try {
-      return [seedOf('viewer'), seedOf('operator')].some((seed) => keyProof(seed) === proof);
+      return [readSeed('viewer'), readSeed('operator')].some((seed) => keyProof(seed) === proof);
     } catch {
       // The keys of a temporary cluster are deleted with it.
       return false;
@@ -72,7 +55,7 @@ export const serveClusterWebUi = async (
   };
   const logs = (id: string, sinceMs: number): readonly LogLine[] =>
     readLogs(clusterPaths(files.dir).logs, id, Math.max(sinceMs, clock.now() - logWindowMs));
-  const history = { isKnown, timeline: () => recording?.past(), logs };
+  const history = { isValidProof, timeline: () => recorder?.past(), logs };
   const cluster = { name, systemKey, websockets: () => websockets, past: history };
   const { url, close } = await serveConsole({
     clock,
@@ -81,10 +64,10 @@ export const serveClusterWebUi = async (
     programs: createProgramHub({ clock, runs: createRunStore(env) }),
   });
   onExit(() => {
-    recording?.end();
+    recorder?.end();
     return close();
   });
-  return `${url}/#${as}=${seedOf(as)}`;
+  return `${url}/#${as}=${readSeed(as)}`;
 };
 
 /** Returns the on-disk store for runs of inspected applications. All of this user's web UI servers share it. */
@@ -120,7 +103,7 @@ const recordTimeline = (clock: Clock, gatherer: Pick<Gatherer, 'gather'>) => {
 };
 
 /** The default port that inspected applications report to. */
-const consolePortDefault = 4290;
+const webUiPortDefault = 4290;
 const host = '127.0.0.1';
 /** Maximum number of open connections. It allows for several tabs, each with its own WebSocket. */
 const connectionsMax = 256;
@@ -130,14 +113,19 @@ const requestMsMax = 30_000;
 /** The cluster's recent history, which is served only to clients that hold a cluster key. */
 interface ClusterHistory {
   /** Whether `proof` is the `keyProof` of the viewer or operator key. */
-  isKnown(proof: string): boolean;
+  isValidProof(proof: string): boolean;
   /** Returns undefined if no timeline is being recorded. */
   timeline(): object | undefined;
   /** Returns the most recent log lines of a node or an actor, oldest first. */
   logs(id: string, sinceMs: number): readonly LogLine[];
 }
 
-interface ConsoleOptions {
+/** A part of the server that checks and answers its requests itself. */
+interface RequestHandler {
+  handle(request: IncomingMessage, response: ServerResponse): Promise<unknown>;
+}
+
+interface WebUiOptions {
   readonly clock: Clock;
   /** This is undefined if the web UI runs without a cluster. */
   readonly cluster:
@@ -153,29 +141,30 @@ interface ConsoleOptions {
   /** The hub for inspected applications. */
   readonly programs: ProgramHub;
   /** The request handler for synced folders, if any are shown. */
-  readonly folders?: Pick<ProgramHub, 'handle'>;
-  /** The default is `consolePortDefault`, or any free port if that one is in use. */
+  readonly folders?: RequestHandler;
+  /** The default is `webUiPortDefault`, or any free port if that one is in use. */
   readonly port?: number | undefined;
 }
 
-interface Console {
+interface WebUiServer {
   /** The base URL, such as `http://127.0.0.1:4290`. */
   readonly url: string;
   close(): Promise<void>;
 }
 
 /** @throws a system error if the port cannot be opened */
-export const serveConsole = (options: ConsoleOptions): Promise<Console> => {
+export const serveConsole = (options: WebUiOptions): Promise<WebUiServer> => {
   const { port } = options;
-  return listen(options, port ?? consolePortDefault).catch((error: unknown) => {
+  return listen(options, port ?? webUiPortDefault).catch((error: unknown) => {
     if (port !== undefined || systemCodeOf(error) !== 'EADDRINUSE') throw error;
     return listen(options, 0);
   });
 };
 
-const listen = async (options: ConsoleOptions, port: number): Promise<Console> => {
-  const server = createServer((request, response) => void handleRequest(options, request, response));
-  const limits = { clock: options.clock, connectionsMax, requestMsMax, answerMsMax: Number.POSITIVE_INFINITY };
+const listen = async (options: WebUiOptions, port: number): Promise<WebUiServer> => {
+  const routes = createRoutes(options);
+  const server = createServer(serveRoutes({ routes, checkRequest: checkHost, formatError: toHttpErrorResponse }));
+  const limits = { clock: options.clock, connectionsMax, requestMsMax, responseMsMax: Number.POSITIVE_INFINITY };
   const connections = new Connections(server, limits);
   connections.watch(server);
   server.on('upgrade', (request, socket: Socket) => {
@@ -192,103 +181,64 @@ const listen = async (options: ConsoleOptions, port: number): Promise<Console> =
 
 // ── Requests ────────────────────────────────────────────────────────────────
 
-/** The web UI loads nothing from other origins, and no other site may embed it in a frame. */
-const securityHeaders = {
-  'Content-Security-Policy':
-    "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self' 'unsafe-inline'; font-src 'self'; " +
-    "img-src 'self' data: blob:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
-  'Cross-Origin-Resource-Policy': 'same-origin',
-  'Referrer-Policy': 'no-referrer',
-  'X-Content-Type-Options': 'nosniff',
+const checkHost = ({ request }: RequestContext): void => {
+  if (!hasLoopbackHost(request.headers))
+    throw new IsochronError('HOST_REFUSED', 403, 'the web UI accepts only local host names, such as localhost');
 };
 
-const handleRequest = async (
-  options: ConsoleOptions,
-  request: IncomingMessage,
-  response: ServerResponse,
-): Promise<void> => {
-  response.on('error', () => undefined);
-  if (!hasLoopbackHost(request.headers)) {
-    const reason = 'the web UI accepts only local host names, such as localhost';
-    return writeResponse(request, response, errorResponse(403, 'HOST_REFUSED', reason));
-  }
-  if (await options.programs.handle(request, response)) return;
-  if (await options.folders?.handle(request, response)) return;
-  const path = (request.url ?? '').split('?', 1)[0] ?? '';
-  const file = path === '/about' ? undefined : await readStaticFile(path);
-  if (file === undefined) {
-    try {
-      return writeResponse(request, response, apiResponse(options, path, request));
-    } catch (error) {
-      return writeResponse(request, response, toHttpErrorResponse(error));
-    }
-  }
-  const caching = file.isImmutable ? 'public, max-age=31536000, immutable' : 'no-cache';
-  const headers = { 'Content-Type': file.type, 'Content-Length': file.body.length, 'Cache-Control': caching };
-  response.writeHead(200, { ...securityHeaders, ...headers });
-  response.end(request.method === 'HEAD' ? undefined : file.body);
+const createRoutes = (options: WebUiOptions): readonly Route[] => {
+  const { cluster, folders, programs } = options;
+  return [
+    { matches: ({ path }) => path.startsWith('/programs/'), handle: delegateTo(programs) },
+    ...(folders === undefined ? [] : [{ path: '/folders', handle: delegateTo(folders) }]),
+    ...(cluster === undefined ? [] : createHistoryRoutes(cluster.past)),
+    { path: '/about', handle: () => jsonResponse(200, describeServer(options)) },
+    { matches: () => true, handle: serveStaticFile },
+  ];
 };
 
-const apiResponse = (
-  { cluster, folders, server }: ConsoleOptions,
-  path: string,
-  { headers: { authorization = '' }, url = '' }: IncomingMessage,
-): HttpResponse => {
-  if (cluster?.past.isKnown(authorization.replace(/^Bearer /, ''))) {
-    const query = new URL(url, 'http://localhost').searchParams;
-    const timeline = path === '/timeline' ? cluster.past.timeline() : undefined;
-    if (timeline !== undefined) return jsonResponse(200, timeline);
-    if (path === '/logs')
-      return jsonResponse(200, cluster.past.logs(query.get('of') ?? '', Number(query.get('since'))));
-  }
-  const about = { version, cluster: cluster?.name ?? null, systemKey: cluster?.systemKey ?? null };
-  const dataSources = {
-    server: server && checkServers(server).servers.join(', '),
-    inboxPrefix: server?.inboxPrefix,
-    hasFolders: folders !== undefined,
+const delegateTo =
+  (handler: RequestHandler) =>
+  async ({ request, response }: RequestContext): Promise<undefined> => {
+    await handler.handle(request, response);
   };
-  if (path === '/about') return jsonResponse(200, { ...about, ...dataSources });
-  return errorResponse(404, 'NOT_FOUND', 'no such file in the web UI');
+
+/** To a client without a cluster key, these routes look like missing files. */
+const createHistoryRoutes = (history: ClusterHistory): readonly Route[] => {
+  const hasClusterKey = ({ headers: { authorization = '' } }: IncomingMessage): boolean =>
+    history.isValidProof(authorization.replace(/^Bearer /, ''));
+  return [
+    {
+      path: '/timeline',
+      handle: ({ request }) => {
+        const timeline = hasClusterKey(request) ? history.timeline() : undefined;
+        return timeline === undefined ? notFoundResponse : jsonResponse(200, timeline);
+      },
+    },
+    {
+      path: '/logs',
+      handle: ({ request }) => {
+        if (!hasClusterKey(request)) return notFoundResponse;
+        const query = parseQuery(request);
+        return jsonResponse(200, history.logs(query.get('of') ?? '', Number(query.get('since'))));
+      },
+    },
+  ];
 };
 
-/** The folder with the built web UI. */
-const staticDir = fileURLToPath(new URL('../../visualizer/webUi', import.meta.url));
-
-const contentTypes: Readonly<Record<string, string>> = {
-  '.html': 'text/html; charset=utf-8',
-  '.js': 'text/javascript; charset=utf-8',
-  '.css': 'text/css; charset=utf-8',
-  '.svg': 'image/svg+xml',
-  '.woff2': 'font/woff2',
-  '.txt': 'text/plain; charset=utf-8',
-};
-
-/** Matches the only paths that are served, which prevents path traversal. */
-const staticPathPattern = /^\/(assets\/)?[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)+$/;
-
-interface StaticFile {
-  readonly type: string;
-  readonly body: Uint8Array;
-  /** Whether the name contains a content hash, so that browsers may cache the file indefinitely. */
-  readonly isImmutable: boolean;
-}
-
-/** Reads a static file. Returns undefined if there is no such file. */
-const readStaticFile = async (path: string): Promise<StaticFile | undefined> => {
-  const name = path === '/' ? '/index.html' : path;
-  const type = contentTypes[extname(name)];
-  if (type === undefined || !staticPathPattern.test(name)) return undefined;
-  try {
-    return { type, body: await readFile(join(staticDir, name)), isImmutable: name.startsWith('/assets/') };
-  } catch {
-    return undefined;
-  }
-};
+const describeServer = ({ cluster, folders, server }: WebUiOptions): object => ({
+  version,
+  cluster: cluster?.name ?? null,
+  systemKey: cluster?.systemKey ?? null,
+  server: server && checkServers(server).servers.join(', '),
+  inboxPrefix: server?.inboxPrefix,
+  hasFolders: folders !== undefined,
+});
 
 // ── WebSocket proxy ─────────────────────────────────────────────────────────
 
 const handleUpgrade = async (
-  { cluster, clock, server }: ConsoleOptions,
+  { cluster, clock, server }: WebUiOptions,
   request: IncomingMessage,
   socket: Socket,
 ): Promise<void> => {
@@ -299,90 +249,4 @@ const handleUpgrade = async (
   if (isAllowed && server !== undefined && (await isOwnUser(socket)))
     return bridgeWebSocket(request, socket, server, clock);
   socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
-};
-
-/** The WebSocket address of one nats-server. */
-interface WebsocketAddress {
-  readonly host: string;
-  readonly port: number;
-  /** Set if the server uses TLS. `ca` is a PEM certificate, or undefined for the system's trust store. */
-  readonly tls?: { readonly ca: string | undefined };
-}
-
-/** Lists the cluster's main server, and then the server of each validator whose files are on this machine. */
-const listWebsocketAddresses = ({ dir, config }: Pick<ClusterFiles, 'dir' | 'config'>): readonly WebsocketAddress[] => {
-  const nodes = join(dir, 'nodes');
-  const names = config.nats.servers !== undefined && existsSync(nodes) ? readdirSync(nodes).sort() : [];
-  const validatorServers = names.flatMap((name) => readServerFile(join(nodes, name)) ?? []);
-  const caFile = resolveTlsFiles(dir, config.nats.tls)?.caFile;
-  const ca = caFile === undefined ? undefined : readFileSync(caFile, 'utf8');
-  const found = [config.nats, ...validatorServers].flatMap(({ url, websocketPort: port }) => {
-    if (port === undefined) return [];
-    const { host } = hostAndPort(url);
-    return [{ host, port, ...(url.startsWith('tls:') || config.nats.tls !== undefined ? { tls: { ca } } : {}) }];
-  });
-  return found.filter((one, at) => found.findIndex(({ host, port }) => host === one.host && port === one.port) === at);
-};
-
-const connectMsMax = 2_000;
-/** The RFC 6455 handshake headers that are forwarded. `Origin` is omitted, because it was already checked here. */
-const forwardedHeaders = [
-  'upgrade',
-  'connection',
-  'sec-websocket-key',
-  'sec-websocket-version',
-  'sec-websocket-protocol',
-];
-
-/**
- * Proxies the browser's WebSocket to one of the cluster's nats-servers, byte for byte. The browser then needs only one
- * address, and nats-server needs no origin list, which it cannot reload. Authentication stays end to end.
- */
-const proxyWebSocket = async (
-  request: IncomingMessage,
-  client: Socket,
-  servers: readonly WebsocketAddress[],
-  clock: Clock,
-): Promise<void> => {
-  client.on('error', () => undefined);
-  for (const address of servers) {
-    const server = await connectToServer(address, clock);
-    if (server === undefined) continue;
-    if (client.destroyed) server.destroy();
-    else pipeSockets(request, client, server, address);
-    return;
-  }
-  client.end('HTTP/1.1 502 Bad Gateway\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
-};
-
-/** Resolves with undefined if the server is unreachable. */
-const connectToServer = ({ host, port, tls }: WebsocketAddress, clock: Clock): Promise<Socket | undefined> =>
-  new Promise((resolve) => {
-    const onConnect = (): void => {
-      clock.cancel(timeout);
-      resolve(socket);
-    };
-    const name = isIpAddress(host) ? {} : { servername: host };
-    const socket =
-      tls === undefined ? connect({ host, port }, onConnect) : connectTls({ host, port, ...name, ...tls }, onConnect);
-    const timeout = clock.after(connectMsMax, () => socket.destroy(new Error('no answer')));
-    socket.on('error', () => {
-      clock.cancel(timeout);
-      resolve(undefined);
-    });
-  });
-
-const pipeSockets = (
-  { headers }: IncomingMessage,
-  client: Socket,
-  server: Socket,
-  { host, port }: WebsocketAddress,
-): void => {
-  const headerLines = forwardedHeaders.flatMap((name) =>
-    headers[name] === undefined ? [] : [`${name}: ${headers[name]}`],
-  );
-  server.write(`${['GET / HTTP/1.1', `host: ${host}:${port}`, ...headerLines].join('\r\n')}\r\n\r\n`);
-  server.on('close', () => client.destroy());
-  client.on('close', () => server.destroy());
-  client.pipe(server).pipe(client);
 };

@@ -4,25 +4,20 @@
  * observers.
  */
 
-import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
-import type { Timer } from '../../timing/clock.ts';
-import { eventSourceOf } from '../core/recipient.ts';
-import type { MachineView } from '../core/view.ts';
-import type { TakenTransition } from '../core/xstatePrivate.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { idPartOf } from '../durable/record.ts';
 import type { Destination } from '../supervisor/destination.ts';
 import type { Directory } from '../supervisor/directory.ts';
-import { describeExit, type ExitReason } from '../supervisor/model.ts';
 import type { Unit } from '../supervisor/tree.ts';
 import type { Observer } from '../world/runtimeWorld.ts';
 import type { World } from '../world/world.ts';
-import { toBoundedPlainData } from './plain.ts';
+import { LivePublisher } from './livePublisher.ts';
 
 interface WatchLease {
   readonly publisher: LivePublisher;
   readonly release: () => void;
-  timer: Timer | undefined;
+  readonly expiry: Timeout;
 }
 
 /** The payload of a `live.watch` request. */
@@ -43,18 +38,20 @@ export class Observers {
   readonly #emittedListeners = new WeakSet<Observer>();
   readonly #leases = new Map<string, WatchLease>();
 
-  /** @param look returns an actor's state without activating it */
-  constructor(world: World, directory: Directory, look: (id: string) => ReturnType<Destination['peek']>) {
+  /** @param readView returns an actor's state without activating it */
+  constructor(world: World, directory: Directory, readView: (id: string) => ReturnType<Destination['peek']>) {
     this.#world = world;
     this.#directory = directory;
-    this.#readView = look;
+    this.#readView = readView;
   }
 
-  /** Observes a child's dispatches or, with `emitted`, its emitted events. Returns a function that unsubscribes. */
-  watch(id: string, observer: Observer, emitted = false): () => void {
+  /**
+   * Observes a child's dispatches or, with `wantsEmitted`, its emitted events. Returns a function that unsubscribes.
+   */
+  watch(id: string, observer: Observer, wantsEmitted = false): () => void {
     const watchers = this.#watchers.get(id) ?? new Set();
-    const guarded: Observer = (event, snapshot, taken, isEmitted = false) => {
-      if (isEmitted !== emitted) return;
+    const guardedObserver: Observer = (event, snapshot, taken, isEmitted = false) => {
+      if (isEmitted !== wantsEmitted) return;
       try {
         observer(event, snapshot, taken);
       } catch (error) {
@@ -63,13 +60,13 @@ export class Observers {
       }
     };
     const unwatch = (): void => {
-      watchers.delete(guarded);
+      watchers.delete(guardedObserver);
       if (watchers.size === 0 && this.#watchers.get(id) === watchers) this.#watchers.delete(id);
       this.#updateObservers(id);
     };
     this.#watchers.set(id, watchers);
-    watchers.add(guarded);
-    if (emitted) this.#emittedListeners.add(guarded);
+    watchers.add(guardedObserver);
+    if (wantsEmitted) this.#emittedListeners.add(guardedObserver);
     this.#updateObservers(id);
     return unwatch;
   }
@@ -94,15 +91,14 @@ export class Observers {
    * @throws any error from reading the actor's state
    */
   async lease({ actor, key, ttlMs, joins = false }: WatchRequest): Promise<{ subject: string; ttlMs: number }> {
-    const { bus, clock } = this.#world;
+    const { bus } = this.#world;
     const child = this.#directory.idOf(actor);
     const id = key === undefined ? child : `${child}/${idPartOf(actor, key)}`;
     const isNew = !this.#leases.has(id) || this.#runningUnit(id) === undefined;
-    const current = isNew || joins ? await this.#readView(id) : undefined;
-    const lease = this.#leases.get(id) ?? this.#newLease(id, actor, key);
-    if (current !== undefined) lease.publisher.present(current);
-    if (lease.timer !== undefined) clock.cancel(lease.timer);
-    lease.timer = clock.after(ttlMs, () => this.#endLease(id));
+    const currentView = isNew || joins ? await this.#readView(id) : undefined;
+    const lease = this.#leases.get(id) ?? this.#createLease(id, actor, key);
+    if (currentView !== undefined) lease.publisher.publishState(currentView);
+    lease.expiry.start(ttlMs, () => this.#endLease(id));
     return { subject: `live.${bus.node}.${actor}`, ttlMs };
   }
 
@@ -111,19 +107,19 @@ export class Observers {
     for (const id of this.#leases.keys()) this.#endLease(id);
   }
 
-  #newLease(id: string, actor: string, key: string | undefined): WatchLease {
+  #createLease(id: string, actor: string, key: string | undefined): WatchLease {
     const publisher = new LivePublisher(this.#world, actor, { actor: id, ...(key !== undefined && { key }) });
-    const unwatch = this.watch(id, (event, snapshot, taken) => publisher.step(event, snapshot, taken));
+    const unwatch = this.watch(id, (event, snapshot, taken) => publisher.publishStep(event, snapshot, taken));
     const unsubscribe = this.#directory.notices.hear(id, (notice) => {
       if (notice.type === 'started') void this.#publishCurrent(id, publisher);
-      if (notice.type === 'ended') publisher.ended(notice.reason);
+      if (notice.type === 'ended') publisher.publishExit(notice.reason);
     });
     const release = (): void => {
       unwatch();
       unsubscribe();
       publisher.close();
     };
-    const lease: WatchLease = { publisher, release, timer: undefined };
+    const lease: WatchLease = { publisher, release, expiry: new Timeout(this.#world.clock) };
     this.#leases.set(id, lease);
     return lease;
   }
@@ -132,7 +128,7 @@ export class Observers {
   async #publishCurrent(id: string, publisher: LivePublisher): Promise<void> {
     try {
       const view = await this.#readView(id);
-      if (view !== undefined) publisher.present(view);
+      if (view !== undefined) publisher.publishState(view);
     } catch (error) {
       // The actor has already exited again. The next incarnation is published instead.
       this.#world.log.debug('actor_not_shown', { unit: id, error: errorText(error) });
@@ -143,7 +139,7 @@ export class Observers {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     this.#leases.delete(id);
-    if (lease.timer !== undefined) this.#world.clock.cancel(lease.timer);
+    lease.expiry.cancel();
     lease.release();
   }
 
@@ -154,139 +150,5 @@ export class Observers {
 
   #runningUnit(id: string): Unit | undefined {
     return this.#directory.children.get(id)?.current?.unit;
-  }
-}
-
-// ── Publishing over the bus ────────────────────────────────────────────────────
-
-/**
- * Maximum size of a published context. It is 1/16 of the largest NATS message, and already more than a person can read.
- */
-const contextBytesMax = 65_536;
-const eventBytesMax = 16_384;
-/** The data rate limit per actor. At this rate, serialising and sending take about 1 % of a core. */
-const bytesPerMs = 512;
-/** The burst allowance of the rate limit. */
-const burstMs = 100;
-/**
- * The minimum interval between network writes for a busy actor. Each write costs as much CPU time as several messages.
- */
-const writeIntervalMs = 50;
-/** The number of steps written immediately before batching starts, so that the last steps before a hang are visible. */
-const immediateWritesMax = 10;
-/** The version of the envelope format, which is independent of XState's version. */
-const envelopeVersion = 1;
-
-/**
- * Publishes an actor's activity to its viewers (`@xstate.actor`, `@xstate.event`, `@xstate.snapshot`). Every event type
- * and state is published, but event payloads and contexts are rate-limited.
- */
-class LivePublisher {
-  readonly #world: Pick<World, 'bus' | 'clock' | 'log'>;
-  readonly #actor: string;
-  /** The fields that identify the actor in every message. */
-  readonly #identity: object;
-  /** The messages for the next write. */
-  readonly #batch: object[] = [];
-  #writeTimer: Timer | undefined;
-  /**
-   * The state of the write rate limit: the time at which all writes so far would be complete at one write per
-   * `writeIntervalMs`.
-   */
-  #writeBudgetUsedUntilMs = 0;
-  /** The state of the data rate limit: the time at which all data so far would have been sent at `bytesPerMs`. */
-  #dataBudgetUsedUntilMs = 0;
-  /** The timer that publishes the latest context after the rate limit has suppressed it. */
-  #catchUpTimer: Timer | undefined;
-  #lastView: MachineView | undefined;
-  /** The last state that was published. */
-  #lastPublishedState: Pick<MachineView, 'value' | 'tags'> | undefined;
-
-  constructor(world: Pick<World, 'bus' | 'clock' | 'log'>, actor: string, identity: object) {
-    this.#world = world;
-    this.#actor = actor;
-    this.#identity = identity;
-  }
-
-  /** Publishes the actor's current state. */
-  present(view: MachineView): void {
-    this.#enqueue('@xstate.actor', { snapshot: this.#snapshotOf(view, true) });
-    this.#publish();
-  }
-
-  /** Publishes an event, the resulting state and the transitions taken. */
-  step(event: AnyEventObject, view: MachineView, taken: readonly TakenTransition[]): void {
-    const isWithinRate = this.#throttleDelayMs() === 0;
-    const payload = isWithinRate ? this.#truncate(event, eventBytesMax).value : { type: event.type, cut: true };
-    this.#enqueue('@xstate.event', { event: payload, source: eventSourceOf(event) });
-    this.#enqueue('@xstate.snapshot', { event: payload, snapshot: this.#snapshotOf(view, isWithinRate), taken });
-    const waitMs = this.#writeBudgetUsedUntilMs - immediateWritesMax * writeIntervalMs - this.#world.clock.elapsed();
-    if (waitMs <= 0) this.#publish();
-    else this.#writeTimer ??= this.#world.clock.after(waitMs, () => this.#publish());
-    if (!isWithinRate) this.#scheduleCatchUp(view);
-  }
-
-  /** Publishes a failure as the outcome of the event that the actor was handling. */
-  ended(reason: ExitReason): void {
-    if (reason.type === 'normal' || reason.type === 'shutdown' || this.#lastPublishedState === undefined) return;
-    const type = 'at' in reason && reason.at?.event ? reason.at.event : 'xstate.stop';
-    const { value, tags } = this.#lastPublishedState;
-    const message = reason.type === 'error' ? reason.message : describeExit(reason);
-    const snapshot = { value, tags: [...tags], status: 'error', error: { name: 'Error', message }, cut: true };
-    this.#enqueue('@xstate.snapshot', { event: { type }, snapshot });
-    this.#publish();
-  }
-
-  close(): void {
-    if (this.#catchUpTimer !== undefined) this.#world.clock.cancel(this.#catchUpTimer);
-    this.#publish();
-  }
-
-  #enqueue(type: string, content: object): void {
-    this.#batch.push({ v: envelopeVersion, type, ...this.#identity, atMs: this.#world.clock.now(), ...content });
-  }
-
-  #publish(): void {
-    const { bus, clock, log } = this.#world;
-    if (this.#writeTimer !== undefined) clock.cancel(this.#writeTimer);
-    this.#writeTimer = undefined;
-    this.#writeBudgetUsedUntilMs = Math.max(this.#writeBudgetUsedUntilMs, clock.elapsed()) + writeIntervalMs;
-    for (const envelope of this.#batch.splice(0)) {
-      try {
-        bus.live(this.#actor, envelope);
-      } catch (error) {
-        // The server may have a lower message size limit.
-        log.warn('step_not_shown', { unit: this.#actor, error: errorText(error) });
-      }
-    }
-  }
-
-  #snapshotOf(view: MachineView, withContext: boolean): object {
-    const { value, tags, context, status } = view;
-    this.#lastPublishedState = { value, tags };
-    const state = { value, tags: [...tags], status };
-    if (!withContext) return { ...state, cut: true };
-    const { value: shown, isCut } = this.#truncate(context, contextBytesMax);
-    return { ...state, context: shown, ...(isCut && { cut: true }) };
-  }
-
-  #truncate(value: unknown, bytesMax: number): { readonly value: unknown; readonly isCut: boolean } {
-    const found = toBoundedPlainData(value, bytesMax);
-    this.#dataBudgetUsedUntilMs =
-      Math.max(this.#dataBudgetUsedUntilMs, this.#world.clock.elapsed()) + found.bytes / bytesPerMs;
-    return found;
-  }
-
-  /** Returns how long the rate limit suppresses further data. */
-  #throttleDelayMs(): number {
-    return Math.max(0, this.#dataBudgetUsedUntilMs - burstMs - this.#world.clock.elapsed());
-  }
-
-  #scheduleCatchUp(view: MachineView): void {
-    this.#lastView = view;
-    this.#catchUpTimer ??= this.#world.clock.after(this.#throttleDelayMs(), () => {
-      this.#catchUpTimer = undefined;
-      if (this.#lastView !== undefined) this.present(this.#lastView);
-    });
   }
 }
