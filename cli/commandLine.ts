@@ -8,25 +8,22 @@ import { Argument, Command, CommanderError, Option } from 'commander';
 import { UsageError } from '../cluster/errors.ts';
 import { toSingleLine } from '../protocol/text.ts';
 import { version } from '../runtime/version.ts';
+import { createValueParser, type OptionValues, toCamelCase, type UntypedArguments, withDefaults } from './arguments.ts';
+import type { CommandOutput, Context } from './command.ts';
+import { type ExitCode, exitCodeOf, exitCodes, reportError } from './exitCodes.ts';
+import { runHandler } from './handlers.ts';
+import { argumentText, formatHelp, optionFlags } from './help.ts';
+import { globalOptions } from './manifest/globalOptions.ts';
 import {
-  Arguments,
   allOptionsOf,
-  type CommandOutput,
   type CommandSpec,
-  type Context,
-  globalOptions,
   type OptionSpec,
-  parseValue,
   subcommandNamed,
   subcommandWords,
   takesOnlySubcommands,
-  type Value,
-  type ValueSpec,
-} from './command.ts';
-import { type ExitCode, exitCodeOf, exitCodes, reportError } from './exitCodes.ts';
-import { argumentText, formatHelp, optionFlags } from './help.ts';
-import { loginFlagsOf } from './loginOptions.ts';
-import { manifest } from './manifest.ts';
+} from './manifest/spec.ts';
+import type { Value } from './manifest/values.ts';
+import { type ManifestEntry, manifest } from './manifest.ts';
 import { Output, type Sink } from './output.ts';
 
 interface ProcessEnvironment extends Pick<Context, 'env' | 'cwd' | 'stdin' | 'signal'> {
@@ -46,7 +43,7 @@ export const runCommandLine = async (argv: readonly string[], environment: Proce
   const outputOf = (json: boolean, quiet: boolean): Output => new Output({ stdout, stderr, json, quiet, env, program });
   try {
     const { globals, request } = parseCommandLine(argv);
-    const output = outputOf(globals.flag('json'), globals.flag('quiet'));
+    const output = outputOf(globals.json, globals.quiet);
     const isCall = !('text' in request);
     onOutput?.(output, isCall && request.spec.endsBySignal === true);
     if (!isCall) output.write(request.text);
@@ -81,12 +78,14 @@ export const runCaptured = async (
 // ── Parse ───────────────────────────────────────────────────────────────────
 
 export interface CommandCall {
-  readonly spec: CommandSpec;
-  readonly args: Arguments;
+  readonly spec: ManifestEntry;
+  readonly args: UntypedArguments;
 }
 
+type GlobalArguments = OptionValues<(typeof globalOptions)[number]>;
+
 interface Invocation {
-  readonly globals: Arguments;
+  readonly globals: GlobalArguments;
   /** The command to run, or the help or version text to print. */
   readonly request: CommandCall | { readonly text: string };
 }
@@ -132,7 +131,8 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
     if (!(error instanceof CommanderError)) throw error;
     if (error.exitCode !== 0) throw new UsageError(oneLine(error.message), { cause: error });
   }
-  return { globals: new Arguments(collectOptionValues(globalOptions, program.opts())), request: call ?? { text } };
+  const globals = withDefaults({ options: globalOptions }, explicitOptionValues(globalOptions, program));
+  return { globals: globals as GlobalArguments, request: call ?? { text } };
 };
 
 const optionNames = new Set([...globalOptions, ...manifest.flatMap(allOptionsOf)].map(({ name }) => name));
@@ -174,14 +174,14 @@ const oneLine = (message: string): string => toSingleLine(message.replace(/^erro
 /** Expands `<command> list` for commands that print a list, and `list` itself to `ls`. */
 const expandListAlias = (argv: readonly string[]): readonly string[] => {
   const takesValue = (word: string | undefined): boolean =>
-    globalOptions.some(({ name, value }) => value !== undefined && word === `--${name}`);
+    globalOptions.some((option) => 'value' in option && word === `--${option.name}`);
   const at = argv.findIndex((word, i) => !word.startsWith('-') && !takesValue(argv[i - 1]));
   if (argv[at] === 'list') return argv.with(at, 'ls');
   const replacement = manifest.find(({ name }) => name === argv[at])?.listMeans;
   return replacement !== undefined && argv[at + 1] === 'list' ? argv.toSpliced(at + 1, 1, ...replacement) : argv;
 };
 
-const buildCommand = (spec: CommandSpec, onCall: (call: CommandCall) => void): Command => {
+const buildCommand = (spec: ManifestEntry, onCall: (call: CommandCall) => void): Command => {
   const { args = [] } = spec;
   const options = allOptionsOf(spec);
   const command = new Command(spec.name).summary(spec.summary).helpGroup(`${spec.group}:`);
@@ -195,13 +195,10 @@ const buildCommand = (spec: CommandSpec, onCall: (call: CommandCall) => void): C
   for (const option of options.flatMap(withAliases)) command.addOption(buildOption(option));
   if (spec.hidden === true) command.allowUnknownOption();
   return command.action(() => {
-    const values = collectOptionValues(options, command.opts());
-    for (const [i, { name }] of args.entries()) {
-      const value: unknown = command.processedArgs[i];
-      if (value !== undefined) values.set(name, value as Value);
-    }
-    if (takesOnlySubcommands(spec)) values.set('action', resolveSubcommand(spec, command.args[0], values));
-    onCall({ spec, args: new Arguments(values) });
+    const values = explicitOptionValues(options, command);
+    for (const [index, { name }] of args.entries()) values[name] = command.processedArgs[index];
+    if (takesOnlySubcommands(spec)) values.action = resolveSubcommand(spec, command.args[0], values);
+    onCall({ spec, args: withDefaults(spec, values) });
   });
 };
 
@@ -209,7 +206,7 @@ const buildCommand = (spec: CommandSpec, onCall: (call: CommandCall) => void): C
  * Returns the name of the subcommand that `word` selects, resolving an alias.
  * @throws UsageError if the subcommand is missing or unknown, or if it does not accept one of the given options
  */
-const resolveSubcommand = (spec: CommandSpec, word: string | undefined, values: ReadonlyMap<string, Value>): string => {
+const resolveSubcommand = (spec: CommandSpec, word: string | undefined, values: UntypedArguments): string => {
   const { name: command, subcommands = [] } = spec;
   const subcommand = subcommandNamed(spec, word);
   if (subcommand === undefined) {
@@ -219,16 +216,16 @@ const resolveSubcommand = (spec: CommandSpec, word: string | undefined, values: 
   }
   for (const { name } of spec.ignoresUnrelatedOptions === true ? [] : allOptionsOf(spec)) {
     const owners = subcommands.filter(({ options = [] }) => options.some((option) => option.name === name));
-    if (!values.has(name) || owners.includes(subcommand)) continue;
+    if (values[toCamelCase(name)] === undefined || owners.includes(subcommand)) continue;
     const names = owners.map((owner) => owner.name).join(', ');
     throw new UsageError(`--${name} applies to ${command} ${names}, not to ${command} ${word}`);
   }
   return subcommand.name;
 };
 
-/** An alias has no default, which would override a value given under the option's own name. */
+/** Returns the option and a copy for each alias, because commander has no aliases for options. */
 const withAliases = (spec: OptionSpec): readonly OptionSpec[] => {
-  const { aliases = [], default: _default, short: _short, ...shared } = spec;
+  const { aliases = [], short: _short, ...shared } = spec;
   return [spec, ...aliases.map((name) => ({ ...shared, name }))];
 };
 
@@ -240,39 +237,32 @@ const buildOption = (spec: OptionSpec): Option => {
   option.argParser<Value>((text, before) =>
     isRepeatable ? [...(Array.isArray(before) ? before : []), String(parse(text))] : parse(text),
   );
-  if (spec.default !== undefined) option.default(parse(spec.default), spec.default);
   return option;
 };
 
-/** Creates a value parser whose error names the argument and says what was expected. */
-const createValueParser = (name: string, value: ValueSpec | undefined) => (text: string) => {
-  const parsed = parseValue(value, text);
-  if ('expected' in parsed) throw new UsageError(`${name}: expected ${parsed.expected}, got '${text}'`);
-  return parsed.value;
-};
-
-/** Returns commander's camelCase name for an option. */
-const toCamelCase = (name: string): string => name.replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase());
-
-const collectOptionValues = (
-  specs: readonly OptionSpec[],
-  options: Readonly<Record<string, Value | undefined>>,
-): Map<string, Value> => {
-  const values = new Map<string, Value>();
-  for (const { name, aliases = [] } of specs) {
-    const given = [...aliases, name].map((word) => options[toCamelCase(word)]).find((value) => value !== undefined);
+/** Returns the options that appear on the command line, by camelCase name. */
+const explicitOptionValues = (specs: readonly OptionSpec[], command: Command): Record<string, Value | undefined> => {
+  const readOption = (name: string): Value | undefined => {
+    if (!name.startsWith('no-')) return command.getOptionValue(toCamelCase(name));
     // commander stores `--no-x` as `x`, which is true until the option is given.
-    const value = name.startsWith('no-') ? options[toCamelCase(name.slice(3))] === false : given;
-    if (value !== undefined) values.set(name, value);
-  }
+    return readOption(name.slice('no-'.length)) === false ? true : undefined;
+  };
+  const values: Record<string, Value | undefined> = {};
+  for (const { name, aliases = [] } of specs)
+    values[toCamelCase(name)] = [...aliases, name].map(readOption).find((value) => value !== undefined);
   return values;
 };
 
 // ── Run ─────────────────────────────────────────────────────────────────────
 
+const toGlobalOptions = (globals: GlobalArguments): Context['globals'] => {
+  const { dir, nats, yes, creds, tlsca, tlscert, tlskey, insecure, jsDomain, inboxPrefix } = globals;
+  return { dir, nats, yes, login: { creds, tlsca, tlscert, tlskey, insecure, domain: jsDomain, inboxPrefix } };
+};
+
 const runCall = async (
   { spec, args }: CommandCall,
-  globals: Arguments,
+  globals: GlobalArguments,
   output: Output,
   { env, cwd, stdin, signal, onCall }: ProcessEnvironment,
 ): Promise<ExitCode> => {
@@ -289,19 +279,14 @@ const runCall = async (
     env,
     cwd,
     output,
-    globals: {
-      dir: globals.text('dir'),
-      nats: globals.text('nats'),
-      yes: globals.flag('yes'),
-      login: loginFlagsOf(globals),
-    },
+    globals: toGlobalOptions(globals),
     stdin,
     signal,
     onExit: (release) => void cleanups.push(release),
     runCommand: (argv) => runCaptured(argv, { env, cwd, signal }),
   };
   try {
-    const completion = spec.run(context, args).then((code) => code ?? exitCodes.ok);
+    const completion = runHandler(spec.name, context, args).then((code) => code ?? exitCodes.ok);
     if (endsBySignal) return await completion;
     const code = await Promise.race([completion, waitForInterrupt(signal)]);
     return signal.aborted ? exitCodes.interrupted : code;

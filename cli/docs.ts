@@ -1,14 +1,10 @@
 /** Generates docs/cli.md from the manifest. */
-import {
-  type CommandSpec,
-  commandGroups,
-  globalOptions,
-  type HelpTopic,
-  type OptionSpec,
-  takesOnlySubcommands,
-} from './command.ts';
+
 import { exitCodes } from './exitCodes.ts';
 import { argumentText, optionFlags, optionSummary } from './help.ts';
+import { globalOptions } from './manifest/globalOptions.ts';
+import { commandGroups } from './manifest/groups.ts';
+import { type CommandSpec, type HelpTopic, type OptionSpec, takesOnlySubcommands } from './manifest/spec.ts';
 import { manifest } from './manifest.ts';
 
 const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {

@@ -7,8 +7,8 @@ import {
   type OptionSpec,
   subcommandNamed,
   takesOnlySubcommands,
-  type ValueSpec,
-} from './command.ts';
+} from './manifest/spec.ts';
+import type { ValueSpec } from './manifest/values.ts';
 import { manifest } from './manifest.ts';
 
 /** Replaces commander's `formatHelp`. */

@@ -2,7 +2,7 @@
  * Makes suggested commands ready to paste. Messages anywhere in the code base write `isochron <command>`, and the CLI
  * replaces `isochron` with the name by which it was invoked, such as `npx isochron`.
  */
-import { commandGroups } from './command.ts';
+import { commandGroups } from './manifest/groups.ts';
 
 const commandNames = ['help', ...Object.values(commandGroups).flat()].join('|');
 

@@ -1,5 +1,5 @@
 /** The global options for connecting to NATS servers that do not belong to an Isochron cluster. */
-import type { GlobalOptions, LoginFlags } from '../cluster/findCluster.ts';
+import type { GlobalOptions } from '../cluster/findCluster.ts';
 
 const fileValue = { kind: 'text', placeholder: 'file', completes: 'file' } as const;
 const nameValue = { kind: 'text', placeholder: 'name' } as const;
@@ -19,19 +19,9 @@ export const loginOptions = [
   },
 ] as const;
 
-interface ParsedOptions {
-  text(name: string): string | undefined;
-  flag(name: string): boolean;
-}
-
-export const loginFlagsOf = (parsed: ParsedOptions): LoginFlags =>
-  Object.fromEntries(
-    loginOptions.map((one) => [one.field, 'value' in one ? parsed.text(one.name) : parsed.flag(one.name)]),
-  );
-
 /** Returns the file given with a command's own `--ca`, for which the global `--tlsca` is accepted too. */
-export const caFileOf = ({ login }: GlobalOptions, args: ParsedOptions): string | undefined =>
-  args.text('ca') ?? login?.tlsca;
+export const caFileOf = ({ login }: GlobalOptions, args: { readonly ca: string | undefined }): string | undefined =>
+  args.ca ?? login?.tlsca;
 
 /** Returns the options as they were typed, for a command that this one installs as a service. */
 export const loginArguments = ({ login = {} }: GlobalOptions): readonly string[] =>

@@ -9,7 +9,8 @@ import { csiScaleOf } from '../../hardware/csi/scale.ts';
 import { openCsi } from '../../hardware/open.ts';
 import { type CaptureCounts, type CsiFrame, type CsiSource, csiFrame } from '../../hardware/ports.ts';
 import { readMac } from '../../protocol/bytes.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { parseDuration, parseTime } from '../times.ts';
 
 /**
@@ -188,8 +189,8 @@ export class FrameFilter {
  * Returns a function that applies `--scaled` and `--phase` to a frame.
  * @throws UsageError
  */
-export const createFrameTransform = (args: Arguments): ((frame: CsiFrame) => CsiFrame) => {
-  const [isScaled, flattensPhase] = [args.flag('scaled'), args.flag('phase')];
+export const createFrameTransform = (args: Arguments<'capture'>): ((frame: CsiFrame) => CsiFrame) => {
+  const { scaled: isScaled, phase: flattensPhase } = args;
   let isFirst = true;
   return (original) => {
     let frame = original;

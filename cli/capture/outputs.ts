@@ -3,7 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { UsageError } from '../../cluster/errors.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { count } from '../render/text.ts';
 import { FrameArrays } from './arrays.ts';
 import type { CsvRows } from './csv.ts';
@@ -32,11 +33,14 @@ interface OutputFile {
  * Returns the output files that the command line requests.
  * @param words the positional arguments. They include the image file name, because `--plot` is a boolean flag.
  */
-export const filesToWrite = (args: Arguments, words: readonly string[], cwd: string): readonly OutputFile[] => {
+export const filesToWrite = (
+  args: Arguments<'capture'>,
+  words: readonly string[],
+  cwd: string,
+): readonly OutputFile[] => {
   const picture = words.find((word) => /\.svg$/i.test(word));
-  if (picture !== undefined && !args.flag('plot'))
-    throw new UsageError(`${picture} is an image; add --plot to write it`);
-  const names = { npz: args.text('npz'), mat: args.text('mat'), svg: picture };
+  if (picture !== undefined && !args.plot) throw new UsageError(`${picture} is an image; add --plot to write it`);
+  const names = { npz: args.npz, mat: args.mat, svg: picture };
   return (Object.keys(fileMarkers) as OutputKind[]).flatMap((kind) => {
     const name = names[kind];
     if (name === undefined) return [];
@@ -70,7 +74,7 @@ export class Outputs {
   /** @throws the system error if `--out` cannot be written */
   constructor(
     context: Context,
-    args: Arguments,
+    args: Arguments<'capture'>,
     {
       files,
       csv,
@@ -79,16 +83,16 @@ export class Outputs {
     }: { files: readonly OutputFile[]; csv: CsvRows | undefined; source: string; format: string },
   ) {
     this.#context = context;
-    this.#withCsi = args.flag('csi');
+    this.#withCsi = args.csi;
     this.#csv = csv;
     this.#source = source;
     this.#files = files;
-    this.#featuresName = args.text('out');
+    this.#featuresName = args.out;
     this.#features =
       this.#featuresName === undefined
         ? undefined
         : new FeaturesFile(resolve(context.cwd, this.#featuresName), { source, format });
-    this.#arrays = files.some(({ kind }) => kind !== 'svg') ? new FrameArrays(args.flag('scaled')) : undefined;
+    this.#arrays = files.some(({ kind }) => kind !== 'svg') ? new FrameArrays(args.scaled) : undefined;
     this.#picture = files.some(({ kind }) => kind === 'svg') ? new Picture() : undefined;
   }
 

@@ -1,7 +1,9 @@
 /** `isochron capture` shows channel measurements from a radio, a recording or a simulation. It needs no cluster. */
+
 import { UsageError } from '../../cluster/errors.ts';
 import { type CsiFrame, type CsiSource, SourceError } from '../../hardware/ports.ts';
 import { every, sleepUnlessAborted } from '../../timing/waiting.ts';
+import type { Arguments } from '../arguments.ts';
 import { CsvRows } from '../capture/csv.ts';
 import { captureSummaryDocument } from '../capture/formats.ts';
 import { createFrameTransform, FrameFilter, type Input, openInputs, resolveInput } from '../capture/input.ts';
@@ -9,8 +11,9 @@ import { type ChannelRecording, evaluateKeyAgreement, keyLines, readRecording } 
 import { explainNoFrames } from '../capture/noFrames.ts';
 import { filesToWrite, Outputs } from '../capture/outputs.ts';
 import { type CaptureStats, captureLines, durationSeconds, FrameTally, plotOrNotice } from '../capture/table.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
+import { parseMacOption } from '../manifest/values.ts';
 import { inlineScreen, type Screen } from '../terminal.ts';
 
 const drawIntervalMs = 250;
@@ -22,38 +25,37 @@ const columnsDefault = 80;
 const otherSendersMax = 5;
 
 /** @throws UsageError for options that contradict each other */
-const checkOptions = (args: Arguments, isJson: boolean): void => {
-  const isCsv = args.flag('csv');
-  const hasArrays = args.text('npz') !== undefined || args.text('mat') !== undefined;
+const checkOptions = (args: Arguments<'capture'>, isJson: boolean): void => {
+  const isCsv = args.csv;
+  const hasArrays = args.npz !== undefined || args.mat !== undefined;
   if (isCsv && isJson) throw new UsageError('--csv and --json cannot be combined');
-  if (args.flag('csi') && !isJson && !isCsv)
+  if (args.csi && !isJson && !isCsv)
     throw new UsageError('--csi requires --json or --csv; to draw the values, use --plot');
-  if (args.flag('phase') && !isCsv && !hasArrays && !(isJson && args.flag('csi')))
+  if (args.phase && !isCsv && !hasArrays && !(isJson && args.csi))
     throw new UsageError('--phase requires --csv, --npz, --mat, or --json with --csi');
-  if (args.text('out') === '-')
-    throw new UsageError('--out: expected a file, because standard output is used for the table');
+  if (args.out === '-') throw new UsageError('--out: expected a file, because standard output is used for the table');
 };
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const run = async (context: Context, args: Arguments<'capture'>): Promise<ExitCode | undefined> => {
   const { clock, cwd, output, signal } = context;
   checkOptions(args, output.json);
-  const words = [args.required('source'), ...args.list('more')];
+  const words = [args.source, ...args.more];
   const files = filesToWrite(args, words, cwd);
   const names = words.filter((word) => !files.some(({ kind, name }) => kind === 'svg' && name === word));
   const inputs = names.map((word) => resolveInput(context, word));
   const isFile = inputs.every((input) => input.isFile);
   const ended = new AbortController();
   signal.addEventListener('abort', () => ended.abort(), { once: true });
-  const forMs = args.number('for');
+  const forMs = args.for;
   const timer = forMs === undefined ? undefined : clock.after(forMs, () => ended.abort());
   const choice = (): FrameFilter | undefined => {
-    const only = args.text('only');
+    const { only } = args;
     return only === undefined ? undefined : new FrameFilter(only, clock.now());
   };
   try {
-    if (args.flag('keys')) return await showKeys(context, names, inputs, ended.signal);
-    const csv = args.flag('csv')
-      ? new CsvRows({ withCsi: args.flag('csi'), withPhases: args.flag('phase'), withFiles: names.length > 1 })
+    if (args.keys) return await showKeys(context, names, inputs, ended.signal);
+    const csv = args.csv
+      ? new CsvRows({ withCsi: args.csi, withPhases: args.phase, withFiles: names.length > 1 })
       : undefined;
     if (csv !== undefined && isFile && forMs === undefined)
       await readColumns(csv, await openInputs(inputs, context, ended.signal), ended.signal, args, choice());
@@ -100,11 +102,11 @@ const readColumns = async (
   csv: CsvRows,
   source: CsiSource,
   signal: AbortSignal,
-  args: Arguments,
+  args: Arguments<'capture'>,
   choice: FrameFilter | undefined,
 ): Promise<void> => {
-  const sender = args.mac('sender');
-  let framesRemaining = args.number('frames') ?? Number.POSITIVE_INFINITY;
+  const sender = parseMacOption('--sender', args.sender);
+  let framesRemaining = args.frames ?? Number.POSITIVE_INFINITY;
   try {
     for await (const frame of source.frames(signal)) {
       // Frames from I/Q samples always have the same columns.
@@ -132,7 +134,7 @@ interface OpenedCapture {
 
 class Capture {
   readonly #context: Context;
-  readonly #args: Arguments;
+  readonly #args: Arguments<'capture'>;
   readonly #opened: OpenedCapture;
   readonly #tally = new FrameTally();
   readonly #startMs: number;
@@ -147,14 +149,14 @@ class Capture {
   #hasFailed = false;
   #endPromise: Promise<void> | undefined;
 
-  constructor(context: Context, args: Arguments, opened: OpenedCapture) {
+  constructor(context: Context, args: Arguments<'capture'>, opened: OpenedCapture) {
     const { clock, output } = context;
     this.#context = context;
     this.#args = args;
     this.#opened = opened;
     this.#startMs = clock.elapsed();
     this.#yieldedAtMs = this.#startMs;
-    this.#sender = args.mac('sender');
+    this.#sender = parseMacOption('--sender', args.sender);
     this.#transform = createFrameTransform(args);
     this.#screen = output.interactive && opened.isTable ? inlineScreen(output) : undefined;
   }
@@ -190,7 +192,7 @@ class Capture {
   }
 
   async #read(signal: AbortSignal): Promise<void> {
-    const framesMax = this.#args.number('frames') ?? Number.POSITIVE_INFINITY;
+    const framesMax = this.#args.frames ?? Number.POSITIVE_INFINITY;
     try {
       for await (const frame of this.#opened.source.frames(signal)) {
         if (signal.aborted) return;
@@ -242,7 +244,7 @@ class Capture {
     const stats = this.#stats;
     const { paint, width } = output;
     const table = captureLines(stats, { paint, width, seconds: durationSeconds(stats, this.#firstUs) });
-    return this.#args.flag('plot') && !this.#opened.outputs.hasPicture
+    return this.#args.plot && !this.#opened.outputs.hasPicture
       ? [...table, '', ...plotOrNotice(stats, width ?? columnsDefault)]
       : table;
   }

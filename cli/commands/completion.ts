@@ -1,25 +1,22 @@
 /** `isochron completion <shell>` prints a completion script, which calls `isochron complete -- <words>`. */
+
 import { readdirSync, readFileSync } from 'node:fs';
 import { type Complete, RootCommand, script, type Command as TabCommand } from '@bomb.sh/tab';
 import { cliMainFile, cliProgramName, shellQuote } from '../../cluster/commandText.ts';
 import { clusterPaths } from '../../cluster/files/clusterFiles.ts';
 import { ClusterRecords, locateCluster } from '../../cluster/findCluster.ts';
 import { fromBase64, fromUtf8 } from '../../protocol/bytes.ts';
-import {
-  type Arguments,
-  allOptionsOf,
-  type CommandSpec,
-  type CompletionKind,
-  type Context,
-  globalOptions,
-  type OptionSpec,
-  type ValueSpec,
-} from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
+import { globalOptions } from '../manifest/globalOptions.ts';
+import { allOptionsOf, type OptionSpec } from '../manifest/spec.ts';
+import type { CompletionKind, ValueSpec } from '../manifest/values.ts';
+import { manifest } from '../manifest.ts';
 
 const program = 'isochron';
 
-export const run = async ({ output }: Context, args: Arguments): Promise<undefined> => {
-  const shell = args.required('shell');
+export const run = async ({ output }: Context, args: Arguments<'completion'>): Promise<undefined> => {
+  const { shell } = args;
   // Guard against sourcing the script twice, which would fail in bash because it declares read-only constants.
   if (shell === 'bash') output.write('if ! declare -F __isochron_complete >/dev/null; then\n');
   script(shell, program, cliInvocation());
@@ -32,11 +29,7 @@ const cliInvocation = (): string =>
 
 // ── Completion requests from the shell ──────────────────────────────────────
 
-export const complete = async (
-  context: Context,
-  args: Arguments,
-  manifest: readonly CommandSpec[],
-): Promise<undefined> => {
+export const complete = async (context: Context, args: Arguments<'complete'>): Promise<undefined> => {
   const root = new RootCommand();
   for (const option of globalOptions) addOption(root, option, context);
   for (const spec of manifest.filter(({ hidden }) => hidden !== true)) {
@@ -45,7 +38,7 @@ export const complete = async (
     for (const { name, value, variadic } of spec.args ?? [])
       command.argument(name, (complete) => offerCompletions(value, context, complete), variadic === true);
   }
-  root.parse([...args.list('words')]);
+  root.parse([...args.words]);
 };
 
 const addOption = (command: TabCommand, { name, summary, short, value }: OptionSpec, context: Context): void => {

@@ -1,8 +1,10 @@
 /** `isochron delivery` splits secrets into shares for several holders, and lets operators track their delivery. */
+
 import { callerName } from '../../cluster/connect.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
+import type { Arguments, Handler } from '../arguments.ts';
 import { create, maintainDealings, startUpgrade } from '../delivery/dealing.ts';
-import { type Action, connectServer, formatBackupId, onlyArgument, register } from '../delivery/holders.ts';
+import { connectServer, formatBackupId, onlyArgument, register } from '../delivery/holders.ts';
 import { log, nameBackup } from '../delivery/log.ts';
 import { contributeParts, removeHolder, startReshare, verifyHolders } from '../delivery/resharing.ts';
 import {
@@ -20,11 +22,11 @@ import { plain } from '../render/text.ts';
 import { confirmRisk } from '../terminal.ts';
 import { formatDuration } from '../times.ts';
 
-export const run: Action = async (context, args) => actions[args.required('action')]?.(context, args);
+export const run: Handler<'delivery'> = async (context, args) => actions[args.action](context, args);
 
 // ── Retry and profile ───────────────────────────────────────────────────────
 
-const retry: Action = async (context, args) => {
+const retry: Handler<'delivery'> = async (context, args) => {
   const id = onlyArgument(args, 'a delivery id').toLowerCase();
   const { ask } = await connectServer(context);
   const record = await ask('delivery.retry', () => ({ delivery_id: id, by: callerName() }));
@@ -32,7 +34,7 @@ const retry: Action = async (context, args) => {
   return exitCodes.ok;
 };
 
-const profile: Action = async (context) => {
+const profile: Handler<'delivery'> = async (context) => {
   const { ask } = await connectServer(context);
   let validator = '';
   const reply = await ask('delivery.profile', (name) => {
@@ -65,9 +67,9 @@ const latencyColumns: readonly TableColumn<RequestLatency>[] = [
 /** Checking every stored share can take a while. */
 const repairTimeout = { timeoutMs: 55_000 };
 
-const repair: Action = async (context, args) => {
+const repair: Handler<'delivery'> = async (context, args) => {
   const { ask } = await connectServer(context);
-  const request = { check: args.flag('check'), by: callerName() };
+  const request = { check: args.check, by: callerName() };
   const reply = await ask('delivery.repair', () => request, repairTimeout);
   const lines = reply.found.map(
     ({ problem, count, mended }) => `${count} × ${plain(problem)}${mended ? ': repaired' : ''}`,
@@ -76,9 +78,9 @@ const repair: Action = async (context, args) => {
   return reply.found.every(({ mended }) => mended) ? exitCodes.ok : exitCodes.failure;
 };
 
-const restore: Action = async (context, args) => {
+const restore: Handler<'delivery'> = async (context, args) => {
   const { output } = context;
-  const backup = args.list('what').length === 0 ? undefined : onlyArgument(args, 'a backup name');
+  const backup = args.operands.length === 0 ? undefined : onlyArgument(args, 'a backup name');
   if (backup !== undefined) {
     const question = `Replace all deliveries with those in ${backup}?`;
     if (!(await confirmRisk(context, 'delivery restore replaces all deliveries', question))) return exitCodes.failure;
@@ -105,14 +107,14 @@ const restore: Action = async (context, args) => {
 };
 
 const withResealing =
-  (action: Action): Action =>
+  (action: Handler<'delivery'>): Handler<'delivery'> =>
   async (context, args) => {
     const code = await action(context, args);
     await maintainDealings(context, args);
     return code;
   };
 
-const actions: Readonly<Record<string, Action>> = {
+const actions: Readonly<Record<Arguments<'delivery'>['action'], Handler<'delivery'>>> = {
   key: generateOrPrintKey,
   register: withResealing(register),
   create,

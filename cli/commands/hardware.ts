@@ -5,7 +5,8 @@ import { UnknownIdError, UsageError } from '../../cluster/errors.ts';
 import { gatherTimeoutMsDefault, settleRequest } from '../../cluster/status/gather.ts';
 import { captureMsMax } from '../../protocol/radio/limits.ts';
 import type { HardwareCapture, HardwareStatus } from '../../protocol/radio/verbs.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
@@ -63,13 +64,13 @@ const queryRadio = async ({ bus }: OperatorConnection, node: string, listenMs: n
   return error === undefined ? { node, heard: reception } : { node, error };
 };
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const listenMs = args.number('listen');
+export const run = async (context: Context, args: Arguments<'hardware'>): Promise<ExitCode | undefined> => {
+  const listenMs = args.listen;
   if (listenMs !== undefined && !(listenMs >= 10 && listenMs <= captureMsMax))
     throw new UsageError(`--listen: expected 10ms to ${captureMsMax / 1_000}s`);
   const connection = await connectOperator(context);
   const names = connection.nodes.filter(({ role }) => role !== 'client').map(({ name }) => name);
-  const id = args.text('id') === 'list' && !names.includes('list') ? undefined : args.text('id');
+  const id = args.id === 'list' && !names.includes('list') ? undefined : args.id;
   if (id !== undefined && !names.includes(id)) throw new UnknownIdError(id, names);
   const rows = await Promise.all(
     (id === undefined ? names : [id]).map((name) => queryRadio(connection, name, listenMs)),

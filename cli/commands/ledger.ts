@@ -1,21 +1,20 @@
 /** `isochron ledger status|show|start|stop|recover` inspects the ledger and controls how validators sync it. */
+
 import { askVerb } from '../../bus/requester.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../cluster/connect.ts';
 import { UnknownIdError, UsageError } from '../../cluster/errors.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { findReadyValidator } from '../../cluster/status/gather.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { StrategyName } from '../../protocol/ledger/config.ts';
 import type { BlockSummary, LedgerStatus } from '../../protocol/ledger/verbs.ts';
-import { type Arguments, type CommandSpec, interactiveTimeout } from '../command.ts';
+import type { Arguments, Handler } from '../arguments.ts';
+import { interactiveTimeout } from '../command.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../exitCodes.ts';
 import type { Colour, Paint } from '../output.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain, progressBar } from '../render/text.ts';
 import { showRepeatedly } from '../terminal.ts';
 import { formatDuration, timeText } from '../times.ts';
-
-type Action = CommandSpec['run'];
 
 const watchIntervalMs = 1_000;
 const barWidth = 12;
@@ -24,9 +23,9 @@ const barWidth = 12;
  * Returns the validator named in the arguments, or all validators.
  * @throws UnknownIdError; UsageError for a node that is not a validator
  */
-const selectedValidators = (connection: OperatorConnection, args: Arguments): readonly string[] => {
+const selectedValidators = (connection: OperatorConnection, args: Arguments<'ledger'>): readonly string[] => {
   const all = validatorNames(connection);
-  const what = args.text('what');
+  const what = args.operand;
   if (what === undefined) return all;
   if (!connection.nodes.some(({ name }) => name === what)) throw new UnknownIdError(what, all);
   if (!all.includes(what)) throw new UsageError(`expected a validator (${all.join(', ')}), got '${what}'`);
@@ -99,7 +98,7 @@ const columns: readonly TableColumn<Row>[] = [
   { title: 'PROGRESS', text: progressText },
 ];
 
-const status: Action = async (context, args) => {
+const status: Handler<'ledger'> = async (context, args) => {
   const { output } = context;
   const connection = await connectOperator(context);
   const validators = selectedValidators(connection, args);
@@ -115,7 +114,7 @@ const status: Action = async (context, args) => {
     ),
   });
   const poll = () => fetchStatusRows(connection, validators);
-  if (args.flag('watch')) {
+  if (args.watch) {
     await showRepeatedly(context, watchIntervalMs, { gather: poll, linesOf, documentOf });
     return undefined;
   }
@@ -147,8 +146,8 @@ const blockLines = (block: BlockSummary, paint: Paint): readonly string[] => {
   );
 };
 
-const show: Action = async (context, args) => {
-  const height = parseHeight(args.text('what')?.trim());
+const show: Handler<'ledger'> = async (context, args) => {
+  const height = parseHeight(args.operand?.trim());
   const connection = await connectOperator(context);
   const validator = await findReadyValidator(connection);
   const block = await askVerb(connection.bus, validator, 'ledger.show', height === undefined ? {} : { height });
@@ -160,12 +159,11 @@ const show: Action = async (context, args) => {
 
 /** Starts or stops sync on validators. The exit code is that of the first request that failed. */
 const controlSync =
-  (verb: 'ledger.start' | 'ledger.stop'): Action =>
+  (verb: 'ledger.start' | 'ledger.stop'): Handler<'ledger'> =>
   async (context, args) => {
     const connection = await connectOperator(context);
     const by = callerName();
-    const to = args.number('to');
-    const strategy = args.text('strategy') as StrategyName | undefined;
+    const { to, strategy } = args;
     const syncOptions = { ...(to === undefined ? {} : { to }), ...(strategy === undefined ? {} : { strategy }) };
     let code: ExitCode = exitCodes.ok;
     for (const node of selectedValidators(connection, args)) {
@@ -186,7 +184,7 @@ const controlSync =
     return code;
   };
 
-const actions: Readonly<Record<string, Action>> = {
+const actions: Readonly<Record<Arguments<'ledger'>['action'], Handler<'ledger'>>> = {
   status,
   show,
   recover: async (context, args) => (await import('./ledgerRecover.ts')).recoverLedger(context, args),
@@ -194,4 +192,4 @@ const actions: Readonly<Record<string, Action>> = {
   stop: controlSync('ledger.stop'),
 };
 
-export const run: Action = async (context, args) => actions[args.required('action')]?.(context, args);
+export const run: Handler<'ledger'> = async (context, args) => actions[args.action](context, args);

@@ -18,7 +18,8 @@ import type { Envelope } from '../../protocol/membership/envelope.ts';
 import { validatorNamesOf } from '../../protocol/membership/types.ts';
 import { nkeySigner } from '../../protocol/nkeys.ts';
 import { delay } from '../../timing/waiting.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { confirm } from '../terminal.ts';
 import { withDeputiesIfAsked } from './membership/membership.ts';
@@ -74,7 +75,7 @@ const distribute = async (bus: Bus, { present }: Membership, envelope: Envelope)
   return failures.find((failure) => failure !== undefined);
 };
 
-export const recoverLedger = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const recoverLedger = async (context: Context, args: Arguments<'ledger'>): Promise<ExitCode> => {
   const { clock, output } = context;
   const membership = await openMembership(await withDeputiesIfAsked(context, args));
   const { connection, present } = membership;

@@ -1,4 +1,5 @@
 /** `isochron mat grant|list|verify|revoke|redeal` lets operators manage admission tokens. */
+
 import { askVerb } from '../../bus/requester.ts';
 import { callerName, connectOperator, type OperatorConnection } from '../../cluster/connect.ts';
 import { UsageError } from '../../cluster/errors.ts';
@@ -8,14 +9,13 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { decodeMat } from '../../protocol/tokens/mats.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
-import type { Arguments, CommandSpec, Context } from '../command.ts';
+import type { Arguments, Handler } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
 import { timeText } from '../times.ts';
 import { withDeputiesIfAsked } from './membership/membership.ts';
-
-type Action = CommandSpec['run'];
 
 /** Threshold signing involves several validators, so it takes longer than an ordinary request. */
 const timeout = { timeoutMs: 10_000 };
@@ -24,9 +24,9 @@ const timeout = { timeoutMs: 10_000 };
  * Returns the argument without whitespace, which copying a token can introduce.
  * @throws UsageError if it is missing
  */
-const requireSubjectArgument = (args: Arguments, expected: string): string => {
-  const subject = args.text('what')?.replace(/\s/g, '');
-  if (!subject) throw new UsageError(`mat ${args.required('action')} needs ${expected}`);
+const requireSubjectArgument = (args: Arguments<'mat'>, expected: string): string => {
+  const subject = args.operand?.replace(/\s/g, '');
+  if (!subject) throw new UsageError(`mat ${args.action} needs ${expected}`);
   return subject;
 };
 
@@ -55,7 +55,7 @@ const parseGrantee = (
 const requestToken = async (
   { clock, signal }: Context,
   connection: OperatorConnection,
-  args: Arguments,
+  args: Arguments<'mat'>,
   subject: string,
 ) => {
   const { bus } = connection;
@@ -65,7 +65,7 @@ const requestToken = async (
     const { clusterHead, epoch } = await askVerb(bus, validator, 'epoch.get', {});
     // Devices derive their keys with the leader, so the leader is the first to know a pseudonym.
     const issuer = 'device' in grantee ? (clusterHead ?? validator) : validator;
-    const request = { ...grantee, epoch: args.number('epoch') ?? epoch, by: callerName() };
+    const request = { ...grantee, epoch: args.epoch ?? epoch, by: callerName() };
     try {
       return await askVerb(bus, issuer, 'mat.grant', request, timeout);
     } catch (error) {
@@ -75,7 +75,7 @@ const requestToken = async (
   }
 };
 
-const grant: Action = async (context, args) => {
+const grant: Handler<'mat'> = async (context, args) => {
   const subject = requireSubjectArgument(args, 'a device name, MAC or pseudonym');
   const reply = await requestToken(context, await connectOperator(context), args, subject);
   context.output.result(reply, () => reply.token);
@@ -86,7 +86,7 @@ const grant: Action = async (context, args) => {
   return exitCodes.ok;
 };
 
-const verify: Action = async (context, args) => {
+const verify: Handler<'mat'> = async (context, args) => {
   const token = requireSubjectArgument(args, 'a token in base64');
   const { bus, validator } = await connectValidator(context);
   const reply = await askVerb(bus, validator, 'mat.verify', { token });
@@ -110,8 +110,8 @@ const columns: readonly TableColumn<ListedToken>[] = [
   },
 ];
 
-const list: Action = async (context, args) => {
-  if (args.text('what') !== undefined) throw new UsageError('mat list takes no arguments');
+const list: Handler<'mat'> = async (context, args) => {
+  if (args.operand !== undefined) throw new UsageError('mat list takes no arguments');
   const { bus, cluster, validator } = await connectValidator(context);
   const tokens: ListedToken[] = [];
   for (let after = 0, more = true; more; ) {
@@ -128,7 +128,7 @@ const list: Action = async (context, args) => {
   return exitCodes.ok;
 };
 
-const revoke: Action = async (context, args) => {
+const revoke: Handler<'mat'> = async (context, args) => {
   const subject = requireSubjectArgument(args, 'a token, its id, a pseudonym or a device');
   const { bus, nodes, validator } = await connectValidator(context);
   const isDevice = nodes.some(({ name, role }) => name === subject && role === 'device');
@@ -176,15 +176,15 @@ const tryDecodeBase64 = (text: string): Uint8Array => {
   }
 };
 
-const redeal: Action = async (context, args) => {
+const redeal: Handler<'mat'> = async (context, args) => {
   const { globals } = context;
-  const clusterContext = { ...context, globals: { ...globals, dir: args.text('what') ?? globals.dir } };
+  const clusterContext = { ...context, globals: { ...globals, dir: args.operand ?? globals.dir } };
   return (await import('./membership/membershipChange.ts')).redeal(
     await withDeputiesIfAsked(clusterContext, args),
     args,
   );
 };
 
-const actions: Readonly<Record<string, Action>> = { grant, list, verify, revoke, redeal };
+const actions: Readonly<Record<Arguments<'mat'>['action'], Handler<'mat'>>> = { grant, list, verify, revoke, redeal };
 
-export const run: Action = async (context, args) => actions[args.required('action')]?.(context, args);
+export const run: Handler<'mat'> = async (context, args) => actions[args.action](context, args);

@@ -6,19 +6,20 @@ import { connectOperator } from '../../cluster/connect.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { refuseOverwriteError } from '../../cluster/files/read.ts';
 import { findReadyValidator } from '../../cluster/status/gather.ts';
-import { pilotDatatypes, pilotFile, pilotRecorder } from '../../hardware/iq/preamble.ts';
+import { pilotFile, pilotRecorder } from '../../hardware/iq/preamble.ts';
 import type { PilotPlan } from '../../protocol/messages.ts';
 import { featureConfigFromJson } from '../../protocol/time/featureConfig.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { count } from '../render/text.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<undefined> => {
-  const base = resolve(context.cwd, args.required('out')).replace(/\.sigmf(-meta|-data)?$/, '');
+export const run = async (context: Context, args: Arguments<'pilots'>): Promise<undefined> => {
+  const base = resolve(context.cwd, args.out).replace(/\.sigmf(-meta|-data)?$/, '');
   const [metaFile, dataFile] = [`${base}.sigmf-meta`, `${base}.sigmf-data`];
   guardAgainstOverwrite(metaFile, dataFile);
-  const plan = withSlot(await fetchPilotPlan(context), args.number('slot'));
-  const rateHz = args.number('rate') ?? rateHzDefault;
-  const datatype = pilotDatatypes.find((name) => name === args.text('type')) ?? 'ci16_le';
+  const plan = withSlot(await fetchPilotPlan(context), args.slot);
+  const rateHz = args.rate;
+  const datatype = args.type;
   const { data, meta, samples, starts } = pilotFile({ plan, rateHz, datatype });
   // The metadata file is written last, so a recording that has one is complete.
   writeFileSync(dataFile, data);
@@ -31,9 +32,6 @@ export const run = async (context: Context, args: Arguments): Promise<undefined>
     ].join('\n'),
   );
 };
-
-/** The Wi-Fi sample rate. */
-const rateHzDefault = 20_000_000;
 
 /** Fetches the plan from the running cluster, because the first leader chooses the training pattern at random. */
 const fetchPilotPlan = async (context: Context): Promise<PilotPlan> => {

@@ -6,7 +6,8 @@ import { version } from '../../runtime/version.ts';
 import { SimulationPool } from '../../simulation/pool.ts';
 import { TraceReader } from '../../simulation/traceFile.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { plain } from '../render/text.ts';
 import { findRecord, type LoadedTrace, openTrace, type SearchableRecordKind, statesAt } from '../sim/loadedTrace.ts';
@@ -14,11 +15,11 @@ import { entriesThatFit, recordColour, recordLine, replayLines } from '../sim/re
 import { type FullScreen, runFullScreen, type Screen } from '../terminal.ts';
 import { parseSimulationTime } from '../times.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const path = args.required('file');
+export const run = async (context: Context, args: Arguments<'replay'>): Promise<ExitCode | undefined> => {
+  const path = args.file;
   const file = resolve(context.cwd, path);
   try {
-    if (args.flag('verify')) return await verify(context, file);
+    if (args.verify) return await verify(context, file);
     if (context.output.interactive && context.stdin.isTTY === true) return await browse(context, file);
     return await print(context, file);
   } catch (error) {

@@ -1,4 +1,5 @@
 /** `isochron sim` simulates clusters in virtual time and reports invariant violations. */
+
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -11,8 +12,10 @@ import { type News, type Outcome, SimulationPool } from '../../simulation/pool.t
 import { parseScenario, type Scenario } from '../../simulation/scenario.ts';
 import { namedScenarios, scenarioNamed } from '../../simulation/scenarios.ts';
 import { every } from '../../timing/waiting.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
+import { randomRunsDefault } from '../manifest/defaults.ts';
 import type { Paint } from '../output.ts';
 import { wrappedTableLines } from '../render/table.ts';
 import { count, progressBar } from '../render/text.ts';
@@ -35,10 +38,10 @@ export type ScenarioRunner = Pick<SimulationPool, 'run' | 'close'>;
 
 export const run = async (
   context: Context,
-  args: Arguments,
+  args: Arguments<'sim'>,
   createPool: (threads: number) => ScenarioRunner = (threads) => new SimulationPool(threads),
 ): Promise<ExitCode | undefined> => {
-  if (args.flag('list')) return list(context);
+  if (args.list) return list(context);
   return new Simulations(context, args, createPool).run();
 };
 
@@ -57,7 +60,7 @@ const defaultTraceFile = ({ result }: CompletedRun): string =>
 
 class Simulations {
   readonly #context: Context;
-  readonly #args: Arguments;
+  readonly #args: Arguments<'sim'>;
   readonly #chosenRuns: ChosenRuns;
   readonly #pool: ScenarioRunner;
   readonly #jobs: number;
@@ -74,11 +77,11 @@ class Simulations {
   #hasEnded = false;
 
   /** @throws the errors of `chooseRuns` */
-  constructor(context: Context, args: Arguments, createPool: (threads: number) => ScenarioRunner) {
+  constructor(context: Context, args: Arguments<'sim'>, createPool: (threads: number) => ScenarioRunner) {
     this.#context = context;
     this.#args = args;
     this.#chosenRuns = chooseRuns(args, context);
-    this.#jobs = Math.min(args.number('jobs') ?? availableParallelism(), this.#chosenRuns.runs);
+    this.#jobs = Math.min(args.jobs ?? availableParallelism(), this.#chosenRuns.runs);
     this.#pool = createPool(this.#jobs);
     this.#progress = new SimulationProgress(this.#chosenRuns.runs, this.#tally);
     this.#startMs = context.clock.elapsed();
@@ -105,7 +108,7 @@ class Simulations {
       const seed = firstSeed + this.#startedCount++;
       const scenario = scenarioOf(seed);
       this.#progress.begin(seed, scenario.durationMs);
-      const job = { type: 'run', scenario, shrink: !this.#args.flag('no-shrink') } as const;
+      const job = { type: 'run', scenario, shrink: !this.#args.noShrink } as const;
       const { result, shortest } = await this.#pool.run(job, (progress) => this.#progress.update(seed, progress));
       this.#finish(seed, { result, ...(shortest && { shortest }) });
       this.#showInOrder();
@@ -146,8 +149,8 @@ class Simulations {
   async #writeFiles(): Promise<void> {
     const { cwd } = this.#context;
     const failed = this.#firstFailed;
-    const out = this.#args.text('out');
-    const file = this.#args.text('trace') ?? (failed && defaultTraceFile(failed));
+    const out = this.#args.out;
+    const file = this.#args.trace ?? (failed && defaultTraceFile(failed));
     const scenario = failed?.shortest ?? failed?.result.scenario;
     if (out !== undefined && scenario !== undefined) {
       writeFileSync(resolve(cwd, out), `${scenarioJson(scenario)}\n`);
@@ -191,20 +194,20 @@ class Simulations {
 // ── Choosing scenarios ──────────────────────────────────────────────────────
 
 /** @throws UsageError, FileError naming the invalid field, ScenarioError */
-export const chooseRuns = (args: Arguments, { random, cwd }: Pick<Context, 'random' | 'cwd'>): ChosenRuns => {
+export const chooseRuns = (args: Arguments<'sim'>, { random, cwd }: Pick<Context, 'random' | 'cwd'>): ChosenRuns => {
   const overrides = overridesOf(args);
-  const requestedScenario = args.text('scenario');
-  const runs = args.number('runs') ?? (requestedScenario === undefined ? randomRunsDefault : 1);
+  const requestedScenario = args.scenario;
+  const runs = args.runs ?? (requestedScenario === undefined ? randomRunsDefault : 1);
   const randomSeed = Math.floor(random.fraction() * randomSeedMax);
   const again = (seed: number) => reproductionArgs(args, seed);
   if (requestedScenario !== undefined && isFile(requestedScenario)) {
     const scenario = withFileErrors(requestedScenario, () =>
       parseScenario(withOverrides(readJson(resolve(cwd, requestedScenario)), overrides)),
     );
-    const firstSeed = args.number('seed') ?? scenario.seed;
+    const firstSeed = args.seed ?? scenario.seed;
     return { firstSeed, runs, again, scenarioOf: (seed) => ({ ...scenario, seed }) };
   }
-  const firstSeed = args.number('seed') ?? randomSeed;
+  const firstSeed = args.seed ?? randomSeed;
   if (requestedScenario === undefined)
     return { firstSeed, runs, again, scenarioOf: (seed) => drawScenario(seed, overrides) };
   // An unknown or invalid scenario fails here rather than in the first run.
@@ -221,7 +224,6 @@ export interface ChosenRuns {
   readonly again: (seed: number) => readonly string[];
 }
 
-const randomRunsDefault = 20;
 /** The upper bound for random seeds, which keeps them short. */
 const randomSeedMax = 1_000_000;
 const hourMs = 3_600_000;
@@ -230,14 +232,12 @@ const minuteMs = 60_000;
 /** Options that override fields of the scenario. */
 type Overrides = Partial<Pick<Scenario, 'validators' | 'devices' | 'durationMs' | 'preset'>>;
 
-const overridesOf = (args: Arguments): Overrides => {
-  const hours = args.number('hours');
-  const minutes = args.number('minutes');
+const overridesOf = (args: Arguments<'sim'>): Overrides => {
+  const { hours, minutes } = args;
   const durationMs = (hours ?? 0) * hourMs + (minutes ?? 0) * minuteMs;
   if ((hours !== undefined || minutes !== undefined) && durationMs === 0)
     throw new UsageError('--hours and --minutes must add up to more than 0');
-  const [validators, devices] = [args.number('validators'), args.number('devices')];
-  const preset = args.text('preset') as Scenario['preset'] | undefined;
+  const { validators, devices, preset } = args;
   return {
     ...(validators === undefined ? {} : { validators }),
     ...(devices === undefined ? {} : { devices }),
@@ -256,12 +256,12 @@ const withOverrides = (json: unknown, overrides: Overrides): unknown =>
 /** The options that affect a run's result. Others, such as `--jobs`, are left out of the reproduction command. */
 const reproducedOptions = ['scenario', 'hours', 'minutes', 'validators', 'devices', 'preset'] as const;
 
-const reproductionArgs = (args: Arguments, seed: number): readonly string[] => {
+const reproductionArgs = (args: Arguments<'sim'>, seed: number): readonly string[] => {
   const options = reproducedOptions.flatMap((name) => {
-    const value = args.text(name) ?? args.number(name);
+    const value = args[name];
     return value === undefined ? [] : [`--${name}`, String(value)];
   });
-  return ['sim', ...options, '--seed', String(seed), ...(args.text('scenario') === undefined ? ['--runs', '1'] : [])];
+  return ['sim', ...options, '--seed', String(seed), ...(args.scenario === undefined ? ['--runs', '1'] : [])];
 };
 
 // ── Progress ────────────────────────────────────────────────────────────────

@@ -2,6 +2,7 @@
  * `isochron delivery create` splits a secret locally. The secret leaves this machine only as shares encrypted for their
  * holders.
  */
+
 import { existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Dealer, type HolderKey } from '../../client/delivery/dealer.ts';
@@ -15,11 +16,11 @@ import { secretBytesMax } from '../../protocol/delivery/limits.ts';
 import { fingerprintOf } from '../../protocol/delivery/signed.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments, Handler } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { confirmRisk } from '../terminal.ts';
 import {
-  type Action,
   connectServer,
   loadAdministratorKey,
   onlyArgument,
@@ -44,7 +45,7 @@ const confirmUnsigned = (context: Context, keys: readonly HolderKey[]): Promise<
 };
 
 /** Creates a dealer that signs as the administrator if that key is available, and as the operator otherwise. */
-export const createDealer = (context: Context, args: Arguments, connection: ServerConnection): Dealer => {
+export const createDealer = (context: Context, args: Arguments<'delivery'>, connection: ServerConnection): Dealer => {
   const { ask, dir, login } = connection;
   const { clock, random } = context;
   const { cluster, systemKey } = readClusterFiles(dir).config;
@@ -82,10 +83,10 @@ const readSecret = (file: string): Uint8Array => {
   return secret;
 };
 
-export const create: Action = async (context, args) => {
+export const create: Handler<'delivery'> = async (context, args) => {
   const file = resolve(context.cwd, onlyArgument(args, 'the file that contains the secret'));
   const to = parseRecipients(args);
-  const threshold = args.number('threshold');
+  const { threshold } = args;
   if (to.length === 0 || threshold === undefined)
     throw new UsageError('delivery create needs --threshold <number> and --to <client>,<client>,…');
   const secret = readSecret(file);
@@ -114,7 +115,7 @@ export const create: Action = async (context, args) => {
       `only the validators vouch for the administrator signature on the key for ${holdersWithStanding('claimed')}; compare the fingerprint with the one the holder gets from 'isochron delivery key', then register the key again`,
     );
   // The backup is named after the result is printed, so that the user knows the secret was shared even if naming fails.
-  const name = args.text('name')?.trim();
+  const name = args.name?.trim();
   if (name !== undefined)
     await connection.ask('delivery.name', () => ({ backup_id: backupId, name, by: callerName() }));
   return exitCodes.ok;
@@ -124,7 +125,7 @@ export const create: Action = async (context, args) => {
  * Re-encrypts or deletes the locally stored shares (dealings). It runs after commands that may have changed a key or
  * confirmed deliveries.
  */
-export const maintainDealings = async (context: Context, args: Arguments): Promise<void> => {
+export const maintainDealings = async (context: Context, args: Arguments<'delivery'>): Promise<void> => {
   const { output } = context;
   try {
     if (!existsSync(join(findCluster(context).dir, 'keys', 'dealings'))) return;
@@ -137,7 +138,7 @@ export const maintainDealings = async (context: Context, args: Arguments): Promi
 };
 
 /** Migrates shares stored by earlier versions to the current end-to-end encrypted format. */
-export const startUpgrade: Action = async (context) => {
+export const startUpgrade: Handler<'delivery'> = async (context) => {
   const { output } = context;
   const risk = 'delivery upgrade deletes the backups on all validators';
   const question = 'Encrypt all shares for their holders, and delete the backups that contain unencrypted shares?';

@@ -7,7 +7,8 @@ import { readText } from '../../cluster/files/read.ts';
 import type { Share } from '../../protocol/delivery/limits.ts';
 import { firstShareIn } from '../../protocol/delivery/share.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 
 const ownerOnlyMode = 0o600;
 
@@ -15,9 +16,9 @@ const ownerOnlyMode = 0o600;
  * Returns the absolute path given with `-o`.
  * @throws UsageError if it is missing
  */
-export const requireOutputPath = ({ cwd }: Context, args: Arguments): string => {
-  const file = args.text('output');
-  const action = args.required('action');
+export const requireOutputPath = ({ cwd }: Context, args: Arguments<'delivery'>): string => {
+  const file = args.output;
+  const { action } = args;
   if (file === undefined) throw new UsageError(`delivery ${action} needs -o <file>`);
   if (file === '-')
     throw new UsageError('-o: expected a file (delivery combine also accepts a pipe, such as /dev/stdout)');

@@ -1,4 +1,5 @@
 /** `isochron delivery register`, and the connection that operator commands use to reach the delivery service. */
+
 import { existsSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { RemoteError } from '../../bus/errors.ts';
@@ -18,13 +19,12 @@ import type { Approval } from '../../protocol/delivery/verbs.ts';
 import { Members, type Snapshot } from '../../protocol/membership/types.ts';
 import { nkeySigner } from '../../protocol/nkeys.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
-import type { Arguments, CommandSpec, Context } from '../command.ts';
+import type { Arguments, Handler } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { plain } from '../render/text.ts';
 import { confirmRisk } from '../terminal.ts';
 import { assertNotExists, requireOutputPath, writeSecret } from './files.ts';
-
-export type Action = CommandSpec['run'];
 
 /** @throws UsageError if the text is not a valid client name */
 export const parseClientName = (text: string): string => {
@@ -34,18 +34,18 @@ export const parseClientName = (text: string): string => {
 };
 
 /** Returns the clients listed in `--to`. */
-export const parseRecipients = (args: Arguments): readonly string[] =>
-  (args.text('to')?.split(',') ?? []).filter((name) => name.trim() !== '').map(parseClientName);
+export const parseRecipients = (args: Arguments<'delivery'>): readonly string[] =>
+  (args.to?.split(',') ?? []).filter((name) => name.trim() !== '').map(parseClientName);
 
 /** Registers a holder's public key, generates a key for the holder, or signs the key that is already registered. */
-export const register: Action = async (context, args) => {
+export const register: Handler<'delivery'> = async (context, args) => {
   const clientId = parseClientName(onlyArgument(args, 'a client name'));
-  const line = args.text('key');
-  if (line !== undefined && args.text('output') !== undefined)
+  const line = args.key;
+  if (line !== undefined && args.output !== undefined)
     throw new UsageError(
       'delivery register takes --key or -o, not both: --key registers an existing key, and -o generates one',
     );
-  if (line === undefined && args.text('output') === undefined) return confirmKey(context, args, clientId);
+  if (line === undefined && args.output === undefined) return confirmKey(context, args, clientId);
   const file = line === undefined ? requireOutputPath(context, args) : undefined;
   if (file !== undefined) assertNotExists(file);
   const secret = context.random.bytes(keyBytes);
@@ -60,7 +60,7 @@ export const register: Action = async (context, args) => {
   const request = {
     client_id: clientId,
     public_key,
-    replace: args.flag('replace'),
+    replace: args.replace,
     by: callerName(),
     ...(approval === undefined ? {} : { approval }),
   };
@@ -112,7 +112,7 @@ export const formatBackupId = (id: string, names: Readonly<Record<string, string
   names[id] === undefined ? id : `${id} (${plain(names[id])})`;
 
 /** Signs a client's existing key, which an operator registered or a former administrator signed. */
-const confirmKey = async (context: Context, args: Arguments, clientId: string): Promise<ExitCode> => {
+const confirmKey = async (context: Context, args: Arguments<'delivery'>, clientId: string): Promise<ExitCode> => {
   const { output } = context;
   const connection = await connectServer(context);
   const { ask, cluster, dir } = connection;
@@ -176,11 +176,11 @@ export const connectServer = async (context: Context): Promise<ServerConnection>
  */
 export const loadAdministratorKey = (
   { clock, cwd }: Context,
-  args: Arguments,
+  args: Arguments<'delivery'>,
   { dir }: Pick<ServerConnection, 'dir'>,
 ): Administrator | undefined => {
   const { key, membership } = clusterPaths(dir);
-  const keyFile = args.text('admin-key');
+  const keyFile = args.adminKey;
   if (keyFile === undefined && !existsSync(key('admin'))) return undefined;
   const { envelope, snapshot } = readMembership(membership, readClusterFiles(dir).config);
   const { peerId, validToNs } = snapshot.adminProof;
@@ -191,7 +191,7 @@ export const loadAdministratorKey = (
   const admin = proof === undefined ? loadedAdmin : { ...loadedAdmin, proof };
   if (keyFile !== undefined) return admin;
   const isAuthorised = peerId === admin.publicKey && Number(validToNs / 1_000_000n) > clock.now();
-  return isAuthorised || args.flag('replace') ? admin : undefined;
+  return isAuthorised || args.replace ? admin : undefined;
 };
 
 /** Retries last long enough for another validator to take over the delivery service. */
@@ -201,9 +201,9 @@ const retryBudget = { retries: 0, totalMs: 10_000 };
  * Returns the only argument after the subcommand.
  * @throws UsageError if it is missing or there are more
  */
-export const onlyArgument = (args: Arguments, what: string): string => {
-  const [first, second] = args.list('what');
-  const action = args.required('action');
+export const onlyArgument = (args: Arguments<'delivery'>, what: string): string => {
+  const [first, second] = args.operands;
+  const { action } = args;
   if (first === undefined) throw new UsageError(`delivery ${action} needs ${what}`);
   if (second !== undefined) throw new UsageError(`delivery ${action} takes only ${what}, but also got '${second}'`);
   return first;

@@ -1,4 +1,5 @@
 /** `isochron delivery log` shows the audit log of shared secrets, and `delivery name` labels a backup. */
+
 import { existsSync, readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { deliveryTablesName } from '../../actors/delivery/storage/schema.ts';
@@ -10,23 +11,24 @@ import { nodePaths } from '../../cluster/files/nodeFiles.ts';
 import { findCluster } from '../../cluster/findCluster.ts';
 import type { DeliveryEvent } from '../../protocol/delivery/verbs.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
+import type { Handler } from '../arguments.ts';
 import type { Context } from '../command.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
 import { dateTimeText, parseSince } from '../times.ts';
-import { type Action, connectServer, parseClientName } from './holders.ts';
+import { connectServer, parseClientName } from './holders.ts';
 import { parseBackupId } from './status.ts';
 
 type LogQuery = VerbRequest<'delivery.log'>;
 
-export const log: Action = async (context, args) => {
-  const [what, extraArgument] = args.list('what');
+export const log: Handler<'delivery'> = async (context, args) => {
+  const [what, extraArgument] = args.operands;
   if (extraArgument !== undefined)
     throw new UsageError(`delivery log takes only one backup or file, but also got '${extraArgument}'`);
   const file = what === undefined ? undefined : resolve(context.cwd, what);
   const isFile = file !== undefined && existsSync(file);
-  const [client, since] = [args.text('client'), args.text('since')];
+  const { client, since } = args;
   const query: LogQuery = {
     ...(client === undefined ? {} : { client_id: parseClientName(client) }),
     ...(what === undefined || isFile
@@ -81,8 +83,8 @@ const columns: readonly TableColumn<DeliveryEvent>[] = [
   },
 ];
 
-export const nameBackup: Action = async (context, args) => {
-  const [id, ...words] = args.list('what');
+export const nameBackup: Handler<'delivery'> = async (context, args) => {
+  const [id, ...words] = args.operands;
   if (id === undefined || words.length !== 1)
     throw new UsageError("delivery name needs a backup id and a name: delivery name <backup> 'vault key'");
   const backup_id = parseBackupId(id);

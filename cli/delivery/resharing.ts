@@ -1,18 +1,19 @@
 /** `isochron delivery reshare|contribute|verify|remove` manage the set of holders of a secret. */
+
 import { resolve } from 'node:path';
 import type { HolderKey } from '../../client/delivery/dealer.ts';
 import { callerName } from '../../cluster/connect.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { fingerprintOf } from '../../protocol/delivery/signed.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments, Handler } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { confirmRisk } from '../terminal.ts';
 import { dateTimeText } from '../times.ts';
 import { createDealer } from './dealing.ts';
 import { readSingleShare } from './files.ts';
 import {
-  type Action,
   connectServer,
   formatBackupId,
   loadAdministratorKey,
@@ -24,10 +25,10 @@ import {
 import { connectHolder } from './shares.ts';
 import { parseBackupId } from './status.ts';
 
-export const startReshare: Action = async (context, args) => {
+export const startReshare: Handler<'delivery'> = async (context, args) => {
   const backup_id = parseBackupId(onlyArgument(args, 'a backup id'));
   const to = parseRecipients(args);
-  const threshold = args.number('threshold');
+  const { threshold } = args;
   if ((to.length === 0) !== (threshold === undefined))
     throw new UsageError(
       'delivery reshare needs both --threshold <number> and --to <client>,<client>,…, or neither (to show progress)',
@@ -36,11 +37,10 @@ export const startReshare: Action = async (context, args) => {
   const request = {
     backup_id,
     by: callerName(),
-    ...(args.flag('cancel') ? { cancel: true } : {}),
+    ...(args.cancel ? { cancel: true } : {}),
     ...(threshold === undefined ? {} : { threshold, to }),
   };
-  const isSigned =
-    !args.flag('cancel') && (await signHolderSet(context, args, connection, backup_id, { threshold, to }));
+  const isSigned = !args.cancel && (await signHolderSet(context, args, connection, backup_id, { threshold, to }));
   const reply = await connection.ask('delivery.reshare', () => (isSigned ? { backup_id } : request));
   const { output } = context;
   output.result(reply, () => output.hint(reshareText(reply)));
@@ -62,7 +62,7 @@ interface ResharePlan {
  */
 const signHolderSet = async (
   context: Context,
-  args: Arguments,
+  args: Arguments<'delivery'>,
   connection: ServerConnection,
   backupId: string,
   plan: ResharePlan,
@@ -115,10 +115,10 @@ const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
   ].join('\n');
 };
 
-export const contributeParts: Action = async (context, args) => {
+export const contributeParts: Handler<'delivery'> = async (context, args) => {
   const file = resolve(context.cwd, onlyArgument(args, 'a share file'));
   const share = readSingleShare(context, file);
-  if (args.list('server').length === 0) await signPendingReshare(context, args, share.backupId);
+  if (args.server.length === 0) await signPendingReshare(context, args, share.backupId);
   const client = await connectHolder(context, args);
   const reply = await client.contribute(
     share,
@@ -145,13 +145,13 @@ export const contributeParts: Action = async (context, args) => {
 };
 
 /** Signs a resharing started by an earlier version, using the administrator key in the cluster directory. */
-const signPendingReshare = async (context: Context, args: Arguments, backupId: string): Promise<void> => {
+const signPendingReshare = async (context: Context, args: Arguments<'delivery'>, backupId: string): Promise<void> => {
   const connection = await connectServer(context);
   await signHolderSet(context, args, connection, backupId, { threshold: undefined, to: [] });
 };
 
-export const verifyHolders: Action = async (context, args) => {
-  const hasBackupId = args.list('what').length > 0;
+export const verifyHolders: Handler<'delivery'> = async (context, args) => {
+  const hasBackupId = args.operands.length > 0;
   const request = {
     ...(hasBackupId ? { backup_id: parseBackupId(onlyArgument(args, 'a backup id')) } : {}),
     by: callerName(),
@@ -167,7 +167,7 @@ export const verifyHolders: Action = async (context, args) => {
   return exitCodes.ok;
 };
 
-export const removeHolder: Action = async (context, args) => {
+export const removeHolder: Handler<'delivery'> = async (context, args) => {
   const clientId = parseClientName(onlyArgument(args, 'a client name'));
   const risk = 'delivery remove revokes a holder, and only an administrator can undo it';
   if (!(await confirmRisk(context, risk, `Stop delivering shares to ${clientId}?`))) return exitCodes.failure;

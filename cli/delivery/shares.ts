@@ -1,4 +1,5 @@
 /** The commands that holders run: `isochron delivery key|request|confirm|check|print|combine`. */
+
 import { existsSync, realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { DeliveryClient, type DeliveryClientOptions } from '../../client/delivery/client.ts';
@@ -22,25 +23,26 @@ import { combineShares, isIntact, shareSummary, sharesFromText, shareToText } fr
 import { fingerprintOf } from '../../protocol/delivery/signed.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { plain } from '../../protocol/text.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments, Handler } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { caFileOf } from '../loginOptions.ts';
 import { askNewPassphrase, askPassphrase } from '../passphrase.ts';
 import { assertNotExists, isPipe, readAndParse, readSingleShare, requireOutputPath, writeSecret } from './files.ts';
-import { type Action, connectServer, onlyArgument } from './holders.ts';
+import { connectServer, onlyArgument } from './holders.ts';
 import { renderSharePage } from './paper.ts';
 
 // ── The key ─────────────────────────────────────────────────────────────────
 
 /** Generates a key, or prints the public key of an existing one. */
-export const generateOrPrintKey: Action = async (context, args) => {
+export const generateOrPrintKey: Handler<'delivery'> = async (context, args) => {
   const { output, random } = context;
   const lineOf = (secret: Uint8Array): string => {
     const publicKey = openCurve().publicKey(secret);
     output.message(`fingerprint ${fingerprintOf(publicKey)}`);
     return publicKeyToLine(publicKey);
   };
-  if (args.list('what').length > 0) {
+  if (args.operands.length > 0) {
     const file = resolve(context.cwd, onlyArgument(args, 'a key file'));
     const line = lineOf((await readKey(context, file)).secret);
     output.result({ key: line, file }, () => line);
@@ -62,6 +64,12 @@ export const generateOrPrintKey: Action = async (context, args) => {
   return exitCodes.ok;
 };
 
+/** @throws UsageError if `--as` is missing */
+const requireKeyFile = (args: Arguments<'delivery'>): string => {
+  if (args.as === undefined) throw new UsageError(`delivery ${args.action} needs --as <key>`);
+  return args.as;
+};
+
 const readKey = async (context: Context, file: string): Promise<DeliveryKey> => {
   const passphrase = isLockedKey(readText(file)) ? await askPassphrase(context, file) : undefined;
   return readAndParse(file, (text) => keyFromText(text, 'key', passphrase));
@@ -73,17 +81,16 @@ const readKey = async (context: Context, file: string): Promise<DeliveryKey> => 
  * Connects with the key from `--as`, either to the endpoints given with `--server` or through the local cluster
  * directory.
  */
-export const connectHolder = async (context: Context, args: Arguments): Promise<DeliveryClient> => {
+export const connectHolder = async (context: Context, args: Arguments<'delivery'>): Promise<DeliveryClient> => {
   const { clock, cwd, onExit, output, random } = context;
-  const file = args.text('as');
-  if (file === undefined) throw new UsageError(`delivery ${args.required('action')} needs --as <key>`);
-  const servers = args.list('server');
+  const file = requireKeyFile(args);
+  const servers = args.server;
   const holderKey = await readKey(context, resolve(cwd, file));
   const options: DeliveryClientOptions =
     servers.length === 0
       ? await clusterClientOptions(context, holderKey)
       : { key: holderKey, transport: endpointTransport(context, args, servers) };
-  const systemKey = options.key.systemKey ?? args.text('system-key');
+  const systemKey = options.key.systemKey ?? args.systemKey;
   const client = new DeliveryClient({
     ...options,
     key: { ...options.key, systemKey },
@@ -109,7 +116,7 @@ const clusterClientOptions = async (context: Context, holderKey: DeliveryKey): P
   return { key: { ...holderKey, validators: server.validators, systemKey }, transport: createBusTransport(bus, names) };
 };
 
-const endpointTransport = ({ cwd, globals }: Context, args: Arguments, servers: readonly string[]) => {
+const endpointTransport = ({ cwd, globals }: Context, args: Arguments<'delivery'>, servers: readonly string[]) => {
   const caFile = caFileOf(globals, args);
   const trust = caFile === undefined ? {} : { ca: readText(resolve(cwd, caFile)) };
   const [first = ''] = servers;
@@ -127,7 +134,7 @@ const endpointTransport = ({ cwd, globals }: Context, args: Arguments, servers: 
     : overRest(servers, trust);
 };
 
-export const requestShare: Action = async (context, args) => {
+export const requestShare: Handler<'delivery'> = async (context, args) => {
   const { output, signal } = context;
   const backupId = onlyArgument(args, 'a backup id').toLowerCase();
   if (!/^[0-9a-f]{32}$/.test(backupId)) throw new UsageError(`expected a backup id (32 hex digits), got '${backupId}'`);
@@ -146,8 +153,12 @@ export const requestShare: Action = async (context, args) => {
 };
 
 /** Saves the system key in the key file, so that `contribute` knows which administrators to trust. */
-const rememberSystemKey = ({ cwd, output }: Context, args: Arguments, { systemKey }: DeliveryClient): void => {
-  const file = resolve(cwd, args.required('as'));
+const rememberSystemKey = (
+  { cwd, output }: Context,
+  args: Arguments<'delivery'>,
+  { systemKey }: DeliveryClient,
+): void => {
+  const file = resolve(cwd, requireKeyFile(args));
   if (systemKey === undefined || isPipe(file)) return;
   const text = readText(file);
   if (text.includes('"system_key"')) return;
@@ -178,7 +189,7 @@ const toShareJson = ({ backupId, index, threshold, total }: Share) => ({
   total,
 });
 
-export const confirmShare: Action = async (context, args) => {
+export const confirmShare: Handler<'delivery'> = async (context, args) => {
   const file = resolve(context.cwd, onlyArgument(args, 'a share file'));
   const share = readSingleShare(context, file);
   const client = await connectHolder(context, args);
@@ -190,9 +201,9 @@ export const confirmShare: Action = async (context, args) => {
 
 // ── Offline commands ────────────────────────────────────────────────────────
 
-const shareFileArguments = (args: Arguments): readonly string[] => {
-  const names = args.list('what');
-  if (names.length === 0) throw new UsageError(`delivery ${args.required('action')} needs one or more share files`);
+const shareFileArguments = (args: Arguments<'delivery'>): readonly string[] => {
+  const names = args.operands;
+  if (names.length === 0) throw new UsageError(`delivery ${args.action} needs one or more share files`);
   return names;
 };
 
@@ -229,7 +240,7 @@ const throwLast = (output: Context['output'], failures: readonly IsochronError[]
   if (last !== undefined) throw last;
 };
 
-export const checkShares: Action = async ({ cwd, output }, args) => {
+export const checkShares: Handler<'delivery'> = async ({ cwd, output }, args) => {
   const { failures, shares } = readShares(cwd, shareFileArguments(args));
   for (const { name, share } of shares)
     output.result({ file: name, ...toShareJson(share) }, () => `${plain(name)}: ${shareSummary(share)}`);
@@ -237,7 +248,7 @@ export const checkShares: Action = async ({ cwd, output }, args) => {
   return exitCodes.ok;
 };
 
-export const printShare: Action = async (context, args) => {
+export const printShare: Handler<'delivery'> = async (context, args) => {
   const file = requireOutputPath(context, args);
   const name = onlyArgument(args, 'a share file');
   const share = readSingleShare(context, resolve(context.cwd, name));
@@ -265,7 +276,7 @@ const sufficientShares = (candidates: readonly NamedShare[]): readonly NamedShar
  * Recovers the secret from share files. Damaged, duplicate and unrelated shares are skipped with a warning if enough
  * others remain.
  */
-export const combine: Action = async (context, args) => {
+export const combine: Handler<'delivery'> = async (context, args) => {
   const { cwd, output } = context;
   const file = requireOutputPath(context, args);
   const { failures, shares } = readShares(cwd, shareFileArguments(args));

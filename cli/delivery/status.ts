@@ -1,15 +1,17 @@
 /** `isochron delivery status|holders` show the progress of deliveries and who holds shares. */
+
 import { askVerb } from '../../bus/requester.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { deliveriesListedMax } from '../../protocol/delivery/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
+import type { Handler } from '../arguments.ts';
 import type { Context } from '../command.ts';
 import { exitCodes } from '../exitCodes.ts';
 import type { Colour } from '../output.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
 import { dateTimeText } from '../times.ts';
-import { type Action, connectServer, onlyArgument, parseClientName, type ServerConnection } from './holders.ts';
+import { connectServer, onlyArgument, parseClientName, type ServerConnection } from './holders.ts';
 
 type Filter = Pick<VerbRequest<'delivery.list'>, 'status' | 'overdue'>;
 
@@ -23,11 +25,10 @@ const filters = {
 
 const noFilter: readonly Filter[] = [{}];
 
-export const status: Action = async (context, args) => {
-  const [id] = args.list('what');
+export const status: Handler<'delivery'> = async (context, args) => {
+  const [id] = args.operands;
   const idOf = (): string => parseBackupId(onlyArgument(args, 'a delivery id or backup id'), 'a delivery or a backup');
-  const client = args.text('client');
-  const state = args.text('state') as keyof typeof filters | undefined;
+  const { client, state } = args;
   const selection = {
     ...(id === undefined ? {} : { id: idOf() }),
     ...(client === undefined ? {} : { client_id: parseClientName(client) }),
@@ -39,16 +40,16 @@ export const status: Action = async (context, args) => {
     do {
       const from = {
         ...(before === undefined ? {} : { before }),
-        ...(args.flag('all') ? { limit: deliveriesListedMax } : {}),
+        ...(args.all ? { limit: deliveriesListedMax } : {}),
       };
       const page = await ask('delivery.list', () => ({ ...selection, ...filter, ...from }));
       pages.push(page);
-      before = args.flag('all') ? page.next : undefined;
+      before = args.all ? page.next : undefined;
     } while (before !== undefined);
   }
   const last = pages.at(-1);
   const deliveries = pages.flatMap((page) => page.deliveries);
-  const isComplete = args.flag('all') || pages.every(({ next }) => next === undefined);
+  const isComplete = args.all || pages.every(({ next }) => next === undefined);
   const { output } = context;
   const names = Object.assign({}, ...pages.map((page) => page.names));
   output.result({ ...last, deliveries, names }, () => {
@@ -129,7 +130,7 @@ const historyColumns: readonly TableColumn<Step>[] = [
 
 // ── Holders ─────────────────────────────────────────────────────────────────
 
-export const showHolders: Action = async (context) => {
+export const showHolders: Handler<'delivery'> = async (context) => {
   const found = await fetchAllHolders(await connectServer(context));
   const { output } = context;
   output.result({ holders: found }, () =>

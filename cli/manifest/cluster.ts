@@ -1,5 +1,7 @@
 /** Commands that create and run clusters. */
-import { choice, countBetween, duration, type OptionSpec, text, type UngroupedSpec } from '../command.ts';
+import { detachTimeoutMsDefault } from './defaults.ts';
+import type { CommandSpec, OptionSpec } from './spec.ts';
+import { choice, countBetween, duration, text } from './values.ts';
 
 /** Maximum number of validators. A validator's rank is one byte, and 0 is reserved. */
 const validatorsMax = 255;
@@ -16,14 +18,14 @@ export const presetOption = {
   value: choice('lab', 'field'),
 } as const satisfies Partial<OptionSpec>;
 
-export const dnsServerOption: OptionSpec = {
+export const dnsServerOption = {
   name: 'dns-server',
   summary: 'use this DNS server instead of the system resolvers; may be repeated',
   value: text('address'),
   repeatable: true,
-};
+} as const satisfies OptionSpec;
 
-export const clusterCommands: readonly UngroupedSpec[] = [
+export const clusterCommands = [
   {
     name: 'init',
     summary: 'generate keys and configuration for a new cluster',
@@ -98,7 +100,6 @@ export const clusterCommands: readonly UngroupedSpec[] = [
       'isochron init drift --epoch-duration 10s --set epochTolerance=2':
         'use longer epochs and tolerate more clock drift',
     },
-    run: async (context, args) => (await import('../commands/cluster/init.ts')).run(context, args),
   },
   {
     name: 'up',
@@ -112,7 +113,7 @@ export const clusterCommands: readonly UngroupedSpec[] = [
       { name: 'wait', summary: 'with -d only: wait until all nodes agree on an epoch' },
       {
         name: 'timeout',
-        summary: 'with -d only: stop the cluster and exit 5 if the wait takes longer than this (default: 60s)',
+        summary: `with -d only: stop the cluster and exit 5 if the wait takes longer than this (default: ${detachTimeoutMsDefault / 1_000}s)`,
         value: duration,
       },
       { name: 'for', summary: 'how long to run the cluster once it is ready', value: duration },
@@ -139,7 +140,6 @@ export const clusterCommands: readonly UngroupedSpec[] = [
       'isochron up --json --for 30s': 'run for 30 seconds and report readiness as JSON',
     },
     endsBySignal: true,
-    run: async (context, args) => (await import('../commands/cluster/up.ts')).run(context, args),
   },
   {
     name: 'down',
@@ -151,7 +151,6 @@ export const clusterCommands: readonly UngroupedSpec[] = [
       { name: 'timeout', summary: 'how long to wait for the cluster to stop', value: duration, default: '30s' },
     ],
     examples: { 'isochron down': 'stop the only running cluster' },
-    run: async (context, args) => (await import('../commands/cluster/down.ts')).down(context, args),
   },
   {
     name: 'ls',
@@ -162,7 +161,6 @@ export const clusterCommands: readonly UngroupedSpec[] = [
     args: [],
     options: [],
     examples: { 'isochron ls': 'look up a cluster directory for --dir' },
-    run: async (context) => (await import('../commands/cluster/down.ts')).ls(context),
   },
   {
     name: 'node',
@@ -196,7 +194,6 @@ export const clusterCommands: readonly UngroupedSpec[] = [
       'isochron node device-1 --udp 192.168.1.255:4210': 'receive beacons over UDP while NATS is unreachable',
     },
     endsBySignal: true,
-    run: async (context, args) => (await import('../commands/cluster/node.ts')).run(context, args),
   },
   {
     name: 'join',
@@ -234,7 +231,7 @@ export const clusterCommands: readonly UngroupedSpec[] = [
         value: text('file', 'file'),
       },
       { name: 'mac', summary: "MAC address of the device's radio (default: random)", value: text('mac') },
-      { ...presetOption, summary: 'preset to use until the device has joined (default: lab)' },
+      { ...presetOption, summary: 'preset to use until the device has joined', default: 'lab' },
       {
         name: 'set',
         summary: 'override a cluster parameter for this node; may be repeated',
@@ -246,6 +243,5 @@ export const clusterCommands: readonly UngroupedSpec[] = [
       'isochron join device-9 --system-pubkey UABC… --bootstrap example.com':
         'prepare a device that discovers its cluster through DNS',
     },
-    run: async (context, args) => (await import('../commands/membership/join.ts')).run(context, args),
   },
-];
+] as const satisfies readonly CommandSpec[];

@@ -1,38 +1,32 @@
 /** Commands that start, stop and send events to nodes and actors. */
-import {
-  type ArgumentSpec,
-  type CommandSpec,
-  duration,
-  type OptionSpec,
-  text,
-  type UngroupedSpec,
-} from '../command.ts';
-import type { ControlAction } from '../commands/actors/control.ts';
-import { keyOption, requiredId } from './shared.ts';
 
-const idsArgument: ArgumentSpec = {
+import { startTimeoutMsDefault } from './defaults.ts';
+import { keyOption, requiredId } from './shared.ts';
+import type { ArgumentSpec, CommandSpec, OptionSpec } from './spec.ts';
+import { duration, text } from './values.ts';
+
+const idsArgument = {
   name: 'ids',
   summary: 'nodes (validator-1) or actors (validator-1/election)',
   variadic: true,
   value: text('id', 'node'),
-};
+} as const satisfies ArgumentSpec;
 
 const auditNote = 'The request is recorded in the audit log.';
 const controlJson = '{id, action, done} for each id';
 
 const waitNote =
   'With --wait, it exits 1 with the error of a node or actor that fails to start, and 5 after the timeout.';
-const waitOptions: readonly OptionSpec[] = [
+const waitOptions = [
   { name: 'wait', summary: 'wait until each target is running' },
-  { name: 'timeout', summary: 'how long to wait for each target (default: 90s); implies --wait', value: duration },
-];
+  {
+    name: 'timeout',
+    summary: `how long to wait for each target (default: ${startTimeoutMsDefault / 1_000}s); implies --wait`,
+    value: duration,
+  },
+] as const satisfies readonly OptionSpec[];
 
-const lazyControlCommand =
-  (action: ControlAction): CommandSpec['run'] =>
-  async (context, args) =>
-    (await import('../commands/actors/control.ts')).run(action, context, args);
-
-export const controlCommands: readonly UngroupedSpec[] = [
+export const controlCommands = [
   {
     name: 'send',
     summary: 'send an event to an actor',
@@ -50,7 +44,6 @@ export const controlCommands: readonly UngroupedSpec[] = [
       'isochron send one/meter read --data \'{"kWh":2}\' --nats nats://127.0.0.1:4222':
         'send an event to an actor in your own application',
     },
-    run: async (context, args) => (await import('../commands/actors/send.ts')).run(context, args),
   },
   {
     name: 'restart',
@@ -67,7 +60,6 @@ export const controlCommands: readonly UngroupedSpec[] = [
       'isochron restart device-1 --wait': 'restart a node, and fail if it does not come back',
       'isochron restart --all': 'perform a rolling restart, for example after an update',
     },
-    run: lazyControlCommand('restart'),
   },
   {
     name: 'stop',
@@ -76,7 +68,6 @@ export const controlCommands: readonly UngroupedSpec[] = [
     json: controlJson,
     args: [idsArgument],
     examples: { 'isochron stop device-1 --yes': 'stop a node without confirmation' },
-    run: lazyControlCommand('stop'),
   },
   {
     name: 'start',
@@ -86,7 +77,6 @@ export const controlCommands: readonly UngroupedSpec[] = [
     args: [idsArgument],
     options: waitOptions,
     examples: { 'isochron start device-1': 'start a stopped node' },
-    run: lazyControlCommand('start'),
   },
   {
     name: 'kill',
@@ -95,6 +85,5 @@ export const controlCommands: readonly UngroupedSpec[] = [
     json: controlJson,
     args: [idsArgument],
     examples: { 'isochron kill validator-2 --yes': 'simulate a power cut on one node' },
-    run: lazyControlCommand('kill'),
   },
-];
+] as const satisfies readonly CommandSpec[];

@@ -1,42 +1,43 @@
 /** The `delivery` command, which splits secrets into shares and tracks their delivery. */
-import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
-import {
-  type ArgumentSpec,
-  actionArgument,
-  choice,
-  countBetween,
-  type OptionSpec,
-  type SubcommandSpec,
-  text,
-  type UngroupedSpec,
-} from '../command.ts';
-import { adminKeyOption } from './shared.ts';
 
-const backupArgument: ArgumentSpec = {
+import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
+import { adminKeyOption } from './shared.ts';
+import { type ArgumentSpec, actionArgument, type CommandSpec, type OptionSpec, type SubcommandSpec } from './spec.ts';
+import { choice, countBetween, text } from './values.ts';
+
+const backupArgument = {
   name: 'backup',
   summary: "the backup id that 'delivery create' printed",
   required: true,
-};
-const optionalBackup: ArgumentSpec = { name: 'backup', summary: 'a backup id (default: all backups)' };
-const clientArgument: ArgumentSpec = { name: 'client', summary: 'the holder name', required: true };
-const shareArgument: ArgumentSpec = { name: 'share', summary: 'a share file', required: true };
-const sharesArgument: ArgumentSpec = {
+} as const satisfies ArgumentSpec;
+const optionalBackup = {
+  name: 'backup',
+  summary: 'a backup id (default: all backups)',
+} as const satisfies ArgumentSpec;
+const clientArgument = { name: 'client', summary: 'the holder name', required: true } as const satisfies ArgumentSpec;
+const shareArgument = { name: 'share', summary: 'a share file', required: true } as const satisfies ArgumentSpec;
+const sharesArgument = {
   name: 'shares',
   summary: 'files with one or more shares, as share lines, word lists or QR code text',
   required: true,
   variadic: true,
-};
+} as const satisfies ArgumentSpec;
 
-const outputOption = (summary: string): OptionSpec => ({
-  name: 'output',
-  aliases: ['out'],
-  short: 'o',
-  summary,
-  value: text('file', 'file'),
-});
-const clientFilter: OptionSpec = { name: 'client', summary: 'show only this holder', value: text('client') };
+const outputOption = (summary: string) =>
+  ({
+    name: 'output',
+    aliases: ['out'],
+    short: 'o',
+    summary,
+    value: text('file', 'file'),
+  }) as const satisfies OptionSpec;
+const clientFilter = {
+  name: 'client',
+  summary: 'show only this holder',
+  value: text('client'),
+} as const satisfies OptionSpec;
 
-const splitOptions: readonly OptionSpec[] = [
+const splitOptions = [
   {
     name: 'threshold',
     aliases: ['needed'],
@@ -44,9 +45,9 @@ const splitOptions: readonly OptionSpec[] = [
     value: countBetween(sharesMin, sharesMax),
   },
   { name: 'to', summary: 'comma-separated list of holders', value: text('clients') },
-];
+] as const satisfies readonly OptionSpec[];
 
-const holderOptions: readonly OptionSpec[] = [
+const holderOptions = [
   { name: 'as', summary: "the holder's key file", value: text('key', 'file') },
   {
     name: 'server',
@@ -60,12 +61,12 @@ const holderOptions: readonly OptionSpec[] = [
     summary: 'CA certificate for verifying the servers, if this machine does not already trust it; also --tlsca',
     value: text('file', 'file'),
   },
-];
+] as const satisfies readonly OptionSpec[];
 
 const shareJson = '{delivery_id, backup_id, share, threshold, total, file}';
 const needsYesNote = 'Non-interactive use requires --yes.';
 
-const subcommands: readonly SubcommandSpec[] = [
+const subcommands = [
   {
     name: 'key',
     summary: "generate a holder's key, or print its public key",
@@ -284,18 +285,17 @@ const subcommands: readonly SubcommandSpec[] = [
     json: '{curve, counts, bytes, steps, seen, kept}',
     examples: { 'isochron delivery profile': 'find out why deliveries are slow' },
   },
-];
+] as const satisfies readonly SubcommandSpec[];
 
-export const deliveryCommand: UngroupedSpec = {
+export const deliveryCommand = {
   name: 'delivery',
   summary: 'split a secret into shares and deliver them to holders',
   description:
     'Splits a secret into shares and tracks their delivery to holders (also called clients). Each shared secret is called a backup. Existing files are never overwritten.',
   subcommands,
-  args: [actionArgument(subcommands), { name: 'what', summary: 'a holder, id or files', variadic: true }],
+  args: [actionArgument(subcommands), { name: 'operands', summary: 'a holder, id or files', variadic: true }],
   examples: {
     'isochron delivery create secret.bin --threshold 2 --to alice,bob,carol': 'split a secret among three holders',
     'isochron delivery list': 'see which shares have been delivered',
   },
-  run: async (context, args) => (await import('../commands/delivery.ts')).run(context, args),
-};
+} as const satisfies CommandSpec;

@@ -1,45 +1,56 @@
 /** Commands for synced folders. */
+
+import { maxBytesOption } from './shared.ts';
 import {
   type ArgumentSpec,
   actionArgument,
-  countBetween,
-  duration,
+  type CommandSpec,
   type OptionSpec,
   type SubcommandSpec,
   subcommandWords,
-  text,
-  type UngroupedSpec,
-} from '../command.ts';
-import { maxBytesOption } from './shared.ts';
+} from './spec.ts';
+import { countBetween, duration, text } from './values.ts';
 
 const portMax = 65_535;
 
-const syncedFolder: ArgumentSpec = { name: 'folder', summary: 'the synced folder (default: the current directory)' };
-const pathsArgument: ArgumentSpec = { name: 'paths', summary: 'files or folders', required: true, variadic: true };
+const syncedFolder = {
+  name: 'folder',
+  summary: 'the synced folder (default: the current directory)',
+} as const satisfies ArgumentSpec;
+const pathsArgument = {
+  name: 'paths',
+  summary: 'files or folders',
+  required: true,
+  variadic: true,
+} as const satisfies ArgumentSpec;
 
-const regionOption = (summary: string): OptionSpec => ({
-  name: 'region',
-  aliases: ['replica'],
-  summary,
-  value: text('name'),
-});
-const shareOption: OptionSpec = {
+const regionOption = (summary: string) =>
+  ({
+    name: 'region',
+    aliases: ['replica'],
+    summary,
+    value: text('name'),
+  }) as const satisfies OptionSpec;
+const shareOption = {
   name: 'share',
   summary: 'name of the sync group, if the server hosts several (default: files)',
   value: text('name'),
-};
-const encryptOption: OptionSpec = {
+} as const satisfies OptionSpec;
+const encryptOption = {
   name: 'encrypt',
   summary: 'create an end-to-end encrypted sync group, which can be joined only by invitation',
-};
-const systemdOption: OptionSpec = { name: 'systemd', summary: 'install and start a systemd user service, then exit' };
-const folderOption: OptionSpec = {
+} as const satisfies OptionSpec;
+const systemdOption = {
+  name: 'systemd',
+  summary: 'install and start a systemd user service, then exit',
+} as const satisfies OptionSpec;
+const folderOption = {
   name: 'folder',
   summary: 'the synced folder; paths are then relative to its root',
   value: text('folder', 'directory'),
-};
+} as const satisfies OptionSpec;
 
-const syncOptions: readonly OptionSpec[] = [
+const syncOptions = [
   regionOption('name of this replica; required the first time, unless an invitation or the host name provides it'),
   {
     name: 'strategy',
@@ -70,12 +81,12 @@ const syncOptions: readonly OptionSpec[] = [
     summary: 'serve /livez, /readyz and /metrics on this port of 127.0.0.1; 0 picks a free port',
     value: countBetween(0, portMax),
   },
-];
+] as const satisfies readonly OptionSpec[];
 
 const syncJson =
   '{region, files, queued, due, unstored, conflicts, refused, lagSeconds} whenever these numbers change; with --dry-run, {would, type, path, region} for each change';
 
-const replicateSubcommands: readonly SubcommandSpec[] = [
+const replicateSubcommands = [
   {
     name: 'serve',
     summary: 'run a sync server',
@@ -188,11 +199,15 @@ const replicateSubcommands: readonly SubcommandSpec[] = [
     args: [syncedFolder],
     examples: { 'isochron replicate allow-deletions ~/work': 'confirm that the files were deleted on purpose' },
   },
-];
+] as const satisfies readonly SubcommandSpec[];
 
-const conflictingFile: ArgumentSpec = { name: 'path', summary: 'the conflicting file', required: true };
+const conflictingFile = {
+  name: 'path',
+  summary: 'the conflicting file',
+  required: true,
+} as const satisfies ArgumentSpec;
 
-const conflictsSubcommands: readonly SubcommandSpec[] = [
+const conflictsSubcommands = [
   {
     name: 'list',
     summary: 'list conflicting files',
@@ -224,9 +239,9 @@ const conflictsSubcommands: readonly SubcommandSpec[] = [
     ],
     examples: { 'isochron conflicts resolve ~/work/report.txt --take eu': 'use the version from eu everywhere' },
   },
-];
+] as const satisfies readonly SubcommandSpec[];
 
-export const folderCommands: readonly UngroupedSpec[] = [
+export const folderCommands = [
   {
     name: 'replicate',
     summary: 'keep a folder in sync across computers',
@@ -250,7 +265,6 @@ export const folderCommands: readonly UngroupedSpec[] = [
       'isochron replicate ~/work --once': 'sync once and exit',
     },
     endsBySignal: true,
-    run: async (context, args) => (await import('../replication/replicate.ts')).run(context, args),
   },
   {
     name: 'conflicts',
@@ -261,6 +275,5 @@ export const folderCommands: readonly UngroupedSpec[] = [
     ignoresUnrelatedOptions: true,
     args: [actionArgument(conflictsSubcommands), { name: 'path', summary: 'a file or synced folder' }],
     examples: { 'isochron conflicts list ~/work': 'find files that were changed concurrently' },
-    run: async (context, args) => (await import('../replication/conflicts.ts')).run(context, args),
   },
-];
+] as const satisfies readonly CommandSpec[];

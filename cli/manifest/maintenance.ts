@@ -1,9 +1,11 @@
 /** Commands for upgrades, backups and disaster recovery. */
-import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
-import { countBetween, text, type UngroupedSpec } from '../command.ts';
-import { deputyOption, maxBytesOption } from './shared.ts';
 
-export const maintenanceCommands: readonly UngroupedSpec[] = [
+import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
+import { deputyOption, maxBytesOption } from './shared.ts';
+import type { CommandSpec } from './spec.ts';
+import { countBetween, text } from './values.ts';
+
+export const maintenanceCommands = [
   {
     name: 'upgrade',
     summary: 'bring a cluster up to date with the installed version',
@@ -27,7 +29,6 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron upgrade --dir site': 'upgrade the cluster in site/',
       'isochron upgrade --own-servers --dir site': 'stop relying on a single nats-server',
     },
-    run: async (context, args) => (await import('../commands/cluster/upgrade.ts')).run(context, args),
   },
   {
     name: 'check',
@@ -55,7 +56,6 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron check order.mjs --against shop.db': 'check a new version before starting it',
       'isochron check order.mjs --against nats://127.0.0.1:4222 && deploy': 'gate a deployment in a script',
     },
-    run: async (context, args) => (await import('../commands/actors/check.ts')).run(context, args),
   },
   {
     name: 'backup',
@@ -79,7 +79,6 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron backup /media/stick/site.backup --dir site': 'back up a cluster after a membership change',
       'isochron backup orders.backup --from shop.db': 'back up the state and history of all keyed actors',
     },
-    run: async (context, args) => (await import('../commands/cluster/backup.ts')).backup(context, args),
   },
   {
     name: 'restore',
@@ -104,7 +103,6 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron restore /media/stick/site.backup': 'restore the directory site/',
       'isochron restore orders.backup shop.db': 'restore keyed actors into a database',
     },
-    run: async (context, args) => (await import('../commands/cluster/backup.ts')).restoreCluster(context, args),
   },
   {
     name: 'migrate',
@@ -121,7 +119,6 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron migrate nats://127.0.0.1:4222': 'migrate all namespaces',
       'isochron migrate nats://127.0.0.1:4222 --namespace shop': 'migrate one service',
     },
-    run: async (context, args) => (await import('../commands/actors/migrate.ts')).run(context, args),
   },
   {
     name: 'accept-loss',
@@ -137,7 +134,6 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron accept-loss nats://127.0.0.1:4222': 'list the lost streams and ask for confirmation',
       'isochron accept-loss nats://127.0.0.1:4222 order --yes': 'continue without the lost orders',
     },
-    run: async (context, args) => (await import('../commands/actors/acceptLoss.ts')).run(context, args),
   },
   {
     name: 'deputies',
@@ -162,6 +158,5 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron deputies anna ben carol': 'let any two of three people use the system key',
       'isochron membership hand-over --deputy anna.deputy --deputy ben.deputy': 'rotate all keys with two deputy files',
     },
-    run: async (context, args) => (await import('../commands/membership/deputies.ts')).run(context, args),
   },
-];
+] as const satisfies readonly CommandSpec[];

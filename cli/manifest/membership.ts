@@ -1,24 +1,18 @@
 /** Commands that change which nodes and devices belong to a cluster, and that manage admission tokens. */
-import {
-  type ArgumentSpec,
-  actionArgument,
-  choice,
-  countBetween,
-  type SubcommandSpec,
-  text,
-  type UngroupedSpec,
-} from '../command.ts';
+
 import { adminKeyOption, deputyOption } from './shared.ts';
+import { type ArgumentSpec, actionArgument, type CommandSpec, type SubcommandSpec } from './spec.ts';
+import { choice, countBetween, text } from './values.ts';
 
 const validatorsMax = 255;
 const epochMax = 999_999_999;
 
 const changeJson = '{cluster, seq, running, added, removed, nodes}';
 const confirmationNote = 'It shows the changes and, on a terminal, asks for confirmation.';
-const memberArgument: ArgumentSpec = { name: 'name', summary: 'the member name', required: true };
+const memberArgument = { name: 'name', summary: 'the member name', required: true } as const satisfies ArgumentSpec;
 const signingOptions = [adminKeyOption, deputyOption];
 
-const membershipSubcommands: readonly SubcommandSpec[] = [
+const membershipSubcommands = [
   {
     name: 'show',
     alias: 'list',
@@ -108,9 +102,9 @@ const membershipSubcommands: readonly SubcommandSpec[] = [
     options: [deputyOption],
     examples: { 'isochron membership hand-over': 'recover from a stolen administrator key' },
   },
-];
+] as const satisfies readonly SubcommandSpec[];
 
-const matSubcommands: readonly SubcommandSpec[] = [
+const matSubcommands = [
   {
     name: 'grant',
     summary: 'issue a token for a device',
@@ -174,21 +168,20 @@ const matSubcommands: readonly SubcommandSpec[] = [
     ],
     examples: { 'isochron mat redeal lab --threshold 2': 'rotate the key and require two signers' },
   },
-];
+] as const satisfies readonly SubcommandSpec[];
 
-export const membershipCommands: readonly UngroupedSpec[] = [
+export const membershipCommands = [
   {
     name: 'membership',
     summary: 'list, add and remove cluster members',
     description:
       'Shows and changes the members of a cluster without stopping it. Changes are signed with keys/admin.nk, which never leaves this process.',
     subcommands: membershipSubcommands,
-    args: [actionArgument(membershipSubcommands), { name: 'what', summary: 'a member, join request or file' }],
+    args: [actionArgument(membershipSubcommands), { name: 'operand', summary: 'a member, join request or file' }],
     examples: {
       'isochron membership list': 'list the members',
       'isochron membership add device-2 --role device': 'add a device',
     },
-    run: async (context, args) => (await import('../commands/membership/membership.ts')).run(context, args),
   },
   {
     name: 'replace',
@@ -209,7 +202,6 @@ export const membershipCommands: readonly UngroupedSpec[] = [
       'isochron replace validator-3': 'recover from a lost disk',
       'isochron replace device-2 --revoke': 'replace a stolen device',
     },
-    run: async (context, args) => (await import('../commands/membership/replace.ts')).replaceNode(context, args),
   },
   {
     name: 'move',
@@ -227,7 +219,6 @@ export const membershipCommands: readonly UngroupedSpec[] = [
     ],
     options: [adminKeyOption],
     examples: { 'isochron move validator-3 v9.example.com': 'switch to a new host name' },
-    run: async (context, args) => (await import('../commands/membership/replace.ts')).moveServer(context, args),
   },
   {
     name: 'enrol',
@@ -240,15 +231,13 @@ export const membershipCommands: readonly UngroupedSpec[] = [
       'isochron enrol fleet.txt': 'enrol the devices with every validator',
       'grep -v lost fleet.txt | isochron enrol -': 'read the list from a pipe',
     },
-    run: async (context, args) => (await import('../commands/membership/enrol.ts')).run(context, args),
   },
   {
     name: 'mat',
     summary: 'grant, list, verify and revoke admission tokens',
     description: 'Manages admission tokens (MATs): short-lived tokens for devices, signed by the validators.',
     subcommands: matSubcommands,
-    args: [actionArgument(matSubcommands), { name: 'what', summary: 'a device, token or directory' }],
+    args: [actionArgument(matSubcommands), { name: 'operand', summary: 'a device, token or directory' }],
     examples: { 'isochron mat verify "$(isochron mat grant device-1)"': 'issue a token and verify it' },
-    run: async (context, args) => (await import('../commands/mat.ts')).run(context, args),
   },
-];
+] as const satisfies readonly CommandSpec[];

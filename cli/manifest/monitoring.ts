@@ -1,25 +1,20 @@
 /** Commands for monitoring and debugging a running cluster. */
+
 import { strategies } from '../../protocol/ledger/config.ts';
 import { captureMsMax } from '../../protocol/radio/limits.ts';
 import { deadLettersMax } from '../../protocol/supervisor/withoutSchemas.ts';
-import {
-  actionArgument,
-  choice,
-  countBetween,
-  duration,
-  type SubcommandSpec,
-  text,
-  type UngroupedSpec,
-} from '../command.ts';
+import { logLinesDefault } from './defaults.ts';
 import { adminKeyOption, deputyOption, keyOption, monitorOption, optionalId, requiredId } from './shared.ts';
+import { actionArgument, type CommandSpec, type SubcommandSpec } from './spec.ts';
+import { choice, countBetween, duration, text } from './values.ts';
 
 const linesMax = 1_000_000;
 
 const subtreeArgument = { ...optionalId, summary: 'show only this node or actor, and its children' };
 
-const validatorArgument = { name: 'validator', summary: 'a validator (default: all validators)' };
+const validatorArgument = { name: 'validator', summary: 'a validator (default: all validators)' } as const;
 
-const ledgerSubcommands: readonly SubcommandSpec[] = [
+const ledgerSubcommands = [
   {
     name: 'status',
     alias: 'list',
@@ -70,9 +65,9 @@ const ledgerSubcommands: readonly SubcommandSpec[] = [
     options: [adminKeyOption, deputyOption],
     examples: { 'isochron ledger recover': 'resume the ledger after replace --revoke' },
   },
-];
+] as const satisfies readonly SubcommandSpec[];
 
-export const monitoringCommands: readonly UngroupedSpec[] = [
+export const monitoringCommands = [
   {
     name: 'ps',
     summary: 'list nodes (add -a to include their actors)',
@@ -107,7 +102,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       'isochron ps -a --json': 'list all processes and actors as JSON',
       'isochron ps --keyed order --state paid --nats nats://127.0.0.1:4222': 'list the keys of all paid orders',
     },
-    run: async (context, args) => (await import('../commands/actors/ps.ts')).ps(context, args),
   },
   {
     name: 'tree',
@@ -117,7 +111,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
     json: '{cluster, trees: [{id, actor, state, status, restarts, incarnation, mailbox, uptimeMs, isolation, pid, lastExit?, children}]}',
     args: [subtreeArgument],
     examples: { 'isochron tree': 'show every actor and its current state' },
-    run: async (context, args) => (await import('../commands/actors/ps.ts')).tree(context, args),
   },
   {
     name: 'servers',
@@ -127,7 +120,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
     json: '{cluster, servers: [{name, url, running, version, uptimeMs, clients, routes}], problems, silence}; silence explains why clients and routes are null',
     listMeans: [],
     examples: { 'isochron servers': 'check that all servers are running and connected' },
-    run: async (context) => (await import('../commands/cluster/servers.ts')).run(context),
   },
   {
     name: 'top',
@@ -136,7 +128,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       'Shows the leader, term, epoch, phase and clock skew of each node, followed by all processes and actors. Press a to show or hide actors, and q or Ctrl-C to quit. Without a terminal it prints once.',
     json: '{cluster, nodes, units}, with rows as in ps',
     examples: { 'isochron top': 'watch the cluster' },
-    run: async (context) => (await import('../commands/actors/ps.ts')).top(context),
   },
   {
     name: 'viz',
@@ -168,7 +159,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       'isochron viz --operator ~/work': 'resolve conflicts in the browser',
     },
     endsBySignal: true,
-    run: async (context, args) => (await import('../commands/cluster/viz.ts')).run(context, args),
   },
   {
     name: 'status',
@@ -183,7 +173,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       'isochron status --check || send-alert': 'alert from a cron job',
       'isochron status device-1 && echo up': 'test one node in a script',
     },
-    run: async (context, args) => (await import('../commands/cluster/status.ts')).run(context, args),
   },
   {
     name: 'inspect',
@@ -194,7 +183,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
     args: [requiredId],
     options: [keyOption],
     examples: { 'isochron inspect validator-1/election': 'show the current state of an election' },
-    run: async (context, args) => (await import('../commands/actors/inspect.ts')).run(context, args),
   },
   {
     name: 'explain',
@@ -207,7 +195,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       'isochron explain validator-1/epoch': 'see which actors restart together with the epoch actor',
       'isochron explain validator-1 --json': 'see what happens if a whole node crashes',
     },
-    run: async (context, args) => (await import('../commands/actors/explain.ts')).run(context, args),
   },
   {
     name: 'dead-letters',
@@ -246,7 +233,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       'isochron dead-letters order --resend 17 --data \'{"amount":5}\' --nats nats://127.0.0.1:4222':
         'correct an event and resend it',
     },
-    run: async (context, args) => (await import('../commands/actors/deadLetters.ts')).run(context, args),
   },
   {
     name: 'epoch',
@@ -263,7 +249,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       'isochron epoch --check && echo agreed': 'test for agreement in a script',
       'isochron epoch --config --json': 'print the feature configuration as JSON',
     },
-    run: async (context, args) => (await import('../commands/cluster/epoch.ts')).run(context, args),
   },
   {
     name: 'logs',
@@ -290,7 +275,7 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
         name: 'lines',
         aliases: ['count', 'limit'],
         short: 'n',
-        summary: 'number of lines to show (default: 100, or all with --since)',
+        summary: `number of lines to show (default: ${logLinesDefault}, or all with --since)`,
         value: countBetween(0, linesMax),
       },
       { name: 'tail', summary: 'alias of --lines', value: countBetween(0, linesMax) },
@@ -305,7 +290,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       'isochron logs -f': 'follow all logs',
       'isochron logs validator-1 --since 5m --level warn': 'show recent warnings and errors from one node',
     },
-    run: async (context, args) => (await import('../commands/cluster/logs.ts')).run(context, args),
   },
   {
     name: 'tail',
@@ -328,7 +312,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       'isochron tail beacon -n 1 --json': 'print the next beacon as JSON',
       'isochron tail live.validator-1.election': 'follow an election step by step',
     },
-    run: async (context, args) => (await import('../commands/actors/tail.ts')).run(context, args),
   },
   {
     name: 'export',
@@ -366,7 +349,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       'isochron export election --mermaid': 'print a built-in statechart as Mermaid',
       'isochron export validator-1/election --theme dark': 'draw a running actor with its active states',
     },
-    run: async (context, args) => (await import('../commands/actors/export.ts')).run(context, args),
   },
   {
     name: 'hardware',
@@ -386,7 +368,6 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
       'isochron hardware': 'show all radios',
       'isochron hardware device-1 --listen 5s': 'measure one radio for five seconds',
     },
-    run: async (context, args) => (await import('../commands/hardware.ts')).run(context, args),
   },
   {
     name: 'ledger',
@@ -395,9 +376,8 @@ export const monitoringCommands: readonly UngroupedSpec[] = [
     subcommands: ledgerSubcommands,
     args: [
       actionArgument(ledgerSubcommands),
-      { name: 'what', summary: 'a block height or validator', value: text('what', 'node') },
+      { name: 'operand', summary: 'a block height or validator', value: text('operand', 'node') },
     ],
     examples: { 'isochron ledger status': 'check that every validator has all blocks' },
-    run: async (context, args) => (await import('../commands/ledger.ts')).run(context, args),
   },
-];
+] as const satisfies readonly CommandSpec[];

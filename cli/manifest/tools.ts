@@ -1,8 +1,10 @@
 /** Commands for keys, files, radios and simulations. Most of them need no cluster. */
-import { version } from '../../runtime/version.ts';
-import { choice, countBetween, duration, text, type UngroupedSpec } from '../command.ts';
+
 import { dnsServerOption, presetOption } from './cluster.ts';
+import { randomRunsDefault } from './defaults.ts';
 import { monitorOption } from './shared.ts';
+import type { CommandSpec } from './spec.ts';
+import { choice, countBetween, duration, text } from './values.ts';
 
 const framesMax = 999_999_999;
 /** Maximum samples per second. No supported radio is faster. */
@@ -19,7 +21,7 @@ const numberMax = 999_999_999;
 
 const fileValue = text('file', 'file');
 
-export const toolCommands: readonly UngroupedSpec[] = [
+export const toolCommands = [
   {
     name: 'doctor',
     summary: 'diagnose problems with this machine and the cluster',
@@ -42,7 +44,6 @@ export const toolCommands: readonly UngroupedSpec[] = [
       'isochron doctor --dir /var/lib/isochron/validator-1': 'check a node on its own machine',
       'isochron doctor --dir site --bootstrap example.com': 'check that new nodes can discover the cluster',
     },
-    run: async (context, args) => (await import('../commands/cluster/doctor.ts')).run(context, args),
   },
   {
     name: 'config',
@@ -55,7 +56,6 @@ export const toolCommands: readonly UngroupedSpec[] = [
       'isochron config --dir lab': 'show the parameters of lab/',
       'isochron config --preset field --json': 'print the defaults as JSON',
     },
-    run: async (context, args) => (await import('../commands/cluster/config.ts')).run(context, args),
   },
   {
     name: 'keys',
@@ -64,7 +64,6 @@ export const toolCommands: readonly UngroupedSpec[] = [
       'Lists every key file in a cluster directory with its public key and file mode. It never prints private keys. Exits 1 if other users can read a key file.',
     listMeans: [],
     examples: { 'isochron keys --dir lab': 'list the keys in lab/' },
-    run: async (context, args) => (await import('../commands/membership/keys.ts')).run(context, args),
   },
   {
     name: 'completion',
@@ -77,7 +76,13 @@ export const toolCommands: readonly UngroupedSpec[] = [
       'source <(isochron completion zsh)': 'enable completion in the current zsh session',
       'isochron completion fish | source': 'enable completion in the current fish session',
     },
-    run: async (context, args) => (await import('../commands/completion.ts')).run(context, args),
+  },
+  {
+    name: 'complete',
+    summary: 'respond to a shell completion request',
+    description: 'Called by the shell completion script.',
+    args: [{ name: 'words', summary: 'the words typed so far', variadic: true }],
+    hidden: true,
   },
   {
     name: 'update',
@@ -87,17 +92,11 @@ export const toolCommands: readonly UngroupedSpec[] = [
     json: '{version, latest, behind, updated}',
     options: [{ name: 'check', summary: 'change nothing; exit 1 if a newer version is available' }],
     examples: { 'isochron update --check': 'check for a new version, for example from a timer' },
-    run: async (context, args) => (await import('../commands/cluster/update.ts')).run(context, args),
   },
   {
     name: 'version',
     summary: 'print the version',
     description: 'Prints the Isochron version. With --json, it also prints the Node.js version and the platform.',
-    run: async ({ output }) => {
-      const { arch, platform, version: node } = process;
-      output.result({ version, node: node.slice(1), platform: `${platform}-${arch}` }, () => version);
-      return undefined;
-    },
   },
   {
     name: 'capture',
@@ -155,7 +154,6 @@ export const toolCommands: readonly UngroupedSpec[] = [
       'isochron capture walk.pcap --json | tail -n 1': 'print the summary as JSON',
       'cat /dev/ttyUSB0 | isochron capture -': 'read an ESP32 live from a serial port',
     },
-    run: async (context, args) => (await import('../commands/capture.ts')).run(context, args),
   },
   {
     name: 'pilots',
@@ -190,7 +188,6 @@ export const toolCommands: readonly UngroupedSpec[] = [
       'isochron pilots -o device-1 --rate 2000000 --type ci8 --slot 5':
         'write a recording for a HackRF whose peer uses slot 0',
     },
-    run: async (context, args) => (await import('../commands/pilots.ts')).run(context, args),
   },
   {
     name: 'sim',
@@ -213,7 +210,7 @@ export const toolCommands: readonly UngroupedSpec[] = [
       },
       {
         name: 'runs',
-        summary: 'number of runs, with consecutive seeds (default: 20, or 1 with --scenario)',
+        summary: `number of runs, with consecutive seeds (default: ${randomRunsDefault}, or 1 with --scenario)`,
         value: countBetween(1, numberMax),
       },
       {
@@ -250,7 +247,6 @@ export const toolCommands: readonly UngroupedSpec[] = [
       'isochron sim --scenario split --hours 24': 'simulate a day of network partitions',
       'isochron sim --seed 7 --runs 1 --trace 7.trace': 'repeat one run and record it for replay',
     },
-    run: async (context, args) => (await import('../commands/sim.ts')).run(context, args),
   },
   {
     name: 'replay',
@@ -264,6 +260,5 @@ export const toolCommands: readonly UngroupedSpec[] = [
       'isochron replay 7.trace': 'step through a run',
       'isochron replay 7.trace --verify': 'check that this version behaves identically',
     },
-    run: async (context, args) => (await import('../commands/replay.ts')).run(context, args),
   },
-];
+] as const satisfies readonly CommandSpec[];

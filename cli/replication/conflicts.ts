@@ -5,7 +5,8 @@ import { UsageError } from '../../cluster/errors.ts';
 import { callReplica } from '../../replication/process/controlApi.ts';
 import { mergeCommand, recoverCommand } from '../../replication/process/mergeCommand.ts';
 import type { Conflict, ConflictVersion } from '../../replication/replica/status.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import type { ExitCode } from '../exitCodes.ts';
 import { type DifferenceOptions, differenceLines, type TitledText } from '../render/differences.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
@@ -30,13 +31,13 @@ const formatConflict = ({ git, path, reftable, versions: [winner, ...losers] }: 
   return `${plain(git.repository || '.')}  git: ${plain(git.branch)} has the commit from ${winner?.region}; ${plain(others)}`;
 };
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const run = async (context: Context, args: Arguments<'conflicts'>): Promise<ExitCode | undefined> => {
   const { output } = context;
-  const action = args.required('action');
+  const { action } = args;
   if (action === 'list') return listConflicts(context, args);
   const { folder, path } = resolveFileArgument(context, args);
   if (action === 'show') return showConflict(context, folder, path);
-  const take = args.text('take');
+  const { take } = args;
   const resolved = await callReplica(
     folder,
     { ask: 'resolve', path, ...(take === undefined ? {} : { take }) },
@@ -50,19 +51,19 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
   return undefined;
 };
 
-const listConflicts = async (context: Context, args: Arguments): Promise<undefined> => {
+const listConflicts = async (context: Context, args: Arguments<'conflicts'>): Promise<undefined> => {
   const { cwd, output } = context;
-  const folder = resolve(cwd, args.text('folder') ?? '.', args.text('path') ?? '.');
+  const folder = resolve(cwd, args.folder ?? '.', args.path ?? '.');
   const conflicts = await callReplica(folder, { ask: 'conflicts' }, context);
   for (const one of conflicts) output.result(one, () => formatConflict(one));
   if (conflicts.length === 0) output.message('no conflicts');
 };
 
-const resolveFileArgument = ({ cwd }: Context, args: Arguments): FileInFolder => {
-  const path = args.text('path');
+const resolveFileArgument = ({ cwd }: Context, args: Arguments<'conflicts'>): FileInFolder => {
+  const { path } = args;
   if (path === undefined)
-    throw new UsageError(`conflicts ${args.required('action')} needs a file path; see: isochron conflicts list`);
-  return locateFile(cwd, path, args.text('folder'));
+    throw new UsageError(`conflicts ${args.action} needs a file path; see: isochron conflicts list`);
+  return locateFile(cwd, path, args.folder);
 };
 
 const showConflict = async (context: Context, folder: string, path: string): Promise<undefined> => {

@@ -28,17 +28,18 @@ import { checkFolder } from '../../replication/process/region.ts';
 import { checkNameOption, readRegionFile, shareDefault } from '../../replication/process/regionFile.ts';
 import type { ConflictStrategy } from '../../replication/replica/site.ts';
 import { askHost } from '../../replication/server/hostLink.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { localDate, timeText } from '../times.ts';
 
 /** The length of `07:30` in `07:30:00.000`. */
 const hourMinuteLength = 5;
 
 /** Prints an invitation with which another folder can join. */
-export const printInvitation = async (context: Context, args: Arguments): Promise<undefined> => {
+export const printInvitation = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { cwd, globals, output, random } = context;
-  const folder = resolve(cwd, args.list('paths')[0] ?? '.');
-  const region = args.text('region');
+  const folder = resolve(cwd, args.paths[0] ?? '.');
+  const { region } = args;
   if (region !== undefined) checkNameOption('region', region);
   if (isHostDirectory(folder)) return inviteFromServer(context, args, folder);
   const regionFile = readRegionFile(folder);
@@ -46,7 +47,7 @@ export const printInvitation = async (context: Context, args: Arguments): Promis
   context.onExit(() => coordinator.close());
   const isHosted = regionFile.authority !== undefined;
   const nats = isHosted ? formatServerAddresses(regionFile.nats) : serverUrlsWithoutCredentials(context, regionFile);
-  const may = args.flag('read-only') ? 'read' : 'write';
+  const may = args.readOnly ? 'read' : 'write';
   const { line, untilMs } = await createInvitation(coordinator, regionFile, { nats, region, may }, random);
   const command = joinCommand(regionFile.share, line);
   output.result({ line, share: regionFile.share, nats, region, untilMs, ...(isHosted && { command, may }) }, () =>
@@ -72,9 +73,9 @@ const validityText = (untilMs: number): string =>
  * Creates an invitation on the server's machine, for example after all replicas were lost.
  * @param dir the directory of `isochron replicate serve`
  */
-const inviteFromServer = async (context: Context, args: Arguments, dir: string): Promise<undefined> => {
+const inviteFromServer = async (context: Context, args: Arguments<'replicate'>, dir: string): Promise<undefined> => {
   const { output, random } = context;
-  const share = args.text('share') ?? shareDefault;
+  const share = args.share ?? shareDefault;
   const { isEncrypted } = readHostFile(dir).shares[share] ?? {};
   if (isEncrypted)
     throw new UsageError(
@@ -84,11 +85,11 @@ const inviteFromServer = async (context: Context, args: Arguments, dir: string):
   const connection = await connectHost(dir);
   context.onExit(() => connection.close());
   const regionFile = { share, authority: toHex(readCaPublicKey(dir)) };
-  const invitationOptions = { nats: addressesOf(readHostFile(dir)).join(','), region: args.text('region') };
+  const invitationOptions = { nats: addressesOf(readHostFile(dir)).join(','), region: args.region };
   const { line, untilMs } = await inviteHosted(
     (request) => askHost(connection, request, hostRequestSubject(share, 'write')),
     regionFile,
-    { ...invitationOptions, may: args.flag('read-only') ? 'read' : 'write' },
+    { ...invitationOptions, may: args.readOnly ? 'read' : 'write' },
     random,
   );
   const command = joinCommand(share, line);
@@ -102,11 +103,11 @@ const isLoopbackOnly = (nats: string): boolean =>
 /** Reads an invitation and prepares the folder to join. Returns undefined if the command was interrupted. */
 export const readInvitation = async (
   context: Context,
-  args: Arguments,
+  args: Arguments<'replicate'>,
   strategy: ConflictStrategy,
 ): Promise<(PreparedJoin & { readonly folder: string }) | undefined> => {
   const { clock, cwd, globals, random, signal } = context;
-  const [folderArgument, ...words] = args.list('paths');
+  const [folderArgument, ...words] = args.paths;
   if (folderArgument === undefined) throw new UsageError('replicate join needs a folder, which may be empty');
   if (looksLikeInvitation(folderArgument))
     throw new UsageError('the folder must come first: isochron replicate join <folder> <invitation>');
@@ -127,7 +128,7 @@ export const readInvitation = async (
     strategy,
     clock,
     random,
-    region: args.text('region'),
+    region: args.region,
     nats: globals.nats,
     coordinator: (about) => {
       const coordinator = createShareCoordinator(context, about);
@@ -138,15 +139,15 @@ export const readInvitation = async (
   return { folder, ...joining };
 };
 
-const checkOptions = (args: Arguments, { authority, secret, share }: Invitation): void => {
-  if (authority !== undefined && args.flag('dry-run'))
+const checkOptions = (args: Arguments<'replicate'>, { authority, secret, share }: Invitation): void => {
+  if (authority !== undefined && args.dryRun)
     throw new UsageError(
       '--dry-run is unavailable: on this server, a folder must join a sync group before it can read it',
     );
-  const requestedShare = args.text('share') ?? share;
+  const requestedShare = args.share ?? share;
   if (requestedShare !== share)
     throw new UsageError(`--share: this invitation is for '${share}', not for '${requestedShare}'`);
-  if (args.flag('encrypt') && secret === undefined) throw new UsageError(`--encrypt: '${share}' is not encrypted`);
+  if (args.encrypt && secret === undefined) throw new UsageError(`--encrypt: '${share}' is not encrypted`);
 };
 
 /** Reads the invitation from a prompt or a pipe, because other users of a machine can read command lines. */

@@ -4,15 +4,17 @@ import { UsageError } from '../../cluster/errors.ts';
 import { createShareCoordinator } from '../../replication/process/credentials.ts';
 import { fetchMembers, removeRegion, type ShareMembers } from '../../replication/process/members.ts';
 import { readRegionFile, saveShareKeys } from '../../replication/process/regionFile.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { confirm } from '../terminal.ts';
 import { formatDuration } from '../times.ts';
 
-const resolveFolderArgument = ({ cwd }: Context, args: Arguments): string => resolve(cwd, args.list('paths')[0] ?? '.');
+const resolveFolderArgument = ({ cwd }: Context, args: Arguments<'replicate'>): string =>
+  resolve(cwd, args.paths[0] ?? '.');
 
-const openCoordinator = (context: Context, args: Arguments) => {
+const openCoordinator = (context: Context, args: Arguments<'replicate'>) => {
   const folder = resolveFolderArgument(context, args);
   const regionFile = readRegionFile(folder);
   const coordinator = createShareCoordinator(context, regionFile, (keys) => saveShareKeys(folder, keys));
@@ -33,7 +35,7 @@ const replicaColumns = (nowMs: number): readonly TableColumn<ShareMembers['peopl
   },
 ];
 
-export const listReplicas = async (context: Context, args: Arguments): Promise<undefined> => {
+export const listReplicas = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { clock, output } = context;
   const { coordinator, own: regionFile } = openCoordinator(context, args);
   const found = await fetchMembers(coordinator, regionFile, clock);
@@ -42,9 +44,9 @@ export const listReplicas = async (context: Context, args: Arguments): Promise<u
     output.message(`the owner of ${regionFile.nats ?? 'the server'} controls who else can log in to it`);
 };
 
-export const removeReplica = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const removeReplica = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> => {
   const { clock, output } = context;
-  const region = args.text('region');
+  const { region } = args;
   if (region === undefined)
     throw new UsageError('replicate remove needs --region with the replica to remove; see: isochron replicate people');
   const { share } = readRegionFile(resolveFolderArgument(context, args));

@@ -20,23 +20,24 @@ import { replicationMetrics } from '../../replication/replica/status.ts';
 import type { Coordinator } from '../../replication/server/coordinator.ts';
 import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
 import { runtimeMetrics } from '../../runtime/observability/metrics/metricsTable.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { loginArguments } from '../loginOptions.ts';
 import { count, plain } from '../render/text.ts';
 import { createRegionInspector, SyncReporter, statusLines } from './reporter.ts';
 import { restorePaths, versions } from './versions.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const word = args.required('folder');
+export const run = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
+  const word = args.folder;
   const folder = resolve(context.cwd, word);
-  const [unexpected] = args.list('paths');
+  const [unexpected] = args.paths;
   const subcommand = subcommands.get(word);
   const isFolder = unexpected === undefined && shadowsSubcommand(word, folder, args);
   if (subcommand !== undefined && !isFolder) return subcommand(context, args);
   if (unexpected !== undefined) throw new UsageError(extraArgumentText(word, unexpected));
   if (isUnconfiguredFolder(context, args, folder)) throw new UsageError(gettingStartedText(word));
-  if (args.flag('systemd')) {
+  if (args.systemd) {
     const words = process.argv.slice(2).filter((one) => one !== '--systemd');
     return installService(
       context,
@@ -45,7 +46,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
       words,
     );
   }
-  if (!args.flag('dry-run')) return replicate(context, args, folder);
+  if (!args.dryRun) return replicate(context, args, folder);
   return printDryRun(
     context,
     args,
@@ -58,13 +59,13 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
  * Returns whether the word names a folder rather than a subcommand. This keeps older folder names working: 0.1 had only
  * the subcommand `status`, and 0.4 had no `list`.
  */
-const shadowsSubcommand = (word: string, folder: string, args: Arguments): boolean =>
-  word === 'list' ? existsSync(folder) || args.text('region') !== undefined : word !== 'status' && isReplicated(folder);
+const shadowsSubcommand = (word: string, folder: string, args: Arguments<'replicate'>): boolean =>
+  word === 'list' ? existsSync(folder) || args.region !== undefined : word !== 'status' && isReplicated(folder);
 
 /** Returns whether the folder is not synced yet and no option identifies a share or server. */
-const isUnconfiguredFolder = ({ env, globals }: Context, args: Arguments, folder: string): boolean =>
+const isUnconfiguredFolder = ({ env, globals }: Context, args: Arguments<'replicate'>, folder: string): boolean =>
   !isReplicated(folder) &&
-  [args.text('region'), globals.dir, globals.nats, env.ISOCHRON_NATS, env.NATS_URL].every((one) => !one);
+  [args.region, globals.dir, globals.nats, env.ISOCHRON_NATS, env.NATS_URL].every((one) => !one);
 
 const gettingStartedText = (word: string): string =>
   `${word} is not part of a sync group yet. To join one, paste the invitation command that you were sent. To create one, run this on a machine that stays on: isochron replicate serve`;
@@ -77,16 +78,16 @@ const extraArgumentText = (first: string, second: string): string => {
   return `replicate takes one folder, or a subcommand (${subcommandNames}); got '${first}' and '${second}'. Put quotes around a name that contains spaces`;
 };
 
-const join = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const strategy = await loadConflictStrategy(args.text('strategy') ?? 'lww', context.cwd);
+const join = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
+  const strategy = await loadConflictStrategy(args.strategy, context.cwd);
   const { readInvitation } = await import('./joining.ts');
   const joining = await readInvitation(context, args, strategy);
   if (joining === undefined) return exitCodes.interrupted;
   const { about, folder, join } = joining;
   context.output.message(`the sync group '${about.share}' is hosted at ${about.nats}`);
-  if (args.flag('dry-run')) return printDryRun(context, args, folder, about);
+  if (args.dryRun) return printDryRun(context, args, folder, about);
   await join();
-  if (args.flag('systemd'))
+  if (args.systemd)
     return installService(context, folder, readRegionFile(folder), [
       'replicate',
       folder,
@@ -95,17 +96,17 @@ const join = async (context: Context, args: Arguments): Promise<ExitCode | undef
   return replicate(context, args, folder);
 };
 
-const regionSettingsOf = ({ globals }: Context, args: Arguments): RegionSettings => ({
-  region: args.text('region'),
-  share: args.text('share'),
-  isEncrypted: args.flag('encrypt'),
+const regionSettingsOf = ({ globals }: Context, args: Arguments<'replicate'>): RegionSettings => ({
+  region: args.region,
+  share: args.share,
+  isEncrypted: args.encrypt,
   nats: globals.nats,
 });
 
 /** Creates the coordinator. The NATS client is loaded lazily, so that local queries start quickly. */
 const createCoordinator = async (
   context: Context,
-  args: Arguments,
+  args: Arguments<'replicate'>,
   about: RegionFile,
   onKeys?: (keys: readonly string[]) => void,
 ): Promise<Coordinator> => {
@@ -124,7 +125,7 @@ const createCoordinator = async (
       : context.output.warn(
           `the NATS server ${plain(server)} cannot reach a majority of its cluster; trying the other servers`,
         );
-  const sync = { ...warnings, onQuorumChange, clock: context.clock, maxBytes: args.number('max-bytes') };
+  const sync = { ...warnings, onQuorumChange, clock: context.clock, maxBytes: args.maxBytes };
   return credentials.createShareCoordinator(context, about, onKeys, sync);
 };
 
@@ -139,10 +140,14 @@ const installService = async (context: Context, folder: string, about: RegionFil
   return exitCodes.ok;
 };
 
-const replicate = async (context: Context, args: Arguments, folder: string): Promise<ExitCode | undefined> => {
+const replicate = async (
+  context: Context,
+  args: Arguments<'replicate'>,
+  folder: string,
+): Promise<ExitCode | undefined> => {
   const { clock, cwd, env, output, random, signal } = context;
-  const strategy = await loadConflictStrategy(args.text('strategy') ?? 'lww', cwd);
-  const reporter = new SyncReporter(context, args.flag('once'));
+  const strategy = await loadConflictStrategy(args.strategy, cwd);
+  const reporter = new SyncReporter(context, args.once);
   const metrics = createMetrics({ ...runtimeMetrics, ...replicationMetrics });
   const running = await startRegion({
     folder,
@@ -151,8 +156,8 @@ const replicate = async (context: Context, args: Arguments, folder: string): Pro
     clock,
     random,
     metrics,
-    isOnce: args.flag('once'),
-    allowsManyDeletions: args.flag('allow-deletions'),
+    isOnce: args.once,
+    allowsManyDeletions: args.allowDeletions,
     onProgress: (progress) => reporter.progress(progress),
     onFailure: (error) => reporter.failed(error),
     onDataLost: () =>
@@ -160,10 +165,10 @@ const replicate = async (context: Context, args: Arguments, folder: string): Pro
         'the server has lost data from this sync group, or was restored from a backup; uploading the files again',
       ),
     onRound: () => reporter.round(),
-    healthPort: args.number('health-port'),
+    healthPort: args.healthPort,
     inspect: createRegionInspector(env.ISOCHRON_VIZ, clock),
-    keepMs: args.number('keep'),
-    only: args.list('only'),
+    keepMs: args.keep,
+    only: args.only,
     coordinator: (about) => createCoordinator(context, args, about, (keys) => saveShareKeys(folder, keys)),
   });
   try {
@@ -185,17 +190,17 @@ const actionLabels = { send: 'would send', write: 'would write', conflict: 'conf
 
 const printDryRun = async (
   context: Context,
-  args: Arguments,
+  args: Arguments<'replicate'>,
   folder: string,
   about: RegionFile,
 ): Promise<undefined> => {
   const { clock, cwd, output, signal } = context;
-  if (args.list('only').length > 0)
+  if (args.only.length > 0)
     throw new UsageError('--only cannot be combined with --dry-run, because it changes the saved folder settings');
   const { region, share } = about;
   const coordinator = await createCoordinator(context, args, about);
   context.onExit(() => coordinator.close());
-  const strategy = await loadConflictStrategy(args.text('strategy') ?? 'lww', cwd);
+  const strategy = await loadConflictStrategy(args.strategy, cwd);
   const planned = await planDryRun({ folder, region, share, strategy, clock, coordinator, signal });
   for (const one of planned) output.result(one, () => formatPlannedAction(one));
   output.message(planned.length === 0 ? 'nothing to do' : count(planned.length, 'change'));
@@ -205,9 +210,10 @@ const formatPlannedAction = ({ path, region, type, would }: PlannedAction): stri
   `${actionLabels[would]}  ${type.padEnd('METADATA'.length)}  ${plain(path)}  (${region})`;
 
 /** Returns the folder argument of a subcommand that applies to a whole folder. */
-const resolveFolderArgument = ({ cwd }: Context, args: Arguments): string => resolve(cwd, args.list('paths')[0] ?? '.');
+const resolveFolderArgument = ({ cwd }: Context, args: Arguments<'replicate'>): string =>
+  resolve(cwd, args.paths[0] ?? '.');
 
-const status = async (context: Context, args: Arguments): Promise<undefined> => {
+const status = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { clock, output } = context;
   const folder = resolveFolderArgument(context, args);
   const found = await callReplica(folder, { ask: 'status' }, context);
@@ -215,21 +221,21 @@ const status = async (context: Context, args: Arguments): Promise<undefined> => 
   output.result(found, (paint) => statusLines(found, { ...layout, paint }).join('\n'));
 };
 
-const allowDeletions = async (context: Context, args: Arguments): Promise<undefined> => {
+const allowDeletions = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const reply = await callReplica(resolveFolderArgument(context, args), { ask: 'allowDeletions' }, context);
   context.output.result(reply, () => `sending ${count(reply.deletions, 'deletion')} to the other replicas`);
 };
 
-const serve = async (context: Context, args: Arguments): Promise<ExitCode | undefined> =>
+const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> =>
   (await import('./serve.ts')).serve(context, args);
 
-const people = async (context: Context, args: Arguments): Promise<undefined> =>
+const people = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> =>
   (await import('./people.ts')).listReplicas(context, args);
 
-const remove = async (context: Context, args: Arguments): Promise<ExitCode> =>
+const remove = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> =>
   (await import('./people.ts')).removeReplica(context, args);
 
-const invite = async (context: Context, args: Arguments): Promise<ExitCode | undefined> =>
+const invite = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> =>
   (await import('./joining.ts')).printInvitation(context, args);
 
 /** The subcommands, which take the place of the folder argument. `cli/manifest/folders.ts` has their help. */

@@ -28,7 +28,8 @@ import {
 import { checkNameOption, findReplicatedFolder, shareDefault } from '../../replication/process/regionFile.ts';
 import { runAsService } from '../../replication/process/service.ts';
 import type { Clock } from '../../timing/clock.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import type { ExitCode } from '../exitCodes.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { bytesText } from '../render/text.ts';
@@ -68,10 +69,10 @@ const findFreePort = async (): Promise<number> => {
   throw new UsageError(`ports ${portDefault} to ${portDefault + portAttemptsMax - 1} are all in use`);
 };
 
-export const serve = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> => {
   const { clock, cwd, env, output, random, signal } = context;
-  const dir = resolve(cwd, args.list('paths')[0] ?? serverDirectory());
-  const share = args.text('share') ?? shareDefault;
+  const dir = resolve(cwd, args.paths[0] ?? serverDirectory());
+  const share = args.share ?? shareDefault;
   checkNameOption('share', share);
   if (!isHostDirectory(dir)) checkServerDirectory(dir);
   const known = isHostDirectory(dir)
@@ -82,10 +83,10 @@ export const serve = async (context: Context, args: Arguments): Promise<ExitCode
       `${dir} is already being served. To invite another folder, run: isochron replicate invite ${shellQuote(dir)}. To change its options, stop it first`,
     );
   const pendingHost = new PendingHost(dir, applyHostOptions(known, args), clock);
-  const initialInvitation = ensureFirstInvitation(pendingHost, share, args.flag('encrypt'), context);
+  const initialInvitation = ensureFirstInvitation(pendingHost, share, args.encrypt, context);
   const { addresses, file } = pendingHost;
   const notify = (text: string, isWarning: boolean): void => (isWarning ? output.warn(text) : output.message(text));
-  if (args.flag('systemd')) {
+  if (args.systemd) {
     const unit = await runAsService('server', { cwd, env, words: ['replicate', 'serve', dir, '--share', share] });
     output.message(`systemd is now running the server; check it with: systemctl --user status ${unit}`);
     printServerInfo(context, pendingHost, share, initialInvitation);
@@ -157,9 +158,9 @@ const printServerInfo = (
   output.result({ share, line, command, untilMs, addresses: at }, () => command);
 };
 
-const applyHostOptions = (file: HostFile, args: Arguments): HostFile => {
-  const addressOptions = args.list('address');
-  const limitGb = args.number('room');
+const applyHostOptions = (file: HostFile, args: Arguments<'replicate'>): HostFile => {
+  const addressOptions = args.address;
+  const limitGb = args.room;
   return {
     ...file,
     ...(addressOptions.length === 0 ? {} : { addresses: [...addressOptions] }),

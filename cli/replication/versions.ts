@@ -6,7 +6,8 @@ import { UsageError } from '../../cluster/errors.ts';
 import { type ControlReplies, callReplica } from '../../replication/process/controlApi.ts';
 import { findReplicatedFolder, toReplicatedPath } from '../../replication/process/regionFile.ts';
 import type { VersionView } from '../../replication/replica/status.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { bytesText, count, plain } from '../render/text.ts';
@@ -50,7 +51,7 @@ const versionColumns = (all: readonly VersionView[], path: string): readonly Tab
   { title: '', text: ({ isHere }) => (isHere ? '' : 'on other computers'), colour: () => 'yellow' },
 ];
 
-export const versions = async (context: Context, args: Arguments): Promise<undefined> => {
+export const versions = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { cwd, output } = context;
   for (const pathArgument of requirePaths(args, 'versions')) {
     const { folder, path } = locateFile(cwd, pathArgument);
@@ -68,8 +69,8 @@ export const versions = async (context: Context, args: Arguments): Promise<undef
   }
 };
 
-const requirePaths = (args: Arguments, subcommand: string): readonly string[] => {
-  const paths = args.list('paths');
+const requirePaths = (args: Arguments<'replicate'>, subcommand: string): readonly string[] => {
+  const { paths } = args;
   if (paths.length === 0) throw new UsageError(`replicate ${subcommand} needs a file or folder path`);
   return paths;
 };
@@ -77,21 +78,21 @@ const requirePaths = (args: Arguments, subcommand: string): readonly string[] =>
 /** After this delay, a message says that the content is still being fetched from other replicas. */
 const slowNoticeMs = 5_000;
 
-export const restorePaths = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const restorePaths = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
   const { clock, cwd, output } = context;
   const paths = requirePaths(args, 'restore');
-  const at = args.text('at');
+  const { at } = args;
   if (at === undefined)
     throw new UsageError(`restore needs --at and a time, such as ${timeFormats}; see: isochron replicate versions`);
   const atMs = parsePastTime(at, clock.now());
   if (atMs === undefined) throw new UsageError(`--at: expected a time such as ${timeFormats}, got '${at}'`);
   let isComplete = true;
-  const removeLater = args.flag('remove-later');
+  const { removeLater } = args;
   for (const pathArgument of paths) {
     const { folder, path } = locateFile(cwd, pathArgument);
     const to = resolveDestination(context, args, folder);
     const target = { path, atMs, ...(to === undefined ? {} : { to }) };
-    if (args.flag('dry-run')) {
+    if (args.dryRun) {
       showPreview(
         context,
         pathArgument,
@@ -158,14 +159,14 @@ const abbreviatedList = (paths: readonly string[]): string =>
   [...paths.slice(0, listedMax).map(plain), ...(paths.length > listedMax ? ['…'] : [])].join(', ');
 
 /** @throws UsageError */
-const resolveDestination = ({ cwd }: Context, args: Arguments, folder: string): string | undefined => {
-  const to = args.text('to');
+const resolveDestination = ({ cwd }: Context, args: Arguments<'replicate'>, folder: string): string | undefined => {
+  const { to } = args;
   if (to === undefined) return undefined;
-  if (args.list('paths').length > 1) throw new UsageError('--to takes one file or folder');
+  if (args.paths.length > 1) throw new UsageError('--to takes one file or folder');
   const path = toReplicatedPath(folder, resolve(cwd, to));
   if (path === '') throw new UsageError(`--to: expected a path other than ${folder} itself`);
   if (!`${path}/`.startsWith('../')) return path;
-  if (args.flag('remove-later'))
+  if (args.removeLater)
     throw new UsageError('--remove-later cannot be used when --to points outside the synced folder');
   return resolve(cwd, to);
 };

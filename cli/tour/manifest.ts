@@ -1,7 +1,7 @@
 /** The declaration of `isochron tour`. */
-import type { UngroupedSpec } from '../command.ts';
+import type { CommandSpec } from '../manifest/spec.ts';
 
-export const tourCommand: UngroupedSpec = {
+export const tourCommand = {
   name: 'tour',
   summary: 'watch every actor at work on a temporary cluster, step by step',
   description:
@@ -14,5 +14,4 @@ export const tourCommand: UngroupedSpec = {
     'isochron tour': 'step through the tour, with the web UI beside the terminal',
     'isochron tour --yes --json': 'run all steps as an end-to-end test',
   },
-  run: async (context) => (await import('./tour.ts')).run(context),
-};
+} as const satisfies CommandSpec;

@@ -18,7 +18,7 @@ test.each([
   ['tls://v1.example.com:4222,tls://v2.example.com:4222', 'isochron node ', 'isochron up '],
 ])('init with servers at %s suggests %s', { tags: 'slow' }, async (nats, next, other) => {
   const { context, terminal, release } = commandContext({ globals: { nats } });
-  await init(context, argumentsOf({ dir: join(temporaryDirectory(), 'site') }));
+  await init(context, argumentsOf('init', { dir: join(temporaryDirectory(), 'site') }));
   await release();
   const printed = terminal.text();
   expect(printed).toContain(next);
@@ -27,7 +27,7 @@ test.each([
 
 test('an invalid delivery client name is quoted exactly as it was typed', async () => {
   const { context } = commandContext();
-  const create = argumentsOf({ action: 'create', what: ['secret'], threshold: 2, to: 'alice, Jörg' });
+  const create = argumentsOf('delivery', { action: 'create', operands: ['secret'], threshold: 2, to: 'alice, Jörg' });
   await expect(delivery(context, create)).rejects.toThrow("letters, digits or . _ @ -, got ' Jörg'");
 });
 
@@ -37,7 +37,7 @@ test.each([
 ])('replicate %j suggests the correct usage', async (words, expected) => {
   const { context } = commandContext();
   const [folder = '', ...paths] = words;
-  await expect(replicate(context, argumentsOf({ folder, paths }))).rejects.toThrow(expected);
+  await expect(replicate(context, argumentsOf('replicate', { folder, paths }))).rejects.toThrow(expected);
 });
 
 test('config shows the value, source and description of every parameter', async () => {
@@ -46,7 +46,7 @@ test('config shows the value, source and description of every parameter', async 
   context.output.result = (_, render) => {
     text = render((__, cell) => cell);
   };
-  await config(context, argumentsOf({ preset: 'lab' }));
+  await config(context, argumentsOf('config', { preset: 'lab' }));
   const rows = text.split('\n').slice(3);
   expect(rows.filter((row) => !/^[\w.]+ +\S.* (default|preset) +[A-Z].+\.$/.test(row))).toEqual([]);
   expect(new Set(rows.map((row) => /^\w+/.exec(row)?.[0]))).toEqual(new Set(Object.keys(parametersSchema.shape)));
@@ -54,7 +54,7 @@ test('config shows the value, source and description of every parameter', async 
 
 const enrolFromStdinThatFailsWith = (error: Error) => {
   const stdin = new Readable({ read: () => void stdin.destroy(error) });
-  return enrol({ ...commandContext().context, stdin }, argumentsOf({ file: '-' }));
+  return enrol({ ...commandContext().context, stdin }, argumentsOf('enrol', { file: '-' }));
 };
 
 test('enrol reports a file that the system cannot read as an invalid file', async () => {

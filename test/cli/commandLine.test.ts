@@ -1,10 +1,15 @@
 /** Tests command-line parsing (arguments, options, help and suggestions) and the consistency of the manifest. */
+
 import { readFileSync } from 'node:fs';
-import { describe, expect, it } from 'vitest';
-import { allOptionsOf, commandGroups, globalOptions, parseValue } from '../../cli/command.ts';
+import { describe, expect, expectTypeOf, it } from 'vitest';
+import type { Arguments } from '../../cli/arguments.ts';
 import { type CommandCall, parseCommandLine } from '../../cli/commandLine.ts';
 import { cliPage } from '../../cli/docs.ts';
-import { manifest } from '../../cli/manifest.ts';
+import { globalOptions } from '../../cli/manifest/globalOptions.ts';
+import { commandGroups } from '../../cli/manifest/groups.ts';
+import { allOptionsOf, type OptionSpec } from '../../cli/manifest/spec.ts';
+import { parseValue } from '../../cli/manifest/values.ts';
+import { type CommandName, manifest } from '../../cli/manifest.ts';
 import { parseDuration } from '../../cli/times.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { version } from '../../runtime/version.ts';
@@ -36,11 +41,14 @@ describe('a command line', () => {
     ['the defaults that help shows', 'init lab', { validators: 2, devices: 1, preset: 'lab' }],
     ['undefined for omitted values', 'up', { dir: undefined, for: undefined }],
     ['samples on standard input', 'capture -?type=ci8 --frames 3', { source: '-?type=ci8', frames: 3 }],
+    ['false for an omitted flag', 'sim', { list: false, noShrink: false }],
+    ['camelCase names', 'send a/b go --dry-run', { dryRun: true }],
+    ['a flag that starts with no-', 'sim --no-shrink', { noShrink: true }],
     ['durations as milliseconds', 'up --for 30s', { for: 30_000 }],
   ])('yields %s', (_, line, expected) => {
     const { spec, args } = callOf(...line.split(' '));
     expect(spec.name).toBe(line.split(' ')[0]);
-    for (const [name, value] of Object.entries(expected)) expect(args.text(name) ?? args.number(name)).toBe(value);
+    for (const [name, value] of Object.entries(expected)) expect(args[name]).toBe(value);
   });
 
   it.each([
@@ -48,11 +56,11 @@ describe('a command line', () => {
     ['after', ['up', '--json', '--dir', 'x']],
   ])('accepts global options %s the command', (_, argv) => {
     const { globals } = parse(...argv);
-    expect([globals.flag('json'), globals.text('dir')]).toEqual([true, 'x']);
+    expect([globals.json, globals.dir]).toEqual([true, 'x']);
   });
 
   it('passes everything after -- through as arguments', () => {
-    expect(callOf('complete', '--', 'up', '--f', '').args.list('words')).toEqual(['up', '--f', '']);
+    expect(callOf('complete', '--', 'up', '--f', '').args.words).toEqual(['up', '--f', '']);
   });
 
   it.each([
@@ -143,8 +151,8 @@ describe('a subcommand', () => {
   });
 
   it('of conflicts or replicate still accepts the options of the other subcommands', () => {
-    expect(callOf('conflicts', 'list', '--take', 'eu').args.text('action')).toBe('list');
-    expect(callOf('replicate', 'status', '--once').args.text('folder')).toBe('status');
+    expect(callOf('conflicts', 'list', '--take', 'eu').args.action).toBe('list');
+    expect(callOf('replicate', 'status', '--once').args.folder).toBe('status');
   });
 });
 
@@ -161,13 +169,7 @@ it.each([
 ])('%s is the same as %s', (line, canonical) => {
   const summaryOf = (text: string) => {
     const { spec, args } = callOf(...text.split(' '));
-    return [
-      spec.name,
-      args.text('action'),
-      args.flag('all'),
-      args.flag('list'),
-      parse(...text.split(' ')).globals.text('dir'),
-    ];
+    return [spec.name, args.action, args.all, args.list, parse(...text.split(' ')).globals.dir];
   };
   expect(summaryOf(line)).toEqual(summaryOf(canonical));
 });
@@ -183,7 +185,7 @@ describe('the manifest', () => {
     (_, spec) => {
       expect(spec.summary).not.toMatch(/[.!]$|^[A-Z]/);
       expect(spec.description).toMatch(/\.$/);
-      const globals = new Set(globalOptions.map(({ name }) => name));
+      const globals = new Set<string>(globalOptions.map(({ name }) => name));
       for (const { name } of spec.options ?? []) expect(globals.has(name)).toBe(false);
     },
   );
@@ -191,6 +193,20 @@ describe('the manifest', () => {
   it('matches docs/cli.md', () => {
     expect(readFileSync(new URL('../../docs/cli.md', import.meta.url), 'utf8')).toBe(cliPage());
   });
+});
+
+it('the types of the arguments follow from the manifest', () => {
+  expectTypeOf<Arguments<'init'>['dir']>().toEqualTypeOf<string>();
+  expectTypeOf<Arguments<'init'>['preset']>().toEqualTypeOf<'lab' | 'field'>();
+  expectTypeOf<Arguments<'init'>['matThreshold']>().toEqualTypeOf<number | undefined>();
+  expectTypeOf<Arguments<'init'>['set']>().toEqualTypeOf<readonly string[]>();
+  expectTypeOf<Arguments<'ledger'>['watch']>().toEqualTypeOf<boolean>();
+  // A declaration without `as const` would make its command accept any name.
+  type LooselyTypedCommand = {
+    [Name in CommandName]: string extends keyof Arguments<Name> ? Name : never;
+  }[CommandName];
+  expectTypeOf<LooselyTypedCommand>().toBeNever();
+  expect(callOf('init', 'lab').args).toMatchObject({ dir: 'lab', preset: 'lab', matThreshold: undefined, set: [] });
 });
 
 describe('a value', () => {
@@ -215,12 +231,13 @@ describe('a value', () => {
 
 describe('an option alias', () => {
   it.each(['--limit', '--count', '--lines', '-n'])('%s overrides the default', (flag) => {
-    expect(callOf('dead-letters', flag, '3').args.number('limit')).toBe(3);
+    expect(callOf('dead-letters', flag, '3').args.limit).toBe(3);
   });
 
   it('never has the name of another option of its command', () => {
     for (const spec of manifest) {
-      const names = [...globalOptions, ...allOptionsOf(spec)].flatMap(({ name, aliases = [] }) => [name, ...aliases]);
+      const options: readonly OptionSpec[] = [...globalOptions, ...allOptionsOf(spec)];
+      const names = options.flatMap(({ name, aliases = [] }) => [name, ...aliases]);
       expect(names, spec.name).toEqual([...new Set(names)]);
     }
   });

@@ -1,10 +1,13 @@
 /**
  * A test context for calling a command as a function. It supplies the command's environment and captures its output.
  */
+
 import { PassThrough } from 'node:stream';
-import { Arguments, type Context, type Value } from '../../cli/command.ts';
+import { type Arguments, type UntypedArguments, withDefaults } from '../../cli/arguments.ts';
+import type { Context } from '../../cli/command.ts';
 import { runCaptured } from '../../cli/commandLine.ts';
 import { run as init } from '../../cli/commands/cluster/init.ts';
+import { type CommandName, manifest } from '../../cli/manifest.ts';
 import { Output } from '../../cli/output.ts';
 import type { GlobalOptions } from '../../cluster/findCluster.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
@@ -89,15 +92,22 @@ export const commandContext = ({
   };
 };
 
-export const argumentsOf = (values: Readonly<Record<string, Value>>): Arguments =>
-  new Arguments(new Map(Object.entries(values)));
+/** Returns the arguments that a command receives if the user specifies only `values`. */
+export const argumentsOf = <Name extends CommandName>(
+  name: Name,
+  values: Partial<Arguments<Name>>,
+): Arguments<Name> => {
+  const spec = manifest.find((command) => command.name === name);
+  if (spec === undefined) throw new Error(`the manifest has no command ${name}`);
+  return withDefaults(spec, values as UntypedArguments) as Arguments<Name>;
+};
 
 /** Creates a cluster directory as `isochron init` does, but without the cost of starting a process. */
 export const initCluster = async (
   dir: string,
-  { nats, ...options }: Readonly<Record<string, Value>> & { readonly nats?: string } = {},
+  { nats, ...options }: Partial<Arguments<'init'>> & { readonly nats?: string } = {},
 ): Promise<void> => {
   const { context, release } = commandContext({ globals: { nats } });
-  await init(context, argumentsOf({ dir, ...options }));
+  await init(context, argumentsOf('init', { dir, ...options }));
   await release();
 };

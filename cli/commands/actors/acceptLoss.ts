@@ -4,7 +4,8 @@ import { UsageError } from '../../../cluster/errors.ts';
 import { type DataLoss, findDataLosses } from '../../../storage/distributed/losses.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { count } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
@@ -12,10 +13,10 @@ import { confirmRisk } from '../../terminal.ts';
 
 const formatLoss = ({ actor, error }: DataLoss): string => `  ${actor}: ${error.summary}`;
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const run = async (context: Context, args: Arguments<'accept-loss'>): Promise<ExitCode | undefined> => {
   const { clock, output } = context;
-  const actor = args.text('actor');
-  const { place, login } = resolveStoreLocation(context, args.required('server'));
+  const { actor } = args;
+  const { place, login } = resolveStoreLocation(context, args.server);
   if (login === undefined) throw new UsageError('<server> must be a NATS URL, such as nats://127.0.0.1:4222');
   const connection = await connectJetStream({ ...login, servers: place, node: 'accept-loss' }).catch(
     throwWithLoginAdvice,

@@ -7,15 +7,16 @@ import { checkStore } from '../../../runtime/durable/admin/checkStore.ts';
 import type { CheckResult, IncompatibleActors } from '../../../runtime/durable/admin/checkStored.ts';
 import { withLoadingFlag } from '../../../runtime/isolation/builtModule.ts';
 import { isActorName } from '../../../runtime/options/table.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { count, plain } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const run = async (context: Context, args: Arguments<'check'>): Promise<ExitCode> => {
   const { cwd, globals, output } = context;
-  const files = args.list('files').map((file) => resolve(cwd, file));
-  const location = args.text('against') ?? globals.nats;
+  const files = args.files.map((file) => resolve(cwd, file));
+  const location = args.against ?? globals.nats;
   if (location === undefined)
     throw new UsageError(
       'specify the stored actors with --against: a database file such as shop.db, or a NATS server URL',

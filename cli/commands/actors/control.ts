@@ -21,29 +21,33 @@ import { isNatsServer } from '../../../cluster/status/view.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { delay, sleepUnlessAborted } from '../../../timing/waiting.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments, Handler } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodeOf, exitCodes, reportError, WaitTimeoutError } from '../../exitCodes.ts';
+import { startTimeoutMsDefault } from '../../manifest/defaults.ts';
 import { confirm } from '../../terminal.ts';
 import { hasStarted } from './startProgress.ts';
 
-export type ControlAction = 'restart' | 'stop' | 'start' | 'kill';
+type ControlAction = 'restart' | 'stop' | 'start' | 'kill';
 
-export const run = async (action: ControlAction, context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const addresses = [
-    ...new Map(
-      args
-        .list('ids')
-        .map(parseActorAddress)
-        .map((one) => [one.id, one]),
-    ).values(),
-  ];
+export const restart: Handler<'restart'> = (context, args) => control('restart', context, args);
+export const stop: Handler<'stop'> = (context, args) => control('stop', context, args);
+export const start: Handler<'start'> = (context, args) => control('start', context, args);
+export const kill: Handler<'kill'> = (context, args) => control('kill', context, args);
+
+/** All four commands take ids, but only `restart` has every option. */
+type ControlArguments = Arguments<'stop'> & Partial<Arguments<'restart'>>;
+
+const control = async (action: ControlAction, context: Context, args: ControlArguments): Promise<ExitCode> => {
+  const addressesById = new Map(args.ids.map(parseActorAddress).map((address) => [address.id, address]));
+  const addresses = [...addressesById.values()];
   // Only `down` may stop the whole cluster.
   if (addresses.some(({ id }) => id === 'host'))
     throw new UsageError(
       `'host' is the whole cluster: stop it with ${commandText(['down'])}, and start it with isochron up`,
     );
-  const waitMs = args.number('timeout') ?? (args.flag('wait') ? waitDefaultMs : undefined);
-  if (action === 'restart' && args.flag('all')) {
+  const waitMs = args.timeout ?? (args.wait ? startTimeoutMsDefault : undefined);
+  if (args.all) {
     if (addresses.length > 0) throw new UsageError('--all cannot be combined with ids');
     return restartAll(context, waitMs);
   }
@@ -208,9 +212,6 @@ const successMessages: Readonly<Record<ControlAction, (id: string, startCommand:
 };
 
 // ── --wait ──────────────────────────────────────────────────────────────────
-
-/** This exceeds the time that `host` gives a node to start, so that its own error is reported. */
-const waitDefaultMs = 90_000;
 
 /** @throws IsochronError `START_FAILED` with the child's own error; WaitTimeoutError */
 const startAndWait = async (

@@ -11,22 +11,21 @@ import {
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { DeadLetter } from '../../../protocol/supervisor/verbs.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
-import { type Arguments, type Context, interactiveTimeout } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import { type Context, interactiveTimeout } from '../../command.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { count, plain } from '../../render/text.ts';
 import { formatDuration, timeText } from '../../times.ts';
 
-const limitDefault = 20;
-
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  if (args.flag('kept') || ['key', 'resend', 'data', 'discard'].some((name) => args.text(name) !== undefined))
+export const run = async (context: Context, args: Arguments<'dead-letters'>): Promise<ExitCode | undefined> => {
+  if (args.kept || [args.key, args.resend, args.data, args.discard].some((value) => value !== undefined))
     return (await import('./storedDeadLetters.ts')).run(context, args);
   const { clock, output } = context;
   const connection = await connectOperator(context);
-  const isListWord = args.text('id') === 'list' && connection.nodes.every(({ name }) => name !== 'list');
-  const id = isListWord ? undefined : args.text('id');
-  const found = await gatherDeadLetters(connection, id, args.number('limit') ?? limitDefault);
+  const isListWord = args.id === 'list' && connection.nodes.every(({ name }) => name !== 'list');
+  const id = isListWord ? undefined : args.id;
+  const found = await gatherDeadLetters(connection, id, args.limit);
   if (id !== undefined && found.total === 0) await assertKnownId(connection, id);
   const { silent, ...rest } = found;
   output.result({ cluster: connection.cluster, ...rest }, () =>

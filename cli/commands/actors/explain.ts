@@ -3,12 +3,13 @@ import { connectOperator, parseActorAddress, requestForActor } from '../../../cl
 import { UsageError } from '../../../cluster/errors.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import { isUnlimited } from '../../../runtime/supervisor/views.ts';
-import { type Arguments, type Context, interactiveTimeout } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import { type Context, interactiveTimeout } from '../../command.ts';
 import type { Paint } from '../../output.ts';
 import { count, plain } from '../../render/text.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<undefined> => {
-  const addresses = args.list('ids').map(parseActorAddress);
+export const run = async (context: Context, args: Arguments<'explain'>): Promise<undefined> => {
+  const addresses = args.ids.map(parseActorAddress);
   if (addresses.some(({ id }) => id === 'host'))
     throw new UsageError("'host' has no supervisor to restart it: if it crashes, the whole cluster stops");
   const connection = await connectOperator(context);

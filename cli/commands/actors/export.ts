@@ -17,21 +17,22 @@ import { type Layout, layOut } from '../../../visualizer/chart/layOut.ts';
 import { renderMermaid } from '../../../visualizer/chart/mermaid.ts';
 import { findSavedLayout } from '../../../visualizer/chart/savedLayouts.ts';
 import { readStatechart, type Statechart } from '../../../visualizer/chart/statechart.ts';
-import { type Arguments, type Context, interactiveTimeout } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import { type Context, interactiveTimeout } from '../../command.ts';
 import type { ExportedMachine, ModuleReply } from '../../export/moduleThread.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<undefined> => {
+export const run = async (context: Context, args: Arguments<'export'>): Promise<undefined> => {
   const { json } = context.output;
-  if ([json, args.flag('svg'), args.flag('mermaid')].filter(Boolean).length > 1) {
+  if ([json, args.svg, args.mermaid].filter(Boolean).length > 1) {
     throw new UsageError('choose only one of --svg, --mermaid or --json');
   }
-  const subject = await loadExportSubject(context, args.required('what'), args.text('name'));
+  const subject = await loadExportSubject(context, args.what, args.name);
   const text = json
     ? `${JSON.stringify({ name: subject.chart.name, definition: subject.definition, value: subject.value })}\n`
-    : args.flag('mermaid')
+    : args.mermaid
       ? `${renderMermaid(subject.chart)}\n`
-      : await renderSvg(context, subject, args.text('theme') === 'dark' ? 'dark' : 'light');
-  const file = args.text('output');
+      : await renderSvg(context, subject, args.theme);
+  const file = args.output;
   if (file === undefined) context.output.document(text);
   else writeFileSync(resolve(context.cwd, file), text);
 };

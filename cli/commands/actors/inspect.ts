@@ -20,7 +20,8 @@ import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { toSingleLine } from '../../../protocol/text.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import { matchesEvent } from '../../../visualizer/chart/activity.ts';
-import { type Arguments, type Context, interactiveTimeout } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import { type Context, interactiveTimeout } from '../../command.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import type { Output, Paint } from '../../output.ts';
 import { activityOf, colourOf, lastExitText } from '../../render/cluster.ts';
@@ -28,8 +29,8 @@ import { renderTree, type TreeItem } from '../../render/table.ts';
 import { count, plain, wrapHanging } from '../../render/text.ts';
 import { dateTimeText, formatDuration } from '../../times.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<undefined> => {
-  const [text, key] = [args.required('id'), args.text('key')];
+export const run = async (context: Context, args: Arguments<'inspect'>): Promise<undefined> => {
+  const { id: text, key } = args;
   const parsedAddress = parseActorAddress(text);
   const connection = await connectOperator(context);
   const address = key === undefined ? parsedAddress : await resolveKeyedAddress(connection, text);

@@ -8,11 +8,12 @@ import {
 } from '../../../cluster/connect.ts';
 import { messageOf, UnknownIdError, UsageError } from '../../../cluster/errors.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
-import type { KeyStatus } from '../../../runtime/core/keyedActors.ts';
 import { every, sleepUnlessAborted } from '../../../timing/waiting.ts';
-import { type Arguments, type Context, parseJsonOption } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
+import { parseJsonOption } from '../../manifest/values.ts';
 import type { Paint } from '../../output.ts';
 import {
   allRows,
@@ -33,15 +34,15 @@ import { formatDuration } from '../../times.ts';
 
 const watchIntervalMs = 1_000;
 
-export const ps = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const ps = async (context: Context, args: Arguments<'ps'>): Promise<ExitCode | undefined> => {
   const { output } = context;
-  const keyed = args.text('keyed');
+  const { keyed } = args;
   if (keyed !== undefined) return listKeys(context, keyed, args);
   const { gatherer } = await connectObserver(context);
   const gather = () => gatherer.gather({ trees: true });
-  const id = args.text('id');
+  const { id } = args;
   const rowsOf = (view: ClusterView) => {
-    if (id === undefined) return args.flag('all') ? allRows(view) : nodeRows(view);
+    if (id === undefined) return args.all ? allRows(view) : nodeRows(view);
     const ids = new Set([
       id,
       ...subtreesOf(view, id)
@@ -52,10 +53,10 @@ export const ps = async (context: Context, args: Arguments): Promise<ExitCode | 
   };
   const linesOf = (view: ClusterView) => [
     ...tableLines(childColumns, rowsOf(view), output),
-    ...(args.flag('watch') ? explainUnresponsiveNodes(view) : []),
+    ...(args.watch ? explainUnresponsiveNodes(view) : []),
   ];
   const documentOf = (view: ClusterView) => ({ cluster: view.cluster, units: rowsOf(view) });
-  if (args.flag('watch')) {
+  if (args.watch) {
     await showRepeatedly(context, watchIntervalMs, { gather, linesOf, documentOf });
     return undefined;
   }
@@ -65,7 +66,7 @@ export const ps = async (context: Context, args: Arguments): Promise<ExitCode | 
   return undefined;
 };
 
-const listKeys = async (context: Context, actor: string, args: Arguments): Promise<ExitCode> => {
+const listKeys = async (context: Context, actor: string, args: Arguments<'ps'>): Promise<ExitCode> => {
   const filter = keyFilterOf(args);
   const connection = await connectOperator(context);
   const address = await resolveKeyedAddress(connection, actor);
@@ -83,12 +84,12 @@ const listKeys = async (context: Context, actor: string, args: Arguments): Promi
   return exitCodes.ok;
 };
 
-const keyFilterOf = (args: Arguments) => {
-  const [state, where, search] = [args.text('state'), args.text('where'), args.text('search')];
+const keyFilterOf = (args: Arguments<'ps'>) => {
+  const { state, where, search } = args;
   const fields = where === undefined ? undefined : parseJsonOption('--where', where);
   if (fields !== undefined && (typeof fields !== 'object' || fields === null))
     throw new UsageError(`--where: expected a JSON object, such as '{"customer":"Ann"}'`);
-  const status = args.text('status') as KeyStatus | undefined;
+  const { status } = args;
   return { state, status, details: status !== undefined, search, where: fields as Record<string, unknown> | undefined };
 };
 
@@ -115,11 +116,11 @@ const subtreesOf = (view: ClusterView, text: string): readonly DisplayedTree[] =
   );
 };
 
-export const tree = async (context: Context, args: Arguments): Promise<undefined> => {
+export const tree = async (context: Context, args: Arguments<'tree'>): Promise<undefined> => {
   const { output } = context;
   const { gatherer } = await connectObserver(context);
   const view = await gatherer.gather({ trees: true });
-  const id = args.text('id');
+  const { id } = args;
   const trees = id === undefined ? mergedTrees(view) : subtreesOf(view, id);
   output.result({ cluster: view.cluster, trees }, (paint) =>
     trees

@@ -11,9 +11,11 @@ import { UsageError } from '../../../cluster/errors.ts';
 import { readInput } from '../../../cluster/files/read.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
-import { type Arguments, type Context, interactiveTimeout, parseJsonOption } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import { type Context, interactiveTimeout } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
+import { parseJsonOption } from '../../manifest/values.ts';
 import { plain } from '../../render/text.ts';
 import { handlesEvent } from './inspect.ts';
 
@@ -22,18 +24,18 @@ type Preview = VerbReply<'actor.preview'>;
 /** The default maximum size of a NATS message. */
 const dataBytesMax = 1_048_576;
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const text = args.required('id');
+export const run = async (context: Context, args: Arguments<'send'>): Promise<ExitCode | undefined> => {
+  const text = args.id;
   const parsedAddress = parseActorAddress(text);
-  const type = args.required('event');
-  const key = args.text('key');
+  const type = args.event;
+  const { key } = args;
   if (parsedAddress.isBare && key === undefined)
     throw new UsageError(`send needs an actor, such as ${text}/election, not a whole node`);
-  const event = { ...(await readEventData(context, args.text('data'))), type };
+  const event = { ...(await readEventData(context, args.data)), type };
   const connection = await connectOperator(context);
   const address = key === undefined ? parsedAddress : await resolveKeyedAddress(connection, text);
   const { id } = address;
-  if (args.flag('dry-run')) return preview(context, connection, address, event);
+  if (args.dryRun) return preview(context, connection, address, event);
   const ignoredInState = key === undefined ? await findStateIgnoringEvent(connection, address, type) : undefined;
   await requestForActor(connection, address, 'actor.send', { id, key, event, by: callerName() });
   const to = key === undefined ? id : `${id} (key ${plain(key)})`;

@@ -13,7 +13,8 @@ import { UsageError } from '../../../cluster/errors.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { toSingleLine } from '../../../protocol/text.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
@@ -24,19 +25,17 @@ import { readJsonObject } from './send.ts';
 type Page = VerbReply<'actor.letters'>;
 type StoredDeadLetter = Page['letters'][number];
 
-const limitDefault = 20;
-
-export const run = async (context: Context, args: Arguments): Promise<ExitCode> => {
-  const text = args.text('id');
+export const run = async (context: Context, args: Arguments<'dead-letters'>): Promise<ExitCode> => {
+  const text = args.id;
   if (text === undefined) throw new UsageError('specify a keyed actor or job pool, such as order');
-  const [resend, discard, data] = [args.text('resend'), args.text('discard'), args.text('data')];
+  const { resend, discard, data } = args;
   if (resend !== undefined && discard !== undefined) throw new UsageError('--resend and --discard cannot be combined');
   if (data !== undefined && resend === undefined) throw new UsageError('--data can only be used with --resend');
   const event = data === undefined ? undefined : await readJsonObject(context, data);
   const connection = await connectOperator(context);
-  const client = new DeadLetterClient(connection, await resolveKeyedAddress(connection, text), args.text('key'));
+  const client = new DeadLetterClient(connection, await resolveKeyedAddress(connection, text), args.key);
   const selection = resend ?? discard;
-  if (selection === undefined) return printPage(context, await client.page(0, args.number('limit') ?? limitDefault));
+  if (selection === undefined) return printPage(context, await client.page(0, args.limit));
   const numbers = selection === 'all' ? client.all() : [parseDeadLetterNumber(selection)];
   return discard === undefined ? resendAll(context, client, numbers, event) : discardAll(context, client, numbers);
 };

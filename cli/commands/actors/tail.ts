@@ -9,15 +9,16 @@ import { isName } from '../../../protocol/roles.ts';
 import { topics } from '../../../protocol/topics.ts';
 import { decodeMessage } from '../../../protocol/wire.ts';
 import { deferred } from '../../../timing/promises.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { clip, plain } from '../../render/text.ts';
 import { waitForAbort } from '../../terminal.ts';
 import { timeText } from '../../times.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<undefined> => {
-  const target = parseTailSubject(args.text('subject'));
+export const run = async (context: Context, args: Arguments<'tail'>): Promise<undefined> => {
+  const target = parseTailSubject(args.subject);
   const observation = await connectObserver(context);
-  const printer = new Printer(context, args.number('count'));
+  const printer = new Printer(context, args.count);
   reportConnectionStatus(context, observation);
   if (target.mode === 'say') await tailBroadcasts(observation, target, printer);
   else await tailLive(context, observation, target, printer);

@@ -19,22 +19,23 @@ import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { isBackup, readBackup, writeActorBackup } from '../../../runtime/durable/admin/backup.ts';
 import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
 import { isServerUrl, openItemSource } from '../../../runtime/durable/admin/stores.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { askNewPassphrase, askPassphrase } from '../../passphrase.ts';
 import { count } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
-export const backup = async (context: Context, args: Arguments): Promise<undefined> => {
-  const from = args.text('from');
-  if (from !== undefined) return backupActors(context, args.required('file'), from);
+export const backup = async (context: Context, args: Arguments<'backup'>): Promise<undefined> => {
+  const { from } = args;
+  if (from !== undefined) return backupActors(context, args.file, from);
   const { clock, cwd, output, random } = context;
-  const requestedPath = resolve(cwd, args.required('file'));
+  const requestedPath = resolve(cwd, args.file);
   const file = resolve(realDir(dirname(requestedPath)), basename(requestedPath));
   const membership = await openMembership(context);
   const { files } = membership;
   saveNewestMembership(membership);
   const passphrase = await askNewPassphrase(context, basename(file));
-  const isForDeputies = args.flag('for-deputies');
+  const isForDeputies = args.forDeputies;
   const plan = { file, passphrase, isForDeputies, nowMs: clock.now() };
   const written = writeBackup(files, plan, random);
   if (written.leftOut.length > 0)
@@ -87,12 +88,12 @@ const encryptionNote = (isForDeputies: boolean, hasPassphrase: boolean): string 
 
 // ── Restore ─────────────────────────────────────────────────────────────────
 
-export const restoreCluster = async (context: Context, args: Arguments): Promise<undefined> => {
+export const restoreCluster = async (context: Context, args: Arguments<'restore'>): Promise<undefined> => {
   const { cwd, output } = context;
-  const file = resolve(cwd, args.required('file'));
+  const file = resolve(cwd, args.file);
   if (existsSync(file) && (await isBackup(file))) return restoreActors(context, file, args);
   const opened = await openBackup(file, () => askPassphrase(context, basename(file)));
-  const dir = resolve(cwd, args.text('to') ?? basename(opened.dir));
+  const dir = resolve(cwd, args.to ?? basename(opened.dir));
   const files = restoreBackup(file, opened, dir);
   const before = readClusterMembership(files).snapshot;
   const isSealed = existsSync(clusterPaths(files.dir).sealed);
@@ -116,16 +117,16 @@ export const restoreCluster = async (context: Context, args: Arguments): Promise
   return undefined;
 };
 
-const restoreActors = async (context: Context, file: string, args: Arguments): Promise<undefined> => {
+const restoreActors = async (context: Context, file: string, args: Arguments<'restore'>): Promise<undefined> => {
   const { clock, output, random } = context;
-  const to = args.text('to');
+  const { to } = args;
   if (to === undefined)
     throw new UsageError(
       'specify where to restore the actors: a database file (isochron restore FILE shop.db) or a NATS server URL',
     );
   const { place, login } = resolveStoreLocation(context, to);
-  const server = login && { ...login, maxBytes: args.number('max-bytes') };
-  const replaces = args.flag('replace');
+  const server = login && { ...login, maxBytes: args.maxBytes };
+  const replaces = args.replace;
   const actors = await restoreItems(() => readBackup(file), { place, login: server, replaces, clock, random }).catch(
     throwWithLoginAdvice,
   );

@@ -13,12 +13,13 @@ import {
   parametersSchema,
   presets,
 } from '../../../protocol/parameters.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { wrappedTableLines } from '../../render/table.ts';
 import { parseDuration } from '../../times.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<undefined> => {
-  const effective = loadEffectiveConfig(context, args.text('preset'));
+export const run = async (context: Context, args: Arguments<'config'>): Promise<undefined> => {
+  const effective = loadEffectiveConfig(context, args.preset);
   const names = Object.keys(parametersSchema.shape) as (keyof Parameters)[];
   const sources = Object.fromEntries(names.map((name) => [name, sourceOf(name, effective)]));
   const { dir, cluster, preset, parameters } = effective;
@@ -34,10 +35,10 @@ export const run = async (context: Context, args: Arguments): Promise<undefined>
  * Returns the parameters of the named preset. Without a name, it returns those of the cluster, or of the `field` preset
  * if there is no cluster.
  */
-const loadEffectiveConfig = (context: Context, presetName: string | undefined): EffectiveConfig => {
+const loadEffectiveConfig = (context: Context, presetName: Preset | undefined): EffectiveConfig => {
   const dir = presetName === undefined ? tryFindClusterDir(context) : undefined;
   if (dir === undefined) {
-    const preset: Preset = presetName === 'lab' ? 'lab' : 'field';
+    const preset = presetName ?? 'field';
     return { dir: null, cluster: null, preset, parameters: presets[preset], own: new Set() };
   }
   const files = readClusterFiles(dir);

@@ -16,7 +16,8 @@ import { readText } from '../../../cluster/files/read.ts';
 import { type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } from '../../../cluster/findCluster.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { directoryChecks, locallyRunningNodes } from '../../doctor/directory.ts';
 import { localNodeChecks } from '../../doctor/localNode.ts';
 import { type CheckResult, type CheckStatus, fail, machineChecks, ok, warn } from '../../doctor/machine.ts';
@@ -27,9 +28,9 @@ import type { Colour } from '../../output.ts';
 import { wrappedTableLines } from '../../render/table.ts';
 import { count } from '../../render/text.ts';
 
-export const run = async (caller: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const context = { ...caller, globals: { ...caller.globals, dir: args.text('dir') ?? caller.globals.dir } };
-  const from = args.text('bootstrap');
+export const run = async (caller: Context, args: Arguments<'doctor'>): Promise<ExitCode | undefined> => {
+  const context = { ...caller, globals: { ...caller.globals, dir: args.dir ?? caller.globals.dir } };
+  const from = args.bootstrap;
   const results = from === undefined ? await runAllChecks(context, args) : await checkBootstrap(context, args, from);
   const checks = results.map((check) => ({ ...check, detail: context.output.hint(check.detail) }));
   const isOk = checks.every(({ status }) => status !== 'fail');
@@ -39,12 +40,12 @@ export const run = async (caller: Context, args: Arguments): Promise<ExitCode | 
   return isOk ? exitCodes.ok : exitCodes.failure;
 };
 
-const runAllChecks = async (context: Context, args: Arguments): Promise<readonly CheckResult[]> => {
+const runAllChecks = async (context: Context, args: Arguments<'doctor'>): Promise<readonly CheckResult[]> => {
   const nodeDir = findNodeDir(context);
   if (nodeDir !== undefined) return localNodeChecks(context, nodeDir);
   const url = ownServerUrl(context);
   if (url !== undefined)
-    return [...(await machineChecks(context, 0)), ...(await serverChecks(context, url, args.list('monitor')))];
+    return [...(await machineChecks(context, 0)), ...(await serverChecks(context, url, args.monitor))];
   return [...(await machineChecks(context, countLocalServers(context))), ...(await clusterChecks(context))];
 };
 
@@ -60,9 +61,9 @@ const ownServerUrl = (context: Context): string | undefined => {
 };
 
 /** @throws UsageError */
-const checkBootstrap = async ({ clock, cwd, globals }: Context, args: Arguments, from: string) => {
+const checkBootstrap = async ({ clock, cwd, globals }: Context, args: Arguments<'doctor'>, from: string) => {
   if (!isBootstrapAddress(from)) throw new UsageError(`--bootstrap: ${bootstrapExpected}, got '${from}'`);
-  const dnsServers = args.list('dns-server');
+  const dnsServers = args.dnsServer;
   const invalid = dnsServers.find((text) => !dnsServer.safeParse(text).success);
   if (invalid !== undefined) throw new UsageError(`--dns-server: ${dnsServerExpected}, got '${invalid}'`);
   const caFile = globals.dir === undefined ? undefined : clusterPaths(resolve(cwd, globals.dir)).authority;

@@ -10,7 +10,8 @@ import {
 } from '../../../cluster/findCluster.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { delay } from '../../../timing/waiting.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, WaitTimeoutError } from '../../exitCodes.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 
@@ -35,11 +36,10 @@ type Row = Omit<ClusterRecord, 'temporary' | 'processStart'> & { readonly cluste
 // ── Down ────────────────────────────────────────────────────────────────────
 
 const pollMs = 50;
-const timeoutDefaultMs = 30_000;
 
-export const down = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const down = async (context: Context, args: Arguments<'down'>): Promise<ExitCode | undefined> => {
   const { clock, output, signal } = context;
-  const record = findRecord(context, args.text('dir'));
+  const record = findRecord(context, args.dir);
   if (record === undefined) {
     const others = new ClusterRecords(context.env).live().map(({ dir }) => dir);
     output.result({ stopped: false, dir: null, pid: null }, () =>
@@ -51,7 +51,7 @@ export const down = async (context: Context, args: Arguments): Promise<ExitCode 
   }
   const { dir, pid } = record;
   process.kill(pid, 'SIGTERM');
-  await waitForExit(record, args.number('timeout') ?? timeoutDefaultMs, clock, signal);
+  await waitForExit(record, args.timeout, clock, signal);
   output.result({ stopped: true, dir, pid }, () => `Stopped the cluster in ${dir}.`);
   return undefined;
 };

@@ -14,7 +14,8 @@ import {
 } from '../../../cluster/status/view.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { FeatureConfigReply } from '../../../protocol/time/verbs.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../../exitCodes.ts';
 import type { Paint } from '../../output.ts';
 import { explainUnresponsiveNodes, skewText } from '../../render/cluster.ts';
@@ -22,11 +23,11 @@ import { type TableColumn, tableLines } from '../../render/table.ts';
 import { orDash, plain } from '../../render/text.ts';
 import { formatSignedMs } from '../../times.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const run = async (context: Context, args: Arguments<'epoch'>): Promise<ExitCode | undefined> => {
   const observation = await connectObserver(context);
-  if (args.flag('config')) return showConfig(context, observation);
+  if (args.config) return showConfig(context, observation);
   const code = await showEpochs(context, observation);
-  return code === exitCodes.inactive && !args.flag('check') ? exitCodes.ok : code;
+  return code === exitCodes.inactive && !args.check ? exitCodes.ok : code;
 };
 
 // ── Epochs ──────────────────────────────────────────────────────────────────

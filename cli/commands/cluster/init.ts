@@ -12,35 +12,36 @@ import { planLocalServers, publicAddress } from '../../../cluster/host/ports.ts'
 import { fromHex, macWithColons, readMac, senderMacProblem } from '../../../protocol/bytes.ts';
 import { fieldParameters, type Parameters, type Preset, parseParameters } from '../../../protocol/parameters.ts';
 import { isName } from '../../../protocol/roles.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { count, plain } from '../../render/text.ts';
 import { parameterChanges } from './config.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<undefined> => {
+export const run = async (context: Context, args: Arguments<'init'>): Promise<undefined> => {
   const { clock, cwd, globals, output, random } = context;
-  const validators = args.number('validators') ?? validatorsDefault;
+  const { validators } = args;
   const nats =
     globals.nats === undefined
-      ? await planLocalServers(validators, random, resolveListenAddress(args.text('network')))
+      ? await planLocalServers(validators, random, resolveListenAddress(args.network))
       : parseServers(globals.nats, validators);
-  const preset = args.text('preset') === 'field' ? 'field' : 'lab';
-  const epochDurationMs = args.number('epoch-duration');
+  const { preset } = args;
+  const epochDurationMs = args.epochDuration;
   const parameters = {
     ...(epochDurationMs === undefined ? {} : { epochDurationMs }),
-    ...parameterChanges(preset, args.list('set')),
+    ...parameterChanges(preset, args.set),
   };
-  const devices = args.number('devices') ?? 1;
-  const cluster = args.text('name');
+  const { devices } = args;
+  const cluster = args.name;
   if (cluster !== undefined && !isName(cluster))
     throw new UsageError(`--name: expected up to 32 characters from a-z, 0-9 and -, got '${cluster}'`);
   const created = await makeCluster(
     {
-      dir: resolve(cwd, args.required('dir')),
+      dir: resolve(cwd, args.dir),
       ...(cluster === undefined ? {} : { cluster }),
       validators,
       devices,
-      threshold: args.number('mat-threshold'),
-      macs: parseMacOptions(args.list('mac'), { validator: validators, device: devices }),
+      threshold: args.matThreshold,
+      macs: parseMacOptions(args.mac, { validator: validators, device: devices }),
       preset,
       nats,
       parameters,
@@ -63,14 +64,11 @@ export const run = async (context: Context, args: Arguments): Promise<undefined>
   );
 };
 
-/** Two validators are the minimum for a failover. */
-const validatorsDefault = 2;
-
 /**
  * Returns the address on which the servers listen, or undefined for loopback only.
  * @throws UsageError
  */
-const resolveListenAddress = (network = 'private'): string | undefined => {
+const resolveListenAddress = (network: Arguments<'init'>['network']): string | undefined => {
   const found = network === 'private' ? undefined : publicAddress(networkInterfaces());
   if (network === 'public' && found === undefined)
     throw new UsageError('--network: this machine has no public IPv4 address; specify the servers with --nats');

@@ -1,37 +1,39 @@
 /** `isochron logs [-f] [id…]` shows a cluster's logs merged by time, whether or not the cluster is running. */
+
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { journalCommand } from '../../../cluster/commandText.ts';
 import { connectOperator, parseActorAddress } from '../../../cluster/connect.ts';
 import { ClusterStoppedError, UnknownIdError } from '../../../cluster/errors.ts';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import { findCluster } from '../../../cluster/findCluster.ts';
-import { type LogLevelName, LogReader, listNodesWithLogs } from '../../../cluster/logs/logReader.ts';
+import { LogReader, listNodesWithLogs } from '../../../cluster/logs/logReader.ts';
 import { RemoteLogs } from '../../../cluster/logs/remoteLogs.ts';
 import type { LogLine } from '../../../cluster/status/view.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { withoutSecrets } from '../../../runtime/observability/log/redact.ts';
 import { sleepUnlessAborted } from '../../../timing/waiting.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
+import { logLinesDefault } from '../../manifest/defaults.ts';
 import type { Colour, Paint } from '../../output.ts';
 import { plain } from '../../render/text.ts';
 import { localDate, parseSince, timeText } from '../../times.ts';
 import { assertKnownActors } from './logNames.ts';
 
-const linesDefault = 100;
 const followIntervalMs = 200;
 /** Remote nodes are polled over NATS, and less often than local files. */
 const remotePollIntervalMs = 1_000;
 const batchLines = 1_000;
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const run = async (context: Context, args: Arguments<'logs'>): Promise<ExitCode | undefined> => {
   const { output, clock, signal } = context;
   const { dir } = findCluster(context);
   const { logs, nodes } = clusterPaths(dir);
-  const ids = args.list('ids').map((id) => parseActorAddress(id).id);
+  const ids = args.ids.map((id) => parseActorAddress(id).id);
   const known = [...new Set([...listNodesWithLogs(logs), ...tryListDirectory(nodes)])].sort();
   for (const id of ids) assertKnownId(id, known);
-  const sinceText = args.text('since');
+  const sinceText = args.since;
   const since = sinceText === undefined ? undefined : parseSince(sinceText, clock.now());
   const remote = existsSync(logs) ? undefined : await openRemoteLogs(context, dir, ids);
   if (remote === undefined && !existsSync(logs)) return exitCodes.ok;
@@ -39,7 +41,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
   await assertKnownActors(context, folder, ids);
   const reader = new LogReader(folder, {
     ids,
-    level: (args.text('level') ?? 'debug') as LogLevelName,
+    level: args.level,
     sinceMs: since ?? Number.NEGATIVE_INFINITY,
   });
   const dateHeading = output.json ? () => [] : createDateHeadings(clock.now(), output.paint);
@@ -48,10 +50,10 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
     if (texts.length > 0) await output.written(`${texts.join('\n')}\n`);
     return lines.length;
   };
-  const linesMax = args.number('lines') ?? args.number('tail') ?? (since === undefined ? linesDefault : undefined);
+  const linesMax = args.lines ?? args.tail ?? (since === undefined ? logLinesDefault : undefined);
   const shownCount = linesMax === undefined ? await showAll(context, reader, show) : await show(reader.read(linesMax));
   if (signal.aborted) return exitCodes.interrupted;
-  if (!args.flag('follow')) {
+  if (!args.follow) {
     if (shownCount === 0) output.message(`no matching lines${remote === undefined ? ` in ${logs}` : ''}`);
     return exitCodes.ok;
   }

@@ -51,13 +51,14 @@ import { startWatchdog } from '../../../runtime/watchdog/watchdog.ts';
 import type { World } from '../../../runtime/world/world.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { deadline, delay } from '../../../timing/waiting.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const run = async (context: Context, args: Arguments<'node'>): Promise<ExitCode | undefined> => {
   const { clock, cwd, env, signal } = context;
   const parent = connectToParent(env);
-  const dir = resolve(cwd, args.required('dir'));
+  const dir = resolve(cwd, args.dir);
   rejectClusterDir(dir);
   await waitForMembership(dir, context, args);
   const servers = context.globals.nats ?? (env.ISOCHRON_NATS || env.NATS_URL || undefined);
@@ -101,7 +102,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
 type NodeRuntime = Awaited<ReturnType<typeof openNodeRuntime>>;
 
 /** Creates the node's World (its injected environment), and starts its nats-server unless another process runs it. */
-const openNodeRuntime = async (files: NodeFiles, context: Context, args: Arguments, hasParent: boolean) => {
+const openNodeRuntime = async (files: NodeFiles, context: Context, args: Arguments<'node'>, hasParent: boolean) => {
   const { clock, env, globals, output, random, signal } = context;
   const explicitUrls = globals.nats ?? (env.ISOCHRON_NATS || env.NATS_URL || undefined);
   const initialServers = await resolveInitialServers(files, explicitUrls, hasParent, output);
@@ -111,12 +112,12 @@ const openNodeRuntime = async (files: NodeFiles, context: Context, args: Argumen
     if (explicitUrls === undefined && !hasParent) server = await startServer(files, context);
     return serversWithout(initialServers.urls, server?.foreignUrl).join(',');
   };
-  const opened = await openNodeWorld({ files, clock, random, env, signal, udp: args.text('udp'), nats });
+  const opened = await openNodeWorld({ files, clock, random, env, signal, udp: args.udp, nats });
   context.onExit(opened.close);
   return {
     ...opened,
     ...initialServers,
-    health: healthAddress(files.config.health, args.number('health-port')),
+    health: healthAddress(files.config.health, args.healthPort),
     server,
   };
 };
@@ -221,11 +222,11 @@ const drainAndStop = async ({ bus, clock }: World, system: System): Promise<void
 };
 
 /** Blocks a node created by `join` until it has been added to its cluster. */
-const waitForMembership = async (dir: string, context: Context, args: Arguments): Promise<void> => {
+const waitForMembership = async (dir: string, context: Context, args: Arguments<'node'>): Promise<void> => {
   if (!isAwaitingMembership(dir)) return;
   const { clock, output, random, signal } = context;
   const { cluster, health, name } = readValidatedJson(nodePaths(dir).config, nodeConfigSchema);
-  const address = healthAddress(health, args.number('health-port'));
+  const address = healthAddress(health, args.healthPort);
   const reason = `unconfigured: waiting to be added to cluster ${cluster}`;
   const probes =
     address &&

@@ -32,7 +32,8 @@ import { type ClusterView, isTruncated } from '../../../cluster/status/view.ts';
 import type { ComponentStatus, HealthReport } from '../../../protocol/health.ts';
 import { roundOf } from '../../../protocol/messages.ts';
 import { unreadableStatusPattern } from '../../../runtime/durable/record.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { askNodeForReport, commandOnNode, pollUntilSettled } from '../../healthReport.ts';
 import type { Colour, Paint } from '../../output.ts';
@@ -49,10 +50,10 @@ import { plain } from '../../render/text.ts';
 import { countStuckActors, deadLettersText, unreadableText } from '../../stuckActors.ts';
 import { formatDuration } from '../../times.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const run = async (context: Context, args: Arguments<'status'>): Promise<ExitCode | undefined> => {
   const nodeDir = findNodeDir(context);
   if (nodeDir !== undefined) return showLocalNode(context, args, nodeDir);
-  const id = args.text('id');
+  const { id } = args;
   const observed = await connectObserver(context).catch((error: unknown) => {
     if (error instanceof ClusterStoppedError) return error;
     throw error;
@@ -93,13 +94,13 @@ const showStopped = (
 
 const showProcesses = async (
   context: Context,
-  args: Arguments,
+  args: Arguments<'status'>,
   { connection, gatherer }: ClusterObserver,
 ): Promise<ExitCode> => {
   const programs = connection.nodes.map(({ name }) => name);
   const [view, storage] = await Promise.all([
     gatherer.gather({ trees: true }),
-    inspectServerStorage(resolveServerLogin(context, connection.login.server), args.list('monitor'), context.clock),
+    inspectServerStorage(resolveServerLogin(context, connection.login.server), args.monitor, context.clock),
   ]);
   const waiting = allRows(view).flatMap(({ id, state }) =>
     unreadableStatusPattern.test(state) ? `${id}: ${state}` : [],
@@ -116,7 +117,7 @@ const showProcesses = async (
     const notes = actors.flatMap(deadLettersText).map((note) => labelledLine('warning', plain(note)));
     return [found, ...lines, ...notes, ...storageLines(storage, paint)].join('\n');
   });
-  return args.flag('check') && problems.length > 0 ? exitCodes.inactive : exitCodes.ok;
+  return args.check && problems.length > 0 ? exitCodes.inactive : exitCodes.ok;
 };
 
 const failedInspection = (error: unknown): StorageReport => unknownStorage(messageOf(error));
@@ -139,7 +140,7 @@ const storageLines = (storage: StorageReport | undefined, paint: Paint): readonl
  */
 const fetchHealthReport = async <T extends HealthReport>(
   context: Context,
-  args: Arguments,
+  args: Arguments<'status'>,
   inspectStorage: () => Promise<StorageReport | undefined>,
   fetchReport: () => Promise<T>,
 ): Promise<T & Pick<ShownReport, 'storage'>> => {
@@ -151,7 +152,7 @@ const fetchHealthReport = async <T extends HealthReport>(
   const { report, storage, storageProblems } = await pollUntilSettled(
     context,
     fetchBoth,
-    (found) => !args.flag('check') || found.report.problems.length > 0,
+    (found) => !args.check || found.report.problems.length > 0,
   );
   return { ...report, storage, problems: [...report.problems, ...storageProblems] };
 };
@@ -160,9 +161,9 @@ const fetchHealthReport = async <T extends HealthReport>(
  * Shows the cluster as the node in `dir` sees it.
  * @throws UsageError, FileError, ClusterUnavailableError
  */
-const showLocalNode = async (context: Context, args: Arguments, dir: string): Promise<ExitCode> => {
+const showLocalNode = async (context: Context, args: Arguments<'status'>, dir: string): Promise<ExitCode> => {
   const config = readValidatedJson(nodePaths(dir).config, nodeConfigSchema);
-  if (args.text('id') !== undefined)
+  if (args.id !== undefined)
     throw new UsageError(`${dir} is the directory of node ${config.name}; omit the id, or use the cluster directory`);
   try {
     const inspect = () => inspectNodeStorage(dir, config).catch(failedInspection);
@@ -190,7 +191,7 @@ const statusColours: Readonly<Record<ComponentStatus, Colour>> = {
 
 const showReport = (
   { output }: Context,
-  args: Arguments,
+  args: Arguments<'status'>,
   report: ShownReport,
   commandOf: (words: readonly string[]) => string,
 ): ExitCode => {
@@ -217,7 +218,7 @@ const showReport = (
     ];
     return lines.join('\n');
   });
-  const isBad = health === 'down' || (args.flag('check') && problems.length > 0);
+  const isBad = health === 'down' || (args.check && problems.length > 0);
   return isBad ? exitCodes.inactive : exitCodes.ok;
 };
 

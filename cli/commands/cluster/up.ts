@@ -9,7 +9,8 @@ import { type RunningCluster, waitForAgreement } from '../../../cluster/host/run
 import { describeExit } from '../../../runtime/supervisor/model.ts';
 import { installCrashHandlers } from '../../../runtime/system/strayErrors.ts';
 import { deferred } from '../../../timing/promises.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, reportError } from '../../exitCodes.ts';
 import { clusterEndedError, type OpenedCluster, obtainServer, openCluster } from './upCluster.ts';
 import { isDetached, notifyParent, readyLine, readyMessage, upDetached } from './upReady.ts';
@@ -17,19 +18,19 @@ import { isDetached, notifyParent, readyLine, readyMessage, upDetached } from '.
 /** After this long without agreement between the nodes, `up` prints that it is still waiting. */
 const slowStartMs = 20_000;
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const dir = args.text('dir') ?? context.globals.dir ?? (context.env.ISOCHRON_DIR || undefined);
-  const [forMs, healthPort] = [args.number('for'), args.number('health-port')];
+export const run = async (context: Context, args: Arguments<'up'>): Promise<ExitCode | undefined> => {
+  const dir = args.dir ?? context.globals.dir ?? (context.env.ISOCHRON_DIR || undefined);
+  const { for: forMs, healthPort } = args;
   const temporary = temporaryOptionsOf(args, dir);
-  const timeoutMs = args.number('timeout');
-  if (args.flag('detach')) {
+  const timeoutMs = args.timeout;
+  if (args.detach) {
     // A download must not count towards the startup timeout.
     await obtainServer(context, true);
-    return upDetached(context, { dir, temporary, wait: args.flag('wait'), timeoutMs, forMs, healthPort });
+    return upDetached(context, { dir, temporary, wait: args.wait, timeoutMs, forMs, healthPort });
   }
-  if (timeoutMs !== undefined && !args.flag('wait'))
+  if (timeoutMs !== undefined && !args.wait)
     throw new UsageError('--timeout needs -d: without it, up stays in the foreground and waits indefinitely');
-  if (args.flag('wait'))
+  if (args.wait)
     throw new UsageError(
       '--wait needs -d: without it, up stays in the foreground and reports when the cluster is ready',
     );
@@ -48,10 +49,10 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
  * Returns the options that the user passed for a temporary cluster.
  * @throws UsageError if they are combined with a cluster directory
  */
-const temporaryOptionsOf = (args: Arguments, dir: string | undefined): Partial<TemporaryCluster> => {
-  const [preset, validators, devices] = [args.text('preset'), args.number('validators'), args.number('devices')];
+const temporaryOptionsOf = (args: Arguments<'up'>, dir: string | undefined): Partial<TemporaryCluster> => {
+  const { preset, validators, devices } = args;
   const options = {
-    ...(preset === undefined ? {} : { preset: preset === 'field' ? ('field' as const) : ('lab' as const) }),
+    ...(preset === undefined ? {} : { preset }),
     ...(validators === undefined ? {} : { validators }),
     ...(devices === undefined ? {} : { devices }),
   };

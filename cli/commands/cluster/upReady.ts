@@ -1,4 +1,5 @@
 /** Reports the startup and readiness of `up` to the user, to scripts, and to a waiting `up -d` parent process. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { resolve } from 'node:path';
 import { cliMainFile, commandText } from '../../../cluster/commandText.ts';
@@ -9,6 +10,7 @@ import type { Agreement, RunningCluster } from '../../../cluster/host/runningClu
 import { deferred } from '../../../timing/promises.ts';
 import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes, WaitTimeoutError } from '../../exitCodes.ts';
+import { detachTimeoutMsDefault } from '../../manifest/defaults.ts';
 import type { Output } from '../../output.ts';
 import { count } from '../../render/text.ts';
 
@@ -119,11 +121,6 @@ interface DetachOptions {
   readonly healthPort: number | undefined;
 }
 
-/**
- * Default startup timeout. Three nodes normally agree within five seconds, but can take much longer on a busy machine.
- */
-const timeoutDefaultMs = 60_000;
-
 type StartupOutcome =
   | { readonly message: StartupMessage }
   | { readonly exitCode: ExitCode }
@@ -132,7 +129,7 @@ type StartupOutcome =
 
 export const upDetached = async (context: Context, options: DetachOptions): Promise<ExitCode> => {
   const child = spawnBackground(context, options);
-  const { timeoutMs = timeoutDefaultMs } = options;
+  const { timeoutMs = detachTimeoutMsDefault } = options;
   const outcome = await waitForStartupOutcome(context, child, options.wait ? 'ready' : 'started', timeoutMs);
   if (typeof outcome === 'object' && 'message' in outcome) {
     reportDetachedStart(context, child, outcome.message);

@@ -6,7 +6,8 @@ import { promisify } from 'node:util';
 import { cliMainFile, commandText } from '../../../cluster/commandText.ts';
 import { messageOf } from '../../../cluster/errors.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { count } from '../../render/text.ts';
 import { confirm } from '../../terminal.ts';
@@ -14,10 +15,10 @@ import { confirm } from '../../terminal.ts';
 /** The root of the checkout. `mainFile` is `<dir>/dist/cli/main.js`. */
 const checkoutDir = resolve(cliMainFile, '../../..');
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const run = async (context: Context, args: Arguments<'update'>): Promise<ExitCode> => {
   const { output } = context;
   const state = await checkUpdate(checkoutDir);
-  if (args.flag('check') || state.behind === 0) {
+  if (args.check || state.behind === 0) {
     output.result({ ...state, updated: false }, () => updateText(state));
     return state.behind === 0 ? exitCodes.ok : exitCodes.failure;
   }

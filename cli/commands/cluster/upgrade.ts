@@ -27,7 +27,8 @@ import { type Membership, openMembership } from '../../../cluster/membership/mem
 import { findDeniedMethods, renewPermissions } from '../../../cluster/status/singleServer.ts';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { confirm } from '../../terminal.ts';
 import { confirmAndReplace, loadAdministrator, sign } from '../membership/signedChange.ts';
@@ -41,10 +42,10 @@ interface OutdatedReport {
 
 const upToDate: OutdatedReport = { forbidden: [], earlier: [] };
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const run = async (context: Context, args: Arguments<'upgrade'>): Promise<ExitCode> => {
   const { output } = context;
-  if (args.flag('own-servers') || args.flag('one-server')) return changeServers(context, args.flag('own-servers'));
-  if (args.flag('certificates')) return renewCertificates(context, args);
+  if (args.ownServers || args.oneServer) return changeServers(context, args.ownServers);
+  if (args.certificates) return renewCertificates(context);
   const membership = await openMembership(context);
   const { cluster } = membership.files.config;
   if (membership.connection === undefined) return upgradeStopped(context, membership);
@@ -55,7 +56,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode> 
       `${missingServerCount} validators share one nats-server, which is a single point of failure. Give each its own with: ${commandFor(context, membership.files.dir, ['upgrade', '--own-servers'])}`,
     );
   const isUpToDate = before.forbidden.length + before.earlier.length === 0;
-  if (isUpToDate || args.flag('check')) {
+  if (isUpToDate || args.check) {
     output.result({ cluster, ...before, next: [] }, () => (isUpToDate ? upToDateText(cluster) : outdatedText(before)));
     return isUpToDate ? exitCodes.ok : exitCodes.failure;
   }
@@ -162,7 +163,7 @@ const upgradeStopped = async ({ output }: Context, { files, present }: Membershi
 /**
  * Distributes new certificates with the membership. Nodes on an earlier version install theirs once they are upgraded.
  */
-const renewCertificates = async (context: Context, args: Arguments): Promise<ExitCode> => {
+const renewCertificates = async (context: Context): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
   const { authority, nodes } = clusterPaths(files.dir);
@@ -173,7 +174,7 @@ const renewCertificates = async (context: Context, args: Arguments): Promise<Exi
   if (!existsSync(nodes))
     throw new UsageError(`cannot find the node directories (which contain the server keys) in ${nodes}`);
   const settings = reissueCertificates(files);
-  const signed = sign(context, membership, loadAdministrator(context, args, membership), {}, { settings });
+  const signed = sign(context, membership, loadAdministrator(context, {}, membership), {}, { settings });
   const { members } = present.snapshot;
   const names = members.map(({ name }) => name);
   const drafts = [...signed.drafts, ...renewedCertificateDrafts(files, names, settings)];

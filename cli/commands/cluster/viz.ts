@@ -13,21 +13,23 @@ import { simulateMachine } from '../../../cluster/webUi/play.ts';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
 import { createRunStore, serveClusterWebUi, serveConsole } from '../../../cluster/webUi/server.ts';
 import { openFolderHub } from '../../../replication/index.ts';
-import { type Arguments, type Context, parseJsonOption } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
+import { parseJsonOption } from '../../manifest/values.ts';
 import { waitForAbort } from '../../terminal.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const [file, ...others] = args.list('file');
-  const [port, input] = [args.number('port'), args.text('input')];
-  const as = args.flag('operator') ? 'operator' : 'viewer';
+export const run = async (context: Context, args: Arguments<'viz'>): Promise<ExitCode | undefined> => {
+  const [file, ...others] = args.file;
+  const { port, input } = args;
+  const as = args.operator ? 'operator' : 'viewer';
   if (file !== undefined && statSync(resolve(context.cwd, file), { throwIfNoEntry: false })?.isDirectory())
     return printAndWait(context, await serveFolders(context, { given: [file, ...others], as, port }));
   if (others.length > 0) throw new UsageError('viz accepts either one machine file or several synced folders');
-  for (const option of ['name', 'input'])
-    if (file === undefined && args.text(option) !== undefined)
+  for (const option of ['name', 'input'] as const)
+    if (file === undefined && args[option] !== undefined)
       throw new UsageError(`--${option} requires a file that exports a machine`);
-  const found = file === undefined ? findClusterIfAny(context, args.flag('operator')) : undefined;
+  const found = file === undefined ? findClusterIfAny(context, args.operator) : undefined;
   if (found instanceof NoClusterError) {
     const page = await serveWithoutCluster(context, { none: found, as, port }).catch((error: unknown) => {
       // NATS_URL may be set for other tools. The web UI then still shows the applications that report to it.
@@ -46,7 +48,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
     found === undefined
       ? await serveApplications(context, {
           file,
-          name: args.text('name'),
+          name: args.name,
           input: input && parseJsonOption('--input', input),
           port,
         })

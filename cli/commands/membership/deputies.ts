@@ -11,15 +11,19 @@ import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFi
 import { createCustodianFiles, recoverSystemKey } from '../../../cluster/files/deputies.ts';
 import { loadSystemKey } from '../../../cluster/files/nextMembership.ts';
 import { findCluster } from '../../../cluster/findCluster.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { askNewPassphrase, askPassphrase } from '../../passphrase.ts';
 
 /**
  * Returns the context with the system key recovered from the `--deputy` files. It also decrypts a restored backup's
  * keys.
  */
-export const withDeputies = async (context: Context, args: Arguments): Promise<Context> => {
-  const files = args.list('deputy').map((file) => resolve(context.cwd, file));
+export const withDeputies = async (
+  context: Context,
+  args: Pick<Arguments<'membership'>, 'deputy'>,
+): Promise<Context> => {
+  const files = args.deputy.map((file) => resolve(context.cwd, file));
   if (files.length === 0) return context;
   const cluster = readClusterFiles(findCluster(context).dir);
   const system = await recoverSystemKey(files, cluster.config, (file) => askPassphrase(context, basename(file)));
@@ -34,14 +38,14 @@ export const withDeputies = async (context: Context, args: Arguments): Promise<C
 /** Valid deputy names. They are restricted because they are also used as file names. */
 const deputyNamePattern = /^[\p{L}\p{N}][\p{L}\p{N}._-]{0,63}$/u;
 
-export const run = async (baseContext: Context, args: Arguments): Promise<undefined> => {
+export const run = async (baseContext: Context, args: Arguments<'deputies'>): Promise<undefined> => {
   const context = await withDeputies(baseContext, args);
   const { clock, cwd, output, random } = context;
-  const names = args.list('names');
+  const { names } = args;
   const invalid = names.find((name, at) => !deputyNamePattern.test(name) || names.indexOf(name) < at);
   if (invalid !== undefined)
     throw new UsageError(`expected distinct names made of letters, digits, dots and -, got '${invalid}'`);
-  const needed = args.number('needed') ?? thresholdDefault;
+  const { needed } = args;
   if (names.length < needed) throw new UsageError(`expected at least ${needed} deputies, got ${names.length}`);
   const files = names.map((name) => resolve(cwd, `${name}.deputy`));
   const existing = files.find((file) => existsSync(file));
@@ -64,8 +68,6 @@ export const run = async (baseContext: Context, args: Arguments): Promise<undefi
   );
   return undefined;
 };
-
-const thresholdDefault = 2;
 
 /** Writes all files or none. */
 const writeAllOrNone = (files: readonly string[], texts: readonly string[]): void => {

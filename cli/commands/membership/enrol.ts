@@ -10,13 +10,14 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import { enrolDevicesMax } from '../../../protocol/identity/verbs.ts';
 import { wordsOf } from '../../../protocol/text.ts';
 import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../../exitCodes.ts';
 import { count } from '../../render/text.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const run = async (context: Context, args: Arguments<'enrol'>): Promise<ExitCode | undefined> => {
   const { output } = context;
-  const devices = await readDevices(context, args.required('file'));
+  const devices = await readDevices(context, args.file);
   const connection = await connectOperator(context);
   const validators = validatorNames(connection);
   // The validators are called in parallel, because each one computes its own secrets.

@@ -1,4 +1,5 @@
 /** `isochron join` generates a new node's keys on its own machine, and prints a join request for an administrator. */
+
 import { basename, resolve } from 'node:path';
 import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
@@ -18,16 +19,18 @@ import { fromHex } from '../../../protocol/bytes.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
 import { isNkeyPublic } from '../../../protocol/nkeys.ts';
 import { isName, reservedNames } from '../../../protocol/roles.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { caFileOf } from '../../loginOptions.ts';
+import { parseMacOption } from '../../manifest/values.ts';
 import { parameterChanges } from '../cluster/config.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<undefined> => {
+export const run = async (context: Context, args: Arguments<'join'>): Promise<undefined> => {
   const { cwd, output, random } = context;
-  const dir = resolve(cwd, args.required('dir'));
+  const dir = resolve(cwd, args.dir);
   const ca = caFileOf(context.globals, args);
   const config = await buildNodeConfig(context, args, dir);
-  const mac = args.mac('mac');
+  const mac = parseMacOption('--mac', args.mac);
   const joiner = { dir, config, caFile: ca && resolve(cwd, ca), mac: mac === undefined ? undefined : fromHex(mac) };
   const request = writeJoiningNode(joiner, (length) => random.bytes(length));
   const { cluster, name, role } = config;
@@ -43,42 +46,46 @@ export const run = async (context: Context, args: Arguments): Promise<undefined>
 };
 
 const requiredOption = (
-  args: Arguments,
   option: string,
+  text: string | undefined,
   isValid: (text: string) => boolean,
   expected: string,
 ): string => {
-  const text = args.text(option);
   if (text !== undefined && isValid(text)) return text;
   throw new UsageError(`--${option}: expected ${expected}, ${text === undefined ? 'found nothing' : `got '${text}'`}`);
 };
 
-const buildNodeConfig = async (context: Context, args: Arguments, dir: string): Promise<NodeConfigJson> => {
-  const preset = args.text('preset') === 'field' ? 'field' : 'lab';
-  const name = args.text('name') ?? basename(dir);
+const buildNodeConfig = async (context: Context, args: Arguments<'join'>, dir: string): Promise<NodeConfigJson> => {
+  const { preset } = args;
+  const name = args.name ?? basename(dir);
   if (!isName(name) || reservedNames.has(name))
     throw new UsageError(
       `--name: expected [a-z0-9-]{1,32} and none of ${[...reservedNames].join(', ')}, got '${name}'`,
     );
-  const systemKey = requiredOption(args, 'system-pubkey', isNkeyPublic, "the cluster's public system key (U…)");
-  const bootstrap = validateAll(args.list('bootstrap'), isBootstrapAddress, `--bootstrap: ${bootstrapExpected}`);
+  const systemKey = requiredOption(
+    'system-pubkey',
+    args.systemPubkey,
+    isNkeyPublic,
+    "the cluster's public system key (U…)",
+  );
+  const bootstrap = validateAll(args.bootstrap, isBootstrapAddress, `--bootstrap: ${bootstrapExpected}`);
   const dnsServers = validateAll(
-    args.list('dns-server'),
+    args.dnsServer,
     (text) => dnsServer.safeParse(text).success,
     `--dns-server: ${dnsServerExpected}`,
   );
   const servers = await resolveServers(context, bootstrap, dnsServers);
   const [url = ''] = servers;
   const cluster =
-    args.text('cluster') === undefined
+    args.cluster === undefined
       ? await fetchClusterName(context, servers)
-      : requiredOption(args, 'cluster', isName, 'the cluster name, [a-z0-9-]{1,32}');
+      : requiredOption('cluster', args.cluster, isName, 'the cluster name, [a-z0-9-]{1,32}');
   return {
     cluster,
     name,
     role: 'device',
     preset,
-    parameters: parameterChanges(preset, args.list('set')),
+    parameters: parameterChanges(preset, args.set),
     systemKey,
     nats: {
       url,

@@ -7,11 +7,11 @@ import { realDir } from '../../../cluster/files/clusterFiles.ts';
 import { type KeyFile, listKeyFiles } from '../../../cluster/files/keyFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { locateCluster } from '../../../cluster/findCluster.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { wrappedTableLines } from '../../render/table.ts';
 
-export const run = async (context: Context, _args: Arguments): Promise<ExitCode | undefined> => {
+export const run = async (context: Context): Promise<ExitCode | undefined> => {
   const dir = findKeyDirectory(context);
   const keys = await listKeyFiles(dir);
   if (keys.length === 0) throw new FileError(dir, '', 'no cluster or node key files found');

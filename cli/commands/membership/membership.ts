@@ -16,23 +16,37 @@ import { macText } from '../../../protocol/identity/identity.ts';
 import { formatRfc3339Nano } from '../../../protocol/membership/envelope.ts';
 import type { Member, Snapshot } from '../../../protocol/membership/types.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
-import type { Arguments, CommandSpec, Context } from '../../command.ts';
+import type { Arguments, Handler } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { count, plain } from '../../render/text.ts';
 
-export const run: CommandSpec['run'] = async (context, args) => {
-  const action = args.required('action');
-  checkArgument(args, action);
-  const handler = actions[action] ?? (await import('./membershipChange.ts')).changeActions[action];
-  const code = await handler?.(await withDeputiesIfAsked(context, args), args);
+export const run: Handler<'membership'> = async (context, args) => {
+  const { action } = args;
+  const handler = await loadSubcommand(args);
+  const code = await handler(await withDeputiesIfAsked(context, args), args);
   if (action !== 'status') warnIfBackupOutdated(context);
   return code;
 };
 
+/** @throws UsageError for an unexpected argument */
+const loadSubcommand = async ({ action, operand }: Arguments<'membership'>): Promise<Handler<'membership'>> => {
+  if (actionsWithoutOperand.includes(action) && operand !== undefined)
+    throw new UsageError(`membership ${action} takes no arguments, got '${operand}'`);
+  if (action === 'show') return show;
+  if (action === 'status') return status;
+  return (await import('./membershipChange.ts')).changeActions[action];
+};
+
+const actionsWithoutOperand: readonly Arguments<'membership'>['action'][] = ['show', 'status', 'renew', 'new-logins'];
+
 /** Adds the system key to the context if `--deputy` was given. */
-export const withDeputiesIfAsked = async (context: Context, args: Arguments): Promise<Context> =>
-  args.list('deputy').length === 0 ? context : (await import('./deputies.ts')).withDeputies(context, args);
+export const withDeputiesIfAsked = async (
+  context: Context,
+  args: Pick<Arguments<'membership'>, 'deputy'>,
+): Promise<Context> =>
+  args.deputy.length === 0 ? context : (await import('./deputies.ts')).withDeputies(context, args);
 
 /** Warns if the membership has changed since the last backup. It prints nothing if there has never been a backup. */
 const warnIfBackupOutdated = (context: Context): void => {
@@ -43,28 +57,6 @@ const warnIfBackupOutdated = (context: Context): void => {
   context.output.message(
     `The membership has changed since the last backup (${lastBackup.madeAt.slice(0, 10)}). Update it with: ${backupCommand}`,
   );
-};
-
-const actions: Readonly<Record<string, CommandSpec['run']>> = {
-  show: (context) => show(context),
-  status: (context) => status(context),
-};
-
-/** The argument that each subcommand requires. */
-const requiredArguments: Readonly<Record<string, string>> = {
-  add: 'the name of the new node, or the join request printed by isochron join',
-  remove: 'a member name',
-  revoke: 'a member name',
-  push: 'a signed membership file',
-};
-
-/** @throws UsageError for a missing or unexpected argument */
-const checkArgument = (args: Arguments, action: string): void => {
-  const what = args.text('what');
-  const needed = requiredArguments[action];
-  if (needed !== undefined && what === undefined) throw new UsageError(`membership ${action} needs ${needed}`);
-  if (needed === undefined && what !== undefined && action !== 'hand-over')
-    throw new UsageError(`membership ${action} takes no arguments, got '${what}'`);
 };
 
 // ── Show ────────────────────────────────────────────────────────────────────

@@ -2,6 +2,7 @@
  * Subcommands that sign a new membership: `membership add|remove|revoke|push|renew|hand-over|new-logins` and `mat
  * redeal`.
  */
+
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { isLoopback } from '../../../bus/nats/servers.ts';
@@ -41,8 +42,10 @@ import {
 } from '../../../protocol/membership/successor.ts';
 import type { ExtensionField, Member, Snapshot } from '../../../protocol/membership/types.ts';
 import { isName, reservedNames } from '../../../protocol/roles.ts';
-import type { Arguments, CommandSpec, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
+import { parseMacOption } from '../../manifest/values.ts';
 import { confirm } from '../../terminal.ts';
 import {
   checkedSigningTime,
@@ -65,27 +68,35 @@ const assertNew = (name: string, { members }: Snapshot): void => {
   if (members.some((one) => one.name === name)) throw new UsageError(`${name} is already a member`);
 };
 
-export const add = async (context: Context, args: Arguments): Promise<ExitCode> => {
-  const what = args.required('what');
+/** @throws UsageError if the subcommand has no argument */
+const requireOperand = ({ action, operand }: Arguments<'membership'>, expected: string): string => {
+  if (operand === undefined) throw new UsageError(`membership ${action} needs ${expected}`);
+  return operand;
+};
+
+/** The operand is a node name or a join request. */
+type AddArguments = Arguments<'membership'> & { readonly operand: string };
+
+export const add = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
+  const operand = requireOperand(args, 'the name of the new node, or the join request printed by isochron join');
   const membership = await openMembership(context);
   const admin = loadAdministrator(context, args, membership);
-  return isJoinRequest(what)
-    ? addFromJoinRequest(context, membership, admin, args)
-    : addWithNewKeys(context, membership, admin, args);
+  const addNode = isJoinRequest(operand) ? addFromJoinRequest : addWithNewKeys;
+  return addNode(context, membership, admin, { ...args, operand });
 };
 
 /**
  * Adds a node that generated its own keys with `isochron join`.
  * @throws UsageError, JoinRequestError
  */
-const addFromJoinRequest = (context: Context, membership: Membership, admin: Administrator, args: Arguments) => {
+const addFromJoinRequest = (context: Context, membership: Membership, admin: Administrator, args: AddArguments) => {
   const { config } = membership.files;
-  const { clusterId, member, systemKey } = decodeJoinRequest(args.required('what'));
+  const { clusterId, member, systemKey } = decodeJoinRequest(args.operand);
   if (clusterId !== config.cluster || systemKey !== config.systemKey)
     throw new UsageError(
       `${member.name} is requesting to join cluster ${clusterId} with system key ${systemKey}, but this is cluster ${config.cluster} with system key ${config.systemKey}`,
     );
-  if (args.text('mac') !== undefined || (args.text('role') ?? member.role) !== member.role)
+  if (args.mac !== undefined || (args.role ?? member.role) !== member.role)
     throw new UsageError(`${member.name}'s join request already specifies its role and MAC; omit --role and --mac`);
   const advice = 'create it with membership add <name> --role validator';
   if (member.role === 'validator') throw new UsageError(`a validator needs a share of the token key: ${advice}`);
@@ -98,13 +109,12 @@ const addFromJoinRequest = (context: Context, membership: Membership, admin: Adm
  * Adds a node whose keys are generated here.
  * @throws UsageError
  */
-const addWithNewKeys = async (context: Context, membership: Membership, admin: Administrator, args: Arguments) => {
+const addWithNewKeys = async (context: Context, membership: Membership, admin: Administrator, args: AddArguments) => {
   const { files, present } = membership;
-  const [name, role] = [args.required('what'), args.text('role')];
-  if (role !== 'validator' && role !== 'device')
-    throw new UsageError('membership add needs --role validator or --role device');
+  const { operand: name, role } = args;
+  if (role === undefined) throw new UsageError('membership add needs --role validator or --role device');
   assertNew(name, present.snapshot);
-  const given = args.mac('mac');
+  const given = parseMacOption('--mac', args.mac);
   const mac = given === undefined ? undefined : fromHex(given);
   const material = loadOrGenerateKeys(files, present.snapshot, { name, role, mac }, context.random);
   const server = role === 'validator' ? await planServer(context, args, membership, name) : undefined;
@@ -137,9 +147,14 @@ const addWithNewKeys = async (context: Context, membership: Membership, admin: A
  * Plans the nats-server of a new validator.
  * @throws UsageError, FileError
  */
-const planServer = async ({ output, random }: Context, args: Arguments, membership: Membership, name: string) => {
+const planServer = async (
+  { output, random }: Context,
+  args: Arguments<'membership'>,
+  membership: Membership,
+  name: string,
+) => {
   const { files, present } = membership;
-  const given = args.text('server');
+  const given = args.server;
   const url = given === undefined ? undefined : normalizeServerUrl(given);
   if (given !== undefined && (url === undefined || (url.startsWith('nats:') && !isLoopback(new URL(url).hostname))))
     throw new UsageError(`--server: expected a tls://host:port URL that the other machines can reach, got '${given}'`);
@@ -149,10 +164,14 @@ const planServer = async ({ output, random }: Context, args: Arguments, membersh
   return undefined;
 };
 
-const removeOrRevoke = async (context: Context, args: Arguments, isRevoked: boolean): Promise<ExitCode> => {
+const removeOrRevoke = async (
+  context: Context,
+  args: Arguments<'membership'>,
+  isRevoked: boolean,
+): Promise<ExitCode> => {
+  const name = requireOperand(args, 'a member name');
   const membership = await openMembership(context);
   const { files, present } = membership;
-  const name = args.required('what');
   const fields = (isRevoked ? withRevokedMember : withoutMember)(present.snapshot, name);
   const admin = loadAdministrator(context, args, membership);
   if (present.snapshot.members.every((one) => one.name !== name || one.role !== 'validator'))
@@ -187,18 +206,20 @@ const hasMajority = ({ config }: ClusterFiles, members: readonly Pick<Member, 'n
 const routeSecretHint = (name: string, dir: string): string =>
   `${commandText(['mat', 'redeal', dir])}    # once a validator has logged jetstream_server_removed, because ${name} still knows the route secret`;
 
-const removeMember = (context: Context, args: Arguments): Promise<ExitCode> => removeOrRevoke(context, args, false);
+const removeMember = (context: Context, args: Arguments<'membership'>): Promise<ExitCode> =>
+  removeOrRevoke(context, args, false);
 
-const revokeMember = (context: Context, args: Arguments): Promise<ExitCode> => removeOrRevoke(context, args, true);
+const revokeMember = (context: Context, args: Arguments<'membership'>): Promise<ExitCode> =>
+  removeOrRevoke(context, args, true);
 
 /**
  * Distributes a membership that was signed elsewhere.
  * @throws MembershipError if it is not a valid successor of the current one
  */
-const pushSigned = async (context: Context, args: Arguments): Promise<ExitCode> => {
+const pushSigned = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
+  const file = resolve(context.cwd, requireOperand(args, 'a signed membership file'));
   const membership = await openMembership(context);
   const { files, present } = membership;
-  const file = resolve(context.cwd, args.required('what'));
   const next = readMembership(file, files.config, checkedSigningTime(context, membership));
   assertBuiltOn(next.snapshot, present.snapshot);
   isSuccessor(next.snapshot, present.snapshot);
@@ -210,7 +231,7 @@ const pushSigned = async (context: Context, args: Arguments): Promise<ExitCode> 
  * authorisation is also renewed for a year.
  * @throws FileError or UsageError if the expiry date would not change
  */
-export const renew = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const renew = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const next = sign(context, membership, loadAdministrator(context, args, membership), {});
   const { files, present } = membership;
@@ -246,7 +267,7 @@ const generateLoginKeys = async (
 };
 
 /** Rotates the operator and viewer keys. The servers then reject the old ones. */
-const rotateLogins = async (context: Context, args: Arguments): Promise<ExitCode> => {
+const rotateLogins = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const admin = loadAdministrator(context, args, membership);
   const userKeys = await generateLoginKeys(context, membership, 'logins');
@@ -258,10 +279,10 @@ const rotateLogins = async (context: Context, args: Arguments): Promise<ExitCode
  * from the system key invalidates all earlier administrators. Given an earlier membership file, it also undoes changes
  * that were made with a stolen key.
  */
-const handOverCluster = async (context: Context, args: Arguments): Promise<ExitCode> => {
+const handOverCluster = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
-  const from = args.text('what');
+  const from = args.operand;
   const userKeys = await generateLoginKeys(context, membership, 'routes');
   const admin = generateNkey((length) => context.random.bytes(length));
   const { members, revoked = [] } =
@@ -291,13 +312,13 @@ const warnAboutHolders = async (context: Context): Promise<void> => {
 
 // ── mat redeal ──────────────────────────────────────────────────────────────
 
-export const redeal = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<ExitCode | undefined> => {
   const { globals, output, random } = context;
-  const { dir } = findCluster({ ...context, globals: { ...globals, dir: args.text('what') ?? globals.dir } });
+  const { dir } = findCluster({ ...context, globals: { ...globals, dir: args.operand ?? globals.dir } });
   const caller = { ...context, globals: { ...globals, dir } };
   const membership = await openMembership(caller);
   await rejectIfOutdated(membership, 'routes');
-  const given = { ...membership, nowMs: checkedSigningTime(context, membership), threshold: args.number('threshold') };
+  const given = { ...membership, nowMs: checkedSigningTime(context, membership), threshold: args.threshold };
   const { next, redealt: redealResult } = await redealCluster(given, random);
   if (!(await confirm(context, `Create a new group key for ${dir}?`))) {
     output.message('cancelled; nothing was changed');
@@ -328,7 +349,7 @@ const redealText = (
         ]),
   ].join('\n');
 
-export const changeActions: Readonly<Record<string, CommandSpec['run']>> = {
+export const changeActions = {
   add,
   remove: removeMember,
   revoke: revokeMember,

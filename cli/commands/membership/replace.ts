@@ -22,7 +22,8 @@ import { type Membership, openMembership } from '../../../cluster/membership/mem
 import { toPublicMember } from '../../../protocol/material.ts';
 import { memberNamed, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import { confirmAndReplace, loadAdministrator, type MembershipChange, rejectIfOutdated, sign } from './signedChange.ts';
 
@@ -30,17 +31,17 @@ import { confirmAndReplace, loadAdministrator, type MembershipChange, rejectIfOu
  * Rebuilds a node's directory. Its existing keys are reused if they are available, because the ledger identifies the
  * node by them. Replacing a validator also gives every validator a new token key share.
  */
-export const replaceNode = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const replaceNode = async (context: Context, args: Arguments<'replace'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
   const { snapshot } = present;
   const admin = loadAdministrator(context, args, membership);
-  const member = memberNamed(snapshot, args.required('node'));
+  const member = memberNamed(snapshot, args.node);
   const { addresses, mac, name, role } = member;
   if (role === 'client') throw new UsageError(`${name} is a client application, not a node`);
-  const isRevoked = args.flag('revoke');
+  const isRevoked = args.revoke;
   const material = loadOrGenerateKeys(files, snapshot, { name, role, mac, hasNewKeys: isRevoked }, context.random);
-  const relocation = await relocateServer(context, membership, member, args.text('server'));
+  const relocation = await relocateServer(context, membership, member, args.server);
   const next = { ...toPublicMember(material), addresses: relocation?.server.addresses ?? addresses };
   const change = withUpdatedMember(snapshot, next, isRevoked);
   if (role === 'validator') await rejectIfOutdated(membership, isRevoked ? 'routes' : 'token_shares');
@@ -65,12 +66,12 @@ export const replaceNode = async (context: Context, args: Arguments): Promise<Ex
 };
 
 /** Changes the address of a validator's nats-server. */
-export const moveServer = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const moveServer = async (context: Context, args: Arguments<'move'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
   const admin = loadAdministrator(context, args, membership);
-  const member = memberNamed(present.snapshot, args.required('node'));
-  const relocation = await relocateServer(context, membership, member, args.required('address'));
+  const member = memberNamed(present.snapshot, args.node);
+  const relocation = await relocateServer(context, membership, member, args.address);
   if (relocation === undefined) throw new UsageError(whyNotMovable(member, files.config));
   const { addresses } = relocation.server;
   const signed = sign(context, membership, admin, withUpdatedMember(present.snapshot, { ...member, addresses }));

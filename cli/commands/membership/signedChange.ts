@@ -23,7 +23,8 @@ import { ledgerValidatorsOf, needsRecovery } from '../../../protocol/ledger/reco
 import { diffMemberships, type MembershipDiff } from '../../../protocol/membership/successor.ts';
 import type { ExtensionField, Snapshot, SnapshotFields } from '../../../protocol/membership/types.ts';
 import { issuerClockSkewMs } from '../../../protocol/membership/verify.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { count } from '../../render/text.ts';
 import { confirm } from '../../terminal.ts';
@@ -90,8 +91,12 @@ export interface MembershipChange extends SignedMembership {
   readonly closing?: string;
 }
 
-export const loadAdministrator = ({ cwd }: Context, args: Arguments, { files }: Membership): Administrator => {
-  const keyFile = args.text('admin-key');
+export const loadAdministrator = (
+  { cwd }: Context,
+  args: Partial<Pick<Arguments<'membership'>, 'adminKey'>>,
+  { files }: Membership,
+): Administrator => {
+  const keyFile = args.adminKey;
   return readAdministrator(keyFile === undefined ? clusterPaths(files.dir).key('admin') : resolve(cwd, keyFile));
 };
 

@@ -27,7 +27,7 @@ const keysOf = async (device: ChannelEnd, validator: ChannelEnd) => {
   const source = record(device, 0, join(folder, 'device.npz'));
   const more = [record(validator, 1_200, join(folder, 'validator.npz'))];
   const command = commandContext({ isTerminal: false, json: true });
-  const code = await run(command.context, argumentsOf({ source, more, keys: true }));
+  const code = await run(command.context, argumentsOf('capture', { source, more, keys: true }));
   return { code, keys: JSON.parse(command.terminal.frames.join('')).keys };
 };
 

@@ -1,11 +1,12 @@
 /** Calls `capture` as a function and checks its output on a terminal, in a pipe, as JSON and in files. */
 // @module-tag slow
+
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Decoder } from 'cbor-x';
 import { describe, expect, it } from 'vitest';
+import type { Arguments } from '../../../cli/arguments.ts';
 import { plotLines } from '../../../cli/capture/table.ts';
-import type { Value } from '../../../cli/command.ts';
 import { run } from '../../../cli/commands/capture.ts';
 import { pilotSamples } from '../../../hardware/iq/preamble.ts';
 import type { CsiFrame } from '../../../hardware/ports.ts';
@@ -43,9 +44,9 @@ const capture = (frames = 40): string => {
   return file;
 };
 
-const runCapture = async (values: Record<string, Value>, options: CommandOptions = {}) => {
+const runCapture = async (values: Partial<Arguments<'capture'>>, options: CommandOptions = {}) => {
   const command = commandContext({ isTerminal: false, ...options });
-  const code = await run(command.context, argumentsOf(values)).finally(() => command.release());
+  const code = await run(command.context, argumentsOf('capture', values)).finally(() => command.release());
   return { code, text: command.terminal.text(), frames: command.terminal.frames, messages: command.messages };
 };
 
@@ -119,7 +120,7 @@ describe('isochron capture', () => {
 
     const command = commandContext({ isTerminal: false });
     command.stdin.end(content);
-    await run(command.context, argumentsOf({ source: '-', csv: true }));
+    await run(command.context, argumentsOf('capture', { source: '-', csv: true }));
     await command.release();
     expect(rows(command.terminal.frames).map((row) => row.startsWith('time_us'))).toEqual([
       true,
@@ -234,7 +235,7 @@ describe('isochron capture', () => {
   });
 
   it('removes the phase slope with --phase, and scales values by RSSI with --scaled', async () => {
-    const cells = async (options: Record<string, Value>) => {
+    const cells = async (options: Partial<Arguments<'capture'>>) => {
       const { frames } = await runCapture({ source: capture(), csv: true, frames: 1, ...options });
       return (frames.join('').trim().split('\n').at(-1) ?? '')
         .split(',')
@@ -250,7 +251,7 @@ describe('isochron capture', () => {
 
   it('stops after --for even if no data arrives', async () => {
     const command = commandContext({ isTerminal: false });
-    expect(await run(command.context, argumentsOf({ source: '-', for: 1 }))).toBe(1);
+    expect(await run(command.context, argumentsOf('capture', { source: '-', for: 1 }))).toBe(1);
     expect(command.messages).toEqual(['the stream: stopped before its format was detected\n']);
   });
 
@@ -263,13 +264,13 @@ describe('isochron capture', () => {
   it('reads standard input', async () => {
     const command = commandContext({ isTerminal: false, json: true });
     command.stdin.end(readFileSync(capture()));
-    expect(await run(command.context, argumentsOf({ source: '-' }))).toBe(0);
+    expect(await run(command.context, argumentsOf('capture', { source: '-' }))).toBe(0);
     expect(jsonLines(command.terminal).at(-1).summary).toMatchObject({ source: '-', frames: 39 });
   });
 
   it('shows the results exactly once when it is interrupted', async () => {
     const command = commandContext({ isTerminal: true });
-    const ended = run(command.context, argumentsOf({ source: 'sim:?every=1' }));
+    const ended = run(command.context, argumentsOf('capture', { source: 'sim:?every=1' }));
     await until('frames on the terminal', () => /[1-9]\d* frames/.test(command.terminal.text()) || undefined);
     command.controller.abort();
     await command.release();

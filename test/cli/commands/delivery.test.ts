@@ -1,4 +1,5 @@
 /** Tests share files in the forms in which holders really store and send them. */
+
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,6 +7,7 @@ import { text } from 'node:stream/consumers';
 import fc from 'fast-check';
 import decodeQR from 'qr/decode.js';
 import { expect, test } from 'vitest';
+import type { Arguments } from '../../../cli/arguments.ts';
 import { run } from '../../../cli/commands/delivery.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
 import type { Share } from '../../../protocol/delivery/limits.ts';
@@ -31,12 +33,17 @@ const holders = async (secret = utf8('the secret')) => {
     writeFileSync(name, `${shareToText(share)}\n`);
     return name;
   });
-  const act = async (action: string, what: readonly string[], more = {}): Promise<string> => {
+  const act = async (
+    action: Arguments<'delivery'>['action'],
+    operands: readonly string[],
+    more = {},
+  ): Promise<string> => {
     const { context, terminal } = commandContext({ cwd: dir });
-    await run(context, argumentsOf({ action, what: [...what], ...more }));
+    await run(context, argumentsOf('delivery', { action, operands: [...operands], ...more }));
     return terminal.text();
   };
-  const combine = (what: readonly string[], output: string): Promise<string> => act('combine', what, { output });
+  const combine = (operands: readonly string[], output: string): Promise<string> =>
+    act('combine', operands, { output });
   const save = (name: string, text: string): string => {
     writeFileSync(join(dir, name), text);
     return name;
@@ -133,8 +140,10 @@ test('a long share is printed without its words, and a very long one is rejected
 test('every damaged share is reported', async () => {
   const { dir, names, save } = await holders();
   const { context, messages, terminal } = commandContext({ cwd: dir });
-  const what = [save('one', 'isochron-share-1:AAAA'), names[2]!, save('two', 'nothing')];
-  await expect(run(context, argumentsOf({ action: 'check', what }))).rejects.toThrow('two: expected a line');
+  const operands = [save('one', 'isochron-share-1:AAAA'), names[2]!, save('two', 'nothing')];
+  await expect(run(context, argumentsOf('delivery', { action: 'check', operands }))).rejects.toThrow(
+    'two: expected a line',
+  );
   expect(messages.join('')).toContain('one: the share was changed, or a part of it is missing');
   expect(terminal.text()).toContain('share 3 of 3');
 });
@@ -170,8 +179,8 @@ test('combine skips damaged, duplicate and unrelated shares while enough good on
   const damaged = save('damaged', shareToText(shares[2]!).slice(0, -20));
   const unrelated = (await holders()).names[0]!;
   const { context, messages } = commandContext({ cwd: dir });
-  const what = [damaged, unrelated, names[0]!, names[0]!, names[1]!];
-  await run(context, argumentsOf({ action: 'combine', what, output: 'secret' }));
+  const operands = [damaged, unrelated, names[0]!, names[0]!, names[1]!];
+  await run(context, argumentsOf('delivery', { action: 'combine', operands, output: 'secret' }));
   expect(readFileSync(join(dir, 'secret'), 'utf8')).toBe('the secret');
   expect(messages.join('')).toMatch(/skipped .*damaged: .*\n.*belongs to backup.*\n.*duplicate/);
   await expect(combine([names[0]!, damaged], 'none')).rejects.toThrow('damaged');
@@ -228,8 +237,8 @@ test('check reports a damaged second share, but not a mangled copy of an intact 
 test('a command that takes one share warns about the others', async () => {
   const { dir, save, shares } = await holders();
   const { context, messages } = commandContext({ cwd: dir });
-  const what = [save('all', shares.map(shareToText).join('\n'))];
-  await run(context, argumentsOf({ action: 'print', what, output: 'page.html' }));
+  const operands = [save('all', shares.map(shareToText).join('\n'))];
+  await run(context, argumentsOf('delivery', { action: 'print', operands, output: 'page.html' }));
   expect(messages.join()).toContain('contains 3 shares, and only the first is used');
 });
 

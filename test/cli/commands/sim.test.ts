@@ -1,8 +1,10 @@
 /** Calls `sim` and `replay` as functions to test scenario selection, result formatting and interactive replay. */
 // @module-tag slow
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
+import type { Arguments } from '../../../cli/arguments.ts';
 import { parseCommandLine } from '../../../cli/commandLine.ts';
 import { run as replay } from '../../../cli/commands/replay.ts';
 import { chooseRuns, type ScenarioRunner, SimulationProgress, run as sim } from '../../../cli/commands/sim.ts';
@@ -30,7 +32,7 @@ import { until } from '../../support/until.ts';
 const argsOf = (...argv: string[]) => {
   const { request: asked } = parseCommandLine(['sim', ...argv]);
   if ('text' in asked) throw new Error('not a call');
-  return asked.args;
+  return asked.args as Arguments<'sim'>;
 };
 const cwd = '/nowhere';
 const random = { bytes: (length: number) => new Uint8Array(length), fraction: () => 0.5 };
@@ -204,7 +206,7 @@ it('a failure that is still being shrunk on Ctrl-C is reported with the shortest
 
 it('sim --list shows every scenario with its description', async () => {
   const { context, terminal } = commandContext();
-  await sim(context, argumentsOf({ list: true }));
+  await sim(context, argumentsOf('sim', { list: true }));
   const text = terminal.text().replaceAll(/\s+/g, ' ');
   for (const { name, shows } of namedScenarios) expect(text).toContain(`${name} ${shows}`);
 });
@@ -260,7 +262,7 @@ describe('replay', () => {
   it('steps through a trace on a terminal', async () => {
     const file = traceOf([lost]);
     const { context, terminal, stdin, release } = commandContext();
-    const ended = replay(context, argumentsOf({ file }));
+    const ended = replay(context, argumentsOf('replay', { file }));
     const shows = (text: string | RegExp) =>
       until(`the screen to show ${text}`, () => {
         const screen = terminal.text();
@@ -300,7 +302,7 @@ describe('replay', () => {
   it('exits 130 on Ctrl-C', async () => {
     const file = traceOf();
     const { context, stdin, release } = commandContext();
-    const ended = replay(context, argumentsOf({ file }));
+    const ended = replay(context, argumentsOf('replay', { file }));
     stdin.write('\u0003');
     expect(await ended).toBe(130);
     await release();
@@ -310,7 +312,7 @@ describe('replay', () => {
     const file = traceOf();
     const { context, terminal, stdin, release } = commandContext();
     [terminal.columns, terminal.rows] = [60, 15];
-    const ended = replay(context, argumentsOf({ file }));
+    const ended = replay(context, argumentsOf('replay', { file }));
     const screen = await until('the keys', () => (terminal.text().includes('q quit') ? terminal.text() : undefined));
     expect(screen).toContain('▶ 0:00:00.000');
     expect(screen.split('\n').length).toBeLessThan(15);
@@ -323,13 +325,13 @@ describe('replay', () => {
     const file = traceOf([lost]);
     const off = commandContext({ isTerminal: false });
     off.terminal.columns = 1_000;
-    await replay(off.context, argumentsOf({ file }));
+    await replay(off.context, argumentsOf('replay', { file }));
     const lines = off.terminal.text().split('\n');
     expect(lines[0]).toBe('0:00:00.000  validator-1   starts');
     expect(lines).toContain('0:01:40.000  device-1      VIOLATION: nobody is lost: somebody is');
     const json = commandContext({ isTerminal: false, json: true });
     json.terminal.columns = 1_000;
-    await replay(json.context, argumentsOf({ file }));
+    await replay(json.context, argumentsOf('replay', { file }));
     const printed = json.terminal
       .text()
       .split('\n')
@@ -340,7 +342,7 @@ describe('replay', () => {
 
   it('reports a missing file', async () => {
     const { context } = commandContext({ cwd: temporaryDirectory() });
-    await expect(replay(context, argumentsOf({ file: 'none.trace' }))).rejects.toMatchObject({
+    await expect(replay(context, argumentsOf('replay', { file: 'none.trace' }))).rejects.toMatchObject({
       code: 'FILE_INVALID',
       message: 'none.trace: expected a file, found none',
     });

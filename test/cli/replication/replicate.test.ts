@@ -12,13 +12,13 @@ test('a declined replicate remove exits 1', async () => {
   const { context, messages, stdin } = commandContext({ cwd });
   ensureRegionFile(cwd, { region: 'eu', share: undefined, isEncrypted: false, nats: undefined }, context.random);
   stdin.end('n\n');
-  expect(await run(context, argumentsOf({ folder: 'remove', region: 'us' }))).toBe(1);
+  expect(await run(context, argumentsOf('replicate', { folder: 'remove', region: 'us' }))).toBe(1);
   expect(messages).toEqual(['cancelled; nothing was changed\n']);
 });
 
 test('a folder named list takes precedence over the subcommand', async () => {
   const cwd = temporaryDirectory();
-  const list = () => run(commandContext({ cwd }).context, argumentsOf({ folder: 'list' }));
+  const list = () => run(commandContext({ cwd }).context, argumentsOf('replicate', { folder: 'list' }));
   await expect(list()).rejects.toMatchObject({ code: 'FILE_INVALID' });
   mkdirSync(join(cwd, 'list'));
   await expect(list()).rejects.toThrow('list is not part of a sync group yet');

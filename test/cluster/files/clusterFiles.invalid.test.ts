@@ -107,7 +107,7 @@ describe('an invalid file', () => {
   });
 
   it('is explained when node and cluster directories are confused', async () => {
-    expect(await fileErrorOf(() => node(commandContext().context, argumentsOf({ dir })))).toMatch(
+    expect(await fileErrorOf(() => node(commandContext().context, argumentsOf('node', { dir })))).toMatch(
       /choose one in .*\/nodes\//,
     );
     expect(await fileErrorOf(() => loadCluster(clusterPaths(dir).node('validator-1')))).toMatch(
@@ -168,7 +168,9 @@ describe('an invalid file', () => {
     const line = `${clusterPaths(dir).config}: epochDurationMs: expected 5000, as set in the membership (delta_t_ms), got 6000`;
     expect(await fileErrorOf()).toBe(line);
     expect(await fileErrorOf(() => openMembership(commandContext({ globals: { dir } }).context))).toBe(line);
-    expect(await fileErrorOf(() => config(commandContext({ globals: { dir } }).context, argumentsOf({})))).toBe(line);
+    expect(
+      await fileErrorOf(() => config(commandContext({ globals: { dir } }).context, argumentsOf('config', {}))),
+    ).toBe(line);
     const checks = await directoryChecks(dir, undefined, createClock());
     expect(checks.find(({ status }) => status === 'fail')?.detail).toBe(line);
   });

@@ -49,8 +49,8 @@ test('a node discovers its cluster through DNS, ignores a forged membership, and
   bus.setReady(true);
 
   const dir = join(temporaryDirectory(), 'device-9');
-  const options = { 'system-pubkey': systemKey, cluster: 'lab', bootstrap: ['site.test'], 'dns-server': [dns] };
-  await run(commandContext().context, argumentsOf({ dir, ...options }));
+  const options = { systemPubkey: systemKey, cluster: 'lab', bootstrap: ['site.test'], dnsServer: [dns] };
+  await run(commandContext().context, argumentsOf('join', { dir, ...options }));
   expect(isAwaitingMembership(dir)).toBe(true);
   const { member } = decodeJoinRequest(readJoinRequest(dir));
   expect(readFileSync(nodePaths(dir).memberKey, 'utf8')).not.toContain(member.peerId);

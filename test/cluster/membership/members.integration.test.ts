@@ -113,7 +113,7 @@ test('rejected changes leave no files behind, and a replaced operator key no lon
   const membershipNow = () => readFileSync(join(dir, 'membership.json'), 'utf8');
 
   const before = [membershipNow(), filesNow()];
-  const adding = argumentsOf({ what: 'device-8', role: 'device' });
+  const adding = argumentsOf('membership', { operand: 'device-8', role: 'device' });
   await expect(add(off(8), adding)).rejects.toThrow(/8 hours ahead of the cluster/);
   await expect(add(off(-8), adding)).rejects.toThrow(/8 hours behind the cluster/);
   const membership = await openMembership(off(0));

@@ -29,7 +29,7 @@ const written = async (name: string) => {
   // An earlier export may be overwritten.
   for (let time = 0; time < 2; time++) {
     const command = commandContext({ isTerminal: false });
-    expect(await run(command.context, argumentsOf({ source, npz, mat }))).toBe(0);
+    expect(await run(command.context, argumentsOf('capture', { source, npz, mat }))).toBe(0);
   }
   return { source, npz, mat };
 };
@@ -81,7 +81,9 @@ it('axes are inferred in third-party data sets, or the error says what is missin
   // A third-party file is not overwritten, even if it has an array with the same name.
   const [source, npz] = [join(folder, 'alone.npy'), join(folder, 'unclear.npz')];
   const { context } = commandContext({ isTerminal: false });
-  await expect(run(context, argumentsOf({ source, npz }))).rejects.toThrow('the existing file contains something else');
+  await expect(run(context, argumentsOf('capture', { source, npz }))).rejects.toThrow(
+    'the existing file contains something else',
+  );
   await expect(readAll(join(folder, 'amplitudes.mat'))).rejects.toThrow(
     /CSIamp \(40 × 3 × 30\), has no complex values/,
   );

@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { run as control } from '../../../../cli/commands/actors/control.ts';
+import { kill } from '../../../../cli/commands/actors/control.ts';
 import { run as send } from '../../../../cli/commands/actors/send.ts';
 import { isAlive } from '../../../support/alive.ts';
 import { lastingCli, linesOf, operatorOf } from '../../../support/cli.ts';
@@ -199,7 +199,7 @@ describe('send', () => {
     const { context, stdin, terminal, release } = commandContext({ globals: { dir }, isTerminal: false, json: true });
     stdin.end('{"reason":"stdin"}');
     const values = { id: 'validator-1/epoch', event: 'operator.calibrate', data: '-' };
-    expect(await send(context, argumentsOf(values))).toBe(0);
+    expect(await send(context, argumentsOf('send', values))).toBe(0);
     expect(terminal.frames.join('')).toContain('"reason":"stdin"');
     await release();
   });
@@ -232,7 +232,7 @@ describe('the user', () => {
     const { context, stdin, messages, release } = commandContext({ globals: { dir } });
     const { pid } = await rowOf('validator-1');
     stdin.end('n\n');
-    expect(await control('kill', context, argumentsOf({ ids: ['validator-1'] }))).toBe(1);
+    expect(await kill(context, argumentsOf('kill', { ids: ['validator-1'] }))).toBe(1);
     await release();
     expect(messages).toEqual(['cancelled; nothing was changed\n']);
     expect((await rowOf('validator-1')).pid).toBe(pid);
@@ -240,7 +240,7 @@ describe('the user', () => {
 
   it('is not asked before a single actor is killed', async () => {
     const { context, terminal, release } = commandContext({ globals: { dir } });
-    expect(await control('kill', context, argumentsOf({ ids: ['validator-1/beacon'] }))).toBe(0);
+    expect(await kill(context, argumentsOf('kill', { ids: ['validator-1/beacon'] }))).toBe(0);
     await release();
     expect(terminal.text()).toBe('validator-1/beacon was killed; its supervisor will restart it');
   });

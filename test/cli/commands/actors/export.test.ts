@@ -1,9 +1,10 @@
 /** Tests `isochron export` with realistic user files, imported in a real worker thread. */
+
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import type { Value } from '../../../../cli/command.ts';
+import type { Arguments } from '../../../../cli/arguments.ts';
 import { run } from '../../../../cli/commands/actors/export.ts';
 import { argumentsOf, commandContext } from '../../../support/commandContext.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
@@ -11,9 +12,9 @@ import { temporaryDirectory } from '../../../support/temporary.ts';
 const machines = fileURLToPath(new URL('../../../support/runtime/machines.mjs', import.meta.url));
 
 /** Runs the command and returns the file that it wrote. */
-const exported = async (values: Readonly<Record<string, Value>>, json = false): Promise<string> => {
+const exported = async (values: Partial<Arguments<'export'>>, json = false): Promise<string> => {
   const cwd = temporaryDirectory();
-  await run(commandContext({ cwd, json }).context, argumentsOf({ ...values, output: 'out' }));
+  await run(commandContext({ cwd, json }).context, argumentsOf('export', { ...values, output: 'out' }));
   return readFileSync(join(cwd, 'out'), 'utf8');
 };
 
@@ -39,7 +40,7 @@ test('an input that cannot be drawn gets a one-line explanation', { tags: 'slow'
     writeFileSync(join(dir, name), text);
     return join(dir, name);
   };
-  const refusals: readonly (readonly [Readonly<Record<string, Value>>, RegExp])[] = [
+  const refusals: readonly (readonly [Partial<Arguments<'export'>>, RegExp])[] = [
     [{ what: machines }, /machines\.mjs: exports several machines; choose one with --name: light, door$/],
     [{ what: machines, name: 'gate' }, /exports no machine 'gate'; available: light, door$/],
     [{ what: file('none.mjs', 'export const a = 1;') }, /none\.mjs: exports no XState machine; write `export/],

@@ -1,7 +1,9 @@
 /** Tests the MAC addresses that users pass to `init` and `enrol`. */
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import type { Arguments } from '../../../../cli/arguments.ts';
 import { parseCommandLine } from '../../../../cli/commandLine.ts';
 import { run as init, parseMacOptions } from '../../../../cli/commands/cluster/init.ts';
 import { run as enrol } from '../../../../cli/commands/membership/enrol.ts';
@@ -35,7 +37,7 @@ describe('init --mac', () => {
     ];
     const { request: asked } = parseCommandLine(line);
     if (!('args' in asked)) throw new Error('expected a command');
-    await init(commandContext({ cwd }).context, asked.args);
+    await init(commandContext({ cwd }).context, asked.args as Arguments<'init'>);
     const dir = join(cwd, 'lab');
     const { members } = readMembership(clusterPaths(dir).membership, readClusterFiles(dir).config).snapshot;
     const macs = new Map(members.map(({ name, mac }) => [name, toHex(mac)]));
@@ -65,5 +67,7 @@ test.each([
   const cwd = temporaryDirectory();
   const [key, other] = ['de'.repeat(32), 'ad'.repeat(32)];
   writeFileSync(join(cwd, 'fleet.txt'), `02:00:5e:10:00:01 ${key}\n${mac} ${other}\n`);
-  await expect(enrol(commandContext({ cwd }).context, argumentsOf({ file: 'fleet.txt' }))).rejects.toThrow(message);
+  await expect(enrol(commandContext({ cwd }).context, argumentsOf('enrol', { file: 'fleet.txt' }))).rejects.toThrow(
+    message,
+  );
 });

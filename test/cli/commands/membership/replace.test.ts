@@ -1,9 +1,11 @@
 /** Tests which files `isochron replace` and `isochron move` change in the directory of a stopped cluster. */
 // @module-tag slow
+
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
+import type { Context } from '../../../../cli/command.ts';
 import { run as init } from '../../../../cli/commands/cluster/init.ts';
 import { moveServer, replaceNode } from '../../../../cli/commands/membership/replace.ts';
 import { clusterPaths } from '../../../../cluster/files/clusterFiles.ts';
@@ -18,11 +20,11 @@ const hosts = ['v1.example.com', 'v2.example.com', 'v3.example.com'];
 let dir: string;
 
 /** Runs a command in that directory and returns its output. */
-const run = async (command: typeof moveServer, values: Parameters<typeof argumentsOf>[0]): Promise<string> => {
+const run = async <Args>(command: (context: Context, args: Args) => Promise<unknown>, args: Args): Promise<string> => {
   // The command first tries to reach the cluster, and must not look for it at the example addresses.
   const nats = `tls://${await startClosingServer()}`;
   const { context, terminal, release } = commandContext({ globals: { dir, nats, yes: true } });
-  await command(context, argumentsOf(values));
+  await command(context, args);
   await release();
   return terminal.text();
 };
@@ -31,7 +33,7 @@ beforeEach(async () => {
   dir = join(temporaryDirectory(), 'site');
   const nats = hosts.map((host) => `tls://${host}:4222`).join(',');
   const { context, release } = commandContext({ globals: { nats } });
-  await init(context, argumentsOf({ dir, validators: 3 }));
+  await init(context, argumentsOf('init', { dir, validators: 3 }));
   await release();
 });
 
@@ -47,7 +49,7 @@ const certificateOf = (name: string) =>
 
 describe('move', () => {
   it('removes the old address from all files and issues a certificate for the new one', async () => {
-    const printed = await run(moveServer, { node: 'validator-1', address: 'v9.example.com' });
+    const printed = await run(moveServer, argumentsOf('move', { node: 'validator-1', address: 'v9.example.com' }));
     expect(printed.replaceAll('\n', ' ')).toMatch(
       /copy server\.json, cert\.pem and cert\.key from .*restart it there: .*isochron node validator-1/,
     );
@@ -69,13 +71,13 @@ describe('move', () => {
   });
 
   it('explains that a device has no address, and rejects invalid addresses', async () => {
-    await expect(run(moveServer, { node: 'device-1', address: 'v9.example.com' })).rejects.toThrow(
+    await expect(run(moveServer, argumentsOf('move', { node: 'device-1', address: 'v9.example.com' }))).rejects.toThrow(
       'has no nats-server',
     );
-    await expect(run(moveServer, { node: 'validator-1', address: 'nats://v9.example.com:4222' })).rejects.toThrow(
-      'expected',
-    );
-    await expect(run(moveServer, { node: 'validator-1', address: 'v9 example' })).rejects.toThrow(
+    await expect(
+      run(moveServer, argumentsOf('move', { node: 'validator-1', address: 'nats://v9.example.com:4222' })),
+    ).rejects.toThrow('expected');
+    await expect(run(moveServer, argumentsOf('move', { node: 'validator-1', address: 'v9 example' }))).rejects.toThrow(
       'expected an address',
     );
   });
@@ -85,7 +87,7 @@ describe('replace', () => {
   it('recreates a lost directory with new keys, the same MAC and the same server', async () => {
     const before = await memberOf('validator-3');
     rmSync(clusterPaths(dir).node('validator-3'), { recursive: true });
-    await run(replaceNode, { node: 'validator-3' });
+    await run(replaceNode, argumentsOf('replace', { node: 'validator-3' }));
     const after = await memberOf('validator-3');
     expect(after).toMatchObject({ mac: before.mac, addresses: before.addresses, revoked: [], rank: 4 });
     expect(after.peerId).not.toBe(before.peerId);
@@ -94,16 +96,16 @@ describe('replace', () => {
 
   it('reuses existing keys so that the ledger still recognises the validator, unless --revoke is given', async () => {
     const before = await memberOf('validator-2');
-    await run(replaceNode, { node: 'validator-2' });
+    await run(replaceNode, argumentsOf('replace', { node: 'validator-2' }));
     expect(await memberOf('validator-2')).toMatchObject({ peerId: before.peerId, revoked: [] });
-    await run(replaceNode, { node: 'validator-2', revoke: true });
+    await run(replaceNode, argumentsOf('replace', { node: 'validator-2', revoke: true }));
     const after = await memberOf('validator-2');
     expect(after.revoked).toEqual([before.peerId, before.natsKey]);
     expect(after.peerId).not.toBe(before.peerId);
   });
 
   it('can change the server address at the same time', async () => {
-    await run(replaceNode, { node: 'validator-2', server: 'tls://v8.example.com:4333' });
+    await run(replaceNode, argumentsOf('replace', { node: 'validator-2', server: 'tls://v8.example.com:4333' }));
     expect((await memberOf('validator-2')).addresses).toContain('/dns4/v8.example.com/tcp/4333');
     expect(readFileSync(clusterPaths(dir).config, 'utf8')).not.toContain('v2.example.com');
   });

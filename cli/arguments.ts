@@ -1,0 +1,83 @@
+/**
+ * The parsed arguments of a command. Their type is inferred from its declaration in the manifest, so a misspelt name
+ * does not compile.
+ */
+import { UsageError } from '../cluster/errors.ts';
+import type { Context } from './command.ts';
+import type { ExitCode } from './exitCodes.ts';
+import { type ArgumentSpec, allOptionsOf, type CommandSpec, type OptionSpec } from './manifest/spec.ts';
+import { parseValue, type Value, type ValueSpec } from './manifest/values.ts';
+import type { CommandName, DeclaredCommand } from './manifest.ts';
+
+/** The arguments and options of a command and its subcommands, by camelCase name: `--dry-run` is `args.dryRun`. */
+export type Arguments<Name extends CommandName> = ArgumentsByCommand[Name];
+
+/** Runs a command and returns its exit code (undefined means 0). `exitCodeOf` maps a thrown error to a code. */
+export type Handler<Name extends CommandName> = (
+  context: Context,
+  args: Arguments<Name>,
+) => Promise<ExitCode | undefined>;
+
+type ArgumentsByCommand = {
+  [Command in DeclaredCommand as Command['name']]: PositionalValues<ListItem<Command, 'args'>> &
+    OptionValues<ListItem<Command | ListItem<Command, 'subcommands'>, 'options'>>;
+};
+
+/** The union of the items in the list `Spec[Key]`, or `never` if the declaration has no such list. */
+type ListItem<Spec, Key extends string> = Spec extends Readonly<Record<Key, readonly (infer Item)[]>> ? Item : never;
+
+type PositionalValues<Specs> = { readonly [Spec in Extract<Specs, ArgumentSpec> as Spec['name']]: DeclaredValue<Spec> };
+
+/** An option that takes no value is a flag. */
+export type OptionValues<Specs> = {
+  readonly [Spec in Extract<Specs, OptionSpec> as CamelCase<Spec['name']>]: Spec extends { value: ValueSpec }
+    ? DeclaredValue<Spec>
+    : boolean;
+};
+
+type DeclaredValue<Spec> = Spec extends { variadic: true } | { repeatable: true }
+  ? readonly string[]
+  : SingleValue<Spec> | UndefinedIfOptional<Spec>;
+
+type SingleValue<Spec> = Spec extends { value: { kind: 'count' | 'duration' | 'size' } } ? number : TextValue<Spec>;
+
+type TextValue<Spec> = Spec extends { value: { choices: readonly (infer Choice)[] } } ? Choice : string;
+
+type UndefinedIfOptional<Spec> = Spec extends { required: true } | { default: string } ? never : undefined;
+
+type CamelCase<Name extends string> = Name extends `${infer Word}-${infer Rest}`
+  ? `${Word}${Capitalize<CamelCase<Rest>>}`
+  : Name;
+
+export const toCamelCase = (name: string): string =>
+  name.replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase());
+
+/** Parsed values by camelCase name, for code that handles all commands alike. */
+export type UntypedArguments = Readonly<Record<string, Value | undefined>>;
+
+/** Creates a value parser whose error names the argument and says what was expected. */
+export const createValueParser = (name: string, spec: ValueSpec | undefined) => (text: string) => {
+  const result = parseValue(spec, text);
+  if ('expected' in result) throw new UsageError(`${name}: expected ${result.expected}, got '${text}'`);
+  return result.value;
+};
+
+const defaultValue = (option: OptionSpec): Value | undefined => {
+  if (option.value === undefined) return false;
+  if (option.repeatable === true) return [];
+  if (option.default === undefined) return undefined;
+  return createValueParser(`--${option.name}`, option.value)(option.default);
+};
+
+/** Fills in what the user omitted: the declared default, false for a flag, and an empty list for a list. */
+export const withDefaults = (
+  spec: Pick<CommandSpec, 'args' | 'options' | 'subcommands'>,
+  explicitValues: UntypedArguments,
+): UntypedArguments => {
+  const values = { ...explicitValues };
+  for (const option of allOptionsOf(spec)) values[toCamelCase(option.name)] ??= defaultValue(option);
+  for (const { name, variadic } of spec.args ?? []) {
+    if (variadic === true) values[name] ??= [];
+  }
+  return values;
+};

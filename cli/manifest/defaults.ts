@@ -1,0 +1,16 @@
+/**
+ * Defaults that apply only in some cases, so that the parser cannot fill them in. Both the help and the command read
+ * them from here.
+ */
+
+/** How long `up -d` waits. Three nodes normally agree within five seconds, but a busy machine can take much longer. */
+export const detachTimeoutMsDefault = 60_000;
+
+/** How long `start --wait` waits. It exceeds the time that `host` gives a node, so that the node's error is reported. */
+export const startTimeoutMsDefault = 90_000;
+
+/** The number of lines that `logs` shows without `--since`. */
+export const logLinesDefault = 100;
+
+/** The number of runs that `sim` performs without `--scenario`. */
+export const randomRunsDefault = 20;

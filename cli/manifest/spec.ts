@@ -1,0 +1,94 @@
+/** Types for declaring commands with their subcommands, arguments and options. */
+
+import { choice, type ValueSpec } from './values.ts';
+
+/** The help for a command or subcommand. */
+export interface HelpTopic {
+  readonly name: string;
+  /** One line without a final period. */
+  readonly summary: string;
+  /** Complete sentences that say what the command does, what it prints and when it fails. */
+  readonly description: string;
+  /** The shape of the output with `--json`. */
+  readonly json?: string;
+  readonly args?: readonly ArgumentSpec[];
+  readonly options?: readonly OptionSpec[];
+  /** Maps example command lines to what they do. */
+  readonly examples?: Readonly<Record<string, string>>;
+}
+
+export interface CommandSpec extends HelpTopic {
+  /** The subcommands, one of which is selected by the first argument. */
+  readonly subcommands?: readonly SubcommandSpec[];
+  /** Accepts options that belong to another subcommand, for compatibility with scripts written for 0.1 to 0.4. */
+  readonly ignoresUnrelatedOptions?: true;
+  /**
+   * For a command that prints a list: the words that replace the argument `list`, so that `<command> list` works too.
+   */
+  readonly listMeans?: readonly string[];
+  /** Set for long-running commands such as `up`, which exit 0 after a signal. Other commands exit 130. */
+  readonly endsBySignal?: true;
+  /** Omits the command from help and docs. */
+  readonly hidden?: true;
+}
+
+/** A subcommand such as `mat grant`. Its `args` are only displayed; the parent's `args` do the parsing. */
+export interface SubcommandSpec extends HelpTopic {
+  readonly alias?: string;
+  readonly examples: Readonly<Record<string, string>>;
+}
+
+export interface ArgumentSpec {
+  /** The camelCase name, which is also its key in `Arguments`. */
+  readonly name: string;
+  readonly summary: string;
+  /** How the value is parsed. The default is plain text. */
+  readonly value?: ValueSpec;
+  readonly required?: true;
+  /** Collects all remaining words. Only the last argument can be variadic. */
+  readonly variadic?: true;
+}
+
+export interface OptionSpec {
+  /** The kebab-case name without leading dashes. Its key in `Arguments` is the camelCase form. */
+  readonly name: string;
+  /** The names that other commands use for the same thing, which are accepted too. */
+  readonly aliases?: readonly string[];
+  /** One letter, without the dash. */
+  readonly short?: string;
+  readonly summary: string;
+  /** How the value is parsed. An option without a value is a flag. */
+  readonly value?: ValueSpec;
+  /** The default value, as it would be typed on the command line. */
+  readonly default?: string;
+  /** May be given several times. The command receives a list. */
+  readonly repeatable?: true;
+}
+
+export const subcommandNamed = ({ subcommands }: CommandSpec, word: string | undefined): SubcommandSpec | undefined =>
+  word === undefined ? undefined : subcommands?.find(({ name, alias }) => word === name || word === alias);
+
+/** Returns the names and aliases of the subcommands. */
+export const subcommandWords = (subcommands: readonly SubcommandSpec[]): readonly string[] =>
+  subcommands.flatMap(({ name, alias }) => (alias === undefined ? [name] : [name, alias]));
+
+/** Declares the first argument of a command that consists only of subcommands. */
+export const actionArgument = <Subcommand extends SubcommandSpec>(subcommands: readonly Subcommand[]) =>
+  ({
+    name: 'action',
+    summary: 'the subcommand',
+    required: true,
+    // The type omits the aliases, because the parser replaces an alias with the name.
+    value: choice<Subcommand['name']>(...subcommandWords(subcommands)),
+  }) as const;
+
+export const takesOnlySubcommands = ({ args }: CommandSpec): boolean => args?.[0]?.name === 'action';
+
+/** Returns the options of a command and of all its subcommands, each name once. */
+export const allOptionsOf = ({
+  options = [],
+  subcommands = [],
+}: Pick<CommandSpec, 'options' | 'subcommands'>): readonly OptionSpec[] =>
+  [...options, ...subcommands.flatMap((subcommand) => subcommand.options ?? [])].filter(
+    (option, index, all) => all.findIndex(({ name }) => name === option.name) === index,
+  );

@@ -1,0 +1,92 @@
+/** The kinds of values that arguments and options take, and their parsers. */
+import { messageOf, UsageError } from '../../cluster/errors.ts';
+import { readMac, senderMacProblem } from '../../protocol/bytes.ts';
+import { leadingZerosProblem, parseJson } from '../../protocol/text.ts';
+import { parseDuration } from '../times.ts';
+
+export type Value = string | number | boolean | readonly string[];
+
+/** How a value is parsed and checked; an invalid value is a usage error (exit 2). */
+export type ValueSpec =
+  | {
+      readonly kind: 'text';
+      readonly placeholder: string;
+      readonly completes?: CompletionKind;
+      /** Reserved words, which completion offers first. */
+      readonly words?: readonly string[];
+    }
+  | { readonly kind: 'count'; readonly min: number; readonly max: number }
+  /** A duration such as `500ms`, `30s`, `5m` or `2h`, parsed to milliseconds. */
+  | { readonly kind: 'duration' }
+  /** A size such as `500MB`, parsed to bytes. As in the configuration of nats-server, 1 KB is 1,024 bytes. */
+  | { readonly kind: 'size' }
+  | { readonly kind: 'choice'; readonly choices: readonly string[] };
+
+/** What shell completion offers for a value. */
+export type CompletionKind = 'cluster' | 'directory' | 'file' | 'node';
+
+export const text = (placeholder: string, completes?: CompletionKind) =>
+  ({ kind: 'text', placeholder, ...(completes === undefined ? {} : { completes }) }) as const;
+
+export const countBetween = (min: number, max: number) => ({ kind: 'count', min, max }) as const;
+
+export const choice = <const Choice extends string>(...choices: readonly Choice[]) =>
+  ({ kind: 'choice', choices }) as const;
+
+export const duration = { kind: 'duration' } as const;
+
+/** Matches the placeholder of an option whose value is a network address, such as `<url>` or `<address:port>`. */
+const addressPlaceholder = /\b(?:address|host|url)\b/;
+
+/** Returns the parsed value, or what was expected instead. */
+export const parseValue = (spec: ValueSpec | undefined, text: string): { value: Value } | { expected: string } => {
+  switch (spec?.kind) {
+    case 'count': {
+      const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN;
+      return value >= spec.min && value <= spec.max
+        ? { value }
+        : { expected: `a number from ${spec.min} to ${spec.max}` };
+    }
+    case 'duration': {
+      const value = parseDuration(text);
+      return value === undefined ? { expected: 'a duration such as 500ms, 30s, 5m or 2h' } : { value };
+    }
+    case 'size': {
+      const [, number, unit = ''] = /^(\d{1,15}(?:\.\d+)?) ?(?:([KMGT])i?)?B?$/i.exec(text) ?? [];
+      const value = Math.floor(Number(number) * 1_024 ** ['', 'K', 'M', 'G', 'T'].indexOf(unit.toUpperCase()));
+      return Number.isSafeInteger(value) ? { value } : { expected: 'a size such as 500MB or 20GB' };
+    }
+    case 'choice':
+      return spec.choices.includes(text) ? { value: text } : { expected: `one of ${spec.choices.join(', ')}` };
+    default: {
+      // An empty string often comes from an unset shell variable, and as a path it would mean the current directory.
+      if (text === '') return { expected: 'at least one character' };
+      const expected = addressPlaceholder.test(spec?.placeholder ?? '') ? leadingZerosProblem(text) : undefined;
+      return expected === undefined ? { value: text } : { expected };
+    }
+  }
+};
+
+/**
+ * Parses the JSON value of an option.
+ * @throws UsageError
+ */
+export const parseJsonOption = (source: string, text: string): unknown => {
+  try {
+    return parseJson(text);
+  } catch (cause) {
+    throw new UsageError(`${source}: ${messageOf(cause)}`, { cause });
+  }
+};
+
+/**
+ * Parses the value of an option as a unicast MAC address, and returns it as plain hex.
+ * @throws UsageError
+ */
+export const parseMacOption = (option: string, text: string | undefined): string | undefined => {
+  if (text === undefined) return undefined;
+  const mac = readMac(text);
+  if (mac === undefined || senderMacProblem(mac) !== undefined)
+    throw new UsageError(`${option}: expected a unicast MAC address, such as 02:00:5e:10:00:01, got '${text}'`);
+  return mac;
+};
