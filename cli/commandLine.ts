@@ -40,19 +40,20 @@ interface ProcessEnvironment extends Pick<Context, 'env' | 'cwd' | 'stdin' | 'si
 /** Resolves with the exit code once all output has been written. */
 export const runCommandLine = async (argv: readonly string[], environment: ProcessEnvironment): Promise<ExitCode> => {
   const { stdout, stderr, env, onOutput, program } = environment;
-  const outputOf = (json: boolean, quiet: boolean): Output => new Output({ stdout, stderr, json, quiet, env, program });
+  const createOutput = (json: boolean, quiet: boolean): Output =>
+    new Output({ stdout, stderr, json, quiet, env, program });
   try {
     const { globals, request } = parseCommandLine(argv);
-    const output = outputOf(globals.json, globals.quiet);
-    const isCall = !('text' in request);
-    onOutput?.(output, isCall && request.spec.endsBySignal === true);
-    if (!isCall) output.write(request.text);
-    const code = isCall ? await runCall(request, globals, output, environment) : exitCodes.ok;
+    const output = createOutput(globals.json, globals.quiet);
+    const runsCommand = !('text' in request);
+    onOutput?.(output, runsCommand && request.spec.endsBySignal === true);
+    if (!runsCommand) output.write(request.text);
+    const code = runsCommand ? await runCall(request, globals, output, environment) : exitCodes.ok;
     // Flushing ensures that a stream error is handled before the process exits.
     await output.written('');
     return code;
   } catch (error) {
-    reportError(error, outputOf(argv.includes('--json'), false), env);
+    reportError(error, createOutput(argv.includes('--json'), false), env);
     return exitCodeOf(error);
   }
 };
@@ -63,13 +64,13 @@ export const runCaptured = async (
   { env, cwd, signal }: Pick<ProcessEnvironment, 'env' | 'cwd' | 'signal'>,
 ): Promise<CommandOutput> => {
   const text = { stdout: '', stderr: '' };
-  const sinkOf = (name: keyof typeof text): Sink => ({
-    write: (part, written) => {
+  const createSink = (name: keyof typeof text): Sink => ({
+    write: (part, onWritten) => {
       text[name] += part;
-      written?.();
+      onWritten?.();
     },
   });
-  const streams = { stdin: Readable.from([]), stdout: sinkOf('stdout'), stderr: sinkOf('stderr') };
+  const streams = { stdin: Readable.from([]), stdout: createSink('stdout'), stderr: createSink('stderr') };
   // A derived signal prevents abort listeners from accumulating on the caller's signal.
   const code = await runCommandLine(argv, { env, cwd, signal: AbortSignal.any([signal]), ...streams });
   return { code, ...text };
@@ -120,8 +121,8 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
     });
   for (const option of globalOptions) program.addOption(buildOption(option));
   for (const spec of manifest) {
-    const command = buildCommand(spec, (parsed) => {
-      call = parsed;
+    const command = buildCommand(spec, (parsedCall) => {
+      call = parsedCall;
     });
     program.addCommand(command.copyInheritedSettings(program), { hidden: spec.hidden === true });
   }
@@ -129,7 +130,7 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
     program.parse([...moveStdinArgumentLast(expandListAlias(expandHelpCommand(argv)))], { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
-    if (error.exitCode !== 0) throw new UsageError(oneLine(error.message), { cause: error });
+    if (error.exitCode !== 0) throw new UsageError(commanderMessageText(error.message), { cause: error });
   }
   const globals = withDefaults({ options: globalOptions }, explicitOptionValues(globalOptions, program));
   return { globals: globals as GlobalArguments, request: call ?? { text } };
@@ -169,16 +170,18 @@ const moveStdinArgumentLast = (argv: readonly string[]): readonly string[] => {
 };
 
 /** Puts a message such as `error: unknown command 'pss'\n(Did you mean ps?)` on one line. */
-const oneLine = (message: string): string => toSingleLine(message.replace(/^error: /, ''));
+const commanderMessageText = (message: string): string => toSingleLine(message.replace(/^error: /, ''));
 
 /** Expands `<command> list` for commands that print a list, and `list` itself to `ls`. */
 const expandListAlias = (argv: readonly string[]): readonly string[] => {
   const takesValue = (word: string | undefined): boolean =>
     globalOptions.some((option) => 'value' in option && word === `--${option.name}`);
-  const at = argv.findIndex((word, i) => !word.startsWith('-') && !takesValue(argv[i - 1]));
-  if (argv[at] === 'list') return argv.with(at, 'ls');
-  const replacement = manifest.find(({ name }) => name === argv[at])?.listMeans;
-  return replacement !== undefined && argv[at + 1] === 'list' ? argv.toSpliced(at + 1, 1, ...replacement) : argv;
+  const commandIndex = argv.findIndex((word, i) => !word.startsWith('-') && !takesValue(argv[i - 1]));
+  if (argv[commandIndex] === 'list') return argv.with(commandIndex, 'ls');
+  const replacement = manifest.find(({ name }) => name === argv[commandIndex])?.listMeans;
+  return replacement !== undefined && argv[commandIndex + 1] === 'list'
+    ? argv.toSpliced(commandIndex + 1, 1, ...replacement)
+    : argv;
 };
 
 const buildCommand = (spec: ManifestEntry, onCall: (call: CommandCall) => void): Command => {
@@ -225,8 +228,8 @@ const resolveSubcommand = (spec: CommandSpec, word: string | undefined, values: 
 
 /** Returns the option and a copy for each alias, because commander has no aliases for options. */
 const withAliases = (spec: OptionSpec): readonly OptionSpec[] => {
-  const { aliases = [], short: _short, ...shared } = spec;
-  return [spec, ...aliases.map((name) => ({ ...shared, name }))];
+  const { aliases = [], short: _short, ...sharedFields } = spec;
+  return [spec, ...aliases.map((name) => ({ ...sharedFields, name }))];
 };
 
 const buildOption = (spec: OptionSpec): Option => {
@@ -234,8 +237,8 @@ const buildOption = (spec: OptionSpec): Option => {
   if (spec.value === undefined) return option;
   const parse = createValueParser(`--${spec.name}`, spec.value);
   const isRepeatable = spec.repeatable === true;
-  option.argParser<Value>((text, before) =>
-    isRepeatable ? [...(Array.isArray(before) ? before : []), String(parse(text))] : parse(text),
+  option.argParser<Value>((text, previousValues) =>
+    isRepeatable ? [...(Array.isArray(previousValues) ? previousValues : []), String(parse(text))] : parse(text),
   );
   return option;
 };
@@ -282,7 +285,7 @@ const runCall = async (
     globals: toGlobalOptions(globals),
     stdin,
     signal,
-    onExit: (release) => void cleanups.push(release),
+    onExit: (cleanup) => void cleanups.push(cleanup),
     runCommand: (argv) => runCaptured(argv, { env, cwd, signal }),
   };
   try {
@@ -303,9 +306,9 @@ const waitForInterrupt = (signal: AbortSignal): Promise<ExitCode> =>
   new Promise((resolve) => signal.addEventListener('abort', () => resolve(exitCodes.interrupted), { once: true }));
 
 const runCleanups = async (cleanups: readonly (() => void | Promise<void>)[]): Promise<void> => {
-  for (const release of cleanups.toReversed()) {
+  for (const cleanup of cleanups.toReversed()) {
     try {
-      await release();
+      await cleanup();
     } catch {
       // Cleanup errors are ignored, because the command has finished and process exit releases everything else.
     }

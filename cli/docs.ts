@@ -26,18 +26,18 @@ const escapeCell = (text: string): string => text.replaceAll('|', '\\|');
 const escapeProse = (text: string): string => text.replaceAll('<', '\\<');
 
 const optionRow = (option: OptionSpec): string => {
-  const shown = option.default === undefined ? '' : ` (default: ${option.default})`;
-  return `| \`${escapeCell(optionFlags(option))}\` | ${escapeCell(optionSummary(option))}${shown} |`;
+  const defaultNote = option.default === undefined ? '' : ` (default: ${option.default})`;
+  return `| \`${escapeCell(optionFlags(option))}\` | ${escapeCell(optionSummary(option))}${defaultNote} |`;
 };
 
-const usage = (path: string, { args = [], options = [] }: HelpTopic): string =>
+const usageText = (path: string, { args = [], options = [] }: HelpTopic): string =>
   ['isochron', path, ...(options.length > 0 ? ['[options]'] : []), ...args.map(argumentText)].join(' ');
 
 const topicLines = (usageLine: string, topic: HelpTopic): readonly string[] => {
   const { args = [], description, examples = {}, json, options = [], summary } = topic;
-  const lines = Object.entries(examples).map(([command, purpose]) => `${command}  # ${purpose}`);
+  const exampleLines = Object.entries(examples).map(([command, purpose]) => `${command}  # ${purpose}`);
   const rows = [
-    ...args.map((one) => `| \`${escapeCell(argumentText(one))}\` | ${escapeCell(one.summary)} |`),
+    ...args.map((argument) => `| \`${escapeCell(argumentText(argument))}\` | ${escapeCell(argument.summary)} |`),
     ...options.map(optionRow),
   ];
   return [
@@ -47,20 +47,20 @@ const topicLines = (usageLine: string, topic: HelpTopic): readonly string[] => {
     '',
     ...(rows.length === 0 ? [] : ['| Argument or option | Description |', '|---|---|', ...rows, '']),
     ...(json === undefined ? [] : [`JSON output: ${escapeProse(json)}`, '']),
-    ...(lines.length === 0 ? [] : ['```sh', ...lines, '```', '']),
+    ...(exampleLines.length === 0 ? [] : ['```sh', ...exampleLines, '```', '']),
   ];
 };
 
-const section = (spec: CommandSpec): readonly string[] => [
+const commandSection = (spec: CommandSpec): readonly string[] => [
   `### ${spec.name}`,
   '',
   ...(takesOnlySubcommands(spec)
     ? topicLines(`isochron ${spec.name} <subcommand>`, { ...spec, args: [] })
-    : topicLines(usage(spec.name, spec), spec)),
+    : topicLines(usageText(spec.name, spec), spec)),
   ...(spec.subcommands ?? []).flatMap((subcommand) => {
     const path = `${spec.name} ${subcommand.name}`;
     const alias = subcommand.alias === undefined ? [] : [`Alias: \`${spec.name} ${subcommand.alias}\`.`, ''];
-    return [`#### ${path}`, '', ...topicLines(usage(path, subcommand), subcommand), ...alias];
+    return [`#### ${path}`, '', ...topicLines(usageText(path, subcommand), subcommand), ...alias];
   }),
 ];
 
@@ -91,7 +91,7 @@ export const cliPage = (): string =>
     ...Object.keys(commandGroups).flatMap((group) => [
       `## ${group}`,
       '',
-      ...manifest.filter((spec) => spec.group === group && spec.hidden !== true).flatMap(section),
+      ...manifest.filter((spec) => spec.group === group && spec.hidden !== true).flatMap(commandSection),
     ]),
   ]
     .join('\n')

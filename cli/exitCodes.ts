@@ -79,15 +79,15 @@ export const reportError = (
   output: Output,
   env: Readonly<Record<string, string | undefined>> = process.env,
 ): void => {
-  const known = error instanceof IsochronError ? error : undefined;
-  const code = known?.code ?? (systemCodeOf(error) || 'INTERNAL');
-  output.error(code, messageOf(error), known?.details ?? {});
+  const isochronError = error instanceof IsochronError ? error : undefined;
+  const code = isochronError?.code ?? (systemCodeOf(error) || 'INTERNAL');
+  output.error(code, messageOf(error), isochronError?.details ?? {});
   if (env.ISOCHRON_DEBUG && error instanceof Error) output.message(error.stack ?? '');
 };
 
 /** A command timed out while waiting. It exits with code 5. */
 export class WaitTimeoutError extends IsochronError {
-  constructor(what: string, waitedMs: number) {
-    super('WAIT_TIMEOUT', 504, `${what} within ${waitedMs} ms`, { details: { waitedMs } });
+  constructor(problem: string, waitedMs: number) {
+    super('WAIT_TIMEOUT', 504, `${problem} within ${waitedMs} ms`, { details: { waitedMs } });
   }
 }

@@ -15,18 +15,18 @@ import type { Context } from './command.ts';
  * How long to wait for pending checks. It exceeds the grace periods after which nodes turn a pending check into a
  * result.
  */
-const settleMs = 12_000;
-const retryMs = 500;
+const settleTimeoutMs = 12_000;
+const pollIntervalMs = 500;
 
 /** Polls while any check is still pending, so that a cluster that has just started gets no warnings. */
 export const pollUntilSettled = async <T extends Pick<HealthReport, 'settling'>>(
   { clock, signal }: Pick<Context, 'clock' | 'signal'>,
   fetchReport: () => Promise<T>,
-  isEnough: (report: T) => boolean = () => false,
+  isConclusive: (report: T) => boolean = () => false,
 ): Promise<T> => {
-  for (const endMs = clock.elapsed() + settleMs; ; await sleepUnlessAborted(clock, retryMs, signal)) {
+  for (const endMs = clock.elapsed() + settleTimeoutMs; ; await sleepUnlessAborted(clock, pollIntervalMs, signal)) {
     const report = await fetchReport();
-    if (!report.settling || isEnough(report) || signal.aborted || clock.elapsed() >= endMs) return report;
+    if (!report.settling || isConclusive(report) || signal.aborted || clock.elapsed() >= endMs) return report;
   }
 };
 
@@ -40,8 +40,8 @@ const timeoutMs = 8_000;
 export const askNodeForReport = async (dir: string, { cluster, name }: NodeConfigJson): Promise<HealthReport> => {
   // This is checked first, because connecting to a systemd-activated socket would start the node.
   if (!isNodeRunning(dir)) {
-    const start = `${serviceCommand('start', name)}, or ${commandText(['node', dir])}`;
-    throw new ClusterStoppedError(`${name} is not running`, { cluster, start });
+    const startCommand = `${serviceCommand('start', name)}, or ${commandText(['node', dir])}`;
+    throw new ClusterStoppedError(`${name} is not running`, { cluster, start: startCommand });
   }
   const problem = socketPathProblem(nodePaths(dir).serviceSocket);
   if (problem !== undefined)
@@ -51,9 +51,9 @@ export const askNodeForReport = async (dir: string, { cluster, name }: NodeConfi
     return { ...report, components: [...report.components, ...optionalComponents] };
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
-    const why = error.status === 404 ? 'it is running an earlier release' : messageOf(error);
+    const reason = error.status === 404 ? 'it is running an earlier release' : messageOf(error);
     throw new ClusterUnavailableError(
-      `${name} is running but does not report its health: ${why}; if this persists, restart it: ${serviceCommand('restart', name)}`,
+      `${name} is running but does not report its health: ${reason}; if this persists, restart it: ${serviceCommand('restart', name)}`,
     );
   }
 };
@@ -61,6 +61,7 @@ export const askNodeForReport = async (dir: string, { cluster, name }: NodeConfi
 /** Commands that work with a node's directory. All others need the operator key, which a node does not have. */
 const localCommands: ReadonlySet<string | undefined> = new Set(['status', 'doctor']);
 
+/** Returns a function that formats a suggested command for a user on the node's own machine. */
 export const commandOnNode =
   (dir: string) =>
   (words: readonly string[]): string =>

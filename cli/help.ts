@@ -16,14 +16,15 @@ export const formatHelp = (command: Command, helper: Help): string => {
   const spec = manifest.find(({ name }) => name === command.name());
   if (spec === undefined) return `${withBlockLast(formatDefaultHelp(command, helper), 'Options:')}\n`;
   const subcommand = subcommandNamed(spec, command.args[0]);
-  const shown = subcommand === undefined ? commandHelp(spec) : topicHelp(`${spec.name} ${subcommand.name}`, subcommand);
-  shown.parent = command.parent;
+  const displayedCommand =
+    subcommand === undefined ? commandHelp(spec) : topicHelp(`${spec.name} ${subcommand.name}`, subcommand);
+  displayedCommand.parent = command.parent;
   const { examples = {}, json } = subcommand ?? spec;
   const exampleLines = Object.entries(examples).map(([line, purpose]) => `  ${line}\n      ${purpose}`);
   const jsonLines = json === undefined ? [] : helper.boxWrap(json, (helper.helpWidth ?? 80) - 2).split('\n');
   const hasSubcommandHelp = subcommand === undefined && spec.subcommands !== undefined;
   const sections = [
-    withBlockLast(formatDefaultHelp(shown, helper), 'Global Options:'),
+    withBlockLast(formatDefaultHelp(displayedCommand, helper), 'Global Options:'),
     ...(json === undefined ? [] : [['JSON output (--json):', ...jsonLines].join('\n  ')]),
     ...(exampleLines.length === 0 ? [] : [['Examples:', ...exampleLines].join('\n')]),
     ...(hasSubcommandHelp ? [`For the options of a subcommand, run: isochron ${spec.name} <subcommand> --help`] : []),

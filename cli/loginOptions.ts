@@ -25,7 +25,7 @@ export const caFileOf = ({ login }: GlobalOptions, args: { readonly ca: string |
 
 /** Returns the options as they were typed, for a command that this one installs as a service. */
 export const loginArguments = ({ login = {} }: GlobalOptions): readonly string[] =>
-  loginOptions.flatMap((one) => {
-    const value = login[one.field];
-    return value ? [`--${one.name}`, ...(value === true ? [] : [value])] : [];
+  loginOptions.flatMap((option) => {
+    const value = login[option.field];
+    return value ? [`--${option.name}`, ...(value === true ? [] : [value])] : [];
   });

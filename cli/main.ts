@@ -19,16 +19,16 @@ const isUnderNohup = ({ _: launcher = '' }: NodeJS.ProcessEnv): boolean => /(^|\
  * twice (from the kernel and the shell), and is ignored under `nohup`.
  */
 const installSignalHandlers = (controller: AbortController, endsBySignal: boolean): void => {
-  const handle = (): void => {
+  const stopOrExit = (): void => {
     if (controller.signal.aborted) process.exit(exitCodes.interrupted);
     controller.abort();
   };
   process.on('SIGINT', () => {
     // The terminal has just echoed `^C`, so start a new line.
     if (!endsBySignal && process.stdin.isTTY && process.stderr.isTTY) process.stderr.write('\n');
-    handle();
+    stopOrExit();
   });
-  process.on('SIGTERM', handle);
+  process.on('SIGTERM', stopOrExit);
   process.on('SIGHUP', isUnderNohup(process.env) ? () => undefined : () => controller.abort());
 };
 

@@ -9,7 +9,7 @@ import { withProgramName } from './hints.ts';
 
 /** The part of `process.stdout` that commands use. */
 export interface Sink {
-  write(text: string, written?: () => void): unknown;
+  write(text: string, onWritten?: () => void): unknown;
   readonly isTTY?: boolean | undefined;
   readonly columns?: number | undefined;
   readonly rows?: number | undefined;
@@ -61,13 +61,13 @@ export class Output {
     this.#program = program;
     this.json = json;
     this.quiet = quiet;
-    const terminal = stdout.isTTY === true && env.TERM !== 'dumb';
-    this.interactive = terminal && !json;
-    const coloured = !json && !env.NO_COLOR && env.FORCE_COLOR !== '0' && (terminal || Boolean(env.FORCE_COLOR));
-    this.paint = coloured
+    const isTerminal = stdout.isTTY === true && env.TERM !== 'dumb';
+    this.interactive = isTerminal && !json;
+    const usesColours = !json && !env.NO_COLOR && env.FORCE_COLOR !== '0' && (isTerminal || Boolean(env.FORCE_COLOR));
+    this.paint = usesColours
       ? (colour, text) => `\u001b[${colourCodes[colour]}m${text}\u001b[0m`
       : (_colour, text) => text;
-    this.#escapeLine = coloured ? escapeKeepingColours : plain;
+    this.#escapeLine = usesColours ? escapeKeepingColours : plain;
     this.#stdout = stdout;
     this.#stderr = stderr;
   }

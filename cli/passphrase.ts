@@ -11,12 +11,12 @@ const lengthMin = 8;
  * Prompts for an existing passphrase.
  * @throws UsageError if it is empty, or if there is neither a terminal nor ISOCHRON_PASSPHRASE
  */
-export const askPassphrase = async (context: Context, what: string): Promise<string> => {
-  const fromEnv = context.env.ISOCHRON_PASSPHRASE;
-  if (fromEnv) return fromEnv;
+export const askPassphrase = async (context: Context, fileName: string): Promise<string> => {
+  const envPassphrase = context.env.ISOCHRON_PASSPHRASE;
+  if (envPassphrase) return envPassphrase;
   if (context.stdin.isTTY !== true)
-    throw new UsageError(`${what} needs its passphrase: set ISOCHRON_PASSPHRASE, or run this in a terminal`);
-  const passphrase = await promptWithoutEcho(context, `Passphrase for ${what}: `);
+    throw new UsageError(`${fileName} needs its passphrase: set ISOCHRON_PASSPHRASE, or run this in a terminal`);
+  const passphrase = await promptWithoutEcho(context, `Passphrase for ${fileName}: `);
   if (passphrase === '') throw new UsageError('no passphrase was entered');
   return passphrase;
 };
@@ -25,13 +25,14 @@ export const askPassphrase = async (context: Context, what: string): Promise<str
  * Prompts twice for a new passphrase. Returns undefined if the user chooses none.
  * @throws UsageError
  */
-export const askNewPassphrase = async (context: Context, what: string): Promise<string | undefined> => {
-  const fromEnv = context.env.ISOCHRON_PASSPHRASE;
-  if (!fromEnv && context.stdin.isTTY !== true) return undefined;
-  const passphrase = fromEnv || (await promptWithoutEcho(context, `New passphrase for ${what}, or Enter for none: `));
+export const askNewPassphrase = async (context: Context, fileName: string): Promise<string | undefined> => {
+  const envPassphrase = context.env.ISOCHRON_PASSPHRASE;
+  if (!envPassphrase && context.stdin.isTTY !== true) return undefined;
+  const passphrase =
+    envPassphrase || (await promptWithoutEcho(context, `New passphrase for ${fileName}, or Enter for none: `));
   if (passphrase === '') return undefined;
   if (passphrase.length < lengthMin) throw new UsageError(`a passphrase needs at least ${lengthMin} characters`);
-  if (!fromEnv && passphrase !== (await promptWithoutEcho(context, 'Repeat the passphrase: ')))
+  if (!envPassphrase && passphrase !== (await promptWithoutEcho(context, 'Repeat the passphrase: ')))
     throw new UsageError('the passphrases do not match');
   return passphrase;
 };
@@ -39,16 +40,16 @@ export const askNewPassphrase = async (context: Context, what: string): Promise<
 const promptWithoutEcho = async ({ signal, stdin }: Context, question: string): Promise<string> => {
   process.stderr.write(question);
   // In terminal mode, readline echoes input to its output stream, so give it a stream that discards everything.
-  const discard = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const lines = createInterface({ input: stdin, output: discard, terminal: true });
+  const nullStream = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const readline = createInterface({ input: stdin, output: nullStream, terminal: true });
   try {
     return await new Promise((resolve) => {
-      lines.on('close', () => resolve(''));
-      lines.on('SIGINT', () => process.kill(process.pid, 'SIGINT'));
-      lines.question('', { signal }, resolve);
+      readline.on('close', () => resolve(''));
+      readline.on('SIGINT', () => process.kill(process.pid, 'SIGINT'));
+      readline.question('', { signal }, resolve);
     });
   } finally {
-    lines.close();
+    readline.close();
     process.stderr.write('\n');
   }
 };

@@ -12,7 +12,7 @@ export const resolveStoreLocation = (
 ): { readonly place: string; readonly login?: ServerOptions } =>
   isServerUrl(text) ? { place: text, login: resolveServerLogin(context, text) } : { place: resolve(context.cwd, text) };
 
-/** A rejection handler that adds the options that help to a connection failure, and keeps its code. */
+/** Rethrows a connection error with advice on which login options to pass. The error code is unchanged. */
 export const throwWithLoginAdvice = (error: unknown): never => {
   if (error instanceof IsochronError) error.message = loginFailureText(error);
   throw error;

@@ -7,16 +7,16 @@ import type { TreeNode } from '../protocol/supervisor/verbs.ts';
 import { count } from './render/text.ts';
 
 export interface StuckActors {
-  /** The child that was queried. All processes with that child share its actors. */
+  /** The id of the keyed actor or singleton that was queried. Every process that hosts it reports the same counts. */
   readonly id: string;
-  /** It is null if the process cannot count them. */
+  /** The number of actors whose stored state cannot be loaded, or null if the process cannot count them. */
   readonly unreadable: number | null;
   readonly deadLetters: number | null;
   /** Why a count is missing. */
   readonly error?: string;
 }
 
-/** The first query of a process reads all its records. */
+/** The timeout is long because a process reads all its records to answer its first query. */
 const scanTimeout = { timeoutMs: 15_000 };
 
 const durableChildrenOf = (node: TreeNode): readonly TreeNode[] => [
@@ -24,13 +24,13 @@ const durableChildrenOf = (node: TreeNode): readonly TreeNode[] => [
   ...node.children.flatMap(durableChildrenOf),
 ];
 
-const countIn = async ({ bus }: Pick<Connection, 'bus'>, { id, hasKeys }: TreeNode): Promise<StuckActors> => {
-  const process = id.slice(0, id.indexOf('/'));
+const queryCounts = async ({ bus }: Pick<Connection, 'bus'>, { id, hasKeys }: TreeNode): Promise<StuckActors> => {
+  const processName = id.slice(0, id.indexOf('/'));
   let deadLetters: number | null = null;
   try {
-    deadLetters = (await askVerb(bus, process, 'actor.letters', { id, limit: 1 }, scanTimeout)).total;
+    deadLetters = (await askVerb(bus, processName, 'actor.letters', { id, limit: 1 }, scanTimeout)).total;
     if (!hasKeys) return { id, unreadable: 0, deadLetters };
-    const { statuses } = await askVerb(bus, process, 'actor.keys', { id, limit: 1, details: true }, scanTimeout);
+    const { statuses } = await askVerb(bus, processName, 'actor.keys', { id, limit: 1, details: true }, scanTimeout);
     return { id, unreadable: statuses?.unreadable ?? null, deadLetters };
   } catch (error) {
     return { id, unreadable: null, deadLetters, error: errorText(error) };
@@ -42,10 +42,13 @@ export const countStuckActors = (
   connection: Pick<Connection, 'bus'>,
   trees: readonly TreeNode[],
 ): Promise<readonly StuckActors[]> => {
-  const children = trees.flatMap((tree) =>
-    durableChildrenOf(tree).map((child) => [tree.actor + child.id.slice(child.id.indexOf('/')), child] as const),
-  );
-  return Promise.all([...new Map(children).values()].map((child) => countIn(connection, child)));
+  // The key omits the process name, so that the processes of one application share an entry.
+  const childrenByPath = new Map<string, TreeNode>();
+  for (const tree of trees) {
+    for (const child of durableChildrenOf(tree))
+      childrenByPath.set(tree.actor + child.id.slice(child.id.indexOf('/')), child);
+  }
+  return Promise.all([...childrenByPath.values()].map((child) => queryCounts(connection, child)));
 };
 
 export const unreadableText = ({ id, unreadable }: StuckActors): readonly string[] => {

@@ -106,9 +106,11 @@ export const formatDuration = (ms: number): string => {
 
 /** Formats signed milliseconds, with more decimals for small values: `+0.31`, `-12.4`, `+1234`. */
 export const formatSignedMs = (ms: number): string => {
-  const size = Math.abs(ms);
-  const digits = size < 10 ? 2 : size < 1_000 ? 1 : 0;
-  const text = size.toFixed(digits);
+  const magnitude = Math.abs(ms);
+  let digits = 0;
+  if (magnitude < 10) digits = 2;
+  else if (magnitude < 1_000) digits = 1;
+  const text = magnitude.toFixed(digits);
   return `${ms < 0 && Number(text) !== 0 ? '-' : '+'}${text}`;
 };
 
@@ -121,6 +123,9 @@ export const localDate = (timeMs: number): string => {
 /** Formats a local time as `2026-03-01 07:30:05`. */
 export const dateTimeText = (timeMs: number): string =>
   `${localDate(timeMs)} ${timeText(timeMs).slice(0, 'HH:MM:SS'.length)}`;
+
+/** Formats a local time as `2026-03-01 07:30`. */
+export const dateMinuteText = (timeMs: number): string => dateTimeText(timeMs).slice(0, -':SS'.length);
 
 /** Formats a local time as `HH:MM:SS.mmm`, or as dashes if it is invalid. */
 export const timeText = (atMs: number): string => {

@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { askVerb } from '../../bus/requester.ts';
-import { readDeliveryServer } from '../../cli/delivery/holders.ts';
+import { readDeliveryServer } from '../../cli/delivery/connection.ts';
 import { overGrpc, overRest } from '../../client/delivery/ports.ts';
 import { createBusTransport, type DeliveryTransport } from '../../client/delivery/transport.ts';
 import { findFreePorts } from '../../cluster/host/ports.ts';

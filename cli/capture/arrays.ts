@@ -37,7 +37,7 @@ const headerBytesMax = 1_024;
 export class FrameArrays {
   readonly #rows: Row[] = [];
   /** Maps each tone name to its subcarrier number, its offset from the carrier and its index in the output array. */
-  readonly #tones = new Map<string, { readonly tone: number; readonly hz: number; readonly place: number }>();
+  readonly #tones = new Map<string, { readonly tone: number; readonly hz: number; readonly index: number }>();
   /** Caches the tone indices by the frames' shared `tones` array and the channel bandwidth. */
   readonly #toneIndexCache = new WeakMap<Int16Array, Map<number | undefined, Int32Array>>();
   readonly #isScaled: boolean;
@@ -50,12 +50,13 @@ export class FrameArrays {
   }
 
   add(frame: CsiFrame): void {
-    const { csi, ...rest } = frame;
-    const measured = measuredTones(frame);
+    const { csi, ...metadata } = frame;
+    const measuredMask = measuredTones(frame);
     const values = new Float32Array(csi);
-    for (let i = 0; i < values.length; i++) if (measured[(i >> 1) % measured.length] === 0) values[i] = Number.NaN;
+    for (let i = 0; i < values.length; i++)
+      if (measuredMask[(i >> 1) % measuredMask.length] === 0) values[i] = Number.NaN;
     this.#rows.push({
-      frame: rest,
+      frame: metadata,
       toneIndices: this.#toneIndicesOf(frame),
       csi: values,
       scale: this.#isScaled ? 1 : csiScaleOf(frame),
@@ -65,16 +66,16 @@ export class FrameArrays {
   }
 
   #toneIndicesOf(frame: CsiFrame): Int32Array {
-    const known = this.#toneIndexCache.get(frame.tones) ?? new Map<number | undefined, Int32Array>();
+    const indicesByBandwidth = this.#toneIndexCache.get(frame.tones) ?? new Map<number | undefined, Int32Array>();
     const toneIndices =
-      known.get(frame.bandwidthMhz) ??
+      indicesByBandwidth.get(frame.bandwidthMhz) ??
       Int32Array.from(toneNames(frame), (name, i) => {
         const tone = frame.tones[i] ?? 0;
-        const found = this.#tones.get(name) ?? { tone, hz: tone * subcarrierSpacingHz(frame), place: this.#tones.size };
-        this.#tones.set(name, found);
-        return found.place;
+        const entry = this.#tones.get(name) ?? { tone, hz: tone * subcarrierSpacingHz(frame), index: this.#tones.size };
+        this.#tones.set(name, entry);
+        return entry.index;
       });
-    this.#toneIndexCache.set(frame.tones, known.set(frame.bandwidthMhz, toneIndices));
+    this.#toneIndexCache.set(frame.tones, indicesByBandwidth.set(frame.bandwidthMhz, toneIndices));
     return toneIndices;
   }
 
@@ -85,49 +86,50 @@ export class FrameArrays {
   /** Returns the values of a range of frames, with NaN where a frame lacks an antenna or tone. */
   #values(from: number, to: number): Float32Array {
     const [receivers, transmitters, tones] = this.#shape;
-    const length = receivers * transmitters * tones;
-    const all = new Float32Array(2 * length * (to - from)).fill(Number.NaN);
-    for (const [at, { frame, toneIndices, csi }] of this.#rows.slice(from, to).entries()) {
+    const valuesPerFrame = receivers * transmitters * tones;
+    const values = new Float32Array(2 * valuesPerFrame * (to - from)).fill(Number.NaN);
+    for (const [rowIndex, { frame, toneIndices, csi }] of this.#rows.slice(from, to).entries()) {
       for (let i = 0; i < csi.length / 2; i++) {
         const pair = Math.floor(i / toneIndices.length);
-        const [receiver, transmitter] = [Math.floor(pair / frame.transmitters), pair % frame.transmitters];
-        const place = (receiver * transmitters + transmitter) * tones + (toneIndices[i % toneIndices.length] ?? 0);
-        all[2 * (at * length + place)] = csi[2 * i] ?? Number.NaN;
-        all[2 * (at * length + place) + 1] = csi[2 * i + 1] ?? Number.NaN;
+        const receiver = Math.floor(pair / frame.transmitters);
+        const transmitter = pair % frame.transmitters;
+        const offset = (receiver * transmitters + transmitter) * tones + (toneIndices[i % toneIndices.length] ?? 0);
+        values[2 * (rowIndex * valuesPerFrame + offset)] = csi[2 * i] ?? Number.NaN;
+        values[2 * (rowIndex * valuesPerFrame + offset) + 1] = csi[2 * i + 1] ?? Number.NaN;
       }
     }
-    return all;
+    return values;
   }
 
   /** Returns one array for each per-frame field, omitting fields that no frame has. */
   #perFrameArrays(): ArrayToWrite[] {
     const sizes = [this.#rows.length];
-    const numbers = (name: string, value: (row: Row) => unknown): ArrayToWrite[] => {
-      const numberOf = (row: Row): number => {
-        const one = value(row);
-        return typeof one === 'number' ? one : Number.NaN;
+    const numberArrays = (name: string, readField: (row: Row) => unknown): ArrayToWrite[] => {
+      const readNumber = (row: Row): number => {
+        const fieldValue = readField(row);
+        return typeof fieldValue === 'number' ? fieldValue : Number.NaN;
       };
-      if (this.#rows.every((row) => Number.isNaN(numberOf(row)))) return [];
-      const part = (from: number, to: number) => Float64Array.from(this.#rows.slice(from, to), numberOf);
+      if (this.#rows.every((row) => Number.isNaN(readNumber(row)))) return [];
+      const part = (from: number, to: number) => Float64Array.from(this.#rows.slice(from, to), readNumber);
       return [{ name, sizes, type: 'float64', part }];
     };
-    const texts = (name: string, value: (row: Row) => unknown): ArrayToWrite[] => {
-      if (this.#rows.every((row) => value(row) === undefined)) return [];
-      const part = (from: number, to: number) => this.#rows.slice(from, to).map((row) => String(value(row) ?? ''));
+    const textArrays = (name: string, readField: (row: Row) => unknown): ArrayToWrite[] => {
+      if (this.#rows.every((row) => readField(row) === undefined)) return [];
+      const part = (from: number, to: number) => this.#rows.slice(from, to).map((row) => String(readField(row) ?? ''));
       return [{ name, sizes, type: 'text', part }];
     };
     return [
-      ...numbers('time_us', ({ frame }) => frame.timeUs),
-      ...numbers('rssi', ({ frame }) => frame.rssiDbm),
-      ...numbers('noise', ({ frame }) => frame.noiseDbm),
-      ...numbers('snr', ({ frame }) => frame.snrDb),
-      ...numbers('scale', ({ scale }) => scale),
-      ...numbers('channel', ({ frame }) => frame.channel),
-      ...numbers('bandwidth', ({ frame }) => frame.bandwidthMhz),
-      ...numericDetailNames.flatMap((name) => numbers(name, ({ frame }) => frame.details[name])),
-      ...texts('sender', ({ frame }) => frame.sender),
-      ...textDetailNames.flatMap((name) => texts(name, ({ frame }) => frame.details[name])),
-      ...texts('format', ({ frame }) => frame.format),
+      ...numberArrays('time_us', ({ frame }) => frame.timeUs),
+      ...numberArrays('rssi', ({ frame }) => frame.rssiDbm),
+      ...numberArrays('noise', ({ frame }) => frame.noiseDbm),
+      ...numberArrays('snr', ({ frame }) => frame.snrDb),
+      ...numberArrays('scale', ({ scale }) => scale),
+      ...numberArrays('channel', ({ frame }) => frame.channel),
+      ...numberArrays('bandwidth', ({ frame }) => frame.bandwidthMhz),
+      ...numericDetailNames.flatMap((name) => numberArrays(name, ({ frame }) => frame.details[name])),
+      ...textArrays('sender', ({ frame }) => frame.sender),
+      ...textDetailNames.flatMap((name) => textArrays(name, ({ frame }) => frame.details[name])),
+      ...textArrays('format', ({ frame }) => frame.format),
     ];
   }
 
@@ -151,7 +153,7 @@ export class FrameArrays {
       },
       ...this.#perFrameArrays(),
     ];
-    const bytes = arrays.reduce((sum, one) => sum + headerBytesMax + elementBytes(one) * product(one.sizes), 0);
+    const bytes = arrays.reduce((sum, array) => sum + headerBytesMax + elementBytes(array) * product(array.sizes), 0);
     if (bytes > fileBytesMax[kind])
       throw new FileError(
         path,

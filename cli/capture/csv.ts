@@ -3,21 +3,24 @@ import { measuredTones } from '../../hardware/csi/measured.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
 import { rounded } from './formats.ts';
 
-type Column = readonly [name: string, value: (frame: CsiFrame) => number | string | undefined];
+interface Column {
+  readonly name: string;
+  readonly read: (frame: CsiFrame) => number | string | undefined;
+}
 
 const defaultColumns: readonly Column[] = [
-  ['time_us', ({ timeUs }) => timeUs],
-  ['pc_time', ({ details }) => details.pcTime],
-  ['sender', ({ sender }) => sender],
-  ['rssi_dbm', ({ rssiDbm }) => rssiDbm],
-  ['noise_dbm', ({ noiseDbm }) => noiseDbm],
-  ['snr_db', ({ snrDb }) => snrDb],
-  ['channel', ({ channel }) => channel],
-  ['bandwidth_mhz', ({ bandwidthMhz }) => bandwidthMhz],
-  ['core', ({ details }) => details.core],
-  ['stream', ({ details }) => details.stream],
+  { name: 'time_us', read: ({ timeUs }) => timeUs },
+  { name: 'pc_time', read: ({ details }) => details.pcTime },
+  { name: 'sender', read: ({ sender }) => sender },
+  { name: 'rssi_dbm', read: ({ rssiDbm }) => rssiDbm },
+  { name: 'noise_dbm', read: ({ noiseDbm }) => noiseDbm },
+  { name: 'snr_db', read: ({ snrDb }) => snrDb },
+  { name: 'channel', read: ({ channel }) => channel },
+  { name: 'bandwidth_mhz', read: ({ bandwidthMhz }) => bandwidthMhz },
+  { name: 'core', read: ({ details }) => details.core },
+  { name: 'stream', read: ({ details }) => details.stream },
 ];
-const fileColumn: Column = ['file', ({ details }) => details.file];
+const fileColumn: Column = { name: 'file', read: ({ details }) => details.file };
 
 /** Matches text that spreadsheets evaluate as a formula, even inside quotes or after white space. */
 const formulaPattern = /^\s*[=+\-@＝＋－＠]|^[\t\r\n]/;
@@ -42,12 +45,12 @@ const hasDenseTones = ({ tones, bandwidthMhz = Number.POSITIVE_INFINITY }: CsiFr
 
 /** Returns a name for each tone. A tone that was measured more than once gets a numeric suffix. */
 export const toneNames = (frame: CsiFrame): readonly string[] => {
-  const mark = hasDenseTones(frame) ? denseSuffix : '';
+  const suffix = hasDenseTones(frame) ? denseSuffix : '';
   const occurrences = new Map<number, number>();
   return Array.from(frame.tones, (tone) => {
     const occurrence = (occurrences.get(tone) ?? 0) + 1;
     occurrences.set(tone, occurrence);
-    return `${tone}${occurrence === 1 ? '' : `_${occurrence}`}${mark}`;
+    return `${tone}${occurrence === 1 ? '' : `_${occurrence}`}${suffix}`;
   });
 };
 
@@ -73,8 +76,8 @@ const antennaPairSortKey = (columnName: string): number => {
   return 1_000 * Number(receiver) + Number(transmitter);
 };
 
-const mapComplex = ({ csi }: CsiFrame, number: (real: number, imaginary: number) => number): number[] =>
-  Array.from({ length: csi.length / 2 }, (_, i) => number(csi[2 * i] ?? 0, csi[2 * i + 1] ?? 0));
+const mapComplex = ({ csi }: CsiFrame, convert: (real: number, imaginary: number) => number): number[] =>
+  Array.from({ length: csi.length / 2 }, (_, i) => convert(csi[2 * i] ?? 0, csi[2 * i + 1] ?? 0));
 
 const phase = (real: number, imaginary: number): number => Math.atan2(imaginary, real);
 
@@ -107,51 +110,51 @@ export class CsvRows {
   }
 
   /** Adds the columns that an upcoming frame needs. */
-  expect(frame: CsiFrame): void {
+  addColumnsFor(frame: CsiFrame): void {
     const columnNames = this.#columnNamesOf(frame);
     if (columnNames.every((columnName) => this.#columns.has(columnName))) return;
-    const all = [...new Set([...this.#columns.keys(), ...columnNames])].sort(
+    const sortedNames = [...new Set([...this.#columns.keys(), ...columnNames])].sort(
       (a, b) => antennaPairSortKey(a) - antennaPairSortKey(b),
     );
-    this.#columns = new Map(all.map((columnName, column) => [columnName, column]));
+    this.#columns = new Map(sortedNames.map((columnName, column) => [columnName, column]));
     this.#hasHeader = false;
   }
 
   /** Returns the row for a frame, preceded by a header row if the columns have changed. */
   add(frame: CsiFrame): string {
-    this.expect(frame);
+    this.addColumnsFor(frame);
     const titles = this.#hasHeader ? '' : this.#headerRow();
-    const width = this.#withCsi ? 2 : 1;
+    const cellsPerTone = this.#withCsi ? 2 : 1;
     const frameValues = this.#withCsi ? frame.csi : mapComplex(frame, this.#withPhases ? phase : Math.hypot);
-    const values = new Array<number | undefined>(width * this.#columns.size).fill(undefined);
-    const measured = measuredTones(frame);
+    const values = new Array<number | undefined>(cellsPerTone * this.#columns.size).fill(undefined);
+    const measuredMask = measuredTones(frame);
     for (const [i, columnName] of this.#columnNamesOf(frame).entries()) {
-      if (measured[i % measured.length] === 0) continue;
-      const column = width * (this.#columns.get(columnName) ?? 0);
-      for (let part = 0; part < width; part++) values[column + part] = frameValues[width * i + part];
+      if (measuredMask[i % measuredMask.length] === 0) continue;
+      const column = cellsPerTone * (this.#columns.get(columnName) ?? 0);
+      for (let part = 0; part < cellsPerTone; part++) values[column + part] = frameValues[cellsPerTone * i + part];
     }
-    return `${titles}${csvRow([...this.#metadataColumns.map(([, value]) => value(frame)), ...values])}`;
+    return `${titles}${csvRow([...this.#metadataColumns.map(({ read }) => read(frame)), ...values])}`;
   }
 
   #columnNamesOf(frame: CsiFrame): readonly string[] {
     const { tones, receivers, transmitters, bandwidthMhz } = frame;
-    const known = this.#columnNameCache.get(tones) ?? new Map<string, readonly string[]>();
-    const kind = `${receivers} ${transmitters} ${bandwidthMhz}`;
-    const columnNames = known.get(kind) ?? toneColumnNames(frame);
-    this.#columnNameCache.set(tones, known.set(kind, columnNames));
+    const namesByShape = this.#columnNameCache.get(tones) ?? new Map<string, readonly string[]>();
+    const shapeKey = `${receivers} ${transmitters} ${bandwidthMhz}`;
+    const columnNames = namesByShape.get(shapeKey) ?? toneColumnNames(frame);
+    this.#columnNameCache.set(tones, namesByShape.set(shapeKey, columnNames));
     return columnNames;
   }
 
   #headerRow(): string {
     this.#hasHeader = true;
     this.headerRows++;
-    const all = [...this.#columns.keys()];
-    const columnNames = all.every((columnName) => columnName.endsWith(denseSuffix))
-      ? all.map((columnName) => columnName.slice(0, -denseSuffix.length))
-      : all;
+    const fullNames = [...this.#columns.keys()];
+    const columnNames = fullNames.every((columnName) => columnName.endsWith(denseSuffix))
+      ? fullNames.map((columnName) => columnName.slice(0, -denseSuffix.length))
+      : fullNames;
     const titles = this.#withCsi
       ? columnNames.flatMap((columnName) => [`${columnName}_re`, `${columnName}_im`])
       : columnNames;
-    return csvRow([...this.#metadataColumns.map(([name]) => name), ...titles]);
+    return csvRow([...this.#metadataColumns.map(({ name }) => name), ...titles]);
   }
 }

@@ -6,11 +6,15 @@ export type RgbColour = readonly [red: number, green: number, blue: number];
 /** Builds a 255-colour palette by interpolating between evenly spaced colours. */
 const interpolatePalette = (colours: readonly RgbColour[]): readonly RgbColour[] =>
   Array.from({ length: 255 }, (_, i) => {
-    const at = (i / 254) * (colours.length - 1);
-    const [low, high] = [colours[Math.floor(at)], colours[Math.min(colours.length - 1, Math.floor(at) + 1)]];
-    const part = (of: 0 | 1 | 2): number =>
-      Math.round((low?.[of] ?? 0) + (at % 1) * ((high?.[of] ?? 0) - (low?.[of] ?? 0)));
-    return [part(0), part(1), part(2)];
+    const position = (i / 254) * (colours.length - 1);
+    const lowerColour = colours[Math.floor(position)];
+    const upperColour = colours[Math.min(colours.length - 1, Math.floor(position) + 1)];
+    const interpolate = (channel: 0 | 1 | 2): number =>
+      Math.round(
+        (lowerColour?.[channel] ?? 0) +
+          (position % 1) * ((upperColour?.[channel] ?? 0) - (lowerColour?.[channel] ?? 0)),
+      );
+    return [interpolate(0), interpolate(1), interpolate(2)];
   });
 
 /** This palette runs from dark to light, so that it is also readable in greyscale. */
@@ -32,6 +36,9 @@ export const phaseColours = interpolatePalette([
   [60, 30, 80],
 ]);
 
+const pngSignature = Buffer.from('89504e470d0a1a0a', 'hex');
+
+/** Encodes a PNG chunk: its length, name, content and checksum. */
 const pngChunk = (name: string, content: Buffer): Buffer => {
   const bytes = Buffer.alloc(12 + content.length);
   bytes.writeUInt32BE(content.length, 0);
@@ -54,6 +61,7 @@ export const renderHeatmap = (
   colours: readonly RgbColour[],
   valueAt: (column: number, row: number) => number,
 ): string => {
+  // Each PNG row starts with a filter byte, which stays 0 (no filter).
   const pixels = Buffer.alloc((width + 1) * height);
   for (let row = 0; row < height; row++)
     for (let column = 0; column < width; column++) {
@@ -66,9 +74,10 @@ export const renderHeatmap = (
   const header = Buffer.alloc(13);
   header.writeUInt32BE(width, 0);
   header.writeUInt32BE(height, 4);
+  // 8 bits per pixel, indexed colour, the standard compression and filter methods, and no interlacing.
   header.set([8, 3, 0, 0, 0], 8);
   const png = Buffer.concat([
-    Buffer.from('89504e470d0a1a0a', 'hex'),
+    pngSignature,
     pngChunk('IHDR', header),
     pngChunk('PLTE', Buffer.from([...colours.flat(), 0, 0, 0])),
     pngChunk('tRNS', Buffer.from([...colours.map(() => 255), 0])),

@@ -12,7 +12,7 @@ interface Step {
   /** Seconds since the first frame. */
   readonly seconds: number;
   /** The index of the first frame in this step. */
-  readonly number: number;
+  readonly firstFrame: number;
   frames: number;
   /** Per-tone sums of the amplitudes and unit phase vectors, and the number of values summed. */
   readonly amplitudes: Float32Array;
@@ -28,14 +28,14 @@ const mergeSteps = (a: Step, b: Step): Step => {
   return a;
 };
 
-const createStep = (seconds: number, number: number, tones: number): Step => ({
+const createStep = (seconds: number, firstFrame: number, toneCount: number): Step => ({
   seconds,
-  number,
+  firstFrame,
   frames: 0,
-  amplitudes: new Float32Array(tones),
-  cosines: new Float32Array(tones),
-  sines: new Float32Array(tones),
-  counts: new Float32Array(tones),
+  amplitudes: new Float32Array(toneCount),
+  cosines: new Float32Array(toneCount),
+  sines: new Float32Array(toneCount),
+  counts: new Float32Array(toneCount),
 });
 
 /** Image data by column and tone, with NaN where nothing was measured. */
@@ -46,14 +46,14 @@ export interface Raster {
 }
 
 export class CaptureHistory {
-  readonly #tones: number;
+  readonly #toneCount: number;
   #steps: Step[] = [];
   #framesPerStep = 1;
   frames = 0;
   lastSeconds = 0;
 
-  constructor(tones: number) {
-    this.#tones = tones;
+  constructor(toneCount: number) {
+    this.#toneCount = toneCount;
   }
 
   /**
@@ -66,14 +66,15 @@ export class CaptureHistory {
     let step = this.#steps.at(-1);
     if (step === undefined || step.frames >= this.#framesPerStep) {
       if (this.#steps.length >= stepsMax) this.#halve();
-      step = createStep(seconds, this.frames - 1, this.#tones);
+      step = createStep(seconds, this.frames - 1, this.#toneCount);
       this.#steps.push(step);
     }
     step.frames++;
-    for (let i = 0; i < this.#tones; i++) {
+    for (let i = 0; i < this.#toneCount; i++) {
       const value = values[i] ?? Number.NaN;
       if (Number.isNaN(value)) continue;
-      const [real, imaginary] = [complexValues[2 * i] ?? 0, complexValues[2 * i + 1] ?? 0];
+      const real = complexValues[2 * i] ?? 0;
+      const imaginary = complexValues[2 * i + 1] ?? 0;
       const length = Math.hypot(real, imaginary) || 1;
       step.amplitudes[i] = (step.amplitudes[i] ?? 0) + value;
       step.cosines[i] = (step.cosines[i] ?? 0) + real / length;
@@ -84,8 +85,8 @@ export class CaptureHistory {
 
   #halve(): void {
     this.#framesPerStep *= 2;
-    this.#steps = this.#steps.flatMap((step, i, all) => {
-      const next = all[i + 1];
+    this.#steps = this.#steps.flatMap((step, i, steps) => {
+      const next = steps[i + 1];
       return i % 2 === 1 ? [] : [next === undefined ? step : mergeSteps(step, next)];
     });
   }
@@ -101,33 +102,33 @@ export class CaptureHistory {
   raster(columnsMax: number): Raster {
     const columns = Math.min(columnsMax, this.#steps.length);
     const sums: (Step | undefined)[] = new Array(columns).fill(undefined);
-    const columnOf = ({ seconds, number }: Step): number =>
-      Math.min(columns - 1, Math.floor(((this.lastSeconds > 0 ? seconds : number) / this.end) * columns));
+    const columnIndex = ({ seconds, firstFrame }: Step): number =>
+      Math.min(columns - 1, Math.floor(((this.lastSeconds > 0 ? seconds : firstFrame) / this.end) * columns));
     for (const step of this.#steps) {
-      const column = columnOf(step);
-      sums[column] = mergeSteps(sums[column] ?? createStep(0, 0, this.#tones), step);
+      const column = columnIndex(step);
+      sums[column] = mergeSteps(sums[column] ?? createStep(0, 0, this.#toneCount), step);
     }
     return { columns, ...this.#means(this.#fillGaps(sums)) };
   }
 
   /** Fills short gaps by repeating the previous column, because frames arrive irregularly. */
   #fillGaps(sums: readonly (Step | undefined)[]): readonly (Step | undefined)[] {
-    let last = 0;
+    let lastFilledColumn = 0;
     return sums.map((sum, column) => {
-      if (sum !== undefined) last = column;
-      return column - last <= repeatColumnsMax ? sums[last] : undefined;
+      if (sum !== undefined) lastFilledColumn = column;
+      return column - lastFilledColumn <= repeatColumnsMax ? sums[lastFilledColumn] : undefined;
     });
   }
 
   #means(sums: readonly (Step | undefined)[]): Omit<Raster, 'columns'> {
-    const amplitudes = new Float32Array(sums.length * this.#tones).fill(Number.NaN);
+    const amplitudes = new Float32Array(sums.length * this.#toneCount).fill(Number.NaN);
     const phases = amplitudes.slice();
     for (const [column, step] of sums.entries())
-      for (let i = 0; i < this.#tones; i++) {
+      for (let i = 0; i < this.#toneCount; i++) {
         const count = step?.counts[i] ?? 0;
         if (step === undefined || count === 0) continue;
-        amplitudes[column * this.#tones + i] = (step.amplitudes[i] ?? 0) / count;
-        phases[column * this.#tones + i] = Math.atan2(step.sines[i] ?? 0, step.cosines[i] ?? 0);
+        amplitudes[column * this.#toneCount + i] = (step.amplitudes[i] ?? 0) / count;
+        phases[column * this.#toneCount + i] = Math.atan2(step.sines[i] ?? 0, step.cosines[i] ?? 0);
       }
     return { amplitudes, phases };
   }

@@ -17,7 +17,7 @@ import { parseDuration, parseTime } from '../times.ts';
  * Returns true for a source that is not a file path, such as `sim:`, or `-?type=ci8&rate=20e6` for raw samples on
  * stdin.
  */
-const isAddress = (word: string): boolean => /^(sim:|rtl_tcp:|-\?)/.test(word);
+const isAddress = (source: string): boolean => /^(sim:|rtl_tcp:|-\?)/.test(source);
 
 export interface Input {
   readonly input: string | ByteStream;
@@ -26,25 +26,27 @@ export interface Input {
 }
 
 /** @throws FileError if the file does not exist, or the system error if it is not readable */
-export const resolveInput = ({ cwd, stdin }: Context, word: string): Input => {
-  if (word === '-') return { input: stdin as ByteStream, isFile: false };
-  if (isAddress(word)) return { input: word, isFile: false };
-  const path = resolve(cwd, word);
+export const resolveInput = ({ cwd, stdin }: Context, source: string): Input => {
+  if (source === '-') return { input: stdin as ByteStream, isFile: false };
+  if (isAddress(source)) return { input: source, isFile: false };
+  const path = resolve(cwd, source);
   const file = existsSync(path) ? path : path.replace(/\?[^?]*$/, '');
-  const found = statSync(file, { throwIfNoEntry: false });
-  if (found === undefined) throw new FileError(file, '', 'expected a capture, but the file does not exist');
-  if (found.isDirectory()) throw new FileError(file, '', 'expected a capture, found a directory');
+  const stats = statSync(file, { throwIfNoEntry: false });
+  if (stats === undefined) throw new FileError(file, '', 'expected a capture, but the file does not exist');
+  if (stats.isDirectory()) throw new FileError(file, '', 'expected a capture, found a directory');
   accessSync(file, constants.R_OK);
-  return { input: path, isFile: found.isFile() };
+  return { input: path, isFile: stats.isFile() };
 };
 
 // ── Several files ───────────────────────────────────────────────────────────
 
-const sumCounts = (all: readonly Readonly<CaptureCounts>[]): CaptureCounts => {
+const sumCounts = (countsPerFile: readonly Readonly<CaptureCounts>[]): CaptureCounts => {
   const damaged: Record<string, number> = {};
-  for (const counts of all)
-    for (const [reason, times] of Object.entries(counts.damaged)) damaged[reason] = (damaged[reason] ?? 0) + times;
-  const total = (name: 'bytes' | 'frames' | 'others'): number => all.reduce((total, counts) => total + counts[name], 0);
+  for (const counts of countsPerFile)
+    for (const [reason, occurrences] of Object.entries(counts.damaged))
+      damaged[reason] = (damaged[reason] ?? 0) + occurrences;
+  const total = (name: 'bytes' | 'frames' | 'others'): number =>
+    countsPerFile.reduce((total, counts) => total + counts[name], 0);
   return { bytes: total('bytes'), frames: total('frames'), others: total('others'), damaged };
 };
 
@@ -52,41 +54,43 @@ const sumCounts = (all: readonly Readonly<CaptureCounts>[]): CaptureCounts => {
 const shortestUniqueNames = (paths: readonly string[]): readonly string[] =>
   paths.map((path) => {
     const parts = path.split(sep);
-    const names = parts.map((_, at) => parts.slice(-1 - at).join(sep));
-    return names.find((name) => paths.every((one) => one === path || !one.endsWith(sep + name))) ?? path;
+    const names = parts.map((_, index) => parts.slice(-1 - index).join(sep));
+    return (
+      names.find((name) => paths.every((otherPath) => otherPath === path || !otherPath.endsWith(sep + name))) ?? path
+    );
   });
 
 /** Reads several files in sequence, and records each frame's origin in `details.file`. */
 class FilesSource implements CsiSource {
   readonly #open: (path: string) => Promise<CsiSource>;
   readonly #paths: readonly string[];
-  readonly #opened: CsiSource[];
+  readonly #sources: CsiSource[];
 
   constructor(first: CsiSource, paths: readonly string[], open: (path: string) => Promise<CsiSource>) {
-    this.#opened = [first];
+    this.#sources = [first];
     this.#paths = paths;
     this.#open = open;
   }
 
   get format(): CsiSource['format'] {
-    return this.#opened.at(-1)?.format ?? 'array';
+    return this.#sources.at(-1)?.format ?? 'array';
   }
 
   get counts(): CaptureCounts {
-    return sumCounts(this.#opened.map(({ counts }) => counts));
+    return sumCounts(this.#sources.map(({ counts }) => counts));
   }
 
   get remarks(): readonly string[] {
-    return [...new Set(this.#opened.flatMap(({ remarks }) => remarks ?? []))];
+    return [...new Set(this.#sources.flatMap(({ remarks }) => remarks ?? []))];
   }
 
   async *frames(signal: AbortSignal): AsyncGenerator<CsiFrame, void, undefined> {
     const names = shortestUniqueNames(this.#paths);
-    for (const [at, path] of this.#paths.entries()) {
+    for (const [index, path] of this.#paths.entries()) {
       if (signal.aborted) return;
-      const source = this.#opened[at] ?? (await this.#open(path));
-      if (at > 0) this.#opened.push(source);
-      const file = names[at] ?? path;
+      const source = this.#sources[index] ?? (await this.#open(path));
+      if (index > 0) this.#sources.push(source);
+      const file = names[index] ?? path;
       for await (const frame of source.frames(signal))
         yield csiFrame({ ...frame, details: { ...frame.details, file } });
       await source.close();
@@ -94,7 +98,7 @@ class FilesSource implements CsiSource {
   }
 
   async close(): Promise<void> {
-    for (const source of this.#opened) await source.close();
+    for (const source of this.#sources) await source.close();
   }
 }
 
@@ -122,10 +126,10 @@ export const openInputs = async (
 // ── Filtering and transforming frames ───────────────────────────────────────
 
 /** Looks up a frame field by name, ignoring case. */
-const fieldOf = (frame: CsiFrame, name: string): unknown => {
+const findField = (frame: CsiFrame, name: string): unknown => {
   const fields: Readonly<Record<string, unknown>> = { ...frame.details, ...frame };
-  const found = Object.keys(fields).find((one) => one.toLowerCase() === name.toLowerCase());
-  return found === undefined ? undefined : fields[found];
+  const matchingName = Object.keys(fields).find((fieldName) => fieldName.toLowerCase() === name.toLowerCase());
+  return matchingName === undefined ? undefined : fields[matchingName];
 };
 
 /** @param seconds the time since the first frame, or undefined for a frame without a timestamp */
@@ -154,27 +158,28 @@ export class FrameFilter {
   readonly #predicates: readonly FramePredicate[];
   readonly #elapsed = new ElapsedTimeTracker();
   /** The fields named in the filter that have not appeared in any frame yet. */
-  readonly unknown = new Set<string>();
+  readonly unknownFields = new Set<string>();
   /** The fields seen in frames so far, listed in the error message for an unknown field. */
-  readonly known = new Set<string>();
+  readonly knownFields = new Set<string>();
 
   /** @throws UsageError */
   constructor(text: string, nowMs: number) {
-    this.#predicates = text.split(',').map((one) => {
-      const [name = '', value = ''] = one.split('=', 2).map((part) => part.trim());
-      if (value === '') throw new UsageError(`--only: expected name=value, such as core=0 or from=5s, got '${one}'`);
+    this.#predicates = text.split(',').map((condition) => {
+      const [name = '', value = ''] = condition.split('=', 2).map((part) => part.trim());
+      if (value === '')
+        throw new UsageError(`--only: expected name=value, such as core=0 or from=5s, got '${condition}'`);
       return name === 'from' || name === 'to' ? timePredicate(name, value, nowMs) : this.#fieldPredicate(name, value);
     });
   }
 
   #fieldPredicate(name: string, text: string): FramePredicate {
-    const wanted = (readMac(text) ?? text).toLowerCase();
-    this.unknown.add(name);
+    const expectedValue = (readMac(text) ?? text).toLowerCase();
+    this.unknownFields.add(name);
     return (frame) => {
-      const value = fieldOf(frame, name);
-      if (value !== undefined) this.unknown.delete(name);
-      else for (const field of Object.keys(frame.details)) this.known.add(field);
-      return String(value).toLowerCase() === wanted;
+      const value = findField(frame, name);
+      if (value !== undefined) this.unknownFields.delete(name);
+      else for (const field of Object.keys(frame.details)) this.knownFields.add(field);
+      return String(value).toLowerCase() === expectedValue;
     };
   }
 

@@ -20,7 +20,7 @@ import { LinkHistory, type LinkVector, linkVectorOf } from '../../protocol/radio
 /** The parts of a received frame that key agreement needs. */
 interface ReceivedFrame {
   /** Seconds since the first frame, or Unix time in seconds. */
-  readonly at: number;
+  readonly seconds: number;
   /** Amplitudes by receiver, transmitter and tone. */
   readonly values: Float64Array;
   readonly usable: Uint8Array;
@@ -30,7 +30,7 @@ export interface ChannelRecording {
   readonly receivers: number;
   readonly transmitters: number;
   readonly tones: readonly number[];
-  readonly isDated: boolean;
+  readonly hasUnixTimes: boolean;
   readonly frames: readonly ReceivedFrame[];
 }
 
@@ -54,30 +54,30 @@ export const readRecording = async (source: CsiSource, signal: AbortSignal): Pro
   const [largestGroup] = [...groups.values()].sort((a, b) => b.frames.length - a.frames.length);
   if (largestGroup === undefined) return undefined;
   const { receivers, transmitters, tones } = largestGroup.first;
-  const isDated = unixUsOf(largestGroup.first) !== undefined;
+  const hasUnixTimes = unixUsOf(largestGroup.first) !== undefined;
   const frames = largestGroup.frames.flatMap(({ frame, seconds }) => {
-    const at = isDated ? (unixUsOf(frame) ?? Number.NaN) / 1e6 : seconds;
+    const frameSeconds = hasUnixTimes ? (unixUsOf(frame) ?? Number.NaN) / 1e6 : seconds;
     // Skip frames without a date, which can come from a damaged line.
-    return Number.isNaN(at) ? [] : [{ at, ...amplitudesOf(frame) }];
+    return Number.isNaN(frameSeconds) ? [] : [{ seconds: frameSeconds, ...amplitudesOf(frame) }];
   });
-  return { receivers, transmitters, tones: [...tones], isDated, frames };
+  return { receivers, transmitters, tones: [...tones], hasUnixTimes, frames };
 };
 
 // ── Matching the tones of both recordings ───────────────────────────────────
 
 /** Restricts a recording to the given tones, in the given order. */
 const restrictToTones = (recording: ChannelRecording, tones: readonly number[]): ChannelRecording => {
-  const valueCount = tones.map((tone) => recording.tones.indexOf(tone));
-  const selectTones = <Numbers extends Float64Array | Uint8Array>(all: Numbers): Numbers => {
-    const own = all.slice(0, (all.length / recording.tones.length) * tones.length) as Numbers;
-    for (let i = 0; i < own.length; i++) {
+  const sourceIndices = tones.map((tone) => recording.tones.indexOf(tone));
+  const selectTones = <Numbers extends Float64Array | Uint8Array>(allValues: Numbers): Numbers => {
+    const selectedValues = allValues.slice(0, (allValues.length / recording.tones.length) * tones.length) as Numbers;
+    for (let i = 0; i < selectedValues.length; i++) {
       const pair = Math.floor(i / tones.length);
-      own[i] = all[pair * recording.tones.length + (valueCount[i % tones.length] ?? 0)] ?? 0;
+      selectedValues[i] = allValues[pair * recording.tones.length + (sourceIndices[i % tones.length] ?? 0)] ?? 0;
     }
-    return own;
+    return selectedValues;
   };
-  const frames = recording.frames.map(({ at, values, usable }) => ({
-    at,
+  const frames = recording.frames.map(({ seconds, values, usable }) => ({
+    seconds,
     values: selectTones(values),
     usable: selectTones(usable),
   }));
@@ -93,21 +93,25 @@ const usableTones = ({ frames, tones }: ChannelRecording): readonly number[] => 
 
 /** The number of frames averaged per window, as in a cluster. */
 const { sampleCount } = fieldParameters;
-/** The maximum clock offset between two recordings, and the search step, in seconds. */
-const [shiftMax, shiftStep] = [5, 0.05];
+/** The maximum clock offset between two recordings. */
+const shiftSecondsMax = 5;
+/** The resolution of the search for that offset. */
+const shiftStepSeconds = 0.05;
 /** How many seconds of the recordings are compared. A longer span would be slower but no more accurate. */
 const comparedSeconds = 60;
 
 /** Returns the amplitudes per time step with their mean removed, which leaves only the variation. */
-const amplitudeDeviations = (recording: ChannelRecording, from: number): ReadonlyMap<number, Float64Array> => {
-  const frames = recording.frames.filter(({ at }) => at >= from - shiftMax && at < from + comparedSeconds);
+const amplitudeDeviations = (recording: ChannelRecording, startSeconds: number): ReadonlyMap<number, Float64Array> => {
+  const frames = recording.frames.filter(
+    ({ seconds }) => seconds >= startSeconds - shiftSecondsMax && seconds < startSeconds + comparedSeconds,
+  );
   const valueCount = frames[0]?.values.length ?? 0;
   const mean = new Float64Array(valueCount);
   for (const { values } of frames)
     for (let i = 0; i < valueCount; i++) mean[i] = (mean[i] ?? 0) + (values[i] ?? 0) / frames.length;
   return new Map(
-    frames.map(({ at, values }) => [
-      Math.round((at - from) / shiftStep),
+    frames.map(({ seconds, values }) => [
+      Math.round((seconds - startSeconds) / shiftStepSeconds),
       values.map((value, i) => value - (mean[i] ?? 0)),
     ]),
   );
@@ -118,14 +122,16 @@ const correlation = (
   b: ReadonlyMap<number, Float64Array>,
   shift: number,
 ): number => {
-  let [dotProduct, energyA, energyB] = [0, 0, 0];
-  for (const [at, values] of a) {
-    const other = b.get(at + shift);
-    if (other === undefined) continue;
-    for (let i = 0; i < Math.min(values.length, other.length); i++) {
-      dotProduct += (values[i] ?? 0) * (other[i] ?? 0);
+  let dotProduct = 0;
+  let energyA = 0;
+  let energyB = 0;
+  for (const [step, values] of a) {
+    const shiftedValues = b.get(step + shift);
+    if (shiftedValues === undefined) continue;
+    for (let i = 0; i < Math.min(values.length, shiftedValues.length); i++) {
+      dotProduct += (values[i] ?? 0) * (shiftedValues[i] ?? 0);
       energyA += (values[i] ?? 0) ** 2;
-      energyB += (other[i] ?? 0) ** 2;
+      energyB += (shiftedValues[i] ?? 0) ** 2;
     }
   }
   return energyA * energyB === 0 ? 0 : dotProduct / Math.sqrt(energyA * energyB);
@@ -133,11 +139,14 @@ const correlation = (
 
 /** Returns the lag of the second recording in seconds, found by maximising the cross-correlation. */
 const estimateLag = (a: ChannelRecording, b: ChannelRecording, startA: number, startB: number): number => {
-  const [changesA, changesB] = [amplitudeDeviations(a, startA), amplitudeDeviations(b, startB)];
-  const steps = Math.round(shiftMax / shiftStep);
-  const all = Array.from({ length: 2 * steps + 1 }, (_, i) => i - steps);
-  const found = all.map((shift) => ({ shift, alike: correlation(changesA, changesB, shift) }));
-  return (found.sort((x, y) => y.alike - x.alike || Math.abs(x.shift) - Math.abs(y.shift))[0]?.shift ?? 0) * shiftStep;
+  const deviationsA = amplitudeDeviations(a, startA);
+  const deviationsB = amplitudeDeviations(b, startB);
+  const steps = Math.round(shiftSecondsMax / shiftStepSeconds);
+  const shifts = Array.from({ length: 2 * steps + 1 }, (_, i) => i - steps);
+  const candidates = shifts.map((shift) => ({ shift, score: correlation(deviationsA, deviationsB, shift) }));
+  // Among equal scores, the smallest shift wins.
+  const [bestMatch] = candidates.sort((x, y) => y.score - x.score || Math.abs(x.shift) - Math.abs(y.shift));
+  return (bestMatch?.shift ?? 0) * shiftStepSeconds;
 };
 
 // ── Windows and key agreement ───────────────────────────────────────────────
@@ -145,20 +154,25 @@ const estimateLag = (a: ChannelRecording, b: ChannelRecording, startA: number, s
 /** The minimum window spacing in seconds. Closer windows would measure the same channel twice. */
 const spacingMin = 0.5;
 
-const splitIntoWindows = (recording: ChannelRecording, role: 'device' | 'validator', from: number, spacing: number) => {
-  const frames = new Map<number, ReceivedFrame[]>();
-  for (const one of recording.frames) {
-    const window = Math.floor((one.at - from) / spacing);
-    const own = frames.get(window) ?? [];
-    if (own.length < sampleCount) own.push(one);
-    frames.set(window, own);
+const splitIntoWindows = (
+  recording: ChannelRecording,
+  role: 'device' | 'validator',
+  startSeconds: number,
+  spacing: number,
+) => {
+  const framesByWindow = new Map<number, ReceivedFrame[]>();
+  for (const frame of recording.frames) {
+    const window = Math.floor((frame.seconds - startSeconds) / spacing);
+    const windowFrames = framesByWindow.get(window) ?? [];
+    if (windowFrames.length < sampleCount) windowFrames.push(frame);
+    framesByWindow.set(window, windowFrames);
   }
   const { receivers, transmitters } = recording;
-  return [...frames].flatMap(([window, own]) => {
-    const [first] = own;
-    if (window < 0 || first === undefined || own.length < sampleCount) return [];
-    const usable = first.usable.map((_, index) => (own.every((one) => one.usable[index] === 1) ? 1 : 0));
-    const values = own.map((one) => one.values);
+  return [...framesByWindow].flatMap(([window, windowFrames]) => {
+    const [first] = windowFrames;
+    if (window < 0 || first === undefined || windowFrames.length < sampleCount) return [];
+    const usable = first.usable.map((_, index) => (windowFrames.every((frame) => frame.usable[index] === 1) ? 1 : 0));
+    const values = windowFrames.map((frame) => frame.values);
     const measured = { epoch: 0, window, receivers, transmitters, usable, frames: values, snrDb: undefined };
     return [{ measured, vector: linkVectorOf(measured, role, 1) }];
   });
@@ -166,31 +180,34 @@ const splitIntoWindows = (recording: ChannelRecording, role: 'device' | 'validat
 
 /** Returns a duration within which `sampleCount` frames usually arrive. */
 const estimateWindowSpacing = ({ frames }: ChannelRecording): number => {
-  const steps = frames.slice(sampleCount).map(({ at }, i) => at - (frames[i]?.at ?? at));
-  return 1.5 * (steps.sort((a, b) => a - b)[Math.floor(0.75 * steps.length)] ?? 0);
+  const durations = frames.slice(sampleCount).map(({ seconds }, i) => seconds - (frames[i]?.seconds ?? seconds));
+  const upperQuartile = durations.sort((a, b) => a - b)[Math.floor(0.75 * durations.length)] ?? 0;
+  return 1.5 * upperQuartile;
 };
 
 /** Returns the time at which the comparison starts in each recording, in seconds. */
-const comparisonStarts = (a: ChannelRecording, b: ChannelRecording): readonly [number, number] => {
-  const [startA, startB] = [a.frames[0]?.at ?? 0, b.frames[0]?.at ?? 0];
-  const [endA, endB] = [a.frames.at(-1)?.at ?? 0, b.frames.at(-1)?.at ?? 0];
+const comparisonStarts = (a: ChannelRecording, b: ChannelRecording) => {
+  const startA = a.frames[0]?.seconds ?? 0;
+  const startB = b.frames[0]?.seconds ?? 0;
+  const endA = a.frames.at(-1)?.seconds ?? 0;
+  const endB = b.frames.at(-1)?.seconds ?? 0;
   // If the recordings are undated or do not overlap, assume that they start together. Timestamps without a time zone
   // can be hours off.
-  if (!a.isDated || !b.isDated || startA >= endB || startB >= endA) return [startA, startB];
+  if (!a.hasUnixTimes || !b.hasUnixTimes || startA >= endB || startB >= endA) return { startA, startB };
   const start = Math.max(startA, startB);
-  return [start, start];
+  return { startA: start, startB: start };
 };
 
 /** Returns the windows that both ends measured simultaneously, and the lag of the second clock in seconds. */
 const pairWindows = (device: ChannelRecording, validator: ChannelRecording) => {
-  const [startA, startB] = comparisonStarts(device, validator);
+  const { startA, startB } = comparisonStarts(device, validator);
   const shiftSeconds = estimateLag(device, validator, startA, startB);
   const spacing = Math.max(spacingMin, estimateWindowSpacing(device), estimateWindowSpacing(validator));
-  const others = splitIntoWindows(validator, 'validator', startB + shiftSeconds, spacing);
-  const byNumber = new Map(others.map((one) => [one.vector.window, one]));
-  const pairs = splitIntoWindows(device, 'device', startA, spacing).flatMap((own) => {
-    const other = byNumber.get(own.vector.window);
-    return other === undefined ? [] : [{ device: own, validator: other }];
+  const validatorWindows = splitIntoWindows(validator, 'validator', startB + shiftSeconds, spacing);
+  const validatorWindowsByNumber = new Map(validatorWindows.map((window) => [window.vector.window, window]));
+  const pairs = splitIntoWindows(device, 'device', startA, spacing).flatMap((deviceWindow) => {
+    const validatorWindow = validatorWindowsByNumber.get(deviceWindow.vector.window);
+    return validatorWindow === undefined ? [] : [{ device: deviceWindow, validator: validatorWindow }];
   });
   return { pairs, shiftSeconds };
 };
@@ -208,10 +225,10 @@ const fixedAgreementParams: Pick<AgreementParty, 'terms' | 'linkSecret'> = {
   linkSecret: new Uint8Array(32),
 };
 
-/** Returns the result of `find`, or the error code if it fails. */
-const resultOrErrorCode = (find: () => number): number | string => {
+/** Returns the result of `compute`, or the error code if it fails. */
+const resultOrErrorCode = (compute: () => number): number | string => {
   try {
-    return find();
+    return compute();
   } catch (error) {
     if (error instanceof IsochronError) return error.code;
     throw error;
@@ -224,14 +241,17 @@ const runAgreement = (
   device: readonly LinkVector[],
   validator: readonly LinkVector[],
 ) => {
-  const [one, other] = [
-    { ...fixedAgreementParams, config, windows: device },
-    { ...fixedAgreementParams, config, windows: validator },
-  ];
+  const deviceParty = { ...fixedAgreementParams, config, windows: device };
+  const validatorParty = { ...fixedAgreementParams, config, windows: validator };
   return resultOrErrorCode(() => {
-    const offer = offerPlaces(one);
-    const { sketch, bits } = sketchBits(one, offer, answerPlaces(other, offer), (length) => new Uint8Array(length));
-    recoverBits(other, sketch);
+    const offer = offerPlaces(deviceParty);
+    const { sketch, bits } = sketchBits(
+      deviceParty,
+      offer,
+      answerPlaces(validatorParty, offer),
+      (length) => new Uint8Array(length),
+    );
+    recoverBits(validatorParty, sketch);
     return bits.count;
   });
 };
@@ -243,8 +263,8 @@ const windowsPerAgreement = 4;
 const runAgreements = (pairs: ReturnType<typeof pairWindows>['pairs'], config: AgreementParty['config']) => {
   const bits: number[] = [];
   const refused: Record<string, number> = {};
-  for (let from = 0; from + windowsPerAgreement <= pairs.length; from += windowsPerAgreement) {
-    const batch = pairs.slice(from, from + windowsPerAgreement);
+  for (let start = 0; start + windowsPerAgreement <= pairs.length; start += windowsPerAgreement) {
+    const batch = pairs.slice(start, start + windowsPerAgreement);
     const result = runAgreement(
       config,
       batch.map(({ device }) => device.vector),
@@ -269,6 +289,7 @@ export interface KeyAgreementStats {
   readonly refused: Readonly<Record<string, number>>;
   /** The fresh entropy per window, or null if there are too few windows to estimate it. */
   readonly freshBits: number | null;
+  /** Whether most agreements succeeded with enough fresh entropy for a key. */
   readonly isEnough: boolean;
 }
 
@@ -291,20 +312,20 @@ const estimateEntropyBits = (
 };
 
 export const evaluateKeyAgreement = (first: ChannelRecording, second: ChannelRecording): KeyAgreementStats => {
-  const common = usableTones(first).filter((tone) => usableTones(second).includes(tone));
-  const tones = common.toSorted((a, b) => a - b);
+  const commonTones = usableTones(first).filter((tone) => usableTones(second).includes(tone));
+  const tones = commonTones.toSorted((a, b) => a - b);
   const { pairs, shiftSeconds } = pairWindows(restrictToTones(first, tones), restrictToTones(second, tones));
   const { quantizationAlpha, subcarrierCount } = fieldParameters;
   const config = { subcarrierSeed: new Uint8Array(8), subcarrierCount, quantizationAlpha };
   const { bits, refused } = runAgreements(pairs, config);
-  const freshAt = (role: 'device' | 'validator'): number =>
+  const estimateFreshBits = (role: 'device' | 'validator'): number =>
     estimateEntropyBits(
       pairs.map((pair) => pair[role]),
       role,
       config,
     );
   const isEstimated = pairs.length >= estimateWindowsMin && tones.length > 1;
-  const freshBits = isEstimated ? Math.min(freshAt('device'), freshAt('validator')) : null;
+  const freshBits = isEstimated ? Math.min(estimateFreshBits('device'), estimateFreshBits('validator')) : null;
   const agreements = Math.floor(pairs.length / windowsPerAgreement);
   return {
     windows: pairs.length,
@@ -312,27 +333,24 @@ export const evaluateKeyAgreement = (first: ChannelRecording, second: ChannelRec
     shiftSeconds: Number(shiftSeconds.toFixed(2)),
     agreements,
     agreed: bits.length,
-    commonBits: bits.length === 0 ? 0 : Math.round(bits.reduce((sum, one) => sum + one, 0) / bits.length),
+    commonBits: bits.length === 0 ? 0 : Math.round(bits.reduce((sum, bitCount) => sum + bitCount, 0) / bits.length),
     refused,
     freshBits,
     isEnough: 2 * bits.length > agreements && (freshBits ?? 0) >= freshBitsMin,
   };
 };
 
-/** Formats the result as text. */
-export const keyLines = (found: KeyAgreementStats): readonly string[] => {
-  const { agreements, agreed, commonBits, freshBits, isEnough, refused, shiftSeconds, tones, windows } = found;
+export const keyLines = (stats: KeyAgreementStats): readonly string[] => {
+  const { agreements, agreed, commonBits, freshBits, isEnough, refused, shiftSeconds, tones, windows } = stats;
   const reasons = Object.entries(refused).map(([code, times]) => `${times} × ${code}`);
-  const clocks =
-    shiftSeconds === 0
-      ? ''
-      : `; the second clock is ${Math.abs(shiftSeconds)} s ${shiftSeconds > 0 ? 'late' : 'early'}`;
+  const direction = shiftSeconds > 0 ? 'late' : 'early';
+  const clockNote = shiftSeconds === 0 ? '' : `; the second clock is ${Math.abs(shiftSeconds)} s ${direction}`;
   if (agreements === 0)
     return [
       `too little overlap: ${windows} simultaneous windows of ${sampleCount} frames, but ${windowsPerAgreement} are needed`,
     ];
   return [
-    `both ends measured ${windows} windows at the same time, with ${tones} tones in common${clocks}`,
+    `both ends measured ${windows} windows at the same time, with ${tones} tones in common${clockNote}`,
     `the two ends agree in ${agreed} of ${agreements} attempts${agreed === 0 ? '' : `, on ${commonBits} bits`}${reasons.length === 0 ? '' : ` (${reasons.join(', ')})`}`,
     `fresh bits per window: ${freshBits === null ? `unknown (needs at least ${estimateWindowsMin} windows)` : freshBits.toFixed(1)}`,
     isEnough

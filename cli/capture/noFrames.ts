@@ -17,10 +17,10 @@ interface CaptureRequest {
   /** The source as the user typed it. */
   readonly name: string;
   readonly source: CsiSource;
-  readonly choice: FrameFilter | undefined;
+  readonly filter: FrameFilter | undefined;
   readonly sender: string | undefined;
   /** The other senders whose frames were received. */
-  readonly strangers: ReadonlySet<string>;
+  readonly otherSenders: ReadonlySet<string>;
 }
 
 const modifiedFirmwareHint = (): string =>
@@ -48,11 +48,11 @@ const remedies: Readonly<Record<string, (name: string) => string>> = {
   truncated: () => 'the file is truncated in its first record; copy it again',
 };
 
-const whyFilteredOut = ({ choice, sender, source, strangers: otherSenders }: CaptureRequest): string => {
+const explainFilteredOut = ({ filter, sender, source, otherSenders }: CaptureRequest): string => {
   const { counts, format } = source;
-  if (choice !== undefined && choice.unknown.size > 0)
-    return `--only: no frame has '${[...choice.unknown].join("', '")}'; the available fields are ${[...choice.known, 'sender', 'channel', 'bandwidthMhz'].join(', ')}`;
-  if (sender === undefined || (choice !== undefined && otherSenders.size === 0))
+  if (filter !== undefined && filter.unknownFields.size > 0)
+    return `--only: no frame has '${[...filter.unknownFields].join("', '")}'; the available fields are ${[...filter.knownFields, 'sender', 'channel', 'bandwidthMhz'].join(', ')}`;
+  if (sender === undefined || (filter !== undefined && otherSenders.size === 0))
     return `none of ${count(counts.frames, 'frame')} matches --only`;
   const senders = [...otherSenders].map(macWithColons).join(', ');
   return senders === ''
@@ -63,7 +63,7 @@ const whyFilteredOut = ({ choice, sender, source, strangers: otherSenders }: Cap
 export const explainNoFrames = (request: CaptureRequest): string => {
   const { name, source } = request;
   const { counts, format } = source;
-  if (counts.frames > 0) return whyFilteredOut(request);
+  if (counts.frames > 0) return explainFilteredOut(request);
   const [topReason] = Object.entries(counts.damaged).sort(([, a], [, b]) => b - a);
   const remedy = remedies[topReason?.[0] ?? '']?.(name);
   if (remedy !== undefined) return `no frame with channel data: ${remedy}`;

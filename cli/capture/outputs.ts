@@ -8,9 +8,10 @@ import type { Context } from '../command.ts';
 import { count } from '../render/text.ts';
 import { FrameArrays } from './arrays.ts';
 import type { CsvRows } from './csv.ts';
-import { FeaturesFile, frameDocument, guardAgainstOverwrite } from './formats.ts';
+import { FeaturesFile, guardAgainstOverwrite } from './featuresFile.ts';
+import { frameDocument } from './formats.ts';
 import { Picture } from './picture.ts';
-import type { FrameTally } from './table.ts';
+import type { FrameTally } from './tally.ts';
 
 /**
  * The first ZIP header of an `.npz` written by `capture`. NumPy writes a different header, so this identifies our
@@ -38,16 +39,17 @@ export const filesToWrite = (
   words: readonly string[],
   cwd: string,
 ): readonly OutputFile[] => {
-  const picture = words.find((word) => /\.svg$/i.test(word));
-  if (picture !== undefined && !args.plot) throw new UsageError(`${picture} is an image; add --plot to write it`);
-  const names = { npz: args.npz, mat: args.mat, svg: picture };
+  const pictureFile = words.find((word) => /\.svg$/i.test(word));
+  if (pictureFile !== undefined && !args.plot)
+    throw new UsageError(`${pictureFile} is an image; add --plot to write it`);
+  const names = { npz: args.npz, mat: args.mat, svg: pictureFile };
   return (Object.keys(fileMarkers) as OutputKind[]).flatMap((kind) => {
     const name = names[kind];
     if (name === undefined) return [];
     const option = kind === 'svg' ? '--plot' : `--${kind}`;
     if (name === '-') throw new UsageError(`${option}: expected a file, because standard output is used for the table`);
     const path = resolve(cwd, name);
-    if (words.some((word) => word !== picture && resolve(cwd, word) === path))
+    if (words.some((word) => word !== pictureFile && resolve(cwd, word) === path))
       throw new UsageError(`${option}: ${name} is the capture itself; choose a different output file`);
     guardAgainstOverwrite(path, fileMarkers[kind], option);
     return [{ kind, name, path }];
@@ -55,9 +57,9 @@ export const filesToWrite = (
 };
 
 /** Returns the first source's base name, and the number of other sources. */
-const headingOf = (source: string): string => {
-  const [first = '', ...more] = source.split(', ').map((name) => basename(name));
-  return more.length === 0 ? first : `${first} and ${more.length} more`;
+const formatHeading = (source: string): string => {
+  const [first = '', ...otherNames] = source.split(', ').map((name) => basename(name));
+  return otherNames.length === 0 ? first : `${first} and ${otherNames.length} more`;
 };
 
 export class Outputs {
@@ -96,12 +98,12 @@ export class Outputs {
     this.#picture = files.some(({ kind }) => kind === 'svg') ? new Picture() : undefined;
   }
 
-  /** @param completed the window that this frame completed, if any */
-  add(frame: CsiFrame, number: number, completed: ReturnType<FrameTally['add']>): void {
+  /** @param completedWindow the window that this frame completed, if any */
+  add(frame: CsiFrame, frameNumber: number, completedWindow: ReturnType<FrameTally['add']>): void {
     const { output } = this.#context;
-    if (completed !== undefined) this.#features?.add(completed.sender, completed.window);
+    if (completedWindow !== undefined) this.#features?.add(completedWindow.sender, completedWindow.window);
     if (this.#csv !== undefined) output.document(this.#csv.add(frame));
-    if (output.json) output.result(frameDocument(number, frame, this.#withCsi), () => '');
+    if (output.json) output.result(frameDocument(frameNumber, frame, this.#withCsi), () => '');
     this.#arrays?.add(frame);
     this.#picture?.add(frame);
   }
@@ -124,7 +126,7 @@ export class Outputs {
       output.message(`the antennas or tones changed, so the CSV has ${this.#csv.headerRows} header rows`);
     if (frames === 0) return;
     for (const { kind, name, path } of this.#files) {
-      if (kind === 'svg') writeFileSync(path, this.#picture?.svg(headingOf(this.#source)) ?? '');
+      if (kind === 'svg') writeFileSync(path, this.#picture?.svg(formatHeading(this.#source)) ?? '');
       else this.#arrays?.write(path, kind);
       output.message(`${name}: ${count(frames, 'frame')}`);
     }

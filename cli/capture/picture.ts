@@ -9,14 +9,15 @@ import { count } from '../render/text.ts';
 import { amplitudeColours, phaseColours, type RgbColour, renderHeatmap } from './heatmap.ts';
 import { CaptureHistory } from './history.ts';
 
-/** The maximum number of senders to track, and the maximum number of panels per sender. */
-const [sendersMax, panelsMax] = [8, 16];
+const sendersMax = 8;
+/** The maximum number of panels per sender. */
+const panelsMax = 16;
 
 interface Panel {
   readonly title: string;
   readonly tones: readonly number[];
   /** The total number of measured tones. Set only if the frames have additional training fields that are not drawn. */
-  readonly measured: number | undefined;
+  readonly measuredToneCount: number | undefined;
   readonly history: CaptureHistory;
 }
 
@@ -26,7 +27,7 @@ interface TrackedSender {
   readonly panels: Map<string, Panel>;
 }
 
-const titleOf = ({ details }: CsiFrame, receiver: number, transmitter: number): string =>
+const panelTitle = ({ details }: CsiFrame, receiver: number, transmitter: number): string =>
   details.core === undefined
     ? `RX antenna ${receiver + 1}, TX antenna ${transmitter + 1}`
     : `core ${details.core}, stream ${details.stream}`;
@@ -36,33 +37,40 @@ export class Picture {
 
   add(frame: CsiFrame): void {
     const name = frame.sender ?? '';
-    const known = this.#senders.get(name);
-    if (known === undefined && this.#senders.size >= sendersMax) return;
-    const tracked = known ?? { frames: 0, elapsed: new ElapsedTimeTracker(), panels: new Map<string, Panel>() };
-    this.#senders.set(name, tracked);
-    const seconds = tracked.elapsed.at(frame) ?? 0;
-    tracked.frames++;
+    const existingSender = this.#senders.get(name);
+    if (existingSender === undefined && this.#senders.size >= sendersMax) return;
+    const senderState = existingSender ?? {
+      frames: 0,
+      elapsed: new ElapsedTimeTracker(),
+      panels: new Map<string, Panel>(),
+    };
+    this.#senders.set(name, senderState);
+    const seconds = senderState.elapsed.at(frame) ?? 0;
+    senderState.frames++;
     const { tones, receivers, transmitters } = frame;
     const { usable, values } = amplitudesOf(frame);
     const amplitudes = values.map((value, i) => (usable[i] === 1 ? value : Number.NaN));
-    const flattened = sanitisePhases(frame);
+    const sanitisedCsi = sanitisePhases(frame);
     for (let pair = 0; pair < receivers * transmitters; pair++) {
-      const title = titleOf(frame, Math.floor(pair / transmitters), pair % transmitters);
-      const panel = this.#panelOf(tracked, `${title} ${tones.length} ${tones[0]}`, title, frame);
-      const [from, to] = [pair * tones.length, (pair + 1) * tones.length];
-      panel?.history.add(seconds, amplitudes.subarray(from, to), flattened.subarray(2 * from, 2 * to));
+      const title = panelTitle(frame, Math.floor(pair / transmitters), pair % transmitters);
+      const panel = this.#ensurePanel(senderState, `${title} ${tones.length} ${tones[0]}`, title, frame);
+      const from = pair * tones.length;
+      const to = (pair + 1) * tones.length;
+      panel?.history.add(seconds, amplitudes.subarray(from, to), sanitisedCsi.subarray(2 * from, 2 * to));
     }
   }
 
-  #panelOf(tracked: TrackedSender, key: string, title: string, frame: CsiFrame): Panel | undefined {
-    const known = tracked.panels.get(key);
-    if (known !== undefined || tracked.panels.size >= panelsMax) return known;
+  #ensurePanel(senderState: TrackedSender, key: string, title: string, frame: CsiFrame): Panel | undefined {
+    const existingPanel = senderState.panels.get(key);
+    if (existingPanel !== undefined || senderState.panels.size >= panelsMax) return existingPanel;
     const { tones } = frame;
     const hasMoreFields = new Set(tones).size < tones.length;
-    const measured = hasMoreFields ? measuredTones(frame).reduce((sum, one) => sum + one, 0) : undefined;
-    const created = { title, tones: [...tones], measured, history: new CaptureHistory(tones.length) };
-    tracked.panels.set(key, created);
-    return created;
+    const measuredToneCount = hasMoreFields
+      ? measuredTones(frame).reduce((sum, isMeasured) => sum + isMeasured, 0)
+      : undefined;
+    const panel = { title, tones: [...tones], measuredToneCount, history: new CaptureHistory(tones.length) };
+    senderState.panels.set(key, panel);
+    return panel;
   }
 
   /**
@@ -70,19 +78,20 @@ export class Picture {
    * @param source the name for the heading
    */
   svg(source: string): string | undefined {
-    const [[sender, tracked] = []] = [...this.#senders].sort(([, a], [, b]) => b.frames - a.frames);
-    if (sender === undefined || tracked === undefined) return undefined;
-    const panels = [...tracked.panels.values()].sort((a, b) => b.history.frames - a.history.frames);
+    const [busiestEntry] = [...this.#senders].sort(([, a], [, b]) => b.frames - a.frames);
+    if (busiestEntry === undefined) return undefined;
+    const [sender, senderState] = busiestEntry;
+    const panels = [...senderState.panels.values()].sort((a, b) => b.history.frames - a.history.frames);
     // Rare packet types are omitted.
     const framesMax = panels[0]?.history.frames ?? 0;
-    const shown = panels
+    const visiblePanels = panels
       .filter(({ history }) => history.frames >= framesMax / 10)
       .sort((a, b) => (a.title < b.title ? -1 : 1));
     // All panels share one time axis.
-    const end = Math.max(...shown.map(({ history }) => history.lastSeconds));
-    for (const { history } of shown) history.lastSeconds = end;
+    const endSeconds = Math.max(...visiblePanels.map(({ history }) => history.lastSeconds));
+    for (const { history } of visiblePanels) history.lastSeconds = endSeconds;
     const senderSuffix = sender === '' ? '' : ` from ${macWithColons(sender)}`;
-    return renderSvg(`${source}: ${count(tracked.frames, 'frame')}${senderSuffix}`, shown);
+    return renderSvg(`${source}: ${count(senderState.frames, 'frame')}${senderSuffix}`, visiblePanels);
   }
 }
 
@@ -90,46 +99,51 @@ export class Picture {
 
 const mapWidth = 400;
 const mapHeight = 150;
-const [left, gap, top, panelHeight] = [48, 64, 74, mapHeight + 56];
-const width = left + 2 * mapWidth + gap + 16;
+const marginLeft = 48;
+const mapGap = 64;
+const marginTop = 74;
+const panelHeight = mapHeight + 56;
+const width = marginLeft + 2 * mapWidth + mapGap + 16;
 
 const escapeXml = (text: string): string =>
-  text.replace(/[&<>"]/g, (one) => `&#${one.charCodeAt(0)};`).replace(/(?![\t\n])\p{Cc}/gu, '?');
+  text.replace(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`).replace(/(?![\t\n])\p{Cc}/gu, '?');
 
-const svgText = (x: number, y: number, content: string, more = ''): string =>
-  `<text x="${x}" y="${y}"${more}>${escapeXml(content)}</text>`;
+const svgText = (x: number, y: number, content: string, attributes = ''): string =>
+  `<text x="${x}" y="${y}"${attributes}>${escapeXml(content)}</text>`;
 
 /** Returns round numbers that divide a range into at most five parts. */
 const ticks = (from: number, to: number): readonly number[] => {
-  const rough = (to - from) / 5 || 1;
-  const unit = 10 ** Math.floor(Math.log10(rough));
-  const step = [1, 2, 5, 10].map((factor) => factor * unit).find((one) => one >= rough) ?? rough;
-  const all: number[] = [];
-  for (let at = Math.ceil(from / step) * step; at <= to + step / 1e6; at += step) all.push(Number(at.toPrecision(6)));
-  return all;
+  const roughStep = (to - from) / 5 || 1;
+  const unit = 10 ** Math.floor(Math.log10(roughStep));
+  const step = [1, 2, 5, 10].map((factor) => factor * unit).find((candidate) => candidate >= roughStep) ?? roughStep;
+  const values: number[] = [];
+  for (let value = Math.ceil(from / step) * step; value <= to + step / 1e6; value += step)
+    values.push(Number(value.toPrecision(6)));
+  return values;
 };
 
 const renderAxes = (x: number, y: number, tones: readonly number[], { end, lastSeconds }: CaptureHistory): string => {
-  const [low = 0, high = 0] = [tones[0], tones.at(-1)];
-  const times = ticks(0, end).map((time) => {
-    const at = Math.round(x + (time / end) * mapWidth);
-    return `<path d="M${at} ${y + mapHeight}v4"/>${svgText(at, y + mapHeight + 16, `${time}`, ' text-anchor="middle"')}`;
+  const lowestTone = tones[0] ?? 0;
+  const highestTone = tones.at(-1) ?? 0;
+  const timeTicks = ticks(0, end).map((time) => {
+    const tickX = Math.round(x + (time / end) * mapWidth);
+    return `<path d="M${tickX} ${y + mapHeight}v4"/>${svgText(tickX, y + mapHeight + 16, `${time}`, ' text-anchor="middle"')}`;
   });
-  const toneTicks = ticks(low, high).map((tone) => {
-    const at = Math.round(y + ((high - tone) / (high - low || 1)) * mapHeight);
-    return `<path d="M${x} ${at}h-4"/>${svgText(x - 7, at + 4, `${tone}`, ' text-anchor="end"')}`;
+  const toneTicks = ticks(lowestTone, highestTone).map((tone) => {
+    const tickY = Math.round(y + ((highestTone - tone) / (highestTone - lowestTone || 1)) * mapHeight);
+    return `<path d="M${x} ${tickY}h-4"/>${svgText(x - 7, tickY + 4, `${tone}`, ' text-anchor="end"')}`;
   });
   const frame = `<path d="M${x} ${y}v${mapHeight}h${mapWidth}"/>`;
   return [
     frame,
-    ...times,
+    ...timeTicks,
     ...toneTicks,
     svgText(x + mapWidth, y + mapHeight + 30, lastSeconds > 0 ? 'seconds' : 'frames', ' text-anchor="end"'),
   ].join('');
 };
 
-const svgImage = (x: number, y: number, w: number, h: number, url: string): string =>
-  `<image x="${x}" y="${y}" width="${w}" height="${h}" preserveAspectRatio="none" href="${url}"/>`;
+const svgImage = (x: number, y: number, imageWidth: number, imageHeight: number, url: string): string =>
+  `<image x="${x}" y="${y}" width="${imageWidth}" height="${imageHeight}" preserveAspectRatio="none" href="${url}"/>`;
 
 /**
  * Returns the 99th percentile as the top of the colour scale. With the maximum, a few outliers would darken everything
@@ -140,63 +154,71 @@ const colourScaleMax = (values: Float32Array): number => {
   return sorted[Math.floor(0.99 * (sorted.length - 1))] || 1;
 };
 
-const renderPanel = ({ title, tones, measured, history }: Panel, y: number): string => {
+const renderPanel = ({ title, tones, measuredToneCount, history }: Panel, y: number): string => {
   const { columns, amplitudes, phases } = history.raster(2 * mapWidth);
   // An ESP32 measures some tones twice, and the repeats are not marked as usable.
-  const isSeen = (toneIndex: number): boolean => {
+  const isMeasured = (toneIndex: number): boolean => {
     for (let column = 0; column < columns; column++)
       if (!Number.isNaN(amplitudes[column * tones.length + toneIndex] ?? Number.NaN)) return true;
     return false;
   };
   const indexOfTone = new Map(
-    tones.flatMap((tone, toneIndex) => (isSeen(toneIndex) ? [[tone, toneIndex] as const] : [])),
+    tones.flatMap((tone, toneIndex) => (isMeasured(toneIndex) ? [[tone, toneIndex] as const] : [])),
   );
-  const [low, high] = [Math.min(...indexOfTone.keys()), Math.max(...indexOfTone.keys())];
+  const lowestTone = Math.min(...indexOfTone.keys());
+  const highestTone = Math.max(...indexOfTone.keys());
   // An Intel 5300 measures every second or fourth tone.
-  const isGrouped = indexOfTone.size < (high - low) / 1.5;
-  if (!Number.isFinite(low)) return svgText(left, y - 8, `${title}: nothing was received`);
-  const map = (
+  const isGrouped = indexOfTone.size < (highestTone - lowestTone) / 1.5;
+  if (!Number.isFinite(lowestTone)) return svgText(marginLeft, y - 8, `${title}: nothing was received`);
+  const renderMap = (
     x: number,
     values: Float32Array,
     colours: readonly RgbColour[],
-    scaled: (value: number) => number,
+    normalise: (value: number) => number,
   ): string => {
-    const url = renderHeatmap(columns, high - low + 1, colours, (column, row) => {
-      const tone = high - row;
+    const url = renderHeatmap(columns, highestTone - lowestTone + 1, colours, (column, row) => {
+      const tone = highestTone - row;
       const toneIndex =
         indexOfTone.get(tone) ?? (isGrouped ? (indexOfTone.get(tone - 1) ?? indexOfTone.get(tone - 2)) : undefined);
-      return toneIndex === undefined ? Number.NaN : scaled(values[column * tones.length + toneIndex] ?? Number.NaN);
+      return toneIndex === undefined ? Number.NaN : normalise(values[column * tones.length + toneIndex] ?? Number.NaN);
     });
-    return svgImage(x, y, mapWidth, mapHeight, url) + renderAxes(x, y, [low, high], history);
+    return svgImage(x, y, mapWidth, mapHeight, url) + renderAxes(x, y, [lowestTone, highestTone], history);
   };
   const amplitudeMax = colourScaleMax(amplitudes);
-  const right = left + mapWidth + gap;
+  const phaseMapX = marginLeft + mapWidth + mapGap;
   return [
-    svgText(left, y - 8, title, ' class="title"'),
-    map(left, amplitudes, amplitudeColours, (value) => value / amplitudeMax),
-    map(right, phases, phaseColours, (value) => value / (2 * Math.PI) + 0.5),
-    svgText(left + mapWidth, y - 8, `brightest: ${amplitudeMax.toPrecision(2)}`, ' text-anchor="end"'),
-    ...(measured === undefined
+    svgText(marginLeft, y - 8, title, ' class="title"'),
+    renderMap(marginLeft, amplitudes, amplitudeColours, (value) => value / amplitudeMax),
+    renderMap(phaseMapX, phases, phaseColours, (value) => value / (2 * Math.PI) + 0.5),
+    svgText(marginLeft + mapWidth, y - 8, `brightest: ${amplitudeMax.toPrecision(2)}`, ' text-anchor="end"'),
+    ...(measuredToneCount === undefined
       ? []
       : [
           svgText(
-            right,
+            phaseMapX,
             y - 8,
-            `legacy field only: ${indexOfTone.size} of ${measured} tones; use --csv to get all tones`,
+            `legacy field only: ${indexOfTone.size} of ${measuredToneCount} tones; use --csv to get all tones`,
           ),
         ]),
   ].join('\n');
 };
 
 /** Draws a labelled colour scale. */
-const renderLegend = (x: number, colours: readonly RgbColour[], name: string, from: string, to: string): string => {
+const renderLegend = (
+  x: number,
+  colours: readonly RgbColour[],
+  name: string,
+  minLabel: string,
+  maxLabel: string,
+): string => {
   const url = renderHeatmap(colours.length, 1, colours, (column) => column / (colours.length - 1));
-  const [bar, end] = [x + mapWidth - 150, x + mapWidth - 30];
+  const barStartX = x + mapWidth - 150;
+  const barEndX = x + mapWidth - 30;
   return [
     svgText(x, 48, name, ' class="title"'),
-    svgText(bar - 6, 48, from, ' text-anchor="end"'),
-    svgImage(bar, 39, end - bar, 10, url),
-    svgText(end + 6, 48, to),
+    svgText(barStartX - 6, 48, minLabel, ' text-anchor="end"'),
+    svgImage(barStartX, 39, barEndX - barStartX, 10, url),
+    svgText(barEndX + 6, 48, maxLabel),
   ].join('');
 };
 
@@ -207,14 +229,14 @@ text{font:12px system-ui,sans-serif;fill:currentColor}.title{font-weight:600}
 path{stroke:currentColor;fill:none}image{image-rendering:pixelated}`;
 
 const renderSvg = (heading: string, panels: readonly Panel[]): string => {
-  const height = top + panels.length * panelHeight;
+  const height = marginTop + panels.length * panelHeight;
   return `${[
     `<svg xmlns="http://www.w3.org/2000/svg" data-by="isochron" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" role="img">`,
     `<title>${escapeXml(heading)}</title><style>${style}</style>`,
-    svgText(left, 22, heading, ' class="title"'),
-    renderLegend(left, amplitudeColours, 'amplitude over time and tones', '0', 'max'),
-    renderLegend(left + mapWidth + gap, phaseColours, 'phase, without its slope', '−π', 'π'),
-    ...panels.map((panel, at) => renderPanel(panel, top + 14 + at * panelHeight)),
+    svgText(marginLeft, 22, heading, ' class="title"'),
+    renderLegend(marginLeft, amplitudeColours, 'amplitude over time and tones', '0', 'max'),
+    renderLegend(marginLeft + mapWidth + mapGap, phaseColours, 'phase, without its slope', '−π', 'π'),
+    ...panels.map((panel, index) => renderPanel(panel, marginTop + 14 + index * panelHeight)),
     '</svg>',
   ].join('\n')}\n`;
 };

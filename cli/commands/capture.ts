@@ -10,7 +10,8 @@ import { createFrameTransform, FrameFilter, type Input, openInputs, resolveInput
 import { type ChannelRecording, evaluateKeyAgreement, keyLines, readRecording } from '../capture/keys.ts';
 import { explainNoFrames } from '../capture/noFrames.ts';
 import { filesToWrite, Outputs } from '../capture/outputs.ts';
-import { type CaptureStats, captureLines, durationSeconds, FrameTally, plotOrNotice } from '../capture/table.ts';
+import { type CaptureStats, captureLines, durationSeconds, plotOrNotice } from '../capture/table.ts';
+import { FrameTally } from '../capture/tally.ts';
 import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { parseMacOption } from '../manifest/values.ts';
@@ -44,26 +45,32 @@ export const run = async (context: Context, args: Arguments<'capture'>): Promise
   const names = words.filter((word) => !files.some(({ kind, name }) => kind === 'svg' && name === word));
   const inputs = names.map((word) => resolveInput(context, word));
   const isFile = inputs.every((input) => input.isFile);
-  const ended = new AbortController();
-  signal.addEventListener('abort', () => ended.abort(), { once: true });
+  const readAbort = new AbortController();
+  signal.addEventListener('abort', () => readAbort.abort(), { once: true });
   const forMs = args.for;
-  const timer = forMs === undefined ? undefined : clock.after(forMs, () => ended.abort());
-  const choice = (): FrameFilter | undefined => {
+  const timer = forMs === undefined ? undefined : clock.after(forMs, () => readAbort.abort());
+  const createFilter = (): FrameFilter | undefined => {
     const { only } = args;
     return only === undefined ? undefined : new FrameFilter(only, clock.now());
   };
   try {
-    if (args.keys) return await showKeys(context, names, inputs, ended.signal);
+    if (args.keys) return await showKeys(context, names, inputs, readAbort.signal);
     const csv = args.csv
       ? new CsvRows({ withCsi: args.csi, withPhases: args.phase, withFiles: names.length > 1 })
       : undefined;
     if (csv !== undefined && isFile && forMs === undefined)
-      await readColumns(csv, await openInputs(inputs, context, ended.signal), ended.signal, args, choice());
-    const source = await openInputs(inputs, context, ended.signal);
+      await readColumns(
+        csv,
+        await openInputs(inputs, context, readAbort.signal),
+        readAbort.signal,
+        args,
+        createFilter(),
+      );
+    const source = await openInputs(inputs, context, readAbort.signal);
     const name = names.join(', ');
     const outputs = new Outputs(context, args, { files, csv, source: name, format: source.format });
-    const opened = { name, source, isFile, ended, outputs, choice: choice(), isTable: csv === undefined };
-    const capture = new Capture(context, args, opened);
+    const setup = { name, source, isFile, readAbort, outputs, filter: createFilter(), showsTable: csv === undefined };
+    const capture = new Capture(context, args, setup);
     // The results are shown even if the command is interrupted.
     context.onExit(() => capture.end());
     return await capture.run();
@@ -86,15 +93,15 @@ const showKeys = async (
   if (inputs.length !== 2 || inputs.some(({ isFile }) => !isFile))
     throw new UsageError('--keys: expected two files, one recording from each end of a link');
   const recordings: ChannelRecording[] = [];
-  for (const [at, input] of inputs.entries()) {
+  for (const [index, input] of inputs.entries()) {
     const recording = await readRecording(await openInputs([input], context, signal), signal);
-    if (recording === undefined) throw new UsageError(`--keys: ${names[at]} has no frames with a timestamp`);
+    if (recording === undefined) throw new UsageError(`--keys: ${names[index]} has no frames with a timestamp`);
     recordings.push(recording);
   }
   const [first, second] = recordings as [ChannelRecording, ChannelRecording];
-  const found = evaluateKeyAgreement(first, second);
-  context.output.result({ keys: found }, () => keyLines(found).join('\n'));
-  return found.isEnough ? exitCodes.ok : exitCodes.failure;
+  const stats = evaluateKeyAgreement(first, second);
+  context.output.result({ keys: stats }, () => keyLines(stats).join('\n'));
+  return stats.isEnough ? exitCodes.ok : exitCodes.failure;
 };
 
 /** Reads the file once in advance to collect all CSV columns, because antennas and tones can change within a file. */
@@ -103,7 +110,7 @@ const readColumns = async (
   source: CsiSource,
   signal: AbortSignal,
   args: Arguments<'capture'>,
-  choice: FrameFilter | undefined,
+  filter: FrameFilter | undefined,
 ): Promise<void> => {
   const sender = parseMacOption('--sender', args.sender);
   let framesRemaining = args.frames ?? Number.POSITIVE_INFINITY;
@@ -111,8 +118,8 @@ const readColumns = async (
     for await (const frame of source.frames(signal)) {
       // Frames from I/Q samples always have the same columns.
       if (frame.format === 'iq') return;
-      if ((sender !== undefined && frame.sender !== sender) || choice?.accepts(frame) === false) continue;
-      csv.expect(frame);
+      if ((sender !== undefined && frame.sender !== sender) || filter?.accepts(frame) === false) continue;
+      csv.addColumnsFor(frame);
       if (--framesRemaining <= 0) return;
     }
   } finally {
@@ -120,22 +127,22 @@ const readColumns = async (
   }
 };
 
-interface OpenedCapture {
+interface CaptureSetup {
   /** The source name shown in the table. */
   readonly name: string;
   readonly source: CsiSource;
   readonly isFile: boolean;
-  readonly ended: AbortController;
+  readonly readAbort: AbortController;
   readonly outputs: Outputs;
-  readonly choice: FrameFilter | undefined;
+  readonly filter: FrameFilter | undefined;
   /** Whether stdout shows the summary table rather than `--csv` rows. */
-  readonly isTable: boolean;
+  readonly showsTable: boolean;
 }
 
 class Capture {
   readonly #context: Context;
   readonly #args: Arguments<'capture'>;
-  readonly #opened: OpenedCapture;
+  readonly #setup: CaptureSetup;
   readonly #tally = new FrameTally();
   readonly #startMs: number;
   readonly #screen: Screen | undefined;
@@ -149,20 +156,20 @@ class Capture {
   #hasFailed = false;
   #endPromise: Promise<void> | undefined;
 
-  constructor(context: Context, args: Arguments<'capture'>, opened: OpenedCapture) {
+  constructor(context: Context, args: Arguments<'capture'>, setup: CaptureSetup) {
     const { clock, output } = context;
     this.#context = context;
     this.#args = args;
-    this.#opened = opened;
+    this.#setup = setup;
     this.#startMs = clock.elapsed();
     this.#yieldedAtMs = this.#startMs;
     this.#sender = parseMacOption('--sender', args.sender);
     this.#transform = createFrameTransform(args);
-    this.#screen = output.interactive && opened.isTable ? inlineScreen(output) : undefined;
+    this.#screen = output.interactive && setup.showsTable ? inlineScreen(output) : undefined;
   }
 
   async run(): Promise<ExitCode> {
-    const { signal } = this.#opened.ended;
+    const { signal } = this.#setup.readAbort;
     if (this.#screen !== undefined) every(this.#context.clock, drawIntervalMs, () => this.#draw(), signal);
     try {
       await this.#read(signal);
@@ -171,7 +178,7 @@ class Capture {
     }
     if (this.#tally.frames > 0) return exitCodes.ok;
     this.#context.output.message(
-      explainNoFrames({ ...this.#opened, sender: this.#sender, strangers: this.#otherSenders }),
+      explainNoFrames({ ...this.#setup, sender: this.#sender, otherSenders: this.#otherSenders }),
     );
     return exitCodes.failure;
   }
@@ -183,8 +190,8 @@ class Capture {
   }
 
   async #end(): Promise<void> {
-    const { ended, outputs, source } = this.#opened;
-    ended.abort();
+    const { readAbort, outputs, source } = this.#setup;
+    readAbort.abort();
     await source.close();
     outputs.closeFeatures();
     this.#show();
@@ -194,9 +201,9 @@ class Capture {
   async #read(signal: AbortSignal): Promise<void> {
     const framesMax = this.#args.frames ?? Number.POSITIVE_INFINITY;
     try {
-      for await (const frame of this.#opened.source.frames(signal)) {
+      for await (const frame of this.#setup.source.frames(signal)) {
         if (signal.aborted) return;
-        if (this.#isWanted(frame)) this.#addFrame(frame);
+        if (this.#isSelected(frame)) this.#addFrame(frame);
         if (this.#tally.frames >= framesMax) return;
         await this.#pace(frame, signal);
       }
@@ -211,29 +218,29 @@ class Capture {
   async #pace({ timeUs = 0 }: CsiFrame, signal: AbortSignal): Promise<void> {
     const { clock } = this.#context;
     const nowMs = clock.elapsed();
-    const isSimulated = this.#opened.name.startsWith('sim:');
+    const isSimulated = this.#setup.name.startsWith('sim:');
     const aheadMs = isSimulated ? (timeUs - (this.#firstUs ?? timeUs)) / 1_000 - (nowMs - this.#startMs) : 0;
     if (aheadMs <= 0 && nowMs - this.#yieldedAtMs < yieldIntervalMs) return;
     await sleepUnlessAborted(clock, Math.max(0, aheadMs), signal);
     this.#yieldedAtMs = clock.elapsed();
   }
 
-  #isWanted(frame: CsiFrame): boolean {
+  #isSelected(frame: CsiFrame): boolean {
     const { sender } = frame;
-    const isChosen = this.#opened.choice?.accepts(frame) !== false;
-    if (this.#sender === undefined || this.#sender === sender) return isChosen;
+    const matchesFilter = this.#setup.filter?.accepts(frame) !== false;
+    if (this.#sender === undefined || this.#sender === sender) return matchesFilter;
     if (sender !== undefined && this.#otherSenders.size < otherSendersMax) this.#otherSenders.add(sender);
     return false;
   }
 
   #addFrame(frame: CsiFrame): void {
     this.#firstUs ??= frame.timeUs;
-    const completed = this.#tally.add(frame);
-    this.#opened.outputs.add(this.#transform(frame), this.#tally.frames, completed);
+    const completedWindow = this.#tally.add(frame);
+    this.#setup.outputs.add(this.#transform(frame), this.#tally.frames, completedWindow);
   }
 
   get #stats(): CaptureStats {
-    const { isFile, name, source } = this.#opened;
+    const { isFile, name, source } = this.#setup;
     const { format, counts } = source;
     const elapsedMs = this.#context.clock.elapsed() - this.#startMs;
     return { source: name, format, counts, tally: this.#tally, elapsedMs, isFile };
@@ -244,7 +251,7 @@ class Capture {
     const stats = this.#stats;
     const { paint, width } = output;
     const table = captureLines(stats, { paint, width, seconds: durationSeconds(stats, this.#firstUs) });
-    return this.#args.plot && !this.#opened.outputs.hasPicture
+    return this.#args.plot && !this.#setup.outputs.hasPicture
       ? [...table, '', ...plotOrNotice(stats, width ?? columnsDefault)]
       : table;
   }
@@ -260,8 +267,8 @@ class Capture {
       this.#screen?.close();
       return;
     }
-    for (const remark of this.#opened.source.remarks ?? []) output.message(remark);
-    if (!this.#opened.isTable) {
+    for (const remark of this.#setup.source.remarks ?? []) output.message(remark);
+    if (!this.#setup.showsTable) {
       output.message(this.#lines().join('\n'));
       return;
     }

@@ -3,9 +3,12 @@
 import { callerName } from '../../cluster/connect.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import type { Arguments, Handler } from '../arguments.ts';
+import { confirmRisk } from '../confirm.ts';
+import { connectServer } from '../delivery/connection.ts';
 import { create, maintainDealings, startUpgrade } from '../delivery/dealing.ts';
-import { connectServer, formatBackupId, onlyArgument, register } from '../delivery/holders.ts';
+import { register } from '../delivery/holders.ts';
 import { log, nameBackup } from '../delivery/log.ts';
+import { formatBackupId, onlyArgument } from '../delivery/operands.ts';
 import { contributeParts, removeHolder, startReshare, verifyHolders } from '../delivery/resharing.ts';
 import {
   checkShares,
@@ -19,7 +22,6 @@ import { showHolders, status } from '../delivery/status.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
-import { confirmRisk } from '../terminal.ts';
 import { formatDuration } from '../times.ts';
 
 export const run: Handler<'delivery'> = async (context, args) => actions[args.action](context, args);
@@ -106,6 +108,7 @@ const restore: Handler<'delivery'> = async (context, args) => {
   return exitCodes.ok;
 };
 
+/** Wraps a subcommand so that the locally stored shares are re-encrypted or deleted after it has run. */
 const withResealing =
   (action: Handler<'delivery'>): Handler<'delivery'> =>
   async (context, args) => {

@@ -14,19 +14,19 @@ import { plain } from '../render/text.ts';
 type Reception = Partial<HardwareStatus> & CaptureStats;
 type CaptureStats = Omit<HardwareCapture, 'durationMs'>;
 type Row =
-  | { readonly node: string; readonly heard: Reception }
+  | { readonly node: string; readonly reception: Reception }
   | { readonly node: string; readonly error: { readonly code: string; readonly message: string } };
 
 const formatDecimal = (value: number | null): string => (value === null ? '-' : value.toFixed(1));
 
 const receptionText = (text: (reception: Reception) => string) => (row: Row) =>
-  'heard' in row ? text(row.heard) : '-';
+  'reception' in row ? text(row.reception) : '-';
 
 /**
  * Describes a node's radio problem. `UNKNOWN_VERB` means that the node has no radio, so no actor handles the request.
  */
-const problemOf = (row: Row): string => {
-  if ('heard' in row) return row.heard.reason ?? row.heard.trouble ?? '-';
+const problemText = (row: Row): string => {
+  if ('reception' in row) return row.reception.reason ?? row.reception.trouble ?? '-';
   return row.error.code === 'UNKNOWN_VERB' ? 'no radio (hardware.source)' : row.error.message;
 };
 
@@ -51,7 +51,7 @@ const columns = (isListening: boolean): readonly TableColumn<Row>[] => [
     align: 'right',
     optional: 5,
   },
-  { title: 'PROBLEM', text: (row) => plain(problemOf(row)), minWidth: 26 },
+  { title: 'PROBLEM', text: (row) => plain(problemText(row)), minWidth: 26 },
 ];
 
 const queryRadio = async ({ bus }: OperatorConnection, node: string, listenMs: number | undefined): Promise<Row> => {
@@ -61,7 +61,7 @@ const queryRadio = async ({ bus }: OperatorConnection, node: string, listenMs: n
       ? askVerb(bus, node, 'hardware.status', {}, { timeoutMs })
       : askVerb(bus, node, 'hardware.capture', { durationMs: listenMs }, { timeoutMs }),
   );
-  return error === undefined ? { node, heard: reception } : { node, error };
+  return error === undefined ? { node, reception } : { node, error };
 };
 
 export const run = async (context: Context, args: Arguments<'hardware'>): Promise<ExitCode | undefined> => {
@@ -75,10 +75,10 @@ export const run = async (context: Context, args: Arguments<'hardware'>): Promis
   const rows = await Promise.all(
     (id === undefined ? names : [id]).map((name) => queryRadio(connection, name, listenMs)),
   );
-  const nodes = rows.map((row) => ('heard' in row ? { node: row.node, ...row.heard } : row));
+  const nodes = rows.map((row) => ('reception' in row ? { node: row.node, ...row.reception } : row));
   context.output.result({ cluster: connection.cluster, nodes }, () =>
     tableLines(columns(listenMs !== undefined), rows, context.output).join('\n'),
   );
-  const hasWorkingRadio = rows.some((row) => 'heard' in row && (row.heard.trouble ?? null) === null);
+  const hasWorkingRadio = rows.some((row) => 'reception' in row && (row.reception.trouble ?? null) === null);
   return hasWorkingRadio ? exitCodes.ok : exitCodes.inactive;
 };

@@ -24,12 +24,13 @@ const barWidth = 12;
  * @throws UnknownIdError; UsageError for a node that is not a validator
  */
 const selectedValidators = (connection: OperatorConnection, args: Arguments<'ledger'>): readonly string[] => {
-  const all = validatorNames(connection);
-  const what = args.operand;
-  if (what === undefined) return all;
-  if (!connection.nodes.some(({ name }) => name === what)) throw new UnknownIdError(what, all);
-  if (!all.includes(what)) throw new UsageError(`expected a validator (${all.join(', ')}), got '${what}'`);
-  return [what];
+  const validators = validatorNames(connection);
+  const requestedName = args.operand;
+  if (requestedName === undefined) return validators;
+  if (!connection.nodes.some(({ name }) => name === requestedName)) throw new UnknownIdError(requestedName, validators);
+  if (!validators.includes(requestedName))
+    throw new UsageError(`expected a validator (${validators.join(', ')}), got '${requestedName}'`);
+  return [requestedName];
 };
 
 // ── Status ──────────────────────────────────────────────────────────────────
@@ -76,16 +77,23 @@ const stateText = ({ status, error, behind }: Row): string => {
   return status.state === 'inStep' && behind > 0 ? 'behind' : stateLabels[status.state];
 };
 
-const stateColour = ({ status, behind }: Row): Colour =>
-  status?.state === 'inStep' && behind === 0 ? 'green' : status === undefined ? 'red' : 'yellow';
+const stateColour = ({ status, behind }: Row): Colour => {
+  if (status === undefined) return 'red';
+  return status.state === 'inStep' && behind === 0 ? 'green' : 'yellow';
+};
+
+const votesText = ({ status }: Row): string => {
+  if (status === undefined) return '-';
+  return status.votes ? 'yes' : 'no';
+};
 
 /** Formats sync progress, such as `██████░░░░░░ 50 % 812/s 3.2s left faster`. */
 const progressText = ({ status }: Row): string => {
   if (status?.state !== 'syncing') return '-';
   const { syncPercentage, downloadRate, estimatedCompletionMs, trend } = status.progress;
-  const left = estimatedCompletionMs === null ? '' : ` ${formatDuration(estimatedCompletionMs)} left`;
+  const remainingText = estimatedCompletionMs === null ? '' : ` ${formatDuration(estimatedCompletionMs)} left`;
   const bar = progressBar(syncPercentage / 100, barWidth);
-  return `${bar} ${Math.floor(syncPercentage)} % ${Math.round(downloadRate)}/s${left} ${trend}`;
+  return `${bar} ${Math.floor(syncPercentage)} % ${Math.round(downloadRate)}/s${remainingText} ${trend}`;
 };
 
 const columns: readonly TableColumn<Row>[] = [
@@ -93,7 +101,7 @@ const columns: readonly TableColumn<Row>[] = [
   { title: 'STATE', text: stateText, colour: stateColour },
   { title: 'HEIGHT', text: ({ status }) => String(status?.height ?? '-'), align: 'right' },
   { title: 'BEHIND', text: ({ status, behind }) => (status === undefined ? '-' : String(behind)), align: 'right' },
-  { title: 'VOTES', text: ({ status }) => (status === undefined ? '-' : status.votes ? 'yes' : 'no') },
+  { title: 'VOTES', text: votesText },
   { title: 'BLOCK', text: ({ status }) => status?.hash?.slice(0, 12) ?? '-', optional: 1 },
   { title: 'PROGRESS', text: progressText },
 ];
@@ -103,23 +111,23 @@ const status: Handler<'ledger'> = async (context, args) => {
   const connection = await connectOperator(context);
   const validators = selectedValidators(connection, args);
   const recoveryHint = `Too few of the ledger's validator keys remain for a quorum. Run: ${commandFor(context, connection.dir, ['ledger', 'recover'])}`;
-  const linesOf = (rows: readonly Row[]) => [
+  const toLines = (rows: readonly Row[]) => [
     ...tableLines(columns, rows, output),
     ...(rows.some((row) => needsRecovery(row.status)) ? [recoveryHint] : []),
   ];
-  const documentOf = (rows: readonly Row[]) => ({
+  const toJson = (rows: readonly Row[]) => ({
     cluster: connection.cluster,
-    nodes: rows.map(({ node, behind, error, status: found }) =>
-      found === undefined ? { node, error: error?.code } : { node, behind, ...found },
+    nodes: rows.map(({ node, behind, error, status: ledgerStatus }) =>
+      ledgerStatus === undefined ? { node, error: error?.code } : { node, behind, ...ledgerStatus },
     ),
   });
   const poll = () => fetchStatusRows(connection, validators);
   if (args.watch) {
-    await showRepeatedly(context, watchIntervalMs, { gather: poll, linesOf, documentOf });
+    await showRepeatedly(context, watchIntervalMs, { gather: poll, toLines, toJson });
     return undefined;
   }
   const rows = await poll();
-  output.result(documentOf(rows), () => linesOf(rows).join('\n'));
+  output.result(toJson(rows), () => toLines(rows).join('\n'));
   const noneResponded = rows.every((row) => row.status === undefined);
   return noneResponded ? exitCodeOf(rows[0]?.error) : exitCodes.ok;
 };

@@ -20,9 +20,9 @@ import { nkeySigner } from '../../protocol/nkeys.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../command.ts';
+import { confirm } from '../confirm.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
-import { confirm } from '../terminal.ts';
-import { withDeputiesIfAsked } from './membership/membership.ts';
+import { applyDeputyOption } from './membership/membership.ts';
 import { checkedSigningTime, loadAdministrator } from './membership/signedChange.ts';
 
 /** How long to wait for the validators, and then for the block. It allows for a restart and an election. */
@@ -41,10 +41,10 @@ const authorise = async (
 ): Promise<Envelope | undefined> => {
   const { files, present } = membership;
   const { chain, set, voters, afterHeight } = plan;
-  const remaining = voters.filter(({ key }) => set.indexOf(key) >= 0).length;
+  const remainingKeyCount = voters.filter(({ key }) => set.indexOf(key) >= 0).length;
   const names = validatorNamesOf(present.snapshot).join(', ');
   context.output.message(
-    `The ledger has ${remaining} of its ${set.validators.length} validator keys left. It will continue after block ${afterHeight} with ${names}.`,
+    `The ledger has ${remainingKeyCount} of its ${set.validators.length} validator keys left. It will continue after block ${afterHeight} with ${names}.`,
   );
   const isSystemKeyNeeded = needsSystemKey(set, voters);
   if (isSystemKeyNeeded)
@@ -77,20 +77,21 @@ const distribute = async (bus: Bus, { present }: Membership, envelope: Envelope)
 
 export const recoverLedger = async (context: Context, args: Arguments<'ledger'>): Promise<ExitCode> => {
   const { clock, output } = context;
-  const membership = await openMembership(await withDeputiesIfAsked(context, args));
+  const membership = await openMembership(await applyDeputyOption(context, args));
   const { connection, present } = membership;
   if (connection === undefined) throw new RecoveryError('the cluster is not running; start its validators first');
   const admin = loadAdministrator(context, args, membership);
   await ensurePermission(context, membership, 'ledger.recover');
-  // An interrupted block may introduce another set with lost keys, which then needs its own authorisation.
-  const signed = new Map<number, Envelope>();
+  // Recovery first completes any half-committed block. That block may introduce another validator set with lost keys,
+  // which then needs its own authorisation.
+  const authorisationsBySet = new Map<number, Envelope>();
   let deadlineMs = clock.elapsed() + timeoutMs;
   let lastReason = '';
   while (clock.elapsed() < deadlineMs) {
     const step = await nextRecoveryStep(connection.bus, present.snapshot);
     if (step.type === 'done') {
       const { height } = step;
-      const recovered = signed.size > 0;
+      const recovered = authorisationsBySet.size > 0;
       output.result({ cluster: connection.cluster, recovered, height }, () =>
         recovered
           ? `The ledger has recovered. Every validator has block ${height}.`
@@ -101,13 +102,13 @@ export const recoverLedger = async (context: Context, args: Arguments<'ledger'>)
     let reason = step.type === 'wait' ? step.reason : 'the validators have not committed the next block yet';
     if (step.type === 'authorise') {
       const { number } = step.plan.set;
-      const envelope = signed.get(number) ?? (await authorise(context, membership, admin, step.plan));
+      const envelope = authorisationsBySet.get(number) ?? (await authorise(context, membership, admin, step.plan));
       if (envelope === undefined) {
         output.message('cancelled; the ledger still needs recovery');
         return exitCodes.failure;
       }
-      if (!signed.has(number)) deadlineMs = clock.elapsed() + timeoutMs;
-      signed.set(number, envelope);
+      if (!authorisationsBySet.has(number)) deadlineMs = clock.elapsed() + timeoutMs;
+      authorisationsBySet.set(number, envelope);
       reason = (await distribute(connection.bus, membership, envelope)) ?? reason;
     }
     if (reason !== lastReason) output.message(`waiting: ${reason}`);

@@ -15,7 +15,7 @@ import { exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
 import { timeText } from '../times.ts';
-import { withDeputiesIfAsked } from './membership/membership.ts';
+import { applyDeputyOption } from './membership/membership.ts';
 
 /** Threshold signing involves several validators, so it takes longer than an ordinary request. */
 const timeout = { timeoutMs: 10_000 };
@@ -119,7 +119,8 @@ const list: Handler<'mat'> = async (context, args) => {
     tokens.push(...reply.tokens);
     if (reply.unreachable !== undefined)
       context.output.message(`the list may be incomplete, because ${reply.unreachable.join(', ')} did not reply`);
-    ({ last: after, more } = reply);
+    after = reply.last;
+    more = reply.more;
   }
   const { output } = context;
   output.result({ cluster, tokens }, () =>
@@ -135,10 +136,10 @@ const revoke: Handler<'mat'> = async (context, args) => {
   const target: Omit<VerbRequest<'mat.revoke'>, 'by'> = isDevice ? { device: subject } : parseRevocationTarget(subject);
   const request = { ...target, by: callerName() };
   const { revoked, already, matIds } = await askVerb(bus, validator, 'mat.revoke', request, timeout);
-  // Validators on an earlier version omit `already`, and use `revoked: false` to mean that the token was already
+  // Validators on 0.1 and 0.2 omit `already`, and use `revoked: false` to mean that the token was already
   // revoked.
-  const notRevoked = already === false ? unknownTokenText : 'was already revoked';
-  const state = revoked ? 'is revoked' : notRevoked;
+  const notRevokedText = already === false ? unknownTokenText : 'was already revoked';
+  const state = revoked ? 'is revoked' : notRevokedText;
   context.output.result({ ...target, revoked, matIds }, () =>
     target.matId === undefined ? formatTokenStates(subject, matIds ?? [], state) : `${target.matId} ${state}`,
   );
@@ -179,10 +180,7 @@ const tryDecodeBase64 = (text: string): Uint8Array => {
 const redeal: Handler<'mat'> = async (context, args) => {
   const { globals } = context;
   const clusterContext = { ...context, globals: { ...globals, dir: args.operand ?? globals.dir } };
-  return (await import('./membership/membershipChange.ts')).redeal(
-    await withDeputiesIfAsked(clusterContext, args),
-    args,
-  );
+  return (await import('./membership/redeal.ts')).redeal(await applyDeputyOption(clusterContext, args), args);
 };
 
 const actions: Readonly<Record<Arguments<'mat'>['action'], Handler<'mat'>>> = { grant, list, verify, revoke, redeal };

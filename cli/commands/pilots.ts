@@ -14,8 +14,9 @@ import type { Context } from '../command.ts';
 import { count } from '../render/text.ts';
 
 export const run = async (context: Context, args: Arguments<'pilots'>): Promise<undefined> => {
-  const base = resolve(context.cwd, args.out).replace(/\.sigmf(-meta|-data)?$/, '');
-  const [metaFile, dataFile] = [`${base}.sigmf-meta`, `${base}.sigmf-data`];
+  const basePath = resolve(context.cwd, args.out).replace(/\.sigmf(-meta|-data)?$/, '');
+  const metaFile = `${basePath}.sigmf-meta`;
+  const dataFile = `${basePath}.sigmf-data`;
   guardAgainstOverwrite(metaFile, dataFile);
   const plan = withSlot(await fetchPilotPlan(context), args.slot);
   const rateHz = args.rate;
@@ -49,7 +50,8 @@ const withSlot = (plan: PilotPlan, slot: number | undefined): PilotPlan => {
 
 /** Prevents `--out` from overwriting a recording by mistake. @throws FileError */
 const guardAgainstOverwrite = (metaFile: string, dataFile: string): void => {
-  const found = [metaFile, dataFile].find((file) => existsSync(file));
-  if (found === undefined || (existsSync(metaFile) && readFileSync(metaFile, 'utf8').includes(pilotRecorder))) return;
-  throw refuseOverwriteError(found);
+  const existingFile = [metaFile, dataFile].find((file) => existsSync(file));
+  if (existingFile === undefined || (existsSync(metaFile) && readFileSync(metaFile, 'utf8').includes(pilotRecorder)))
+    return;
+  throw refuseOverwriteError(existingFile);
 };

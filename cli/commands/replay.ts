@@ -9,10 +9,11 @@ import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
+import { type FullScreen, runFullScreen } from '../render/fullScreen.ts';
 import { plain } from '../render/text.ts';
 import { findRecord, type LoadedTrace, openTrace, type SearchableRecordKind, statesAt } from '../sim/loadedTrace.ts';
 import { entriesThatFit, recordColour, recordLine, replayLines } from '../sim/replayView.ts';
-import { type FullScreen, runFullScreen, type Screen } from '../terminal.ts';
+import type { Screen } from '../terminal.ts';
 import { parseSimulationTime } from '../times.ts';
 
 export const run = async (context: Context, args: Arguments<'replay'>): Promise<ExitCode | undefined> => {
@@ -82,30 +83,32 @@ const createReplayScreen =
       const states = statesAt(trace, index);
       const visibleEntries = entriesThatFit(states.nodes.length, { width, height });
       const from = Math.max(0, Math.min(index - Math.floor(visibleEntries / 2), length - visibleEntries));
-      const around = records.slice(from, from + visibleEntries);
+      const visibleRecords = records.slice(from, from + visibleEntries);
       const prompt =
         promptInput === undefined ? note : `go to: ${promptInput}█   (such as 2m30s or 1:02:30, then Enter)`;
       const truncationError = truncated?.message;
-      const moment = { header, index, length, states, around, from, isPlaying, prompt, truncationError };
-      screen.draw(replayLines(moment, { width, height }, output.paint));
+      const viewState = { header, index, length, states, visibleRecords, from, isPlaying, prompt, truncationError };
+      screen.draw(replayLines(viewState, { width, height }, output.paint));
     };
-    const go = (to: number): void => {
-      index = Math.max(0, Math.min(length - 1, to));
+    const goToIndex = (targetIndex: number): void => {
+      index = Math.max(0, Math.min(length - 1, targetIndex));
     };
-    const goTo = (text: string): void => {
+    const goToTime = (text: string): void => {
       const atMs = parseSimulationTime(text);
-      if (atMs !== undefined) go(records.findLastIndex((record) => record.atMs <= atMs));
+      if (atMs !== undefined) goToIndex(records.findLastIndex((record) => record.atMs <= atMs));
       else if (text !== '') note = `expected a time such as 2m30s or 1:02:30, got '${text}'`;
     };
-    const find = (kind: SearchableRecordKind, step: 1 | -1) => (): void => {
-      const found = findRecord(trace, kind, index, step);
-      if (found < 0) note = `no ${kind} ${step === 1 ? 'after' : 'before'} this entry`;
-      else go(found);
+    const createSearch = (kind: SearchableRecordKind, step: 1 | -1) => (): void => {
+      const recordIndex = findRecord(trace, kind, index, step);
+      if (recordIndex < 0) note = `no ${kind} ${step === 1 ? 'after' : 'before'} this entry`;
+      else goToIndex(recordIndex);
     };
     const openPrompt = (): void => {
       promptInput = '';
     };
-    const [next, back, quit] = [() => go(index + 1), () => go(index - 1), () => end.abort()];
+    const next = () => goToIndex(index + 1);
+    const back = () => goToIndex(index - 1);
+    const quit = () => end.abort();
     const commands: Readonly<Record<string, () => void>> = {
       q: quit,
       Q: quit,
@@ -113,21 +116,21 @@ const createReplayScreen =
       next,
       p: back,
       back,
-      start: () => go(0),
-      end: () => go(length - 1),
-      f: find('fault', 1),
-      F: find('fault', -1),
-      v: find('violation', 1),
-      V: find('violation', -1),
+      start: () => goToIndex(0),
+      end: () => goToIndex(length - 1),
+      f: createSearch('fault', 1),
+      F: createSearch('fault', -1),
+      v: createSearch('violation', 1),
+      V: createSearch('violation', -1),
       g: openPrompt,
       '/': openPrompt,
     };
-    const type = (key: string, before: string): void => {
-      if (/^[\w.: ]$/.test(key)) promptInput = before + key;
-      else if (key === '\u007f' || key === '\b') promptInput = before.slice(0, -1);
+    const editPrompt = (key: string, currentInput: string): void => {
+      if (/^[\w.: ]$/.test(key)) promptInput = currentInput + key;
+      else if (key === '\u007f' || key === '\b') promptInput = currentInput.slice(0, -1);
       else if (key === 'escape' || key === '\r' || key === '\n') {
         promptInput = undefined;
-        if (key !== 'escape') goTo(before.trim());
+        if (key !== 'escape') goToTime(currentInput.trim());
       }
     };
     const onKey = (key: string): void => {
@@ -135,7 +138,7 @@ const createReplayScreen =
         note = undefined;
         isPlaying = key === ' ' && !isPlaying;
         commands[key]?.();
-      } else type(key, promptInput);
+      } else editPrompt(key, promptInput);
       draw();
     };
     const run = async (): Promise<void> => {
@@ -143,7 +146,7 @@ const createReplayScreen =
         // The screen is redrawn even while paused, because the terminal may have been resized.
         draw();
         await sleepUnlessAborted(clock, playIntervalMs, end.signal);
-        if (isPlaying) go(index + 1);
+        if (isPlaying) goToIndex(index + 1);
         isPlaying &&= index < length - 1;
       }
     };

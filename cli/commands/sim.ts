@@ -4,29 +4,22 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { commandText } from '../../cluster/commandText.ts';
-import { UsageError } from '../../cluster/errors.ts';
-import { readJson, withFileErrors } from '../../cluster/files/read.ts';
 import { version } from '../../runtime/version.ts';
-import { drawScenario } from '../../simulation/fuzz.ts';
-import { type News, type Outcome, SimulationPool } from '../../simulation/pool.ts';
-import { parseScenario, type Scenario } from '../../simulation/scenario.ts';
-import { namedScenarios, scenarioNamed } from '../../simulation/scenarios.ts';
+import { type Outcome, SimulationPool } from '../../simulation/pool.ts';
+import { namedScenarios } from '../../simulation/scenarios.ts';
 import { every } from '../../timing/waiting.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
-import { randomRunsDefault } from '../manifest/defaults.ts';
-import type { Paint } from '../output.ts';
 import { wrappedTableLines } from '../render/table.ts';
-import { count, progressBar } from '../render/text.ts';
+import { type ChosenRuns, chooseRuns } from '../sim/chooseRuns.ts';
+import { SimulationProgress } from '../sim/progress.ts';
 import {
   type CompletedRun,
   failureLines,
-  formatFactor,
   RunTally,
   runToJson,
   scenarioJson,
-  speedupOf,
   summaryLines,
   summaryToJson,
 } from '../sim/results.ts';
@@ -41,11 +34,11 @@ export const run = async (
   args: Arguments<'sim'>,
   createPool: (threads: number) => ScenarioRunner = (threads) => new SimulationPool(threads),
 ): Promise<ExitCode | undefined> => {
-  if (args.list) return list(context);
+  if (args.list) return listScenarios(context);
   return new Simulations(context, args, createPool).run();
 };
 
-const list = ({ output }: Context): undefined => {
+const listScenarios = ({ output }: Context): undefined => {
   const scenarios = namedScenarios.map(({ name, shows }) => ({ name, shows }));
   const columns = [
     { title: 'NAME', text: ({ name }: { readonly name: string }) => name },
@@ -103,10 +96,10 @@ class Simulations {
 
   /** Runs one seed after another until none is left. */
   async #runWorker(): Promise<void> {
-    const { firstSeed, runs, scenarioOf } = this.#chosenRuns;
+    const { firstSeed, runs, scenarioForSeed } = this.#chosenRuns;
     while (this.#startedCount < runs) {
       const seed = firstSeed + this.#startedCount++;
-      const scenario = scenarioOf(seed);
+      const scenario = scenarioForSeed(seed);
       this.#progress.begin(seed, scenario.durationMs);
       const job = { type: 'run', scenario, shrink: !this.#args.noShrink } as const;
       const { result, shortest } = await this.#pool.run(job, (progress) => this.#progress.update(seed, progress));
@@ -118,28 +111,28 @@ class Simulations {
   #finish(seed: number, { result, shortest }: Outcome): void {
     this.#progress.end(seed);
     this.#tally.add(result);
-    this.#finishedEarly.set(seed, { result, shortest, again: this.#chosenRuns.again(seed) });
+    this.#finishedEarly.set(seed, { result, shortest, reproductionArgs: this.#chosenRuns.reproductionArgs(seed) });
   }
 
   #showInOrder(): void {
     for (;;) {
       const seed = this.#chosenRuns.firstSeed + this.#shownCount;
-      const done = this.#finishedEarly.get(seed);
-      if (done === undefined) return;
+      const completedRun = this.#finishedEarly.get(seed);
+      if (completedRun === undefined) return;
       this.#finishedEarly.delete(seed);
       this.#shownCount += 1;
-      this.#show(done);
+      this.#show(completedRun);
     }
   }
 
-  #show(done: CompletedRun): void {
+  #show(completedRun: CompletedRun): void {
     const { output } = this.#context;
-    const failed = done.result.violations.length > 0;
-    if (failed) this.#firstFailed ??= done;
-    if (output.json) output.result(runToJson(done), () => '');
-    else if (failed && this.#screen === undefined)
-      output.result(undefined, (paint) => failureLines(done, paint).join('\n'));
-    else if (failed) this.#screen?.print(failureLines(done, output.paint));
+    const hasFailed = completedRun.result.violations.length > 0;
+    if (hasFailed) this.#firstFailed ??= completedRun;
+    if (output.json) output.result(runToJson(completedRun), () => '');
+    else if (hasFailed && this.#screen === undefined)
+      output.result(undefined, (paint) => failureLines(completedRun, paint).join('\n'));
+    else if (hasFailed) this.#screen?.print(failureLines(completedRun, output.paint));
   }
 
   /**
@@ -148,18 +141,18 @@ class Simulations {
    */
   async #writeFiles(): Promise<void> {
     const { cwd } = this.#context;
-    const failed = this.#firstFailed;
+    const failedRun = this.#firstFailed;
     const out = this.#args.out;
-    const file = this.#args.trace ?? (failed && defaultTraceFile(failed));
-    const scenario = failed?.shortest ?? failed?.result.scenario;
+    const file = this.#args.trace ?? (failedRun && defaultTraceFile(failedRun));
+    const scenario = failedRun?.shortest ?? failedRun?.result.scenario;
     if (out !== undefined && scenario !== undefined) {
       writeFileSync(resolve(cwd, out), `${scenarioJson(scenario)}\n`);
       this.#printNote(`${out}: ${commandText(['sim', '--scenario', out])}`);
     }
     if (out !== undefined && scenario === undefined) this.#printNote(`all invariants held, so ${out} was not written`);
     if (file === undefined) return;
-    const traced = scenario ?? this.#chosenRuns.scenarioOf(this.#chosenRuns.firstSeed);
-    await this.#pool.run({ type: 'trace', scenario: traced, file: resolve(cwd, file), isochron: version });
+    const tracedScenario = scenario ?? this.#chosenRuns.scenarioForSeed(this.#chosenRuns.firstSeed);
+    await this.#pool.run({ type: 'trace', scenario: tracedScenario, file: resolve(cwd, file), isochron: version });
     this.#printNote(`${file}: ${commandText(['replay', file])}`);
   }
 
@@ -179,150 +172,14 @@ class Simulations {
     this.#hasEnded = true;
     this.#redrawAbort.abort();
     for (const [seed, outcome] of this.#progress.failed) this.#finish(seed, outcome);
-    for (const [seed, done] of [...this.#finishedEarly].sort(([a], [b]) => a - b))
-      if (this.#finishedEarly.delete(seed)) this.#show(done);
+    for (const [seed, completedRun] of [...this.#finishedEarly].sort(([a], [b]) => a - b))
+      if (this.#finishedEarly.delete(seed)) this.#show(completedRun);
     const { clock, output } = this.#context;
     this.#screen?.draw([]);
     this.#screen?.close();
     const { firstSeed, runs } = this.#chosenRuns;
-    const summary = { tally: this.#tally, firstSeed, asked: runs, realMs: clock.elapsed() - this.#startMs };
+    const summary = { tally: this.#tally, firstSeed, requestedRuns: runs, realMs: clock.elapsed() - this.#startMs };
     output.result(summaryToJson(summary), (paint) => summaryLines(summary, paint).join('\n'));
     await this.#pool.close();
   }
 }
-
-// ── Choosing scenarios ──────────────────────────────────────────────────────
-
-/** @throws UsageError, FileError naming the invalid field, ScenarioError */
-export const chooseRuns = (args: Arguments<'sim'>, { random, cwd }: Pick<Context, 'random' | 'cwd'>): ChosenRuns => {
-  const overrides = overridesOf(args);
-  const requestedScenario = args.scenario;
-  const runs = args.runs ?? (requestedScenario === undefined ? randomRunsDefault : 1);
-  const randomSeed = Math.floor(random.fraction() * randomSeedMax);
-  const again = (seed: number) => reproductionArgs(args, seed);
-  if (requestedScenario !== undefined && isFile(requestedScenario)) {
-    const scenario = withFileErrors(requestedScenario, () =>
-      parseScenario(withOverrides(readJson(resolve(cwd, requestedScenario)), overrides)),
-    );
-    const firstSeed = args.seed ?? scenario.seed;
-    return { firstSeed, runs, again, scenarioOf: (seed) => ({ ...scenario, seed }) };
-  }
-  const firstSeed = args.seed ?? randomSeed;
-  if (requestedScenario === undefined)
-    return { firstSeed, runs, again, scenarioOf: (seed) => drawScenario(seed, overrides) };
-  // An unknown or invalid scenario fails here rather than in the first run.
-  scenarioNamed(requestedScenario, overrides);
-  return { firstSeed, runs, again, scenarioOf: (seed) => scenarioNamed(requestedScenario, { ...overrides, seed }) };
-};
-
-export interface ChosenRuns {
-  readonly firstSeed: number;
-  readonly runs: number;
-  /** @throws ScenarioError */
-  readonly scenarioOf: (seed: number) => Scenario;
-  /** Returns the arguments of the command that reproduces one run. */
-  readonly again: (seed: number) => readonly string[];
-}
-
-/** The upper bound for random seeds, which keeps them short. */
-const randomSeedMax = 1_000_000;
-const hourMs = 3_600_000;
-const minuteMs = 60_000;
-
-/** Options that override fields of the scenario. */
-type Overrides = Partial<Pick<Scenario, 'validators' | 'devices' | 'durationMs' | 'preset'>>;
-
-const overridesOf = (args: Arguments<'sim'>): Overrides => {
-  const { hours, minutes } = args;
-  const durationMs = (hours ?? 0) * hourMs + (minutes ?? 0) * minuteMs;
-  if ((hours !== undefined || minutes !== undefined) && durationMs === 0)
-    throw new UsageError('--hours and --minutes must add up to more than 0');
-  const { validators, devices, preset } = args;
-  return {
-    ...(validators === undefined ? {} : { validators }),
-    ...(devices === undefined ? {} : { devices }),
-    ...(durationMs === 0 ? {} : { durationMs }),
-    ...(preset === undefined ? {} : { preset }),
-  };
-};
-
-/** Returns whether `--scenario` refers to a file rather than a built-in scenario. */
-const isFile = (text: string): boolean => text.endsWith('.json') || text.includes('/') || text.includes('\\');
-
-/** Applies the overrides. A non-object is returned unchanged, so that `parseScenario` rejects it. */
-const withOverrides = (json: unknown, overrides: Overrides): unknown =>
-  typeof json === 'object' && json !== null && !Array.isArray(json) ? { ...json, ...overrides } : json;
-
-/** The options that affect a run's result. Others, such as `--jobs`, are left out of the reproduction command. */
-const reproducedOptions = ['scenario', 'hours', 'minutes', 'validators', 'devices', 'preset'] as const;
-
-const reproductionArgs = (args: Arguments<'sim'>, seed: number): readonly string[] => {
-  const options = reproducedOptions.flatMap((name) => {
-    const value = args[name];
-    return value === undefined ? [] : [`--${name}`, String(value)];
-  });
-  return ['sim', ...options, '--seed', String(seed), ...(args.scenario === undefined ? ['--runs', '1'] : [])];
-};
-
-// ── Progress ────────────────────────────────────────────────────────────────
-
-const barWidth = 24;
-
-interface ActiveRun {
-  readonly durationMs: number;
-  news: News;
-}
-
-export class SimulationProgress {
-  readonly #runs: number;
-  readonly #tally: RunTally;
-  readonly #active = new Map<number, ActiveRun>();
-
-  /** @param tally totals of the finished runs */
-  constructor(runs: number, tally: RunTally) {
-    this.#runs = runs;
-    this.#tally = tally;
-  }
-
-  begin(seed: number, durationMs: number): void {
-    this.#active.set(seed, { durationMs, news: { virtualMs: 0 } });
-  }
-
-  update(seed: number, progress: News): void {
-    const run = this.#active.get(seed);
-    if (run !== undefined) run.news = progress;
-  }
-
-  end(seed: number): void {
-    this.#active.delete(seed);
-  }
-
-  /** Runs that have failed and are still being shrunk. */
-  get failed(): readonly (readonly [seed: number, outcome: Outcome])[] {
-    return [...this.#active].flatMap(([seed, { news: progress }]) =>
-      progress.failed === undefined ? [] : [[seed, progress.failed]],
-    );
-  }
-
-  lines(realMs: number, paint: Paint): readonly string[] {
-    const { runs, violations, virtualMs } = this.#tally;
-    const active = [...this.#active.values()];
-    const partial = active.reduce(
-      (sum, { durationMs, news: progress }) => sum + Math.min(1, progress.virtualMs / durationMs),
-      0,
-    );
-    const virtual = active.reduce((sum, { news: progress }) => sum + progress.virtualMs, virtualMs);
-    const all = this.failed.reduce((sum, [, { result }]) => sum + result.violations.length, violations);
-    const found = paint(all > 0 ? 'red' : 'green', count(all, 'violation'));
-    const bar = progressBar((runs + partial) / this.#runs, barWidth);
-    const line = `${bar}  ${runs} of ${count(this.#runs, 'run')}  ${formatFactor(speedupOf(virtual, realMs))} real time  ${found}`;
-    return [line, ...[...this.#active].flatMap(([seed, { news: progress }]) => shrinkingLine(seed, progress, paint))];
-  }
-}
-
-const shrinkingLine = (seed: number, { failed }: News, paint: Paint): readonly string[] => {
-  if (failed === undefined) return [];
-  const left = (failed.shortest ?? failed.result.scenario).faults.length;
-  const violated = paint('red', `seed ${seed} violated an invariant`);
-  return [`${violated}; shrinking the scenario: ${count(left, 'fault')} left`];
-};

@@ -18,15 +18,10 @@ import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
 import type { Arguments, Handler } from '../arguments.ts';
 import type { Context } from '../command.ts';
+import { confirmRisk } from '../confirm.ts';
 import { exitCodes } from '../exitCodes.ts';
-import { confirmRisk } from '../terminal.ts';
-import {
-  connectServer,
-  loadAdministratorKey,
-  onlyArgument,
-  parseRecipients,
-  type ServerConnection,
-} from './holders.ts';
+import { connectServer, loadAdministratorKey, type ServerConnection } from './connection.ts';
+import { onlyArgument, parseRecipients } from './operands.ts';
 
 /** Each part of a large secret may have to be written to several disks. */
 const timeout = { timeoutMs: 30_000 };
@@ -85,13 +80,13 @@ const readSecret = (file: string): Uint8Array => {
 
 export const create: Handler<'delivery'> = async (context, args) => {
   const file = resolve(context.cwd, onlyArgument(args, 'the file that contains the secret'));
-  const to = parseRecipients(args);
+  const recipients = parseRecipients(args);
   const { threshold } = args;
-  if (to.length === 0 || threshold === undefined)
+  if (recipients.length === 0 || threshold === undefined)
     throw new UsageError('delivery create needs --threshold <number> and --to <client>,<client>,…');
   const secret = readSecret(file);
   const connection = await connectServer(context);
-  const { backupId, holders } = await createDealer(context, args, connection).share(secret, threshold, to);
+  const { backupId, holders } = await createDealer(context, args, connection).share(secret, threshold, recipients);
   const unapproved = holders.filter(({ standing }) => standing === 'unsigned').map(({ clientId }) => clientId);
   const { output } = context;
   const document = {
@@ -101,18 +96,18 @@ export const create: Handler<'delivery'> = async (context, args) => {
   };
   output.result(document, () => backupId);
   output.message(
-    `any ${threshold} of ${to.length} shares can recover the secret; each holder downloads theirs with: isochron delivery request ${backupId} --as <key> --server <url> -o <file>`,
+    `any ${threshold} of ${recipients.length} shares can recover the secret; each holder downloads theirs with: isochron delivery request ${backupId} --as <key> --server <url> -o <file>`,
   );
-  const holdersWithStanding = (standing: string): string =>
+  const formatHoldersWithStatus = (standing: string): string =>
     holders
-      .filter((one) => one.standing === standing)
+      .filter((holder) => holder.standing === standing)
       .map(({ clientId, publicKey }) => `${clientId} (${fingerprintOf(publicKey)})`)
       .join(', ');
-  if (holdersWithStanding('unsigned') !== '')
-    output.message(`no administrator has signed the key of ${holdersWithStanding('unsigned')}`);
-  if (holdersWithStanding('claimed') !== '')
+  if (formatHoldersWithStatus('unsigned') !== '')
+    output.message(`no administrator has signed the key of ${formatHoldersWithStatus('unsigned')}`);
+  if (formatHoldersWithStatus('claimed') !== '')
     output.message(
-      `only the validators vouch for the administrator signature on the key for ${holdersWithStanding('claimed')}; compare the fingerprint with the one the holder gets from 'isochron delivery key', then register the key again`,
+      `only the validators vouch for the administrator signature on the key for ${formatHoldersWithStatus('claimed')}; compare the fingerprint with the one the holder gets from 'isochron delivery key', then register the key again`,
     );
   // The backup is named after the result is printed, so that the user knows the secret was shared even if naming fails.
   const name = args.name?.trim();
@@ -137,7 +132,7 @@ export const maintainDealings = async (context: Context, args: Arguments<'delive
   }
 };
 
-/** Migrates shares stored by earlier versions to the current end-to-end encrypted format. */
+/** Migrates shares stored by 0.3 or earlier to the current end-to-end encrypted format. */
 export const startUpgrade: Handler<'delivery'> = async (context) => {
   const { output } = context;
   const risk = 'delivery upgrade deletes the backups on all validators';

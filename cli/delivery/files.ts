@@ -30,20 +30,20 @@ export const requireOutputPath = ({ cwd }: Context, args: Arguments<'delivery'>)
  * @throws FileError
  */
 export const writeSecret = (file: string, bytes: string | Uint8Array): void => {
-  const temporary = `${file}.${process.pid}.tmp`;
+  const temporaryFile = `${file}.${process.pid}.tmp`;
   try {
     if (isPipe(file)) {
       writeFileSync(redirectedStdoutFd(file) ?? file, bytes);
       return;
     }
-    writeFileSync(temporary, bytes, { mode: ownerOnlyMode, flag: 'wx', flush: true });
-    if (!moveIfAbsent(temporary, file)) throw alreadyExistsError(file);
+    writeFileSync(temporaryFile, bytes, { mode: ownerOnlyMode, flag: 'wx', flush: true });
+    if (!moveIfAbsent(temporaryFile, file)) throw alreadyExistsError(file);
   } catch (error) {
     if (error instanceof FileError) throw error;
     if (systemCodeOf(error) === 'ENOENT') throw new FileError(file, '', 'its directory does not exist', error);
     throw new FileError(file, '', `cannot be written (${messageOf(error)})`, error);
   } finally {
-    rmSync(temporary, { force: true });
+    rmSync(temporaryFile, { force: true });
   }
 };
 
@@ -55,15 +55,15 @@ const stdoutFd = 1;
  */
 const redirectedStdoutFd = (file: string): number | undefined => {
   if (!/^\/(?:dev\/stdout|(?:dev|proc\/self)\/fd\/1)$/.test(file)) return undefined;
-  const found = fstatSync(stdoutFd);
-  return found.isFile() || found.isSocket() ? stdoutFd : undefined;
+  const stats = fstatSync(stdoutFd);
+  return stats.isFile() || stats.isSocket() ? stdoutFd : undefined;
 };
 
 /** Returns whether the path is a pipe, a device or stdout, where writing overwrites nothing. */
 export const isPipe = (file: string): boolean => {
   if (redirectedStdoutFd(file) !== undefined) return true;
-  const found = statSync(file, { throwIfNoEntry: false });
-  return found !== undefined && !found.isFile() && !found.isDirectory();
+  const stats = statSync(file, { throwIfNoEntry: false });
+  return stats !== undefined && !stats.isFile() && !stats.isDirectory();
 };
 
 const alreadyExistsError = (file: string): FileError =>
@@ -76,10 +76,10 @@ export const assertNotExists = (file: string): void => {
 };
 
 /** Reads and parses a text file, adding the file name to any error. */
-export const readAndParse = <T>(file: string, read: (text: string) => T): T => {
+export const readAndParse = <T>(file: string, parse: (text: string) => T): T => {
   const text = readText(file);
   try {
-    return read(text);
+    return parse(text);
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
     throw new FileError(file, '', error.message, error);

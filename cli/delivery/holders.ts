@@ -1,55 +1,41 @@
-/** `isochron delivery register`, and the connection that operator commands use to reach the delivery service. */
+/** `isochron delivery register` registers a holder's key, with an administrator's signature if possible. */
 
-import { existsSync, rmSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { rmSync } from 'node:fs';
 import { RemoteError } from '../../bus/errors.ts';
 import { isRetryable } from '../../bus/hedgedRequests.ts';
 import { keyToText, publicKeyFromLine, publicKeyToLine } from '../../client/delivery/key.ts';
-import { DeliveryRouter, withRetries } from '../../client/delivery/transport.ts';
-import { callerName, connectOperator, type OperatorConnection } from '../../cluster/connect.ts';
-import { ClusterUnavailableError, FileError, UsageError } from '../../cluster/errors.ts';
-import { clusterPaths, readClusterFiles, readMembership } from '../../cluster/files/clusterFiles.ts';
-import { type Administrator, extractAdminProof, readAdministrator } from '../../cluster/files/nextMembership.ts';
+import { callerName } from '../../cluster/connect.ts';
+import { FileError, UsageError } from '../../cluster/errors.ts';
+import { clusterPaths, readClusterFiles } from '../../cluster/files/clusterFiles.ts';
+import type { Administrator } from '../../cluster/files/nextMembership.ts';
 import { fromBase64, toBase64 } from '../../protocol/bytes.ts';
 import { openCurve } from '../../protocol/delivery/curve.ts';
-import { clientName } from '../../protocol/delivery/fields.ts';
 import { keyBytes } from '../../protocol/delivery/limits.ts';
 import { approvalBytes } from '../../protocol/delivery/seal.ts';
 import type { Approval } from '../../protocol/delivery/verbs.ts';
-import { Members, type Snapshot } from '../../protocol/membership/types.ts';
 import { nkeySigner } from '../../protocol/nkeys.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import type { Arguments, Handler } from '../arguments.ts';
 import type { Context } from '../command.ts';
+import { confirmRisk } from '../confirm.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
-import { plain } from '../render/text.ts';
-import { confirmRisk } from '../terminal.ts';
+import { connectServer, loadAdministratorKey, type ServerConnection } from './connection.ts';
 import { assertNotExists, requireOutputPath, writeSecret } from './files.ts';
-
-/** @throws UsageError if the text is not a valid client name */
-export const parseClientName = (text: string): string => {
-  const { data, error } = clientName.safeParse(text.trim());
-  if (data === undefined) throw new UsageError(`client name: ${error?.issues[0]?.message}, got '${text}'`);
-  return data;
-};
-
-/** Returns the clients listed in `--to`. */
-export const parseRecipients = (args: Arguments<'delivery'>): readonly string[] =>
-  (args.to?.split(',') ?? []).filter((name) => name.trim() !== '').map(parseClientName);
+import { formatBackupId, onlyArgument, parseClientName } from './operands.ts';
 
 /** Registers a holder's public key, generates a key for the holder, or signs the key that is already registered. */
 export const register: Handler<'delivery'> = async (context, args) => {
   const clientId = parseClientName(onlyArgument(args, 'a client name'));
-  const line = args.key;
-  if (line !== undefined && args.output !== undefined)
+  const publicKeyLine = args.key;
+  if (publicKeyLine !== undefined && args.output !== undefined)
     throw new UsageError(
       'delivery register takes --key or -o, not both: --key registers an existing key, and -o generates one',
     );
-  if (line === undefined && args.output === undefined) return confirmKey(context, args, clientId);
-  const file = line === undefined ? requireOutputPath(context, args) : undefined;
+  if (publicKeyLine === undefined && args.output === undefined) return confirmKey(context, args, clientId);
+  const file = publicKeyLine === undefined ? requireOutputPath(context, args) : undefined;
   if (file !== undefined) assertNotExists(file);
   const secret = context.random.bytes(keyBytes);
-  const key = line === undefined ? openCurve().publicKey(secret) : publicKeyFromLine(line);
+  const key = publicKeyLine === undefined ? openCurve().publicKey(secret) : publicKeyFromLine(publicKeyLine);
   const connection = await connectServer(context);
   const { ask, cluster, server } = connection;
   const { systemKey } = readClusterFiles(connection.dir).config;
@@ -107,10 +93,6 @@ const isCertainlyUnregistered = async (
   );
 };
 
-/** Formats a backup id with its name, if it has one. */
-export const formatBackupId = (id: string, names: Readonly<Record<string, string>> = {}): string =>
-  names[id] === undefined ? id : `${id} (${plain(names[id])})`;
-
 /** Signs a client's existing key, which an operator registered or a former administrator signed. */
 const confirmKey = async (context: Context, args: Arguments<'delivery'>, clientId: string): Promise<ExitCode> => {
   const { output } = context;
@@ -145,93 +127,9 @@ const signClientKey = (
   key: Uint8Array,
   { challenge, public_key = '' }: NonNullable<VerbReply<'delivery.list'>['client']>,
 ): Approval => {
-  const signed = approvalBytes(cluster, clientId, key, fromBase64(public_key), fromBase64(challenge));
-  return { signature: toBase64(nkeySigner(seed).sign(signed)), ...(proof === undefined ? {} : { admin_proof: proof }) };
-};
-
-// ── Connecting to the delivery service ──────────────────────────────────────
-
-export interface ServerConnection extends Pick<OperatorConnection, 'bus' | 'cluster' | 'dir' | 'login'> {
-  readonly server: DeliveryServer;
-  /** The names of all validators. */
-  readonly names: readonly string[];
-  readonly ask: DeliveryRouter['ask'];
-}
-
-export const connectServer = async (context: Context): Promise<ServerConnection> => {
-  const { bus, cluster, dir, login } = await connectOperator(context);
-  const server = readDeliveryServer(dir);
-  const names = server.all.map(({ name }) => name);
-  const router = new DeliveryRouter(bus, names);
-  const { clock, random, signal } = context;
-  const retryOptions = { clock, random, signal, ...retryBudget, onRetry: () => undefined };
-  const ask: DeliveryRouter['ask'] = (...request) => withRetries(() => router.ask(...request), retryOptions);
-  return { bus, cluster, dir, login, server, names, ask };
-};
-
-/**
- * Loads the administrator key from `--admin-key` or `keys/admin.nk`. An unauthorised `keys/admin.nk` is ignored unless
- * `--replace` is set, in which case the server reports the problem.
- * @throws FileError
- */
-export const loadAdministratorKey = (
-  { clock, cwd }: Context,
-  args: Arguments<'delivery'>,
-  { dir }: Pick<ServerConnection, 'dir'>,
-): Administrator | undefined => {
-  const { key, membership } = clusterPaths(dir);
-  const keyFile = args.adminKey;
-  if (keyFile === undefined && !existsSync(key('admin'))) return undefined;
-  const { envelope, snapshot } = readMembership(membership, readClusterFiles(dir).config);
-  const { peerId, validToNs } = snapshot.adminProof;
-  const loadedAdmin = readAdministrator(keyFile === undefined ? key('admin') : resolve(cwd, keyFile));
-  // The proof lets others verify later who signed.
-  const proof =
-    loadedAdmin.proof ?? (peerId === loadedAdmin.publicKey ? extractAdminProof(membership, envelope) : undefined);
-  const admin = proof === undefined ? loadedAdmin : { ...loadedAdmin, proof };
-  if (keyFile !== undefined) return admin;
-  const isAuthorised = peerId === admin.publicKey && Number(validToNs / 1_000_000n) > clock.now();
-  return isAuthorised || args.replace ? admin : undefined;
-};
-
-/** Retries last long enough for another validator to take over the delivery service. */
-const retryBudget = { retries: 0, totalMs: 10_000 };
-
-/**
- * Returns the only argument after the subcommand.
- * @throws UsageError if it is missing or there are more
- */
-export const onlyArgument = (args: Arguments<'delivery'>, what: string): string => {
-  const [first, second] = args.operands;
-  const { action } = args;
-  if (first === undefined) throw new UsageError(`delivery ${action} needs ${what}`);
-  if (second !== undefined) throw new UsageError(`delivery ${action} takes only ${what}, but also got '${second}'`);
-  return first;
-};
-
-// ── Finding the delivery server ─────────────────────────────────────────────
-
-interface DeliveryServer {
-  readonly name: string;
-  /** The X25519 key to which secrets are encrypted in transit. */
-  readonly kexKey: Uint8Array;
-  /** The member keys (`U…`) of all validators. */
-  readonly validators: readonly string[];
-  /** All validators, starting with this one. One of them runs the delivery service. */
-  readonly all: readonly Pick<DeliveryServer, 'name' | 'kexKey'>[];
-}
-
-/** Returns the validator with the lowest rank. Ranks are never reused, so a later member cannot displace it. */
-export const deliveryServerOf = (snapshot: Pick<Snapshot, 'members'>): DeliveryServer => {
-  const { validators } = new Members(snapshot);
-  const server = validators.at(-1);
-  if (server === undefined) throw new ClusterUnavailableError('this cluster has no validator to store shares');
-  const all = validators.map(({ name, kexKey }) => ({ name, kexKey })).reverse();
-  return { name: server.name, kexKey: server.kexKey, validators: validators.map(({ peerId }) => peerId), all };
-};
-
-/** @throws FileError */
-export const readDeliveryServer = (dir: string): DeliveryServer => {
-  const { config } = readClusterFiles(dir);
-  return deliveryServerOf(readMembership(clusterPaths(dir).membership, config).snapshot);
+  const signedBytes = approvalBytes(cluster, clientId, key, fromBase64(public_key), fromBase64(challenge));
+  return {
+    signature: toBase64(nkeySigner(seed).sign(signedBytes)),
+    ...(proof === undefined ? {} : { admin_proof: proof }),
+  };
 };

@@ -17,23 +17,23 @@ import { exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
 import { dateTimeText, parseSince } from '../times.ts';
-import { connectServer, parseClientName } from './holders.ts';
-import { parseBackupId } from './status.ts';
+import { connectServer } from './connection.ts';
+import { parseBackupId, parseClientName } from './operands.ts';
 
 type LogQuery = VerbRequest<'delivery.log'>;
 
 export const log: Handler<'delivery'> = async (context, args) => {
-  const [what, extraArgument] = args.operands;
+  const [source, extraArgument] = args.operands;
   if (extraArgument !== undefined)
     throw new UsageError(`delivery log takes only one backup or file, but also got '${extraArgument}'`);
-  const file = what === undefined ? undefined : resolve(context.cwd, what);
+  const file = source === undefined ? undefined : resolve(context.cwd, source);
   const isFile = file !== undefined && existsSync(file);
   const { client, since } = args;
   const query: LogQuery = {
     ...(client === undefined ? {} : { client_id: parseClientName(client) }),
-    ...(what === undefined || isFile
+    ...(source === undefined || isFile
       ? {}
-      : { backup_id: parseBackupId(what, 'a backup, or a delivery database file') }),
+      : { backup_id: parseBackupId(source, 'a backup, or a delivery database file') }),
     ...(since === undefined ? {} : { after: { at: parseSince(since, context.clock.now()) } }),
   };
   const events = isFile ? readDeliveryEvents(file, query, context.clock) : await readNewestLog(context, query);
@@ -47,17 +47,17 @@ export const log: Handler<'delivery'> = async (context, args) => {
 const readNewestLog = async (context: Context, query: LogQuery): Promise<readonly DeliveryEvent[]> => {
   try {
     const { ask } = await connectServer(context);
-    const found: DeliveryEvent[] = [];
-    for (let after = query.after; ; after = found.at(-1)) {
+    const events: DeliveryEvent[] = [];
+    for (let after = query.after; ; after = events.at(-1)) {
       const page = await ask('delivery.log', () => ({ ...query, ...(after === undefined ? {} : { after }) }));
-      if (page.events.length === 0) return found;
-      found.push(...page.events);
+      if (page.events.length === 0) return events;
+      events.push(...page.events);
     }
   } catch (error) {
     const logs = error instanceof ClusterUnavailableError ? readStoredLogs(context, query) : [];
     if (logs.length === 0) throw error;
     context.output.message('The cluster is not running, so this log was read from the local validator databases.');
-    return logs.reduce((newest, one) => ((one.at(-1)?.at ?? 0) > (newest.at(-1)?.at ?? 0) ? one : newest));
+    return logs.reduce((newest, events) => ((events.at(-1)?.at ?? 0) > (newest.at(-1)?.at ?? 0) ? events : newest));
   }
 };
 
@@ -77,7 +77,7 @@ const columns: readonly TableColumn<DeliveryEvent>[] = [
   { title: 'BACKUP', text: ({ backup_id }) => backup_id || '-', minWidth: 8, optional: 1 },
   {
     title: 'DETAILS',
-    text: ({ more: extraArgument }) => plain(extraArgument) || '-',
+    text: ({ more: details }) => plain(details) || '-',
     minWidth: 10,
     shrinksFirst: true,
   },

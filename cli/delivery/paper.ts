@@ -5,9 +5,9 @@ import { shareSummary, shareToWords } from '../../protocol/delivery/share.ts';
 
 /** @throws ShareError if the share is too long for both a QR code and words */
 export const renderSharePage = (share: Share, text: string): string => {
-  const code = renderQrCode(text);
+  const qrCode = renderQrCode(text);
   const words = shareToWords(share);
-  if (code === undefined && words === undefined)
+  if (qrCode === undefined && words === undefined)
     throw new ShareError('share', 'it is too long to print; encrypt the secret and share the encryption key instead');
   const { backupId, index, total } = share;
   return `<!doctype html>
@@ -23,7 +23,7 @@ export const renderSharePage = (share: Share, text: string): string => {
 <h1>Share ${index} of ${total}</h1>
 <p>This is ${shareSummary(share)}. Store it where no one else can read it.</p>
 <p>Holder: ______________________ Date: ______________</p>
-${code === undefined ? '' : `${code}\n<p>Scan this code, and save its text in a file.</p>`}
+${qrCode === undefined ? '' : `${qrCode}\n<p>Scan this code, and save its text in a file.</p>`}
 ${words === undefined ? '' : `<p>Or type these ${words.length} words into a file. Their first four letters are enough. If you type each word with its number, the order does not matter.</p>\n${renderWordList(words)}`}
 <p><code>isochron delivery check FILE</code> verifies the share, and <code>isochron delivery combine FILE … -o SECRET</code> recovers the secret.</p>
 </html>

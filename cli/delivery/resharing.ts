@@ -8,22 +8,14 @@ import { fingerprintOf } from '../../protocol/delivery/signed.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import type { Arguments, Handler } from '../arguments.ts';
 import type { Context } from '../command.ts';
+import { confirmRisk } from '../confirm.ts';
 import { exitCodes } from '../exitCodes.ts';
-import { confirmRisk } from '../terminal.ts';
 import { dateTimeText } from '../times.ts';
+import { connectServer, loadAdministratorKey, type ServerConnection } from './connection.ts';
 import { createDealer } from './dealing.ts';
 import { readSingleShare } from './files.ts';
-import {
-  connectServer,
-  formatBackupId,
-  loadAdministratorKey,
-  onlyArgument,
-  parseClientName,
-  parseRecipients,
-  type ServerConnection,
-} from './holders.ts';
+import { formatBackupId, onlyArgument, parseBackupId, parseClientName, parseRecipients } from './operands.ts';
 import { connectHolder } from './shares.ts';
-import { parseBackupId } from './status.ts';
 
 export const startReshare: Handler<'delivery'> = async (context, args) => {
   const backup_id = parseBackupId(onlyArgument(args, 'a backup id'));
@@ -57,8 +49,8 @@ interface ResharePlan {
 }
 
 /**
- * Signs the new holder list if an administrator key is available. It can also sign an unsigned resharing started by an
- * earlier version.
+ * Signs the new holder list if an administrator key is available. It can also sign an unsigned resharing started by
+ * 0.3 or earlier.
  */
 const signHolderSet = async (
   context: Context,
@@ -69,8 +61,8 @@ const signHolderSet = async (
 ): Promise<boolean> => {
   if (loadAdministratorKey(context, args, connection) === undefined) return false;
   const unsignedReshare = async (): Promise<ResharePlan | undefined> => {
-    const { reshare: running } = await connection.ask('delivery.secret', () => ({ backup_id: backupId }));
-    return running?.signed === false ? running : undefined;
+    const { reshare: activeReshare } = await connection.ask('delivery.secret', () => ({ backup_id: backupId }));
+    return activeReshare?.signed === false ? activeReshare : undefined;
   };
   const { threshold, to } = (plan.threshold === undefined ? await unsignedReshare() : plan) ?? {};
   if (threshold === undefined || to === undefined) return false;
@@ -83,7 +75,7 @@ const holderText = ({ clientId, publicKey, standing }: HolderKey): string =>
   `${clientId} (${fingerprintOf(publicKey)}${standing === 'signed' ? '' : ', whose earlier signature is vouched for only by the validators'})`;
 
 const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
-  const { next_backup_id: next, state, taken = [], refused = [], threshold, to = [] } = reply;
+  const { next_backup_id: nextBackupId, state, taken = [], refused = [], threshold, to = [] } = reply;
   const { from = [], needed = 0, unproven = [] } = reply;
   const problems = refused.map((name) => `the contribution from ${name} does not match ${name}'s share`);
   if (unproven.length > 0)
@@ -92,18 +84,18 @@ const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
     );
   if (state === 'replaced')
     return [
-      `this backup was replaced by ${next}. Its old shares can still recover the secret, so all holders should delete them`,
+      `this backup was replaced by ${nextBackupId}. Its old shares can still recover the secret, so all holders should delete them`,
       ...problems,
     ].join('\n');
   if (state === 'cancelled')
-    return next === undefined
+    return nextBackupId === undefined
       ? 'resharing cancelled'
-      : `resharing cancelled; holders who received a share of backup ${next} should delete it`;
+      : `resharing cancelled; holders who received a share of backup ${nextBackupId} should delete it`;
   const summary = `new shares for ${to.join(', ')}, any ${threshold} of which can recover the secret`;
   if (state === 'delivering')
     return [
       `${summary}. Each holder downloads their share with:`,
-      `  isochron delivery request ${next} --as <key> --server <url> -o <file>`,
+      `  isochron delivery request ${nextBackupId} --as <key> --server <url> -o <file>`,
       'The old shares remain current until all new holders have confirmed theirs.',
       ...problems,
     ].join('\n');
@@ -144,7 +136,7 @@ export const contributeParts: Handler<'delivery'> = async (context, args) => {
   return exitCodes.ok;
 };
 
-/** Signs a resharing started by an earlier version, using the administrator key in the cluster directory. */
+/** Signs a resharing started by 0.3 or earlier, using the administrator key in the cluster directory. */
 const signPendingReshare = async (context: Context, args: Arguments<'delivery'>, backupId: string): Promise<void> => {
   const connection = await connectServer(context);
   await signHolderSet(context, args, connection, backupId, { threshold: undefined, to: [] });
@@ -160,8 +152,8 @@ export const verifyHolders: Handler<'delivery'> = async (context, args) => {
   const reply = await ask('delivery.verify', () => request);
   const { output } = context;
   output.result(reply, () => {
-    const waiting = reply.waiting === 0 ? '' : `; not yet delivered: ${reply.waiting}`;
-    return `proofs requested: ${reply.asked}${waiting}`;
+    const waitingNote = reply.waiting === 0 ? '' : `; not yet delivered: ${reply.waiting}`;
+    return `proofs requested: ${reply.asked}${waitingNote}`;
   });
   output.message('each holder responds with: isochron delivery confirm <share> --as <key> --server <url>');
   return exitCodes.ok;

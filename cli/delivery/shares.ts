@@ -28,8 +28,9 @@ import type { Context } from '../command.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { caFileOf } from '../loginOptions.ts';
 import { askNewPassphrase, askPassphrase } from '../passphrase.ts';
+import { connectServer } from './connection.ts';
 import { assertNotExists, isPipe, readAndParse, readSingleShare, requireOutputPath, writeSecret } from './files.ts';
-import { connectServer, onlyArgument } from './holders.ts';
+import { onlyArgument, parseBackupId } from './operands.ts';
 import { renderSharePage } from './paper.ts';
 
 // ── The key ─────────────────────────────────────────────────────────────────
@@ -37,14 +38,14 @@ import { renderSharePage } from './paper.ts';
 /** Generates a key, or prints the public key of an existing one. */
 export const generateOrPrintKey: Handler<'delivery'> = async (context, args) => {
   const { output, random } = context;
-  const lineOf = (secret: Uint8Array): string => {
+  const announcePublicKey = (secret: Uint8Array): string => {
     const publicKey = openCurve().publicKey(secret);
     output.message(`fingerprint ${fingerprintOf(publicKey)}`);
     return publicKeyToLine(publicKey);
   };
   if (args.operands.length > 0) {
     const file = resolve(context.cwd, onlyArgument(args, 'a key file'));
-    const line = lineOf((await readKey(context, file)).secret);
+    const line = announcePublicKey((await readKey(context, file)).secret);
     output.result({ key: line, file }, () => line);
     return exitCodes.ok;
   }
@@ -55,7 +56,7 @@ export const generateOrPrintKey: Handler<'delivery'> = async (context, args) => 
   const encryption =
     passphrase === undefined ? undefined : { passphrase, random: (length: number) => random.bytes(length) };
   writeSecret(file, keyToText({ clientId: '', cluster: '', secret, validators: [] }, encryption));
-  const line = lineOf(secret);
+  const line = announcePublicKey(secret);
   output.result({ key: line, file }, () => line);
   output.message(
     'send this line to the operator who registers you, and compare the fingerprint over another channel, such as by phone',
@@ -118,7 +119,7 @@ const clusterClientOptions = async (context: Context, holderKey: DeliveryKey): P
 
 const endpointTransport = ({ cwd, globals }: Context, args: Arguments<'delivery'>, servers: readonly string[]) => {
   const caFile = caFileOf(globals, args);
-  const trust = caFile === undefined ? {} : { ca: readText(resolve(cwd, caFile)) };
+  const tlsOptions = caFile === undefined ? {} : { ca: readText(resolve(cwd, caFile)) };
   const [first = ''] = servers;
   const isGrpc = first.startsWith('grpc');
   for (const server of servers) {
@@ -129,24 +130,23 @@ const endpointTransport = ({ cwd, globals }: Context, args: Arguments<'delivery'
   return isGrpc
     ? overGrpc(
         servers.map((server) => server.replace('grpc', 'http')),
-        trust,
+        tlsOptions,
       )
-    : overRest(servers, trust);
+    : overRest(servers, tlsOptions);
 };
 
 export const requestShare: Handler<'delivery'> = async (context, args) => {
   const { output, signal } = context;
-  const backupId = onlyArgument(args, 'a backup id').toLowerCase();
-  if (!/^[0-9a-f]{32}$/.test(backupId)) throw new UsageError(`expected a backup id (32 hex digits), got '${backupId}'`);
+  const backupId = parseBackupId(onlyArgument(args, 'a backup id'));
   const file = requireOutputPath(context, args);
-  const stored = readSavedShare(file, backupId);
-  if (stored === undefined) assertNotExists(file);
+  const savedShare = readSavedShare(file, backupId);
+  if (savedShare === undefined) assertNotExists(file);
   const client = await connectHolder(context, args);
   const save = (share: Share): void => writeSecret(file, `${shareToText(share)}\n`);
   const { deliveryId, share } =
-    stored === undefined
+    savedShare === undefined
       ? await client.receive(backupId, save, signal)
-      : { deliveryId: await client.prove(stored, signal), share: stored };
+      : { deliveryId: await client.prove(savedShare, signal), share: savedShare };
   rememberSystemKey(context, args, client);
   output.result({ delivery_id: deliveryId, ...toShareJson(share), file }, () => `${file}: ${shareSummary(share)}`);
   return exitCodes.ok;
@@ -219,11 +219,11 @@ const readShares = (cwd: string, names: readonly string[]) => {
   for (const name of names) {
     try {
       const file = resolve(cwd, name);
-      const found = sharesFromText(readText(file));
-      for (const [at, parsed] of found.entries()) {
-        const place = found.length === 1 ? '' : `entry ${at + 1} of ${found.length}`;
+      const entries = sharesFromText(readText(file));
+      for (const [index, parsed] of entries.entries()) {
+        const location = entries.length === 1 ? '' : `entry ${index + 1} of ${entries.length}`;
         if (isIntact(parsed)) shares.push({ name, share: parsed });
-        else failures.push(new FileError(file, place, parsed.message, parsed));
+        else failures.push(new FileError(file, location, parsed.message, parsed));
       }
     } catch (error) {
       if (!(error instanceof IsochronError)) throw error;
@@ -261,15 +261,15 @@ export const printShare: Handler<'delivery'> = async (context, args) => {
 /** Returns the distinct shares of the only backup that has enough of them, or undefined if none or several do. */
 const sufficientShares = (candidates: readonly NamedShare[]): readonly NamedShare[] | undefined => {
   const backups = new Map<string, Map<number, NamedShare>>();
-  for (const one of candidates) {
-    const { backupId, index } = one.share;
-    const distinct = backups.get(backupId) ?? new Map<number, NamedShare>();
-    if (!distinct.has(index)) backups.set(backupId, distinct.set(index, one));
+  for (const candidate of candidates) {
+    const { backupId, index } = candidate.share;
+    const sharesByIndex = backups.get(backupId) ?? new Map<number, NamedShare>();
+    if (!sharesByIndex.has(index)) backups.set(backupId, sharesByIndex.set(index, candidate));
   }
-  const complete = [...backups.values()]
-    .map((distinct) => [...distinct.values()])
+  const completeSets = [...backups.values()]
+    .map((sharesByIndex) => [...sharesByIndex.values()])
     .filter((shares) => shares.every(({ share }) => shares.length >= share.threshold));
-  return complete.length === 1 ? complete[0] : undefined;
+  return completeSets.length === 1 ? completeSets[0] : undefined;
 };
 
 /**
@@ -280,16 +280,16 @@ export const combine: Handler<'delivery'> = async (context, args) => {
   const { cwd, output } = context;
   const file = requireOutputPath(context, args);
   const { failures, shares } = readShares(cwd, shareFileArguments(args));
-  const usable = sufficientShares(shares);
-  if (usable === undefined) throwLast(output, failures);
-  const used = usable ?? shares;
+  const sufficientSet = sufficientShares(shares);
+  if (sufficientSet === undefined) throwLast(output, failures);
+  const usedShares = sufficientSet ?? shares;
   const secret = await combineShares(
-    used.map(({ share }) => share),
-    (at) => used[at]?.name ?? '',
+    usedShares.map(({ share }) => share),
+    (index) => usedShares[index]?.name ?? '',
   );
   for (const { message } of failures) output.warn(`skipped ${message}`);
-  for (const { name, share } of shares.filter((one) => !used.includes(one))) {
-    const isDuplicate = share.backupId === used[0]?.share.backupId;
+  for (const { name, share } of shares.filter((candidate) => !usedShares.includes(candidate))) {
+    const isDuplicate = share.backupId === usedShares[0]?.share.backupId;
     output.warn(`skipped ${name}: ${isDuplicate ? 'it is a duplicate' : `it belongs to backup ${share.backupId}`}`);
   }
   writeSecret(file, secret);

@@ -1,7 +1,6 @@
 /** `isochron delivery status|holders` show the progress of deliveries and who holds shares. */
 
 import { askVerb } from '../../bus/requester.ts';
-import { UsageError } from '../../cluster/errors.ts';
 import { deliveriesListedMax } from '../../protocol/delivery/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import type { Handler } from '../arguments.ts';
@@ -11,7 +10,8 @@ import type { Colour } from '../output.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
 import { dateTimeText } from '../times.ts';
-import { connectServer, onlyArgument, parseClientName, type ServerConnection } from './holders.ts';
+import { connectServer, type ServerConnection } from './connection.ts';
+import { onlyArgument, parseBackupId, parseClientName } from './operands.ts';
 
 type Filter = Pick<VerbRequest<'delivery.list'>, 'status' | 'overdue'>;
 
@@ -27,10 +27,11 @@ const noFilter: readonly Filter[] = [{}];
 
 export const status: Handler<'delivery'> = async (context, args) => {
   const [id] = args.operands;
-  const idOf = (): string => parseBackupId(onlyArgument(args, 'a delivery id or backup id'), 'a delivery or a backup');
+  const parseId = (): string =>
+    parseBackupId(onlyArgument(args, 'a delivery id or backup id'), 'a delivery or a backup');
   const { client, state } = args;
   const selection = {
-    ...(id === undefined ? {} : { id: idOf() }),
+    ...(id === undefined ? {} : { id: parseId() }),
     ...(client === undefined ? {} : { client_id: parseClientName(client) }),
   };
   const { ask } = await connectServer(context);
@@ -38,40 +39,35 @@ export const status: Handler<'delivery'> = async (context, args) => {
   for (const filter of state === undefined ? noFilter : filters[state]) {
     let before: number | undefined;
     do {
-      const from = {
+      const paging = {
         ...(before === undefined ? {} : { before }),
         ...(args.all ? { limit: deliveriesListedMax } : {}),
       };
-      const page = await ask('delivery.list', () => ({ ...selection, ...filter, ...from }));
+      const page = await ask('delivery.list', () => ({ ...selection, ...filter, ...paging }));
       pages.push(page);
       before = args.all ? page.next : undefined;
     } while (before !== undefined);
   }
-  const last = pages.at(-1);
+  const lastPage = pages.at(-1);
   const deliveries = pages.flatMap((page) => page.deliveries);
   const isComplete = args.all || pages.every(({ next }) => next === undefined);
   const { output } = context;
   const names = Object.assign({}, ...pages.map((page) => page.names));
-  output.result({ ...last, deliveries, names }, () => {
+  output.result({ ...lastPage, deliveries, names }, () => {
     if (deliveries.length === 0) return 'no deliveries';
     const columns = deliveryColumns(names);
     const hasProofs = deliveries.some(({ asked_at, proven_at }) => (asked_at ?? proven_at) !== undefined);
     const lines = tableLines(hasProofs ? [...columns, proofColumn] : columns, deliveries, output);
-    return [...lines, ...(last?.history ? ['', ...tableLines(historyColumns, last.history, output)] : [])].join('\n');
+    return [...lines, ...(lastPage?.history ? ['', ...tableLines(historyColumns, lastPage.history, output)] : [])].join(
+      '\n',
+    );
   });
   if (!isComplete) output.message(`showing the newest ${deliveries.length}; use --all for the full list`);
-  if (id === undefined && last !== undefined) output.message(summaryOf(last));
+  if (id === undefined && lastPage !== undefined) output.message(totalsText(lastPage));
   return exitCodes.ok;
 };
 
-/** @throws UsageError */
-export const parseBackupId = (text: string, what = 'a backup'): string => {
-  const id = text.toLowerCase();
-  if (!/^[0-9a-f]{32}$/.test(id)) throw new UsageError(`expected ${what} id (32 hex digits), got '${text}'`);
-  return id;
-};
-
-const summaryOf = ({ counts: { PENDING, DELIVERED, CONFIRMED, FAILED }, overdue = 0 }: Reply): string =>
+const totalsText = ({ counts: { PENDING, DELIVERED, CONFIRMED, FAILED }, overdue = 0 }: Reply): string =>
   `total: ${PENDING + DELIVERED} waiting, ${CONFIRMED} confirmed, ${FAILED} failed; ${overdue} proofs overdue`;
 
 type Reply = VerbReply<'delivery.list'>;
@@ -112,11 +108,11 @@ const isProofPending = ({ asked_at, proven_at = 0 }: ListedDelivery): boolean =>
 /** This column appears only if a proof was requested or given. */
 const proofColumn: TableColumn<ListedDelivery> = {
   title: 'PROOF',
-  text: (one) => {
-    if (isProofPending(one)) return `requested ${dateTimeText(one.asked_at ?? 0)}`;
-    return one.proven_at === undefined ? '-' : `received ${dateTimeText(one.proven_at)}`;
+  text: (delivery) => {
+    if (isProofPending(delivery)) return `requested ${dateTimeText(delivery.asked_at ?? 0)}`;
+    return delivery.proven_at === undefined ? '-' : `received ${dateTimeText(delivery.proven_at)}`;
   },
-  colour: (one) => (isProofPending(one) ? 'yellow' : undefined),
+  colour: (delivery) => (isProofPending(delivery) ? 'yellow' : undefined),
 };
 
 type Step = NonNullable<Reply['history']>[number];
@@ -131,10 +127,10 @@ const historyColumns: readonly TableColumn<Step>[] = [
 // ── Holders ─────────────────────────────────────────────────────────────────
 
 export const showHolders: Handler<'delivery'> = async (context) => {
-  const found = await fetchAllHolders(await connectServer(context));
+  const holders = await fetchAllHolders(await connectServer(context));
   const { output } = context;
-  output.result({ holders: found }, () =>
-    found.length === 0 ? 'no holders' : tableLines(holderColumns, found, output).join('\n'),
+  output.result({ holders }, () =>
+    holders.length === 0 ? 'no holders' : tableLines(holderColumns, holders, output).join('\n'),
   );
   return exitCodes.ok;
 };
@@ -142,25 +138,25 @@ export const showHolders: Handler<'delivery'> = async (context) => {
 type Holder = VerbReply<'delivery.holders'>['holders'][number];
 
 const fetchAllHolders = async ({ ask }: Pick<ServerConnection, 'ask'>): Promise<readonly Holder[]> => {
-  const found: Holder[] = [];
+  const holders: Holder[] = [];
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const from = after === '' ? {} : { after };
-    const page: VerbReply<'delivery.holders'> = await ask('delivery.holders', () => from);
-    found.push(...page.holders);
+    const paging = after === '' ? {} : { after };
+    const page: VerbReply<'delivery.holders'> = await ask('delivery.holders', () => paging);
+    holders.push(...page.holders);
     after = page.next;
   }
-  return found;
+  return holders;
 };
 
 /** Returns the holders who receive no new shares because a former administrator signed their keys. */
 export const holdersToConfirm = async (context: Context): Promise<readonly string[]> => {
   const connection = await connectServer(context);
   const { bus, names } = connection;
-  const isUsed = async (name: string): Promise<boolean> =>
+  const hasDeliveries = async (name: string): Promise<boolean> =>
     (await askVerb(bus, name, 'actor.snapshot', { id: `${name}/deliveries` })).value !== 'idle';
-  const found = await Promise.allSettled(names.map(isUsed));
-  if (found.every((one) => one.status === 'fulfilled' && !one.value)) return [];
-  return (await fetchAllHolders(connection)).filter((one) => one.is_former).map((one) => one.client_id);
+  const usageResults = await Promise.allSettled(names.map(hasDeliveries));
+  if (usageResults.every((result) => result.status === 'fulfilled' && !result.value)) return [];
+  return (await fetchAllHolders(connection)).filter((holder) => holder.is_former).map((holder) => holder.client_id);
 };
 
 const keyStatusLabels: Readonly<Record<Holder['state'], string>> = {

@@ -33,7 +33,7 @@ import { openStore } from '../../storage/sqlite/store.ts';
 import { openTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { commandOnNode } from '../healthReport.ts';
-import { type CheckResult, fail, ok, warn } from './machine.ts';
+import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 
 const dayMs = 24 * 3_600_000;
 /** `doctor` warns if the membership expires within this time. */
@@ -69,7 +69,7 @@ export const directoryChecks = async (
     ...clusterThresholdCheck(files),
     clusterSecretsCheck(files, locallyRunningNodes(files)),
     diskCheck(dir),
-    ...(reachableUrl !== undefined && isServerOf(files, reachableUrl) ? [] : await portChecks(files)),
+    ...(reachableUrl !== undefined && isClusterServer(files, reachableUrl) ? [] : await portChecks(files)),
   ];
 };
 
@@ -120,13 +120,13 @@ const certificatesCheck = (files: ClusterFiles): readonly CheckResult[] => {
 /** Warns when the list of revoked keys approaches its limit. */
 const revokedCheck = (files: ClusterFiles): readonly CheckResult[] => {
   const { envelope, snapshot } = orUndefined(() => readClusterMembership(files)) ?? {};
-  const revoked = snapshot?.revoked?.length ?? 0;
+  const revokedCount = snapshot?.revoked?.length ?? 0;
   // The membership is distributed in one message, so members and revoked keys share its size limit.
   const bytesLeft = messageBytesMax - JSON.stringify(envelope ?? '').length;
-  const max = Math.min(revokedKeysMax, revoked + Math.floor(bytesLeft / revokedKeyBytes));
-  if (revoked < 0.7 * max) return [];
-  const handOver = commandText(['membership', 'hand-over', '--dir', files.dir]);
-  return [warn('revoked keys', `${revoked} of at most ${max}; trim the list with: ${handOver}`)];
+  const capacity = Math.min(revokedKeysMax, revokedCount + Math.floor(bytesLeft / revokedKeyBytes));
+  if (revokedCount < 0.7 * capacity) return [];
+  const handOverCommand = commandText(['membership', 'hand-over', '--dir', files.dir]);
+  return [warn('revoked keys', `${revokedCount} of at most ${capacity}; trim the list with: ${handOverCommand}`)];
 };
 
 /** A NATS message is limited to 1 MiB, part of which is needed for framing. */
@@ -137,21 +137,21 @@ const revokedKeyBytes = 79;
 /** Warns if a backup exists but predates the current membership. */
 const backupCheck = (files: ClusterFiles): readonly CheckResult[] => {
   const { snapshot } = orUndefined(() => readClusterMembership(files)) ?? {};
-  const last = snapshot && findOutdatedBackup(files.dir, snapshot);
-  if (last === undefined) return [];
-  const backupCommand = commandText(['backup', last.file, '--dir', files.dir]);
+  const lastBackup = snapshot && findOutdatedBackup(files.dir, snapshot);
+  if (lastBackup === undefined) return [];
+  const backupCommand = commandText(['backup', lastBackup.file, '--dir', files.dir]);
   return [
     warn(
       'backup',
-      `the membership has changed since the last backup (${last.madeAt.slice(0, 10)}); update it with: ${backupCommand}`,
+      `the membership has changed since the last backup (${lastBackup.madeAt.slice(0, 10)}); update it with: ${backupCommand}`,
     ),
   ];
 };
 
 const keysCheck = async (dir: string): Promise<CheckResult> => {
   const keys = await listKeyFiles(dir);
-  const broken = keys.find(({ problem }) => problem !== null);
-  if (broken !== undefined) return fail('keys', broken.problem ?? broken.file);
+  const brokenKey = keys.find(({ problem }) => problem !== null);
+  if (brokenKey !== undefined) return fail('keys', brokenKey.problem ?? brokenKey.file);
   const exposedKeys = keys.filter((key) => !key.private).map(({ file, mode }) => `${file} (${mode})`);
   if (exposedKeys.length > 0)
     return fail('keys', `other users can read ${exposedKeys.join(', ')}; run chmod 600 on them`);
@@ -165,12 +165,12 @@ const nodeChecks = async (files: ClusterFiles, clock: Clock): Promise<readonly C
   // A mismatch is reported once by `membershipCheck` rather than for every node.
   const isConsistent = snapshot?.deltaTMs === parameters.epochDurationMs;
   const names = (snapshot?.members ?? []).map(({ name }) => name).filter((name) => existsSync(paths.node(name)));
-  const found = names.map(async (name) => [
+  const results = names.map(async (name) => [
     await nodeCheck(name, paths.node(name), isConsistent ? files : undefined),
     ...(await storeChecks(name, paths.node(name), clock)),
     ...socketCheck(name, paths.node(name)),
   ]);
-  return (await Promise.all(found)).flat();
+  return (await Promise.all(results)).flat();
 };
 
 /** Warns about former validators whose local directories show that they still know a cluster secret. */
@@ -178,14 +178,14 @@ const formerValidatorChecks = ({ dir, config }: ClusterFiles): readonly CheckRes
   const { membership, node, nodes } = clusterPaths(dir);
   const { snapshot } = orUndefined(() => readMembership(membership, config)) ?? {};
   if (snapshot === undefined) return [];
-  const isMember = (name: string): boolean => snapshot.members.some((one) => one.name === name);
-  const routeSecretOf = (name: string) => orUndefined(() => readServerFile(node(name)))?.routes.secret;
+  const isMember = (name: string): boolean => snapshot.members.some((member) => member.name === name);
+  const readRouteSecret = (name: string) => orUndefined(() => readServerFile(node(name)))?.routes.secret;
   const names = readdirSync(nodes);
-  const secrets = new Set(names.filter(isMember).map(routeSecretOf));
+  const secrets = new Set(names.filter(isMember).map(readRouteSecret));
   return names
     .filter((name) => !isMember(name))
     .flatMap((name) => {
-      const secret = routeSecretOf(name);
+      const secret = readRouteSecret(name);
       const isLocal = isLoopback(hostAndPort(config.nats.url).host);
       const knowsRouteSecret = !isLocal && secret !== undefined && secrets.has(secret);
       return [
@@ -215,16 +215,16 @@ const tryReadShareHeader = (dir: string) => orUndefined(() => readShareHeader(re
 const clusterThresholdCheck = (files: ClusterFiles): readonly CheckResult[] => {
   const { snapshot } = orUndefined(() => readClusterMembership(files)) ?? {};
   const dirs = snapshot?.members.map(({ name }) => clusterPaths(files.dir).node(name)) ?? [];
-  const holder = snapshot && dirs.find((dir) => hasShare(dir, snapshot));
-  if (holder === undefined) return [];
-  return thresholdCheck(tryReadShareHeader(holder), (words) => commandText([...words, '--dir', files.dir]));
+  const shareDir = snapshot && dirs.find((dir) => hasShare(dir, snapshot));
+  if (shareDir === undefined) return [];
+  return thresholdCheck(tryReadShareHeader(shareDir), (words) => commandText([...words, '--dir', files.dir]));
 };
 
 const thresholdCheck = (
   share: ReturnType<typeof tryReadShareHeader>,
-  commandOf: (words: readonly string[]) => string,
+  formatCommand: (words: readonly string[]) => string,
 ): readonly CheckResult[] => {
-  const advice = share && thresholdAdvice(share, commandOf);
+  const advice = share && thresholdAdvice(share, formatCommand);
   return advice === undefined ? [] : [warn('token threshold', advice)];
 };
 
@@ -258,27 +258,27 @@ const storeChecks = async (name: string, dir: string, clock: Clock): Promise<rea
   const { store, tables } = nodePaths(dir);
   const deliveries = tables(deliveryTablesName);
   const findDamage = async (): Promise<string | undefined> => {
-    const opened = openTables(deliveries, { clock, schema: deliverySchema });
-    return opened.findDamage().finally(() => opened.close());
+    const database = openTables(deliveries, { clock, schema: deliverySchema });
+    return database.findDamage().finally(() => database.close());
   };
   const openOnce = async (): Promise<undefined> => {
     openStore(store).close();
   };
-  const found = [
+  const results = [
     await fileCheck(`${name} store`, store, openOnce),
     await fileCheck(`${name} deliveries`, deliveries, findDamage),
   ];
-  return found.flat();
+  return results.flat();
 };
 
-const fileCheck = async (check: string, file: string, findDamage: () => Promise<string | undefined>) => {
+const fileCheck = async (checkName: string, file: string, findDamage: () => Promise<string | undefined>) => {
   if (!existsSync(file)) return [];
   try {
     const damage = await findDamage();
-    return [damage === undefined ? ok(check, 'intact') : fail(check, `${file}: ${damage}`)];
+    return [damage === undefined ? ok(checkName, 'intact') : fail(checkName, `${file}: ${damage}`)];
   } catch (error) {
-    if (error instanceof IsochronError && error.code === 'STORE_LOCKED') return [ok(check, 'in use by its node')];
-    return [fail(check, messageOf(error))];
+    if (error instanceof IsochronError && error.code === 'STORE_LOCKED') return [ok(checkName, 'in use by its node')];
+    return [fail(checkName, messageOf(error))];
   }
 };
 
@@ -298,14 +298,17 @@ export const locallyRunningNodes = ({ dir }: Pick<ClusterFiles, 'dir'>): readonl
 };
 
 /** Checks where the system and administrator keys are stored. They belong on an admin workstation that runs no node. */
-const clusterSecretsCheck = ({ dir, config }: ClusterFiles, running: readonly string[]): CheckResult => {
+const clusterSecretsCheck = ({ dir, config }: ClusterFiles, runningNodes: readonly string[]): CheckResult => {
   const localKeys = (['system', 'admin'] as const).filter((name) => existsSync(clusterPaths(dir).key(name)));
   if (localKeys.length === 0) return ok('admin keys', 'stored elsewhere');
   const detail = `${localKeys.map((name) => `keys/${name}.nk`).join(' and ')} ${localKeys.length === 1 ? 'is' : 'are'} here`;
   if (config.preset !== 'field') return ok('admin keys', `${detail}, which is fine for a lab`);
-  const [first] = running;
-  if (first === undefined) return ok('admin keys', `${detail}, and no node is running on this machine`);
-  return warn('admin keys', `${detail}, but ${first} is running on this machine; move them to an admin workstation`);
+  const [runningNode] = runningNodes;
+  if (runningNode === undefined) return ok('admin keys', `${detail}, and no node is running on this machine`);
+  return warn(
+    'admin keys',
+    `${detail}, but ${runningNode} is running on this machine; move them to an admin workstation`,
+  );
 };
 
 const diskCheck = (dir: string): CheckResult => {
@@ -315,12 +318,13 @@ const diskCheck = (dir: string): CheckResult => {
   return free < freeBytesMin ? warn('disk', `${text}: stores and logs may soon fill the disk`) : ok('disk', text);
 };
 
-const isServerOf = ({ config }: ClusterFiles, url: string): boolean => {
-  const other = hostAndPort(url);
+const isClusterServer = ({ config }: ClusterFiles, url: string): boolean => {
+  const target = hostAndPort(url);
   return [config.nats.url, ...(config.nats.servers ?? [])]
     .map(hostAndPort)
     .some(
-      ({ host, port }) => port === other.port && (host === other.host || (isLoopback(host) && isLoopback(other.host))),
+      ({ host, port }) =>
+        port === target.port && (host === target.host || (isLoopback(host) && isLoopback(target.host))),
     );
 };
 
@@ -330,13 +334,13 @@ const debianServerPort = 4222;
 const portChecks = async ({ config }: ClusterFiles): Promise<readonly CheckResult[]> => {
   const { host, port } = hostAndPort(config.nats.url);
   if (!isLoopback(host)) return [];
-  const others = (config.nats.servers ?? []).map((url) => hostAndPort(url).port);
+  const serverPorts = (config.nats.servers ?? []).map((url) => hostAndPort(url).port);
   const { websocketPort } = config.nats;
-  const ports = new Set([port, ...others, ...(websocketPort === undefined ? [] : [websocketPort])]);
-  const check = async (one: number): Promise<CheckResult> => {
-    if (await isPortFree(one)) return ok(`port ${one}`, 'free');
-    const hint = one === debianServerPort ? `. ${debianServerHint}` : '';
-    return fail(`port ${one}`, `in use by another process; change nats in isochron.json${hint}`);
+  const ports = new Set([port, ...serverPorts, ...(websocketPort === undefined ? [] : [websocketPort])]);
+  const check = async (portNumber: number): Promise<CheckResult> => {
+    if (await isPortFree(portNumber)) return ok(`port ${portNumber}`, 'free');
+    const hint = portNumber === debianServerPort ? `. ${debianServerHint}` : '';
+    return fail(`port ${portNumber}`, `in use by another process; change nats in isochron.json${hint}`);
   };
   return Promise.all([...ports].map(check));
 };

@@ -11,8 +11,9 @@ import { isAwaitingMembership, readJoinRequest } from '../../cluster/membership/
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Context } from '../command.ts';
 import { askNodeForReport, commandOnNode, pollUntilSettled } from '../healthReport.ts';
+import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { nodeDirectoryChecks } from './directory.ts';
-import { type CheckResult, fail, machineChecks, ok, warn } from './machine.ts';
+import { machineChecks } from './machine.ts';
 import { componentChecks } from './nodes.ts';
 import { nodeStorageChecks } from './storage.ts';
 
@@ -23,16 +24,16 @@ export const localNodeChecks = async (context: Context, dir: string): Promise<re
   } catch (error) {
     return [...(await machineChecks(context, 0)), fail('isochron.json', messageOf(error))];
   }
-  const servers = existsSync(serverFilePath(dir)) ? (config.nats.servers?.length ?? 1) : 0;
+  const serverCount = existsSync(serverFilePath(dir)) ? (config.nats.servers?.length ?? 1) : 0;
   const commonChecks = [
-    ...(await machineChecks(context, servers)),
+    ...(await machineChecks(context, serverCount)),
     ok('isochron.json', `${config.name} of cluster ${config.cluster}, preset ${config.preset}`),
   ];
   if (isAwaitingMembership(dir)) {
-    const add = `isochron membership add ${readJoinRequest(dir)}`;
+    const addCommand = `isochron membership add ${readJoinRequest(dir)}`;
     return [
       ...commonChecks,
-      warn('membership', `${config.name} is not a member yet; an administrator can add it with: ${add}`),
+      warn('membership', `${config.name} is not a member yet; an administrator can add it with: ${addCommand}`),
     ];
   }
   return [

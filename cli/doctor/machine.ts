@@ -12,30 +12,16 @@ import { openStore } from '../../storage/sqlite/store.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { Context } from '../command.ts';
-
-export type CheckStatus = 'ok' | 'warn' | 'fail';
-
-export interface CheckResult {
-  readonly name: string;
-  readonly status: CheckStatus;
-  /** The finding. For `warn` and `fail`, it also says what to do. */
-  readonly detail: string;
-}
-
-export const ok = (name: string, detail: string): CheckResult => ({ name, status: 'ok', detail });
-
-export const warn = (name: string, detail: string): CheckResult => ({ name, status: 'warn', detail });
-
-export const fail = (name: string, detail: string): CheckResult => ({ name, status: 'fail', detail });
+import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 
 /**
  * The minimum tested version of each Node.js release line, as in `engines` in package.json. Later lines are supported
  * too.
  */
-const nodeVersionsMin: readonly (readonly [major: number, minor: number])[] = [
-  [20, 19],
-  [22, 12],
-  [24, 0],
+const nodeVersionsMin = [
+  { major: 20, minor: 19 },
+  { major: 22, minor: 12 },
+  { major: 24, minor: 0 },
 ];
 
 /** Older servers lack nkeys over WebSockets or reply permissions. */
@@ -54,13 +40,13 @@ const plausibleTimeMinMs = Date.UTC(2025, 0, 1);
 
 const plausibleTimeMaxMs = Date.UTC(2100, 0, 1);
 
-/** @param servers the number of servers in the cluster, or 0 if none of them runs on this machine */
+/** @param serverCount the number of servers in the cluster, or 0 if none of them runs on this machine */
 export const machineChecks = async (
   { clock, env }: Pick<Context, 'clock' | 'env'>,
-  servers = 1,
+  serverCount = 1,
 ): Promise<readonly CheckResult[]> => [
   nodeVersionCheck(process.version.slice(1)),
-  await natsServerCheck(env, servers),
+  await natsServerCheck(env, serverCount),
   await clockCheck(clock),
   stateDirectoryCheck(stateDirectory(env)),
   ...sqliteCheck(),
@@ -78,25 +64,25 @@ const sqliteCheck = (): readonly CheckResult[] => {
 
 export const nodeVersionCheck = (version: string): CheckResult => {
   const [major = 0, minor = 0] = version.split('.').map(Number);
-  if (major > 24 || nodeVersionsMin.some((line) => major === line[0] && minor >= line[1]))
+  if (major > 24 || nodeVersionsMin.some((line) => major === line.major && minor >= line.minor))
     return ok('node', `v${version}`);
-  const install = `install Node ${nodeVersionsMin.map((line) => line.join('.')).join(', ')} or newer`;
-  return major > 20 ? warn('node', `v${version} is not tested; ${install}`) : fail('node', `v${version}; ${install}`);
+  const advice = `install Node ${nodeVersionsMin.map((line) => `${line.major}.${line.minor}`).join(', ')} or newer`;
+  return major > 20 ? warn('node', `v${version} is not tested; ${advice}`) : fail('node', `v${version}; ${advice}`);
 };
 
-const natsServerCheck = async (env: Context['env'], servers: number): Promise<CheckResult> => {
-  if (servers === 0) return ok('nats-server', "not needed here: the cluster's servers run on other machines");
+const natsServerCheck = async (env: Context['env'], serverCount: number): Promise<CheckResult> => {
+  if (serverCount === 0) return ok('nats-server', "not needed here: the cluster's servers run on other machines");
   try {
     const binary = findNatsServer(env);
     const { stdout } = await promisify(execFile)(binary, ['--version'], { timeout: versionTimeoutMs });
-    return serverVersionCheck(binary, stdout, servers);
+    return serverVersionCheck(binary, stdout, serverCount);
   } catch (error) {
     return fail('nats-server', messageOf(error));
   }
 };
 
 /** @param text the output of `nats-server --version` */
-export const serverVersionCheck = (binary: string, text: string, servers = 1): CheckResult => {
+export const serverVersionCheck = (binary: string, text: string, serverCount = 1): CheckResult => {
   const version = /v(\d+\.\d+\.\d+)/.exec(text)?.[1];
   if (version === undefined) return warn('nats-server', `${binary} does not report its version`);
   if (!isAtLeast(version, serverVersionMin))
@@ -104,19 +90,22 @@ export const serverVersionCheck = (binary: string, text: string, servers = 1): C
   if (isAtLeast(version, replicatedVersionMin))
     return ok('nats-server', `${binary} v${version} (supports any number of servers)`);
   const advice = `supports one or two servers; for three, install ${replicatedVersionMin.join('.')} or newer`;
-  const isEnough = servers < replicatedServersMin;
-  return (isEnough ? ok : warn)('nats-server', `${binary} v${version} (${advice})`);
+  const isSufficient = serverCount < replicatedServersMin;
+  return (isSufficient ? ok : warn)('nats-server', `${binary} v${version} (${advice})`);
 };
 
 /** Checks that the wall clock is set and is not being stepped, which would make epochs jump. */
 const clockCheck = async (clock: Clock): Promise<CheckResult> => {
   const first = readClocks(clock);
-  const shown = new Date(first.wallMs).toISOString();
+  const wallTimeText = new Date(first.wallMs).toISOString();
   if (first.wallMs < plausibleTimeMinMs || first.wallMs > plausibleTimeMaxMs)
-    return fail('clock', `shows ${shown}; set it with NTP or by hand, because memberships and beacons are timestamped`);
+    return fail(
+      'clock',
+      `shows ${wallTimeText}; set it with NTP or by hand, because memberships and beacons are timestamped`,
+    );
   await delay(clock, clockSampleMs);
   const second = readClocks(clock);
-  const jumpedMs = Math.abs(second.aheadMs - first.aheadMs) - Math.max(first.pausedMs, second.pausedMs);
+  const jumpedMs = Math.abs(second.offsetMs - first.offsetMs) - Math.max(first.pausedMs, second.pausedMs);
   if (jumpedMs > clockDriftMsMax)
     return warn('clock', `jumped by ${jumpedMs.toFixed(1)} ms during the check; is another process setting it?`);
   return ok('clock', `local time is ${new Date(second.wallMs).toISOString()}`);
@@ -127,22 +116,22 @@ const clockCheck = async (clock: Clock): Promise<CheckResult> => {
  * jump.
  */
 const readClocks = (clock: Clock) => {
-  const before = clock.elapsed();
+  const startMs = clock.elapsed();
   const wallMs = clock.now();
-  return { wallMs, aheadMs: wallMs - before, pausedMs: clock.elapsed() - before };
+  return { wallMs, offsetMs: wallMs - startMs, pausedMs: clock.elapsed() - startMs };
 };
 
 /** Checks that the state directory, or its nearest existing ancestor, is writable. */
 const stateDirectoryCheck = (directory: string): CheckResult => {
-  let existing = directory;
-  while (!existsSync(existing)) existing = dirname(existing);
+  let existingAncestor = directory;
+  while (!existsSync(existingAncestor)) existingAncestor = dirname(existingAncestor);
   try {
-    accessSync(existing, constants.W_OK);
+    accessSync(existingAncestor, constants.W_OK);
     return ok('state folder', directory);
   } catch {
     return fail(
       'state folder',
-      `${existing} is not writable: isochron up cannot register its cluster; set XDG_STATE_HOME`,
+      `${existingAncestor} is not writable: isochron up cannot register its cluster; set XDG_STATE_HOME`,
     );
   }
 };

@@ -8,17 +8,17 @@ import type { NodeView } from '../../cluster/status/view.ts';
 import type { HealthReport } from '../../protocol/health.ts';
 import type { Context } from '../command.ts';
 import { pollUntilSettled } from '../healthReport.ts';
-import { type CheckResult, fail, ok, warn } from './machine.ts';
+import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 
 export const componentChecks = (
   { components }: HealthReport,
-  commandOf: (words: readonly string[]) => string,
+  formatCommand: (words: readonly string[]) => string,
 ): readonly CheckResult[] =>
   components.flatMap(({ name, status, detail, findings }) => {
     if (status === 'ok') return ok(name, detail);
     if (status === 'unknown') return warn(name, `unknown: ${detail}`);
-    return findings.map((one) =>
-      (one.status === 'failed' ? fail : warn)(name, `${one.cause}; ${fixText(one.fix, commandOf)}`),
+    return findings.map((finding) =>
+      (finding.status === 'failed' ? fail : warn)(name, `${finding.cause}; ${fixText(finding.fix, formatCommand)}`),
     );
   });
 
@@ -27,8 +27,8 @@ export const nodesChecks = async (
   { connection, gatherer }: ClusterObserver,
 ): Promise<readonly CheckResult[]> => {
   const { view, ...report } = await pollUntilSettled(context, async () => {
-    const gathered = await gatherer.gather({ trees: true, elsewhere: true });
-    return { view: gathered, ...healthReportOf({ ...gathered, hostProcess: connection.record?.pid }) };
+    const clusterView = await gatherer.gather({ trees: true, elsewhere: true });
+    return { view: clusterView, ...healthReportOf({ ...clusterView, hostProcess: connection.record?.pid }) };
   });
   return [
     ...componentChecks(report, (words) => commandFor(context, connection.dir, words)),
@@ -40,8 +40,6 @@ export const nodesChecks = async (
 const actorWarnings = (nodes: readonly NodeView[]): readonly CheckResult[] =>
   nodes
     .flatMap(({ tree }) => (tree === undefined ? [] : flattenTree(tree)))
-    .flatMap((actor) => ({ actor, trouble: actorProblemOf(actor) }))
-    .sort((a, b) => (b.trouble?.rank ?? 0) - (a.trouble?.rank ?? 0))
-    .flatMap(({ actor, trouble: problem }) =>
-      problem === undefined ? [] : warn('actors', `${actor.id} ${problem.text}`),
-    );
+    .flatMap((actor) => ({ actor, problem: actorProblemOf(actor) }))
+    .sort((a, b) => (b.problem?.rank ?? 0) - (a.problem?.rank ?? 0))
+    .flatMap(({ actor, problem }) => (problem === undefined ? [] : warn('actors', `${actor.id} ${problem.text}`)));

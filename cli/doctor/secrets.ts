@@ -7,7 +7,7 @@ import type { OperatorConnection } from '../../cluster/connect.ts';
 import { messageOf } from '../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles, readMembership } from '../../cluster/files/clusterFiles.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { type CheckResult, ok, warn } from './machine.ts';
+import { type CheckResult, ok, warn } from './checkResult.ts';
 
 const timeout = { timeoutMs: 5_000 };
 
@@ -25,19 +25,22 @@ const sealingCheck = (dir: string): readonly CheckResult[] => {
   const paths = clusterPaths(dir);
   const { snapshot } = readMembership(paths.membership, readClusterFiles(dir).config);
   if (snapshot.settings?.parameters.onlySealedSecrets === true) return [];
-  const renew = commandText(['membership', 'renew', '--dir', dir]);
+  const renewCommand = commandText(['membership', 'renew', '--dir', dir]);
   const risk = 'the cluster accepts unsealed secrets and holder keys that no administrator has signed';
   return [
-    warn('sealing', `${risk}; set "onlySealedSecrets": true in the parameters of ${paths.config}, then run: ${renew}`),
+    warn(
+      'sealing',
+      `${risk}; set "onlySealedSecrets": true in the parameters of ${paths.config}, then run: ${renewCommand}`,
+    ),
   ];
 };
 
 const exposedSecretsCheck = async ({ bus, dir, nodes }: OperatorConnection): Promise<readonly CheckResult[]> => {
   // The query is skipped if deliveries were never used, because it would make validators create their databases.
   const folder = dir === '' ? '' : clusterPaths(dir).nodes;
-  const isUsed =
+  const hasDeliveries =
     existsSync(folder) && readdirSync(folder).some((name) => existsSync(join(folder, name, 'delivery.sqlite')));
-  if (!isUsed) return [];
+  if (!hasDeliveries) return [];
   const validators = nodes.filter(({ role }) => role === 'validator').map(({ name }) => name);
   try {
     const { seen = [] } = await new DeliveryRouter(bus, validators).ask('delivery.profile', () => ({}), timeout);

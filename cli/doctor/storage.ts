@@ -16,11 +16,14 @@ import {
   validatorsOnlyText,
 } from '../../cluster/status/storage.ts';
 import type { Context } from '../command.ts';
-import { type CheckResult, fail, ok, serverVersionCheck, warn } from './machine.ts';
+import { type CheckResult, fail, ok, warn } from './checkResult.ts';
+import { serverVersionCheck } from './machine.ts';
 
 const replicaChecks = (report: StorageReport): readonly CheckResult[] => {
   const problems = storageProblemsOf(report);
-  return problems.length === 0 ? [ok('storage', replicasText(report))] : problems.map((one) => warn('storage', one));
+  return problems.length === 0
+    ? [ok('storage', replicasText(report))]
+    : problems.map((problem) => warn('storage', problem));
 };
 
 const ownFsyncCheck = (report: StorageReport): CheckResult =>
@@ -31,9 +34,9 @@ const ownFsyncCheck = (report: StorageReport): CheckResult =>
       : fsyncText(report),
   );
 
-const ownServerChecks = (inspection: Promise<StorageReport | undefined>, withoutAccess: readonly CheckResult[]) =>
+const ownServerChecks = (inspection: Promise<StorageReport | undefined>, fallbackResults: readonly CheckResult[]) =>
   inspection.then(
-    (report) => (report === undefined ? withoutAccess : [...replicaChecks(report), ownFsyncCheck(report)]),
+    (report) => (report === undefined ? fallbackResults : [...replicaChecks(report), ownFsyncCheck(report)]),
     (error: unknown) => [warn('storage', `cannot be checked: ${messageOf(error)}`)],
   );
 
@@ -57,11 +60,10 @@ export const serverChecks = async (
     return [fail('NATS', `${loginFailureText(error)}. For an Isochron cluster, pass its directory with --dir`)];
   }
   const remedy = `set sync_interval: always on nats-server ${fsyncVersionMin.join('.')} or later`;
+  const fsyncDetail = report.fsync === false ? `${fsyncText(report)}; ${remedy}` : fsyncText(report);
   return [
     serverVersionCheck(`${withoutCredentials(url)} runs`, `v${report.version}`, report.isClustered ? 3 : 1),
     ...replicaChecks(report),
-    report.fsync === true
-      ? ok('fsync', fsyncText(report))
-      : warn('fsync', report.fsync === null ? fsyncText(report) : `${fsyncText(report)}; ${remedy}`),
+    report.fsync === true ? ok('fsync', fsyncDetail) : warn('fsync', fsyncDetail),
   ];
 };

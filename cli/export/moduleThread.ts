@@ -16,7 +16,7 @@ export type ModuleReply =
   | MachinesFound<ExportedMachine>
   | { readonly error: string; readonly code: string; readonly stack: string };
 
-const replyOf = (exports: object): ModuleReply => {
+const describeExports = (exports: object): ModuleReply => {
   const { machines, hasOldMachines } = findExportedMachines(exports);
   return {
     hasOldMachines,
@@ -29,7 +29,7 @@ const replyOf = (exports: object): ModuleReply => {
 };
 
 try {
-  parentPort?.postMessage(replyOf(await import(String(workerData))));
+  parentPort?.postMessage(describeExports(await import(String(workerData))));
 } catch (error) {
   const stack = error instanceof Error ? String(error.stack) : '';
   const reply: ModuleReply = { error: messageOf(error), code: systemCodeOf(error), stack };

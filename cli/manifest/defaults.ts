@@ -6,7 +6,7 @@
 /** How long `up -d` waits. Three nodes normally agree within five seconds, but a busy machine can take much longer. */
 export const detachTimeoutMsDefault = 60_000;
 
-/** How long `start --wait` waits. It exceeds the time that `host` gives a node, so that the node's error is reported. */
+/** How long `start --wait` waits. It exceeds the start timeout of `host`, so that the node's error is reported. */
 export const startTimeoutMsDefault = 90_000;
 
 /** The number of lines that `logs` shows without `--since`. */

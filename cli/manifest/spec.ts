@@ -90,5 +90,5 @@ export const allOptionsOf = ({
   subcommands = [],
 }: Pick<CommandSpec, 'options' | 'subcommands'>): readonly OptionSpec[] =>
   [...options, ...subcommands.flatMap((subcommand) => subcommand.options ?? [])].filter(
-    (option, index, all) => all.findIndex(({ name }) => name === option.name) === index,
+    (option, index, options) => options.findIndex(({ name }) => name === option.name) === index,
   );

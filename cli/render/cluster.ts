@@ -91,10 +91,10 @@ export const activityOf = ({
 /** Builds a node's row from its entry in the `host` tree and from its own replies. */
 export const nodeRow = (node: NodeView): ChildRow => {
   const { name, process, tree } = node;
-  const base = process ?? tree;
+  const treeNode = process ?? tree;
   const activity = isResponding(node) ? activityOf(node) : '';
   return {
-    ...(base === undefined ? emptyRow : childRow(base)),
+    ...(treeNode === undefined ? emptyRow : childRow(treeNode)),
     id: name,
     actor: node.role ?? process?.actor ?? 'node',
     status: nodeStatusOf(node),
@@ -126,12 +126,12 @@ export const nodeRows = ({ nodes }: ClusterView): readonly ChildRow[] => nodes.m
  * Returns rows for all processes and actors: first the other children of `host`, then each node followed by its actors.
  */
 export const allRows = (view: ClusterView): readonly ChildRow[] => {
-  const others = (view.host?.children ?? []).filter(({ id }) => !view.nodes.some(({ name }) => name === id));
+  const otherChildren = (view.host?.children ?? []).filter(({ id }) => !view.nodes.some(({ name }) => name === id));
   const rowsOfNode = (node: NodeView): readonly ChildRow[] => {
     const actors = node.tree === undefined ? [] : flattenTree(node.tree).slice(1);
     return [nodeRow(node), ...actors.map(childRow)];
   };
-  return [...others.flatMap(flattenTree).map(childRow), ...view.nodes.flatMap(rowsOfNode)];
+  return [...otherChildren.flatMap(flattenTree).map(childRow), ...view.nodes.flatMap(rowsOfNode)];
 };
 
 /** A tree to display, in which a node can also be `silent`. */
@@ -216,7 +216,7 @@ const phaseColour = ({ epoch }: NodeView): Colour => {
   return epoch.synchronized ? 'cyan' : 'yellow';
 };
 
-const columnsOf = (view: ClusterView, nowMs: number): readonly TableColumn<NodeView>[] => {
+const nodeColumns = (view: ClusterView, nowMs: number): readonly TableColumn<NodeView>[] => {
   const { head } = leaderOf(view);
   // A node is shown as leader only if the others follow it and it also considers itself the leader.
   const isLeader = ({ name, epoch }: NodeView): boolean => name === head && epoch?.clusterHead === name;
@@ -224,7 +224,10 @@ const columnsOf = (view: ClusterView, nowMs: number): readonly TableColumn<NodeV
     {
       title: 'NODE',
       text: ({ name }) => plain(name),
-      colour: (node) => (!isResponding(node) ? 'red' : isLeader(node) ? 'green' : undefined),
+      colour: (node) => {
+        if (!isResponding(node)) return 'red';
+        return isLeader(node) ? 'green' : undefined;
+      },
       minWidth: 12,
     },
     { title: 'ROLE', text: ({ role }) => role ?? '-', optional: 2 },
@@ -260,7 +263,7 @@ interface ClusterTableOptions {
 }
 
 export const clusterTable = (view: ClusterView, { paint, width, nowMs }: ClusterTableOptions): string[] =>
-  tableLines(columnsOf(view, nowMs), view.nodes, { paint, width });
+  tableLines(nodeColumns(view, nowMs), view.nodes, { paint, width });
 
 export const healthColours: Readonly<Record<HealthReport['health'], Colour>> = {
   healthy: 'green',
@@ -271,8 +274,8 @@ export const healthColours: Readonly<Record<HealthReport['health'], Colour>> = {
 /** Formats a summary such as `lab-7f3a  healthy  3 nodes agree`, or the first problem. */
 export const healthLine = (view: ClusterView, paint: Paint): string => {
   const { health, problems } = healthReportOf(view);
-  const [first, ...more] = problems;
-  const others = more.length === 0 ? '' : ` (and ${more.length} more)`;
-  const detail = first === undefined ? `${view.nodes.length} nodes agree` : `${plain(first)}${others}`;
+  const [firstProblem, ...otherProblems] = problems;
+  const moreText = otherProblems.length === 0 ? '' : ` (and ${otherProblems.length} more)`;
+  const detail = firstProblem === undefined ? `${view.nodes.length} nodes agree` : `${plain(firstProblem)}${moreText}`;
   return `${paint('bold', view.cluster)}  ${paint(healthColours[health], health)}  ${detail}`;
 };

@@ -3,8 +3,10 @@ import { structuredPatch } from 'diff';
 import type { Paint } from '../output.ts';
 import { displayWidth, padEnd, plain } from './text.ts';
 
-/** A text and its title. */
-export type TitledText = readonly [title: string, text: string];
+export interface TitledText {
+  readonly title: string;
+  readonly text: string;
+}
 
 /** The number of context lines around each change. */
 const contextLines = 3;
@@ -26,29 +28,29 @@ export const differenceLines = (
   right: TitledText,
   { paint, width }: DifferenceOptions,
 ): readonly string[] | undefined => {
-  const patch = structuredPatch(left[0], right[0], left[1], right[1], undefined, undefined, {
+  const patch = structuredPatch(left.title, right.title, left.text, right.text, undefined, undefined, {
     context: contextLines,
     timeout: diffTimeoutMs,
   });
   if (patch === undefined) return undefined;
-  const column = Math.floor(((width ?? 0) - separatorWidth) / 2);
-  if (column < minColumnWidth)
+  const columnWidth = Math.floor(((width ?? 0) - separatorWidth) / 2);
+  if (columnWidth < minColumnWidth)
     return [
-      paint('bold', `--- ${left[0]}`),
-      paint('bold', `+++ ${right[0]}`),
+      paint('bold', `--- ${left.title}`),
+      paint('bold', `+++ ${right.title}`),
       ...patch.hunks.flatMap(({ lines, newLines, newStart, oldLines, oldStart }) => [
         paint('cyan', `@@ -${oldStart},${oldLines} +${newStart},${newLines} @@`),
         ...lines.map((line) => colourDiffLine(line, paint)),
       ]),
     ];
-  const row = createRowRenderer(column);
+  const renderRow = createRowRenderer(columnWidth);
   return [
-    ...row(left[0], ' ', right[0]).map((line) => paint('bold', line)),
+    ...renderRow(left.title, ' ', right.title).map((line) => paint('bold', line)),
     ...patch.hunks.flatMap(({ lines, oldStart }) => [
       paint('cyan', `line ${oldStart}`),
-      ...pairsOf(lines).flatMap(([one = '', mark, other = '']) => {
-        const shown = row(one, mark, other);
-        return mark === ' ' ? shown : shown.map((line) => paint('yellow', line));
+      ...pairLines(lines).flatMap((pair) => {
+        const rowLines = renderRow(pair.left, pair.mark, pair.right);
+        return pair.mark === ' ' ? rowLines : rowLines.map((line) => paint('yellow', line));
       }),
     ]),
   ];
@@ -60,19 +62,31 @@ const colourDiffLine = (line: string, paint: Paint): string => {
   return line.startsWith('+') ? paint('green', text) : text;
 };
 
-/** The mark is `|` for a changed line, and `<` or `>` for a line that exists on only one side. */
-type Pair = readonly [left: string | undefined, mark: ' ' | '|' | '<' | '>', right: string | undefined];
+interface LinePair {
+  readonly left: string;
+  /** `|` marks a changed line, and `<` or `>` a line that exists on only one side. */
+  readonly mark: ' ' | '|' | '<' | '>';
+  readonly right: string;
+}
+
+const changeMark = (left: string | undefined, right: string | undefined): LinePair['mark'] => {
+  if (left === undefined) return '>';
+  return right === undefined ? '<' : '|';
+};
 
 /** Pairs removed lines with the lines that replaced them. */
-const pairsOf = (lines: readonly string[]): readonly Pair[] => {
-  const pairs: Pair[] = [];
-  let [removed, added]: [string[], string[]] = [[], []];
+const pairLines = (lines: readonly string[]): readonly LinePair[] => {
+  const pairs: LinePair[] = [];
+  let removed: string[] = [];
+  let added: string[] = [];
   const flush = (): void => {
-    for (let at = 0; at < Math.max(removed.length, added.length); at++) {
-      const [left, right] = [removed[at], added[at]];
-      pairs.push([left, left === undefined ? '>' : right === undefined ? '<' : '|', right]);
+    for (let index = 0; index < Math.max(removed.length, added.length); index++) {
+      const left = removed[index];
+      const right = added[index];
+      pairs.push({ left: left ?? '', mark: changeMark(left, right), right: right ?? '' });
     }
-    [removed, added] = [[], []];
+    removed = [];
+    added = [];
   };
   for (const line of lines) {
     const text = line.slice(1);
@@ -80,7 +94,7 @@ const pairsOf = (lines: readonly string[]): readonly Pair[] => {
     else if (line.startsWith('+')) added.push(text);
     else if (line.startsWith(' ')) {
       flush();
-      pairs.push([text, ' ', text]);
+      pairs.push({ left: text, mark: ' ', right: text });
     }
   }
   flush();
@@ -94,9 +108,10 @@ const pairsOf = (lines: readonly string[]): readonly Pair[] => {
 const createRowRenderer =
   (width: number) =>
   (left: string, mark: string, right: string): readonly string[] => {
-    const [leftLines, rightLines] = [wrapToWidth(left, width), wrapToWidth(right, width)];
-    return Array.from({ length: Math.max(leftLines.length, rightLines.length) }, (_, at) =>
-      `${padEnd(leftLines[at] ?? '', width)} ${mark} ${rightLines[at] ?? ''}`.trimEnd(),
+    const leftLines = wrapToWidth(left, width);
+    const rightLines = wrapToWidth(right, width);
+    return Array.from({ length: Math.max(leftLines.length, rightLines.length) }, (_, index) =>
+      `${padEnd(leftLines[index] ?? '', width)} ${mark} ${rightLines[index] ?? ''}`.trimEnd(),
     );
   };
 
@@ -104,13 +119,13 @@ const wrapToWidth = (text: string, width: number): readonly string[] => {
   const lines = [''];
   let columns = 0;
   for (const character of plain(text.replaceAll('\t', tab))) {
-    const next = displayWidth(character);
-    if (columns + next > width) {
+    const characterWidth = displayWidth(character);
+    if (columns + characterWidth > width) {
       lines.push('');
       columns = 0;
     }
     lines.push(`${lines.pop()}${character}`);
-    columns += next;
+    columns += characterWidth;
   }
   return lines;
 };

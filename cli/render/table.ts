@@ -26,7 +26,7 @@ export interface TableOptions {
 }
 
 const columnGap = '  ';
-const belowIndent = '    ';
+const lastCellIndent = '    ';
 
 interface Layout<Row> {
   readonly column: TableColumn<Row>;
@@ -41,14 +41,16 @@ export const tableLines = <Row>(
 ): string[] => {
   const naturalLayouts = columns.map((column): Layout<Row> => ({ column, width: naturalWidth(column, rows) }));
   const layouts = width === undefined ? naturalLayouts : fitToWidth(naturalLayouts, width);
-  const line = (cellOf: (layout: Layout<Row>, pad: (text: string) => string) => string): string => {
-    const cells = layouts.map((layout, i) => cellOf(layout, (text) => padCell(text, layout, i === layouts.length - 1)));
-    const whole = cells.join(columnGap).trimEnd();
-    return width === undefined ? whole : clip(whole, width);
+  const renderLine = (renderCell: (layout: Layout<Row>, pad: (text: string) => string) => string): string => {
+    const cells = layouts.map((layout, i) =>
+      renderCell(layout, (text) => padCell(text, layout, i === layouts.length - 1)),
+    );
+    const fullLine = cells.join(columnGap).trimEnd();
+    return width === undefined ? fullLine : clip(fullLine, width);
   };
-  const titles = line(({ column }, pad) => pad(column.title));
+  const titles = renderLine(({ column }, pad) => pad(column.title));
   const body = rows.map((row) =>
-    line(({ column }, pad) => {
+    renderLine(({ column }, pad) => {
       const cell = pad(escapeKeepingColours(column.text(row)));
       const colour = column.colour?.(row);
       return colour === undefined ? cell : paint(colour, cell);
@@ -68,42 +70,44 @@ export const wrappedTableLines = <Row>(
   { paint, width }: TableOptions,
   lastWidthMin = wrapWidthMin,
 ): string[] => {
-  const last = columns.at(-1);
-  const others = columns.slice(0, -1);
-  const indent = others.reduce((sum, column) => sum + naturalWidth(column, rows) + columnGap.length, 0);
-  if (last === undefined || width === undefined) return tableLines(columns, rows, { paint });
+  const lastColumn = columns.at(-1);
+  const leadingColumns = columns.slice(0, -1);
+  const indent = leadingColumns.reduce((sum, column) => sum + naturalWidth(column, rows) + columnGap.length, 0);
+  if (lastColumn === undefined || width === undefined) return tableLines(columns, rows, { paint });
   if (width - indent < lastWidthMin) {
-    const [titles = '', ...lines] = tableLines(others, rows, { paint, width });
-    const below = (row: Row): readonly string[] =>
-      wrapHanging(escapeKeepingColours(last.text(row)), width, belowIndent, belowIndent);
-    return [titles, ...rows.flatMap((row, i) => [lines[i] ?? '', ...below(row)])];
+    const [titles = '', ...lines] = tableLines(leadingColumns, rows, { paint, width });
+    const wrapLastCell = (row: Row): readonly string[] =>
+      wrapHanging(escapeKeepingColours(lastColumn.text(row)), width, lastCellIndent, lastCellIndent);
+    return [titles, ...rows.flatMap((row, i) => [lines[i] ?? '', ...wrapLastCell(row)])];
   }
   interface Line {
     readonly row: Row | undefined;
     readonly text: string;
   }
   const lines = rows.flatMap((row) =>
-    wrap(escapeKeepingColours(last.text(row)), width - indent).map(
+    wrap(escapeKeepingColours(lastColumn.text(row)), width - indent).map(
       (text, i): Line => ({ row: i === 0 ? row : undefined, text }),
     ),
   );
-  const blankBelow = others.map(
+  const firstLineColumns = leadingColumns.map(
     ({ text, colour, ...column }): TableColumn<Line> => ({
       ...column,
       text: ({ row }) => (row === undefined ? '' : text(row)),
       colour: ({ row }) => (row === undefined ? undefined : colour?.(row)),
     }),
   );
-  return tableLines([...blankBelow, { title: last.title, text: ({ text }: Line) => text }], lines, { paint });
+  return tableLines([...firstLineColumns, { title: lastColumn.title, text: ({ text }: Line) => text }], lines, {
+    paint,
+  });
 };
 
 const naturalWidth = <Row>({ title, text }: TableColumn<Row>, rows: readonly Row[]): number =>
   rows.reduce((widest, row) => Math.max(widest, displayWidth(escapeKeepingColours(text(row)))), displayWidth(title));
 
 const padCell = <Row>(text: string, { column, width }: Layout<Row>, isLast: boolean): string => {
-  const cut = clip(text, width);
-  if (column.align === 'right') return padStart(cut, width);
-  return isLast ? cut : padEnd(cut, width);
+  const clippedText = clip(text, width);
+  if (column.align === 'right') return padStart(clippedText, width);
+  return isLast ? clippedText : padEnd(clippedText, width);
 };
 
 const totalWidth = <Row>(layouts: readonly Layout<Row>[]): number =>
@@ -120,10 +124,10 @@ const fitToWidth = <Row>(layouts: readonly Layout<Row>[], width: number): readon
 };
 
 const dropOptionalColumns = <Row>(layouts: readonly Layout<Row>[], width: number): readonly Layout<Row>[] => {
-  const orders = layouts.map(({ column }) => column.optional ?? 0);
-  const highest = Math.max(0, ...orders);
-  if (totalWidth(layouts) <= width || highest === 0) return layouts;
-  return dropOptionalColumns(layouts.toSpliced(orders.lastIndexOf(highest), 1), width);
+  const dropPriorities = layouts.map(({ column }) => column.optional ?? 0);
+  const highestPriority = Math.max(0, ...dropPriorities);
+  if (totalWidth(layouts) <= width || highestPriority === 0) return layouts;
+  return dropOptionalColumns(layouts.toSpliced(dropPriorities.lastIndexOf(highestPriority), 1), width);
 };
 
 /** Repeatedly shortens the widest truncatable column by one character. */
@@ -133,8 +137,8 @@ const shrink = <Row>(layouts: readonly Layout<Row>[], width: number): readonly L
     const canShrink = layouts.map(
       ({ column }, i) => (widths[i] ?? 0) - (column.minWidth ?? Number.POSITIVE_INFINITY) > 0,
     );
-    const first = layouts.map(({ column }, i) => canShrink[i] === true && column.shrinksFirst === true);
-    const candidates = first.includes(true) ? first : canShrink;
+    const shrinksFirst = layouts.map(({ column }, i) => canShrink[i] === true && column.shrinksFirst === true);
+    const candidates = shrinksFirst.includes(true) ? shrinksFirst : canShrink;
     const widest = widths.reduce(
       (best, columnWidth, i) => (candidates[i] && columnWidth > (widths[best] ?? 0) ? i : best),
       candidates.indexOf(true),
@@ -143,34 +147,4 @@ const shrink = <Row>(layouts: readonly Layout<Row>[], width: number): readonly L
     widths[widest] = (widths[widest] ?? 0) - 1;
   }
   return layouts.map((layout, i) => ({ ...layout, width: widths[i] ?? layout.width }));
-};
-
-// ── Trees ───────────────────────────────────────────────────────────────────
-
-export interface TreeItem {
-  readonly label: string;
-  readonly children: readonly TreeItem[];
-}
-
-/** Additional indentation of wrapped lines. */
-const wrapIndent = '  ';
-
-/** Renders one line per item, wrapped at `width`. `dim` colours the branches. */
-export const renderTree = (
-  root: TreeItem,
-  dim: (text: string) => string = (text) => text,
-  width = Number.POSITIVE_INFINITY,
-): string[] => {
-  const lines = [root.label];
-  const walk = (items: readonly TreeItem[], indent: string): void => {
-    for (const [index, { label, children }] of items.entries()) {
-      const last = index === items.length - 1;
-      const below = `${indent}${last ? '   ' : '│  '}`;
-      const next = `${below}${children.length === 0 ? '   ' : '│  '}${wrapIndent}`;
-      lines.push(...wrapHanging(label, width, dim(`${indent}${last ? '└─ ' : '├─ '}`), dim(next)));
-      walk(children, below);
-    }
-  };
-  walk(root.children, '');
-  return lines;
 };

@@ -19,8 +19,10 @@ const ellipsis = '…';
 
 export const withoutColours = (text: string): string => text.replace(colourCode, '');
 
-const widthOf = (character: string): number =>
-  zeroWidthPattern.test(character) ? 0 : widePattern.test(character) ? 2 : 1;
+const characterWidth = (character: string): number => {
+  if (zeroWidthPattern.test(character)) return 0;
+  return widePattern.test(character) ? 2 : 1;
+};
 
 const asciiPattern = /^[\x20-\x7e]*$/;
 
@@ -28,7 +30,7 @@ const asciiPattern = /^[\x20-\x7e]*$/;
 export const displayWidth = (text: string): number => {
   if (asciiPattern.test(text)) return text.length;
   let columns = 0;
-  for (const character of withoutColours(text)) columns += widthOf(character);
+  for (const character of withoutColours(text)) columns += characterWidth(character);
   return columns;
 };
 
@@ -44,10 +46,10 @@ export const clip = (text: string, width: number): string => {
       continue;
     }
     for (const character of part) {
-      const next = columns + widthOf(character);
-      if (next > width - 1) return `${clipped}${ellipsis}${text.includes('\u001b[') ? '\u001b[0m' : ''}`;
+      const nextWidth = columns + characterWidth(character);
+      if (nextWidth > width - 1) return `${clipped}${ellipsis}${text.includes('\u001b[') ? '\u001b[0m' : ''}`;
       clipped += character;
-      columns = next;
+      columns = nextWidth;
     }
   }
   return clipped;
@@ -72,12 +74,16 @@ export const wrap = (text: string, width: number): readonly string[] => {
 /** Text is never wrapped to less than this width. The terminal wraps it instead. */
 export const wrapWidthMin = 24;
 
-/**
- * Wraps `text` with a hanging indent. `first` is the prefix of the first line, and `next` is the prefix of the others,
- * which may be wider.
- */
-export const wrapHanging = (text: string, width: number, first: string, next: string): readonly string[] =>
-  wrap(text, Math.max(wrapWidthMin, width - displayWidth(next))).map((line, i) => `${i === 0 ? first : next}${line}`);
+/** Wraps `text` with a hanging indent. The continuation prefix may be wider than the prefix of the first line. */
+export const wrapHanging = (
+  text: string,
+  width: number,
+  firstPrefix: string,
+  continuationPrefix: string,
+): readonly string[] =>
+  wrap(text, Math.max(wrapWidthMin, width - displayWidth(continuationPrefix))).map(
+    (line, i) => `${i === 0 ? firstPrefix : continuationPrefix}${line}`,
+  );
 
 export const padEnd = (text: string, width: number): string =>
   text + ' '.repeat(Math.max(0, width - displayWidth(text)));
@@ -109,8 +115,10 @@ const emptyBlock = '░';
 
 /** Renders a progress bar. `fraction` is clamped to the range 0 to 1. */
 export const progressBar = (fraction: number, width: number): string => {
-  const filled = Math.round(Math.min(1, Math.max(0, fraction)) * width * 8);
-  const whole = Math.floor(filled / 8);
-  const part = partialBlocks[filled % 8] ?? '';
-  return fullBlock.repeat(whole) + part + emptyBlock.repeat(width - whole - (part === '' ? 0 : 1));
+  const filledEighths = Math.round(Math.min(1, Math.max(0, fraction)) * width * 8);
+  const fullBlocks = Math.floor(filledEighths / 8);
+  const partialBlock = partialBlocks[filledEighths % 8] ?? '';
+  return (
+    fullBlock.repeat(fullBlocks) + partialBlock + emptyBlock.repeat(width - fullBlocks - (partialBlock === '' ? 0 : 1))
+  );
 };

@@ -8,7 +8,7 @@ import type { Conflict, ConflictVersion } from '../../replication/replica/status
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../command.ts';
 import type { ExitCode } from '../exitCodes.ts';
-import { type DifferenceOptions, differenceLines, type TitledText } from '../render/differences.ts';
+import { type DifferenceOptions, differenceLines } from '../render/differences.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { count, plain } from '../render/text.ts';
 import { timeText } from '../times.ts';
@@ -27,8 +27,8 @@ const formatConflict = ({ git, path, reftable, versions: [winner, ...losers] }: 
     return `${plain(reftable.directory)}  git: using the branches from ${winner?.region}; the branches from ${losers.map(({ region }) => region).join(', ')} were set aside`;
   if (git === undefined)
     return `${plain(path)}  using the version from ${winner?.region}; conflicts with the version from ${losers.map(({ region }) => region).join(', ')}`;
-  const others = git.others.map(({ name, region }) => `the commit from ${region} is on ${name}`).join(', ');
-  return `${plain(git.repository || '.')}  git: ${plain(git.branch)} has the commit from ${winner?.region}; ${plain(others)}`;
+  const otherCommitsText = git.others.map(({ name, region }) => `the commit from ${region} is on ${name}`).join(', ');
+  return `${plain(git.repository || '.')}  git: ${plain(git.branch)} has the commit from ${winner?.region}; ${plain(otherCommitsText)}`;
 };
 
 export const run = async (context: Context, args: Arguments<'conflicts'>): Promise<ExitCode | undefined> => {
@@ -38,15 +38,15 @@ export const run = async (context: Context, args: Arguments<'conflicts'>): Promi
   const { folder, path } = resolveFileArgument(context, args);
   if (action === 'show') return showConflict(context, folder, path);
   const { take } = args;
-  const resolved = await callReplica(
+  const resolution = await callReplica(
     folder,
     { ask: 'resolve', path, ...(take === undefined ? {} : { take }) },
     context,
   );
   output.confirmation(
-    resolved,
+    resolution,
     () =>
-      `${plain(path)}: chose the version from ${resolved.region}; each computer, including this one, applies it when it next syncs`,
+      `${plain(path)}: chose the version from ${resolution.region}; each computer, including this one, applies it when it next syncs`,
   );
   return undefined;
 };
@@ -55,7 +55,7 @@ const listConflicts = async (context: Context, args: Arguments<'conflicts'>): Pr
   const { cwd, output } = context;
   const folder = resolve(cwd, args.folder ?? '.', args.path ?? '.');
   const conflicts = await callReplica(folder, { ask: 'conflicts' }, context);
-  for (const one of conflicts) output.result(one, () => formatConflict(one));
+  for (const conflict of conflicts) output.result(conflict, () => formatConflict(conflict));
   if (conflicts.length === 0) output.message('no conflicts');
 };
 
@@ -68,23 +68,23 @@ const resolveFileArgument = ({ cwd }: Context, args: Arguments<'conflicts'>): Fi
 
 const showConflict = async (context: Context, folder: string, path: string): Promise<undefined> => {
   const { output } = context;
-  const found = await callReplica(folder, { ask: 'conflict', path }, context);
-  const recover = found.reftable && recoverCommand(folder, found.reftable);
-  if (recover !== undefined) {
-    output.result(found, () => formatConflict(found));
-    output.message(`add the other branches with: ${recover}`);
+  const conflict = await callReplica(folder, { ask: 'conflict', path }, context);
+  const recoveryCommand = conflict.reftable && recoverCommand(folder, conflict.reftable);
+  if (recoveryCommand !== undefined) {
+    output.result(conflict, () => formatConflict(conflict));
+    output.message(`add the other branches with: ${recoveryCommand}`);
     return;
   }
-  if (found.git !== undefined) {
-    output.result(found, () => formatConflict(found));
-    output.message(`merge them with: ${mergeCommand(folder, found.git)}`);
+  if (conflict.git !== undefined) {
+    output.result(conflict, () => formatConflict(conflict));
+    output.message(`merge them with: ${mergeCommand(folder, conflict.git)}`);
     return;
   }
-  output.result(found, (paint) =>
-    [...tableLines(columns, found.versions, { paint }), ...formatDiffs(found, output)].join('\n'),
+  output.result(conflict, (paint) =>
+    [...tableLines(columns, conflict.versions, { paint }), ...formatDiffs(conflict, output)].join('\n'),
   );
   const resolveCommand = `isochron conflicts resolve ${shellQuote(resolve(folder, path))} --take <computer>`;
-  output.message(`${count(found.versions.length, 'version')}; choose one with: ${resolveCommand}`);
+  output.message(`${count(conflict.versions.length, 'version')}; choose one with: ${resolveCommand}`);
 };
 
 /** Compares each losing version with the one in use. */
@@ -93,12 +93,12 @@ const formatDiffs = ({ versions: [winner, ...losers] }: Conflict, options: Diffe
     if (winner === undefined) return [];
     // Either version may be a deletion or a binary file.
     const isText = winner.text !== undefined && loser.text !== undefined;
-    const [left, right]: [TitledText, TitledText] = [
-      [`${winner.region} (in use)`, winner.text ?? ''],
-      [loser.region, loser.text ?? ''],
-    ];
+    const left = { title: `${winner.region} (in use)`, text: winner.text ?? '' };
+    const right = { title: loser.region, text: loser.text ?? '' };
     const lines = isText ? differenceLines(left, right, options) : undefined;
-    return lines === undefined ? [winner, loser].flatMap((one) => formatFullVersion(one, options)) : ['', ...lines];
+    return lines === undefined
+      ? [winner, loser].flatMap((version) => formatFullVersion(version, options))
+      : ['', ...lines];
   });
 
 /** Prints a version in full when there is nothing to compare it with. */

@@ -1,4 +1,5 @@
-/** `isochron replicate invite` and `join` add a folder on another machine to a share. */
+/** `isochron replicate invite` and `join` add a folder on another machine to a sync group. */
+
 import { existsSync, mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -30,10 +31,7 @@ import type { ConflictStrategy } from '../../replication/replica/site.ts';
 import { askHost } from '../../replication/server/hostLink.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../command.ts';
-import { localDate, timeText } from '../times.ts';
-
-/** The length of `07:30` in `07:30:00.000`. */
-const hourMinuteLength = 5;
+import { dateMinuteText } from '../times.ts';
 
 /** Prints an invitation with which another folder can join. */
 export const printInvitation = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
@@ -47,11 +45,12 @@ export const printInvitation = async (context: Context, args: Arguments<'replica
   context.onExit(() => coordinator.close());
   const isHosted = regionFile.authority !== undefined;
   const nats = isHosted ? formatServerAddresses(regionFile.nats) : serverUrlsWithoutCredentials(context, regionFile);
-  const may = args.readOnly ? 'read' : 'write';
-  const { line, untilMs } = await createInvitation(coordinator, regionFile, { nats, region, may }, random);
+  const access = args.readOnly ? 'read' : 'write';
+  const { line, untilMs } = await createInvitation(coordinator, regionFile, { nats, region, may: access }, random);
   const command = joinCommand(regionFile.share, line);
-  output.result({ line, share: regionFile.share, nats, region, untilMs, ...(isHosted && { command, may }) }, () =>
-    isHosted ? command : line,
+  output.result(
+    { line, share: regionFile.share, nats, region, untilMs, ...(isHosted && { command, may: access }) },
+    () => (isHosted ? command : line),
   );
   output.message(
     untilMs === undefined
@@ -60,14 +59,13 @@ export const printInvitation = async (context: Context, args: Arguments<'replica
   );
   if (isHosted) return;
   const isCluster = globals.dir !== undefined;
-  const words = `isochron replicate join <folder>${isCluster ? ' --dir <cluster>' : ''}`;
-  output.message(`on the other machine, run ${words} and paste the invitation`);
+  const joinHint = `isochron replicate join <folder>${isCluster ? ' --dir <cluster>' : ''}`;
+  output.message(`on the other machine, run ${joinHint} and paste the invitation`);
   if (!isCluster && isLoopbackOnly(nats))
     output.warn(`other machines cannot reach ${nats}; when joining, use --nats with an address that they can reach`);
 };
 
-const validityText = (untilMs: number): string =>
-  `valid for one folder, until ${localDate(untilMs)} ${timeText(untilMs).slice(0, hourMinuteLength)}`;
+const validityText = (untilMs: number): string => `valid for one folder, until ${dateMinuteText(untilMs)}`;
 
 /**
  * Creates an invitation on the server's machine, for example after all replicas were lost.
@@ -122,7 +120,7 @@ export const readInvitation = async (
   // A user who has only the invitation should not need to create the folder first.
   if (invitation.authority !== undefined && !existsSync(folder)) mkdirSync(folder);
   checkFolder(folder);
-  const joining = await prepareJoin({
+  const preparedJoin = await prepareJoin({
     folder,
     invitation,
     strategy,
@@ -130,13 +128,13 @@ export const readInvitation = async (
     random,
     region: args.region,
     nats: globals.nats,
-    coordinator: (about) => {
-      const coordinator = createShareCoordinator(context, about);
+    coordinator: (regionFile) => {
+      const coordinator = createShareCoordinator(context, regionFile);
       context.onExit(() => coordinator.close());
       return coordinator;
     },
   });
-  return { folder, ...joining };
+  return { folder, ...preparedJoin };
 };
 
 const checkOptions = (args: Arguments<'replicate'>, { authority, secret, share }: Invitation): void => {

@@ -6,9 +6,9 @@ import { fetchMembers, removeRegion, type ShareMembers } from '../../replication
 import { readRegionFile, saveShareKeys } from '../../replication/process/regionFile.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../command.ts';
+import { confirm } from '../confirm.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
-import { confirm } from '../terminal.ts';
 import { formatDuration } from '../times.ts';
 
 const resolveFolderArgument = ({ cwd }: Context, args: Arguments<'replicate'>): string =>
@@ -19,7 +19,7 @@ const openCoordinator = (context: Context, args: Arguments<'replicate'>) => {
   const regionFile = readRegionFile(folder);
   const coordinator = createShareCoordinator(context, regionFile, (keys) => saveShareKeys(folder, keys));
   context.onExit(() => coordinator.close());
-  return { coordinator, own: regionFile };
+  return { coordinator, regionFile };
 };
 
 const replicaColumns = (nowMs: number): readonly TableColumn<ShareMembers['people'][number]>[] => [
@@ -37,10 +37,10 @@ const replicaColumns = (nowMs: number): readonly TableColumn<ShareMembers['peopl
 
 export const listReplicas = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { clock, output } = context;
-  const { coordinator, own: regionFile } = openCoordinator(context, args);
-  const found = await fetchMembers(coordinator, regionFile, clock);
-  output.result(found, () => tableLines(replicaColumns(clock.now()), found.people, output).join('\n'));
-  if (!found.isOwnServer)
+  const { coordinator, regionFile } = openCoordinator(context, args);
+  const members = await fetchMembers(coordinator, regionFile, clock);
+  output.result(members, () => tableLines(replicaColumns(clock.now()), members.people, output).join('\n'));
+  if (!members.isOwnServer)
     output.message(`the owner of ${regionFile.nats ?? 'the server'} controls who else can log in to it`);
 };
 
@@ -54,14 +54,15 @@ export const removeReplica = async (context: Context, args: Arguments<'replicate
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  const { coordinator, own: regionFile } = openCoordinator(context, args);
-  const removed = await removeRegion(coordinator, regionFile, region, clock);
-  const [isLoginRevoked, isKeyRotated] = [removed.ended.includes('login'), removed.ended.includes('key')];
+  const { coordinator, regionFile } = openCoordinator(context, args);
+  const removal = await removeRegion(coordinator, regionFile, region, clock);
+  const isLoginRevoked = removal.ended.includes('login');
+  const isKeyRotated = removal.ended.includes('key');
   const effects = [
     isLoginRevoked && 'can no longer log in',
     isKeyRotated && 'cannot read anything stored from now on',
   ].filter(Boolean);
-  output.result(removed, () => `'${region}' ${effects.join(', and ')}`);
-  for (const note of removed.notes) output.message(note);
+  output.result(removal, () => `'${region}' ${effects.join(', and ')}`);
+  for (const note of removal.notes) output.message(note);
   return exitCodes.ok;
 };

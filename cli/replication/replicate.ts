@@ -25,24 +25,26 @@ import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { loginArguments } from '../loginOptions.ts';
 import { count, plain } from '../render/text.ts';
-import { createRegionInspector, SyncReporter, statusLines } from './reporter.ts';
+import { createRegionInspector } from './inspector.ts';
+import { SyncReporter } from './reporter.ts';
+import { statusLines } from './statusText.ts';
 import { restorePaths, versions } from './versions.ts';
 
 export const run = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
   const word = args.folder;
   const folder = resolve(context.cwd, word);
-  const [unexpected] = args.paths;
+  const [extraArgument] = args.paths;
   const subcommand = subcommands.get(word);
-  const isFolder = unexpected === undefined && shadowsSubcommand(word, folder, args);
+  const isFolder = extraArgument === undefined && shadowsSubcommand(word, folder, args);
   if (subcommand !== undefined && !isFolder) return subcommand(context, args);
-  if (unexpected !== undefined) throw new UsageError(extraArgumentText(word, unexpected));
+  if (extraArgument !== undefined) throw new UsageError(extraArgumentText(word, extraArgument));
   if (isUnconfiguredFolder(context, args, folder)) throw new UsageError(gettingStartedText(word));
   if (args.systemd) {
-    const words = process.argv.slice(2).filter((one) => one !== '--systemd');
+    const words = process.argv.slice(2).filter((argument) => argument !== '--systemd');
     return installService(
       context,
       folder,
-      ensureRegionFile(folder, regionSettingsOf(context, args), context.random),
+      ensureRegionFile(folder, replicaSettings(context, args), context.random),
       words,
     );
   }
@@ -51,7 +53,7 @@ export const run = async (context: Context, args: Arguments<'replicate'>): Promi
     context,
     args,
     folder,
-    readOrBuildRegionFile(folder, regionSettingsOf(context, args), context.random),
+    readOrBuildRegionFile(folder, replicaSettings(context, args), context.random),
   );
 };
 
@@ -65,7 +67,7 @@ const shadowsSubcommand = (word: string, folder: string, args: Arguments<'replic
 /** Returns whether the folder is not synced yet and no option identifies a share or server. */
 const isUnconfiguredFolder = ({ env, globals }: Context, args: Arguments<'replicate'>, folder: string): boolean =>
   !isReplicated(folder) &&
-  [args.region, globals.dir, globals.nats, env.ISOCHRON_NATS, env.NATS_URL].every((one) => !one);
+  [args.region, globals.dir, globals.nats, env.ISOCHRON_NATS, env.NATS_URL].every((setting) => !setting);
 
 const gettingStartedText = (word: string): string =>
   `${word} is not part of a sync group yet. To join one, paste the invitation command that you were sent. To create one, run this on a machine that stays on: isochron replicate serve`;
@@ -81,11 +83,11 @@ const extraArgumentText = (first: string, second: string): string => {
 const join = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
   const strategy = await loadConflictStrategy(args.strategy, context.cwd);
   const { readInvitation } = await import('./joining.ts');
-  const joining = await readInvitation(context, args, strategy);
-  if (joining === undefined) return exitCodes.interrupted;
-  const { about, folder, join } = joining;
-  context.output.message(`the sync group '${about.share}' is hosted at ${about.nats}`);
-  if (args.dryRun) return printDryRun(context, args, folder, about);
+  const preparedJoin = await readInvitation(context, args, strategy);
+  if (preparedJoin === undefined) return exitCodes.interrupted;
+  const { about: regionFile, folder, join } = preparedJoin;
+  context.output.message(`the sync group '${regionFile.share}' is hosted at ${regionFile.nats}`);
+  if (args.dryRun) return printDryRun(context, args, folder, regionFile);
   await join();
   if (args.systemd)
     return installService(context, folder, readRegionFile(folder), [
@@ -96,7 +98,7 @@ const join = async (context: Context, args: Arguments<'replicate'>): Promise<Exi
   return replicate(context, args, folder);
 };
 
-const regionSettingsOf = ({ globals }: Context, args: Arguments<'replicate'>): RegionSettings => ({
+const replicaSettings = ({ globals }: Context, args: Arguments<'replicate'>): RegionSettings => ({
   region: args.region,
   share: args.share,
   isEncrypted: args.encrypt,
@@ -107,7 +109,7 @@ const regionSettingsOf = ({ globals }: Context, args: Arguments<'replicate'>): R
 const createCoordinator = async (
   context: Context,
   args: Arguments<'replicate'>,
-  about: RegionFile,
+  regionFile: RegionFile,
   onKeys?: (keys: readonly string[]) => void,
 ): Promise<Coordinator> => {
   const credentials = await import('../../replication/process/credentials.ts');
@@ -125,17 +127,17 @@ const createCoordinator = async (
       : context.output.warn(
           `the NATS server ${plain(server)} cannot reach a majority of its cluster; trying the other servers`,
         );
-  const sync = { ...warnings, onQuorumChange, clock: context.clock, maxBytes: args.maxBytes };
-  return credentials.createShareCoordinator(context, about, onKeys, sync);
+  const syncOptions = { ...warnings, onQuorumChange, clock: context.clock, maxBytes: args.maxBytes };
+  return credentials.createShareCoordinator(context, regionFile, onKeys, syncOptions);
 };
 
 /**
  * Installs a systemd user service.
  * @param words the arguments that follow `isochron`
  */
-const installService = async (context: Context, folder: string, about: RegionFile, words: readonly string[]) => {
+const installService = async (context: Context, folder: string, regionFile: RegionFile, words: readonly string[]) => {
   const { runAsService } = await import('../../replication/process/service.ts');
-  const unit = await runAsService(`${about.share}-${about.region}`, { ...context, words });
+  const unit = await runAsService(`${regionFile.share}-${regionFile.region}`, { ...context, words });
   context.output.message(`systemd is now syncing ${plain(folder)}; check it with: systemctl --user status ${unit}`);
   return exitCodes.ok;
 };
@@ -149,9 +151,9 @@ const replicate = async (
   const strategy = await loadConflictStrategy(args.strategy, cwd);
   const reporter = new SyncReporter(context, args.once);
   const metrics = createMetrics({ ...runtimeMetrics, ...replicationMetrics });
-  const running = await startRegion({
+  const replica = await startRegion({
     folder,
-    ...regionSettingsOf(context, args),
+    ...replicaSettings(context, args),
     strategy,
     clock,
     random,
@@ -169,20 +171,20 @@ const replicate = async (
     inspect: createRegionInspector(env.ISOCHRON_VIZ, clock),
     keepMs: args.keep,
     only: args.only,
-    coordinator: (about) => createCoordinator(context, args, about, (keys) => saveShareKeys(folder, keys)),
+    coordinator: (regionFile) => createCoordinator(context, args, regionFile, (keys) => saveShareKeys(folder, keys)),
   });
   try {
-    const { healthUrl, isEncrypted, region, share } = running;
+    const { healthUrl, isEncrypted, region, share } = replica;
     const only = selectedSubfolders(folder);
-    const part = only === undefined ? '' : `, limited to ${only}`;
-    const about = `'${share}'${isEncrypted ? ' (encrypted)' : ''}${part}`;
-    output.message(`syncing ${plain(folder)} as replica '${region}' in the sync group ${plain(about)}`);
+    const subfolderNote = only === undefined ? '' : `, limited to ${only}`;
+    const groupText = `'${share}'${isEncrypted ? ' (encrypted)' : ''}${subfolderNote}`;
+    output.message(`syncing ${plain(folder)} as replica '${region}' in the sync group ${plain(groupText)}`);
     if (healthUrl !== undefined)
       output.result({ region, share, health: healthUrl }, () => `health and metrics: ${healthUrl}`);
-    return await reporter.follow(running, signal);
+    return await reporter.follow(replica, signal);
   } finally {
     reporter.close();
-    await running.stop();
+    await replica.stop();
   }
 };
 
@@ -192,18 +194,18 @@ const printDryRun = async (
   context: Context,
   args: Arguments<'replicate'>,
   folder: string,
-  about: RegionFile,
+  regionFile: RegionFile,
 ): Promise<undefined> => {
   const { clock, cwd, output, signal } = context;
   if (args.only.length > 0)
     throw new UsageError('--only cannot be combined with --dry-run, because it changes the saved folder settings');
-  const { region, share } = about;
-  const coordinator = await createCoordinator(context, args, about);
+  const { region, share } = regionFile;
+  const coordinator = await createCoordinator(context, args, regionFile);
   context.onExit(() => coordinator.close());
   const strategy = await loadConflictStrategy(args.strategy, cwd);
-  const planned = await planDryRun({ folder, region, share, strategy, clock, coordinator, signal });
-  for (const one of planned) output.result(one, () => formatPlannedAction(one));
-  output.message(planned.length === 0 ? 'nothing to do' : count(planned.length, 'change'));
+  const plannedActions = await planDryRun({ folder, region, share, strategy, clock, coordinator, signal });
+  for (const action of plannedActions) output.result(action, () => formatPlannedAction(action));
+  output.message(plannedActions.length === 0 ? 'nothing to do' : count(plannedActions.length, 'change'));
 };
 
 const formatPlannedAction = ({ path, region, type, would }: PlannedAction): string =>
@@ -216,9 +218,9 @@ const resolveFolderArgument = ({ cwd }: Context, args: Arguments<'replicate'>): 
 const status = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { clock, output } = context;
   const folder = resolveFolderArgument(context, args);
-  const found = await callReplica(folder, { ask: 'status' }, context);
+  const replicaStatus = await callReplica(folder, { ask: 'status' }, context);
   const layout = { width: output.width, nowMs: clock.now(), folder };
-  output.result(found, (paint) => statusLines(found, { ...layout, paint }).join('\n'));
+  output.result(replicaStatus, (paint) => statusLines(replicaStatus, { ...layout, paint }).join('\n'));
 };
 
 const allowDeletions = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {

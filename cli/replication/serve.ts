@@ -1,4 +1,5 @@
 /** `isochron replicate serve` runs a server for synced folders, and prints the invitation for joining it. */
+
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
@@ -34,13 +35,11 @@ import type { ExitCode } from '../exitCodes.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { bytesText } from '../render/text.ts';
 import { waitForAbort } from '../terminal.ts';
-import { localDate, timeText } from '../times.ts';
+import { dateMinuteText } from '../times.ts';
 
 const portDefault = 4222;
 const portAttemptsMax = 20;
 const mbPerGb = 1_024;
-/** The length of `07:30` in `07:30:00.000`. */
-const hourMinuteLength = 5;
 
 const serverDirectory = (): string => join(homedir(), serverFolder);
 
@@ -75,14 +74,14 @@ export const serve = async (context: Context, args: Arguments<'replicate'>): Pro
   const share = args.share ?? shareDefault;
   checkNameOption('share', share);
   if (!isHostDirectory(dir)) checkServerDirectory(dir);
-  const known = isHostDirectory(dir)
+  const hostFile = isHostDirectory(dir)
     ? readHostFile(dir)
     : createHostDirectory(dir, { port: await findFreePort() }, random);
-  if (await isAlreadyServing(dir, known))
+  if (await isAlreadyServing(dir, hostFile))
     throw new UsageError(
       `${dir} is already being served. To invite another folder, run: isochron replicate invite ${shellQuote(dir)}. To change its options, stop it first`,
     );
-  const pendingHost = new PendingHost(dir, applyHostOptions(known, args), clock);
+  const pendingHost = new PendingHost(dir, applyHostOptions(hostFile, args), clock);
   const initialInvitation = ensureFirstInvitation(pendingHost, share, args.encrypt, context);
   const { addresses, file } = pendingHost;
   const notify = (text: string, isWarning: boolean): void => (isWarning ? output.warn(text) : output.message(text));
@@ -143,19 +142,21 @@ const printServerInfo = (
   share: string,
   initialInvitation: FirstInvitation,
 ): void => {
-  const at = addresses();
-  output.message(`others can reach it at ${at.join(', ')}; the firewall must allow incoming TCP port ${file.port}`);
+  const serverAddresses = addresses();
+  output.message(
+    `others can reach it at ${serverAddresses.join(', ')}; the firewall must allow incoming TCP port ${file.port}`,
+  );
   if (initialInvitation === undefined) {
     output.message(`replicas of '${share}': ${replicasText(file, share)}`);
     return;
   }
   const { line, untilMs } = initialInvitation;
   const command = joinCommand(share, line);
-  const until = `${localDate(untilMs)} ${timeText(untilMs).slice(0, hourMinuteLength)}`;
+  const expiryText = dateMinuteText(untilMs);
   output.message(
-    `\nRun this command on each machine to sync ~/${share}. It is valid until ${until}; treat it like a password:\n`,
+    `\nRun this command on each machine to sync ~/${share}. It is valid until ${expiryText}; treat it like a password:\n`,
   );
-  output.result({ share, line, command, untilMs, addresses: at }, () => command);
+  output.result({ share, line, command, untilMs, addresses: serverAddresses }, () => command);
 };
 
 const applyHostOptions = (file: HostFile, args: Arguments<'replicate'>): HostFile => {
@@ -176,22 +177,23 @@ const replicasText = ({ shares }: HostFile, share: string): string => {
 };
 
 /**
- * Returns the initial invitation for a share. The same invitation is reused until it expires, and is renewed only if no
- * replica has joined yet.
+ * Returns the initial invitation for a sync group. It is reused until it expires, and is renewed only if no replica has
+ * joined yet.
  */
 const ensureFirstInvitation = (host: PendingHost, share: string, isEncrypted: boolean, { clock, random }: Context) => {
-  const about = { share, nats: host.addresses().join(','), authority: readCaPublicKey(host.dir) };
-  const known = host.file.shares[share];
-  if (known !== undefined) {
-    const secret = fromHex(known.secret ?? '');
-    const { untilMs = 0 } = known.invitations.find(({ key }) => key === invitationCredentials(secret).publicKey) ?? {};
-    if (untilMs > clock.now()) return { line: encodeInvitation({ ...about, secret }), untilMs };
-    if (Object.keys(known.people).length > 0) return undefined;
+  const invitationFields = { share, nats: host.addresses().join(','), authority: readCaPublicKey(host.dir) };
+  const existingShare = host.file.shares[share];
+  if (existingShare !== undefined) {
+    const secret = fromHex(existingShare.secret ?? '');
+    const { untilMs = 0 } =
+      existingShare.invitations.find(({ key }) => key === invitationCredentials(secret).publicKey) ?? {};
+    if (untilMs > clock.now()) return { line: encodeInvitation({ ...invitationFields, secret }), untilMs };
+    if (Object.keys(existingShare.people).length > 0) return undefined;
     host.change({ ...host.file, shares: { ...host.file.shares, [share]: { people: {}, invitations: [] } } });
   }
   const secret = random.bytes(secretBytes);
   const invitation = { key: invitationCredentials(secret).publicKey, may: 'write', isForAll: true } as const;
-  const isSealed = isEncrypted || known?.isEncrypted === true;
+  const isSealed = isEncrypted || existingShare?.isEncrypted === true;
   const shareKey = isSealed ? generateSealedKeys(secret, share, random) : undefined;
   const { untilMs } = handleInvite(
     host,
@@ -199,5 +201,5 @@ const ensureFirstInvitation = (host: PendingHost, share: string, isEncrypted: bo
     { ...invitation, ...(shareKey && { shareKey }) },
     isSealed ? { isEncrypted: true } : { secret: toHex(secret) },
   );
-  return { line: encodeInvitation({ ...about, secret }), untilMs };
+  return { line: encodeInvitation({ ...invitationFields, secret }), untilMs };
 };

@@ -1,4 +1,5 @@
 /** `isochron replicate versions` lists old versions of files, and `replicate restore` restores them. */
+
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
@@ -11,7 +12,7 @@ import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { bytesText, count, plain } from '../render/text.ts';
-import { localDate, parsePastTime, timeFormats, timeText } from '../times.ts';
+import { dateMinuteText, localDate, parsePastTime, timeFormats, timeText } from '../times.ts';
 
 /** A file identified by its synced folder and its path relative to that folder. */
 export interface FileInFolder {
@@ -22,8 +23,10 @@ export interface FileInFolder {
 /** Resolves a path relative to `folder` if that is given, and relative to the working directory otherwise. */
 export const locateFile = (cwd: string, path: string, folder?: string): FileInFolder => {
   const file = resolve(cwd, folder ?? '.', path);
-  const top = folder === undefined ? (findReplicatedFolder(resolve(file, 'x')) ?? dirname(file)) : resolve(cwd, folder);
-  return { folder: top, path: toReplicatedPath(top, file) };
+  // The search starts at the parent of its argument, so a dummy child makes it include the path itself.
+  const root =
+    folder === undefined ? (findReplicatedFolder(resolve(file, 'x')) ?? dirname(file)) : resolve(cwd, folder);
+  return { folder: root, path: toReplicatedPath(root, file) };
 };
 
 const toWholeSeconds = (atMs: number): number => Math.floor(atMs / 1_000);
@@ -31,10 +34,12 @@ const toWholeSeconds = (atMs: number): number => Math.floor(atMs / 1_000);
 /**
  * Formats a time as `--at` accepts it. Milliseconds are included if another version was replaced in the same second.
  */
-const formatReplacedAt = ({ path, untilMs }: VersionView, all: readonly VersionView[]): string => {
-  const same = all.filter((one) => one.path === path && toWholeSeconds(one.untilMs) === toWholeSeconds(untilMs));
+const formatReplacedAt = ({ path, untilMs }: VersionView, allVersions: readonly VersionView[]): string => {
+  const versionsInSameSecond = allVersions.filter(
+    (version) => version.path === path && toWholeSeconds(version.untilMs) === toWholeSeconds(untilMs),
+  );
   const time = timeText(untilMs);
-  return `${localDate(untilMs)} ${same.length > 1 ? time : time.slice(0, 'HH:MM:SS'.length)}`;
+  return `${localDate(untilMs)} ${versionsInSameSecond.length > 1 ? time : time.slice(0, 'HH:MM:SS'.length)}`;
 };
 
 const changeText = ({ region, type }: VersionView): string => {
@@ -42,12 +47,14 @@ const changeText = ({ region, type }: VersionView): string => {
   return `${type === 'DELETE' ? 'deleted' : 'changed'} by ${region}`;
 };
 
-const versionColumns = (all: readonly VersionView[], path: string): readonly TableColumn<VersionView>[] => [
-  { title: 'current until', text: (one) => formatReplacedAt(one, all) },
+const versionColumns = (allVersions: readonly VersionView[], path: string): readonly TableColumn<VersionView>[] => [
+  { title: 'current until', text: (version) => formatReplacedAt(version, allVersions) },
   { title: 'replaced', text: changeText },
   { title: 'size', text: ({ size }) => bytesText(size), align: 'right' },
-  { title: 'modified', text: ({ modifiedMs }) => `${localDate(modifiedMs)} ${timeText(modifiedMs).slice(0, 5)}` },
-  ...(all.every((one) => one.path === path) ? [] : [{ title: 'file', text: (one: VersionView) => plain(one.path) }]),
+  { title: 'modified', text: ({ modifiedMs }) => dateMinuteText(modifiedMs) },
+  ...(allVersions.every((version) => version.path === path)
+    ? []
+    : [{ title: 'file', text: (version: VersionView) => plain(version.path) }]),
   { title: '', text: ({ isHere }) => (isHere ? '' : 'on other computers'), colour: () => 'yellow' },
 ];
 
@@ -55,16 +62,18 @@ export const versions = async (context: Context, args: Arguments<'replicate'>): 
   const { cwd, output } = context;
   for (const pathArgument of requirePaths(args, 'versions')) {
     const { folder, path } = locateFile(cwd, pathArgument);
-    const found = await callReplica(folder, { ask: 'versions', path }, context);
-    if (output.json) for (const one of found) output.result(one, () => '');
-    else if (found.length > 0)
-      output.result(found, () => tableLines(versionColumns(found, path), found, output).join('\n'));
-    const restore = `isochron replicate restore ${shellQuote(pathArgument.startsWith('-') ? `./${pathArgument}` : pathArgument)} --at <time>`;
+    const oldVersions = await callReplica(folder, { ask: 'versions', path }, context);
+    if (output.json) for (const version of oldVersions) output.result(version, () => '');
+    else if (oldVersions.length > 0)
+      output.result(oldVersions, () => tableLines(versionColumns(oldVersions, path), oldVersions, output).join('\n'));
+    const restoreCommand = `isochron replicate restore ${shellQuote(pathArgument.startsWith('-') ? `./${pathArgument}` : pathArgument)} --at <time>`;
     const noVersionsText = existsSync(resolve(cwd, pathArgument))
       ? 'has no earlier versions on this computer'
       : 'does not exist and has no old versions';
     output.message(
-      found.length === 0 ? `${plain(pathArgument)} ${noVersionsText}` : `restore a version with: ${restore}`,
+      oldVersions.length === 0
+        ? `${plain(pathArgument)} ${noVersionsText}`
+        : `restore a version with: ${restoreCommand}`,
     );
   }
 };
@@ -107,21 +116,24 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
       { ask: 'restore', ...target, ...(removeLater ? { removeLater } : {}) },
       context,
     );
-    const found = await request.finally(() => clock.cancel(timer));
-    for (const one of found.restored) output.result({ restored: one }, () => plain(one));
-    for (const one of found.coming)
-      output.result({ coming: one }, () => `${plain(one)}  (downloading from the server)`);
-    for (const one of found.failed) output.warn(`${plain(one.path)}: not restored: ${one.reason}`);
-    for (const one of found.removed)
-      output.result({ removed: one }, () => `${plain(one)}  (added later; removed and kept as an old version)`);
-    if (found.newer.length > 0)
-      output.message(
-        `${count(found.newer.length, 'file')} written later and left unchanged: ${abbreviatedList(found.newer)}`,
+    const result = await request.finally(() => clock.cancel(timer));
+    for (const filePath of result.restored) output.result({ restored: filePath }, () => plain(filePath));
+    for (const filePath of result.coming)
+      output.result({ coming: filePath }, () => `${plain(filePath)}  (downloading from the server)`);
+    for (const failure of result.failed) output.warn(`${plain(failure.path)}: not restored: ${failure.reason}`);
+    for (const filePath of result.removed)
+      output.result(
+        { removed: filePath },
+        () => `${plain(filePath)}  (added later; removed and kept as an old version)`,
       );
-    if (found.isNewer)
+    if (result.newer.length > 0)
+      output.message(
+        `${count(result.newer.length, 'file')} written later and left unchanged: ${abbreviatedList(result.newer)}`,
+      );
+    if (result.isNewer)
       output.message(`${plain(pathArgument)}: no version is that old, so the oldest known version was used`);
-    if (found.same > 0) output.message(`${count(found.same, 'file')} unchanged since then`);
-    isComplete &&= found.failed.length === 0;
+    if (result.same > 0) output.message(`${count(result.same, 'file')} unchanged since then`);
+    isComplete &&= result.failed.length === 0;
   }
   return isComplete ? exitCodes.ok : exitCodes.failure;
 };
@@ -130,10 +142,10 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
 const showPreview = (
   { output }: Context,
   pathArgument: string,
-  found: ControlReplies['preview'],
+  preview: ControlReplies['preview'],
   removesLater: boolean,
 ): void => {
-  const { changed, later, missing, repositories, same } = found;
+  const { changed, later, missing, repositories, same: unchangedCount } = preview;
   const lines = [
     ...missing.map((path) => ['would come back', path] as const),
     ...changed.map((path) => ['would be as it was', path] as const),
@@ -141,7 +153,7 @@ const showPreview = (
     ...repositories.map((path) => ['would stay: git has its own history', path] as const),
   ];
   for (const [would, path] of lines) output.result({ would, path }, () => `${previewLabels[would]}  ${plain(path)}`);
-  if (same > 0) output.message(`${count(same, 'file')} unchanged since then`);
+  if (unchangedCount > 0) output.message(`${count(unchangedCount, 'file')} unchanged since then`);
   if (lines.length === 0) output.message(`${plain(pathArgument)} has not changed since then`);
 };
 

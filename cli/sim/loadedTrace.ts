@@ -121,8 +121,8 @@ export class NodeStates {
       this.#updateNode(fault.node, { isUp: false, head: null, isSynchronized: false });
     if (phase === 'begins') return;
     const text = JSON.stringify(fault);
-    const at = this.#activeFaults.findIndex((one) => JSON.stringify(one) === text);
-    if (at >= 0) this.#activeFaults.splice(at, 1);
+    const index = this.#activeFaults.findIndex((activeFault) => JSON.stringify(activeFault) === text);
+    if (index >= 0) this.#activeFaults.splice(index, 1);
   }
 
   #updateNode(name: string, change: Partial<NodeState>): void {

@@ -15,7 +15,7 @@ export interface ReplayViewState {
   readonly length: number;
   readonly states: NodeStates;
   /** Records from index `from` on, including the current one. */
-  readonly around: readonly TraceRecord[];
+  readonly visibleRecords: readonly TraceRecord[];
   readonly from: number;
   readonly isPlaying: boolean;
   /** What the user is typing, or the reason why a search failed. */
@@ -44,16 +44,21 @@ const formatNodeStatus = (states: NodeStates, { name, isUp, starts }: NodeState)
   return faultLabels.length === 0 ? 'up' : faultLabels.join(', ');
 };
 
-const nodeColumns = (states: NodeStates, current: string | undefined): readonly TableColumn<NodeState>[] => {
-  const colour = ({ name, isUp, head }: NodeState): Colour | undefined =>
-    isUp ? (head === name ? 'green' : undefined) : 'red';
+const nodeColumns = (states: NodeStates, currentNode: string | undefined): readonly TableColumn<NodeState>[] => {
+  const colour = ({ name, isUp, head }: NodeState): Colour | undefined => {
+    if (!isUp) return 'red';
+    return head === name ? 'green' : undefined;
+  };
   return [
-    { title: '', text: ({ name }) => (name === current ? '▶' : ' ') },
+    { title: '', text: ({ name }) => (name === currentNode ? '▶' : ' ') },
     { title: 'NODE', text: ({ name }) => plain(name), colour, minWidth: 12 },
     {
       title: 'STATUS',
       text: (node) => formatNodeStatus(states, node),
-      colour: (node) => (!node.isUp ? 'red' : states.faultLabelsOf(node.name).length > 0 ? 'yellow' : undefined),
+      colour: (node) => {
+        if (!node.isUp) return 'red';
+        return states.faultLabelsOf(node.name).length > 0 ? 'yellow' : undefined;
+      },
       minWidth: 8,
     },
     { title: 'LEADER', text: ({ name, head }) => (head === name ? '(self)' : orDash(head)), colour, minWidth: 8 },
@@ -61,47 +66,52 @@ const nodeColumns = (states: NodeStates, current: string | undefined): readonly 
     { title: 'EPOCH', text: ({ epoch }) => orDash(epoch), align: 'right' },
     {
       title: 'TIME',
-      text: ({ isUp, epoch, isSynchronized }) =>
-        !isUp || epoch === null ? '-' : isSynchronized ? 'synchronised' : 'holdover',
-      colour: ({ isUp, isSynchronized }) => (isUp ? (isSynchronized ? 'cyan' : 'yellow') : undefined),
+      text: ({ isUp, epoch, isSynchronized }) => {
+        if (!isUp || epoch === null) return '-';
+        return isSynchronized ? 'synchronised' : 'holdover';
+      },
+      colour: ({ isUp, isSynchronized }) => {
+        if (!isUp) return undefined;
+        return isSynchronized ? 'cyan' : 'yellow';
+      },
     },
     { title: 'STARTS', text: ({ starts }) => String(starts), align: 'right', optional: 1 },
   ];
 };
 
-const entryLines = ({ around, from, index }: ReplayViewState, paint: Paint): readonly string[] =>
-  around.map((record, i) => {
+const entryLines = ({ visibleRecords, from, index }: ReplayViewState, paint: Paint): readonly string[] =>
+  visibleRecords.map((record, i) => {
     const line = recordLine(record);
     const isCurrent = from + i === index;
     const colour = recordColour(record) ?? (from + i > index ? 'dim' : undefined);
-    const painted = colour === undefined ? line : paint(colour, line);
-    return isCurrent ? `${paint('bold', '▶')} ${paint('bold', line)}` : `  ${painted}`;
+    const colouredLine = colour === undefined ? line : paint(colour, line);
+    return isCurrent ? `${paint('bold', '▶')} ${paint('bold', line)}` : `  ${colouredLine}`;
   });
 
 const keyHintsLine = ({ isPlaying, prompt }: ReplayViewState, paint: Paint): string =>
   prompt ??
   paint('dim', `q quit   n next   p back   f fault   v violation   g time   space ${isPlaying ? 'pause' : 'play'}`);
 
-export const replayLines = (moment: ReplayViewState, size: ViewSize, paint: Paint): readonly string[] => {
-  const { header, index, length, states, around, from, truncationError } = moment;
+export const replayLines = (viewState: ReplayViewState, size: ViewSize, paint: Paint): readonly string[] => {
+  const { header, index, length, states, visibleRecords, from, truncationError } = viewState;
   const { width, height } = size;
-  const current = around[index - from];
-  const atMs = current?.atMs ?? 0;
+  const currentRecord = visibleRecords[index - from];
+  const atMs = currentRecord?.atMs ?? 0;
   const rows = states.nodes.slice(0, Math.max(1, height - reservedLines - entriesMin));
-  const hidden = states.nodes.length - rows.length;
+  const hiddenNodeCount = states.nodes.length - rows.length;
   const faults = states.activeFaults.map(faultText);
   const position = `${formatSimulationTime(atMs)}  ${Math.min(index + 1, length)} of ${length}`;
-  const found = header.violations === 0 ? '' : paint('red', `  violations: ${header.violations}`);
+  const violationsNote = header.violations === 0 ? '' : paint('red', `  violations: ${header.violations}`);
   return [
-    `${paint('bold', position)}  ${plain(scenarioLine(header.scenario))}, seed ${header.scenario.seed}${found}`,
+    `${paint('bold', position)}  ${plain(scenarioLine(header.scenario))}, seed ${header.scenario.seed}${violationsNote}`,
     truncationError === undefined ? '' : paint('red', plain(truncationError)),
-    ...tableLines(nodeColumns(states, current?.node), rows, { paint, width }),
-    ...(hidden > 0 ? [paint('dim', `  … ${hidden} more`)] : []),
+    ...tableLines(nodeColumns(states, currentRecord?.node), rows, { paint, width }),
+    ...(hiddenNodeCount > 0 ? [paint('dim', `  … ${hiddenNodeCount} more`)] : []),
     faults.length === 0 ? '' : paint('yellow', `faults: ${faults.join('; ')}`),
     '',
-    ...entryLines(moment, paint),
+    ...entryLines(viewState, paint),
     '',
-    keyHintsLine(moment, paint),
+    keyHintsLine(viewState, paint),
   ];
 };
 
@@ -156,8 +166,8 @@ const clockText = ({ epoch, synchronized, head, term }: ClockValue): string => {
 
 /** Formats a fault as `crash validator-1, disk keep, for 8.0s`. */
 const faultText = (fault: Fault): string => {
-  const { type, atMs, ...rest } = fault;
-  const parts = Object.entries(rest).map(([name, value]) => formatFaultField(name, value));
+  const { type, atMs, ...fields } = fault;
+  const parts = Object.entries(fields).map(([name, value]) => formatFaultField(name, value));
   return [type, parts.join(', ')].join(' ').trim();
 };
 

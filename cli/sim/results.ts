@@ -12,7 +12,7 @@ export interface CompletedRun {
   readonly result: RunResult;
   readonly shortest?: Scenario | undefined;
   /** The arguments of the command that reproduces the run. */
-  readonly again: readonly string[];
+  readonly reproductionArgs: readonly string[];
 }
 
 /** Totals across runs. Only sums are stored, so memory does not grow with the number of runs. */
@@ -35,12 +35,18 @@ export class RunTally {
   }
 }
 
-export const runToJson = ({ result, shortest, again: reproductionArgs }: CompletedRun): object => {
+export const runToJson = ({ result, shortest, reproductionArgs }: CompletedRun): object => {
   const { scenario, virtualMs, entries, elections, epoch, traceHash, violations } = result;
-  const found = { virtualMs, entries, elections, epoch, traceHash, violations };
-  const brief = shortest === undefined ? {} : { shortest: withoutScenarioDefaults(shortest) };
+  const measurements = { virtualMs, entries, elections, epoch, traceHash, violations };
+  const shortestField = shortest === undefined ? {} : { shortest: withoutScenarioDefaults(shortest) };
   return {
-    run: { seed: scenario.seed, scenario: scenario.name, ...found, ...brief, again: commandText(reproductionArgs) },
+    run: {
+      seed: scenario.seed,
+      scenario: scenario.name,
+      ...measurements,
+      ...shortestField,
+      again: commandText(reproductionArgs),
+    },
   };
 };
 
@@ -48,21 +54,21 @@ export const runToJson = ({ result, shortest, again: reproductionArgs }: Complet
 const violationsShownMax = 5;
 
 /** Formats a violation. The invariant is named only if it differs from the one in the title. */
-const violationLine = ({ atMs, node, promise: invariant, what }: Violation, titleInvariant: string): string =>
-  `  ${formatSimulationTime(atMs)}  ${node === '*' ? '' : `${plain(node)}: `}${plain(what)}${invariant === titleInvariant ? '' : ` (${invariant})`}`;
+const violationLine = (
+  { atMs, node, promise: invariant, what: description }: Violation,
+  titleInvariant: string,
+): string =>
+  `  ${formatSimulationTime(atMs)}  ${node === '*' ? '' : `${plain(node)}: `}${plain(description)}${invariant === titleInvariant ? '' : ` (${invariant})`}`;
 
 /** Describes a failed run: its violations, the command that reproduces it, and the shortest failing scenario. */
-export const failureLines = (
-  { result, shortest, again: reproductionArgs }: CompletedRun,
-  paint: Paint,
-): readonly string[] => {
+export const failureLines = ({ result, shortest, reproductionArgs }: CompletedRun, paint: Paint): readonly string[] => {
   const { scenario, violations } = result;
-  const more = violations.length - violationsShownMax;
+  const omittedCount = violations.length - violationsShownMax;
   const invariant = violations[0]?.promise ?? '';
   return [
     paint('red', `seed ${scenario.seed} violated an invariant: ${invariant}`),
-    ...violations.slice(0, violationsShownMax).map((one) => violationLine(one, invariant)),
-    ...(more > 0 ? [`  … ${more} more`] : []),
+    ...violations.slice(0, violationsShownMax).map((violation) => violationLine(violation, invariant)),
+    ...(omittedCount > 0 ? [`  … ${omittedCount} more`] : []),
     `scenario  ${plain(scenarioLine(scenario))}`,
     `reproduce ${commandText(reproductionArgs)}`,
     ...(shortest === undefined
@@ -75,8 +81,8 @@ export const failureLines = (
 interface RunSummary {
   readonly tally: RunTally;
   readonly firstSeed: number;
-  /** The number of runs requested. */
-  readonly asked: number;
+
+  readonly requestedRuns: number;
   /** The elapsed real time. */
   readonly realMs: number;
 }
@@ -95,34 +101,40 @@ export const summaryToJson = ({ tally, firstSeed, realMs }: RunSummary): object 
 const sortedByName = (byInvariant: ReadonlyMap<string, number>): readonly (readonly [string, number])[] =>
   [...byInvariant].sort(([a], [b]) => (a < b ? -1 : 1));
 
-type Row = readonly [what: string, value: string];
+interface Row {
+  readonly label: string;
+  readonly value: string;
+}
 
 const summaryColumns: readonly TableColumn<Row>[] = [
-  { title: 'RUNS', text: ([what]) => what },
-  { title: '', text: ([, value]) => value },
+  { title: 'RUNS', text: ({ label }) => label },
+  { title: '', text: ({ value }) => value },
 ];
 
 /** Formats a factor such as `1 412×`, with digits in groups of three. */
-export const formatFactor = (times: number): string => `${String(times).replace(/\B(?=(\d{3})+$)/g, ' ')}×`;
+export const formatFactor = (factor: number): string => `${String(factor).replace(/\B(?=(\d{3})+$)/g, ' ')}×`;
 
 export const summaryLines = (
-  { tally, firstSeed, asked: requestedRuns, realMs }: RunSummary,
+  { tally, firstSeed, requestedRuns, realMs }: RunSummary,
   paint: Paint,
 ): readonly string[] => {
   const { runs, failed, virtualMs, elections, byInvariant } = tally;
   const seeds = requestedRuns === 1 ? `seed ${firstSeed}` : `from seed ${firstSeed}`;
-  const done = runs === requestedRuns ? count(runs, 'run') : `${runs} of ${count(requestedRuns, 'run')}`;
+  const runsText = runs === requestedRuns ? count(runs, 'run') : `${runs} of ${count(requestedRuns, 'run')}`;
   const rows: Row[] = [
-    ['virtual time', `${formatDuration(virtualMs)} in ${formatDuration(realMs)}`],
-    ['speed', runs === 0 ? '-' : `${formatFactor(speedupOf(virtualMs, realMs))} real time`],
-    ['elections', String(elections)],
-    ['failed', failed === 0 ? 'none' : count(failed, 'run')],
-    ...sortedByName(byInvariant).map(([invariant, times]): Row => ['violated', `${times}× ${invariant}`]),
+    { label: 'virtual time', value: `${formatDuration(virtualMs)} in ${formatDuration(realMs)}` },
+    { label: 'speed', value: runs === 0 ? '-' : `${formatFactor(speedupOf(virtualMs, realMs))} real time` },
+    { label: 'elections', value: String(elections) },
+    { label: 'failed', value: failed === 0 ? 'none' : count(failed, 'run') },
+    ...sortedByName(byInvariant).map(
+      ([invariant, times]): Row => ({ label: 'violated', value: `${times}× ${invariant}` }),
+    ),
   ];
   const [, ...body] = tableLines(summaryColumns, rows, { paint });
-  const all = runs === 0 ? 'no run has finished' : 'all invariants held';
-  const verdict = failed === 0 ? paint(runs === 0 ? 'yellow' : 'green', all) : paint('red', 'invariants were violated');
-  return [paint('bold', `${done}, ${seeds}: `) + verdict, ...body.map((line) => `  ${line}`)];
+  const successText = runs === 0 ? 'no run has finished' : 'all invariants held';
+  const successColour = runs === 0 ? 'yellow' : 'green';
+  const verdict = failed === 0 ? paint(successColour, successText) : paint('red', 'invariants were violated');
+  return [paint('bold', `${runsText}, ${seeds}: `) + verdict, ...body.map((line) => `  ${line}`)];
 };
 
 // ── Scenarios ───────────────────────────────────────────────────────────────
@@ -141,12 +153,19 @@ export const scenarioLine = ({ name, validators, devices, preset, durationMs, fa
 const withoutScenarioDefaults = (scenario: Scenario): object => {
   const { seed, validators, devices, durationMs } = scenario;
   const defaults: Record<string, unknown> = parseScenario({ durationMs });
-  const changed = Object.entries(scenario).filter(
+  const nonDefaultEntries = Object.entries(scenario).filter(
     ([key, value]) => JSON.stringify(value) !== JSON.stringify(defaults[key]),
   );
-  const { name, preset, faults, ...more } = Object.fromEntries(changed) as Partial<Scenario>;
-  const first = { ...(name === undefined ? {} : { name }), seed, ...(preset === undefined ? {} : { preset }) };
-  return { ...first, validators, devices, durationMs, ...more, ...(faults === undefined ? {} : { faults }) };
+  const { name, preset, faults, ...otherFields } = Object.fromEntries(nonDefaultEntries) as Partial<Scenario>;
+  const leadingFields = { ...(name === undefined ? {} : { name }), seed, ...(preset === undefined ? {} : { preset }) };
+  return {
+    ...leadingFields,
+    validators,
+    devices,
+    durationMs,
+    ...otherFields,
+    ...(faults === undefined ? {} : { faults }),
+  };
 };
 
 /** Formats a scenario as JSON with one line per field and per fault. */

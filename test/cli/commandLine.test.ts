@@ -16,14 +16,14 @@ import { version } from '../../runtime/version.ts';
 
 const parse = (...argv: string[]) => parseCommandLine(argv);
 const callOf = (...argv: string[]): CommandCall => {
-  const { request: asked } = parse(...argv);
-  if ('text' in asked) throw new Error(`no call: ${asked.text}`);
-  return asked;
+  const { request } = parse(...argv);
+  if ('text' in request) throw new Error(`no call: ${request.text}`);
+  return request;
 };
 const textOf = (...argv: string[]): string => {
-  const { request: asked } = parse(...argv);
-  if (!('text' in asked)) throw new Error(`a call: ${asked.spec.name}`);
-  return asked.text;
+  const { request } = parse(...argv);
+  if (!('text' in request)) throw new Error(`a call: ${request.spec.name}`);
+  return request.text;
 };
 const errorOf = (...argv: string[]): UsageError => {
   try {

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { top } from '../../cli/commands/actors/ps.ts';
+import { top } from '../../cli/commands/actors/top.ts';
 import { lastingCli, linesOf } from '../support/cli.ts';
 import { messageInterface } from '../support/cluster/interface.ts';
 import { commandContext, initCluster } from '../support/commandContext.ts';

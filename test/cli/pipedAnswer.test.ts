@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, constants, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { confirm } from '../../cli/terminal.ts';
+import { confirm } from '../../cli/confirm.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { commandContext } from '../support/commandContext.ts';
 import { temporaryDirectory } from '../support/temporary.ts';

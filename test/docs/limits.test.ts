@@ -5,7 +5,7 @@ import { requestsMax } from '../../actors/delivery/signers.ts';
 import { outboxMessagesMax } from '../../bus/core.ts';
 import { askTimeoutMaxMs } from '../../bus/requester.ts';
 import { requestsInFlightMax } from '../../bus/responder.ts';
-import { fleetBytesMax } from '../../cli/commands/membership/enrol.ts';
+import { fleetBytesMax } from '../../cli/commands/membership/fleetFile.ts';
 import { manifest } from '../../cli/manifest.ts';
 import { clusterFileBytesMax } from '../../cluster/files/read.ts';
 import { lineBytesMax } from '../../cluster/logs/logReader.ts';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { deliverySchema } from '../../actors/delivery/storage/schema.ts';
 import type { Bus } from '../../bus/bus.ts';
-import { readDeliveryServer } from '../../cli/delivery/holders.ts';
+import { readDeliveryServer } from '../../cli/delivery/connection.ts';
 import { DeliveryClient } from '../../client/delivery/client.ts';
 import { keyFromText } from '../../client/delivery/key.ts';
 import { createBusTransport, DeliveryRouter } from '../../client/delivery/transport.ts';

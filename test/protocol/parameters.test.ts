@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { epochOfShard } from '../../actors/identity/epochKeys.ts';
 import { Keyring, keyring, storedEpochs } from '../../actors/identity/keyring.ts';
-import { parameterChanges } from '../../cli/commands/cluster/config.ts';
+import { parameterChanges } from '../../cli/commands/cluster/parameterChanges.ts';
 import {
   defaultTemporaryCluster,
   makeTemporaryCluster,

@@ -6,10 +6,10 @@ import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
+import { confirmRisk } from '../../confirm.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { count } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
-import { confirmRisk } from '../../terminal.ts';
 
 const formatLoss = ({ actor, error }: DataLoss): string => `  ${actor}: ${error.summary}`;
 

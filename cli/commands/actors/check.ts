@@ -21,18 +21,18 @@ export const run = async (context: Context, args: Arguments<'check'>): Promise<E
     throw new UsageError(
       'specify the stored actors with --against: a database file such as shop.db, or a NATS server URL',
     );
-  const exported = (await Promise.all(files.map(importDefinitions))).flat();
-  const definitions = exported.filter(isDurable);
+  const allDefinitions = (await Promise.all(files.map(importDefinitions))).flat();
+  const definitions = allDefinitions.filter(isDurable);
   // Jobs have no stored state that could be incompatible.
-  const jobs = new Set(exported.filter(isJob).map(({ name }) => name));
+  const jobs = new Set(allDefinitions.filter(isJob).map(({ name }) => name));
   const { place, login } = resolveStoreLocation(context, location);
   const { checked, unknown } = await checkStore(definitions, place, login).catch(throwWithLoginAdvice);
-  const missing = unknown.filter((name) => !jobs.has(name));
+  const uncheckedNames = unknown.filter((name) => !jobs.has(name));
   const hasIncompatible = checked.some(({ stuck }) => stuck.length > 0);
-  output.result({ ok: !hasIncompatible, actors: checked, notChecked: missing }, () =>
+  output.result({ ok: !hasIncompatible, actors: checked, notChecked: uncheckedNames }, () =>
     [
       ...checked.flatMap(formatCheckResult),
-      ...missing.map((name) => `${plain(name)}: not checked, because no exported definition has this name`),
+      ...uncheckedNames.map((name) => `${plain(name)}: not checked, because no exported definition has this name`),
     ].join('\n'),
   );
   return hasIncompatible ? exitCodes.failure : exitCodes.ok;
@@ -43,10 +43,12 @@ const formatGroup = ({ count: total, why, keys }: IncompatibleActors): string =>
 
 const formatCheckResult = ({ actor, total, stuck, warnings = [] }: CheckResult): readonly string[] => {
   if (total === 0) return [`${actor}: nothing is stored`];
-  const incompatible = stuck.reduce((sum, group) => sum + group.count, 0);
-  const all = count(total, 'actor');
+  const incompatibleCount = stuck.reduce((sum, group) => sum + group.count, 0);
+  const totalText = count(total, 'actor');
   return [
-    incompatible === 0 ? `${actor}: ${all} can be resumed` : `${actor}: ${incompatible} of ${all} cannot be resumed`,
+    incompatibleCount === 0
+      ? `${actor}: ${totalText} can be resumed`
+      : `${actor}: ${incompatibleCount} of ${totalText} cannot be resumed`,
     ...stuck.map((group) => `  ${formatGroup(group)}`),
     ...warnings.map((group) => `  warning for ${formatGroup(group)}`),
   ];
@@ -56,15 +58,17 @@ const formatCheckResult = ({ actor, total, stuck, warnings = [] }: CheckResult):
  * Returns the definitions that a module exports, including those in objects and arrays, without starting its actors.
  */
 const importDefinitions = async (file: string): Promise<readonly AnyDefinition[]> => {
-  const exported = Object.values(await withLoadingFlag(() => importFile(file)));
-  const found = exported.flatMap((one) => (isDefinition(one) ? [one] : Object.values(one ?? {}).filter(isDefinition)));
-  if (!found.some(isDurable))
+  const exportedValues = Object.values(await withLoadingFlag(() => importFile(file)));
+  const definitions = exportedValues.flatMap((value) =>
+    isDefinition(value) ? [value] : Object.values(value ?? {}).filter(isDefinition),
+  );
+  if (!definitions.some(isDurable))
     throw new FileError(
       file,
       '',
       'exports no durable actor: write `export const order = defineActor({ … durable … })`',
     );
-  return [...new Set(found)];
+  return [...new Set(definitions)];
 };
 
 const isDefinition = (value: unknown): value is AnyDefinition => {

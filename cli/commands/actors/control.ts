@@ -23,9 +23,9 @@ import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { delay, sleepUnlessAborted } from '../../../timing/waiting.ts';
 import type { Arguments, Handler } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
+import { confirm } from '../../confirm.ts';
 import { type ExitCode, exitCodeOf, exitCodes, reportError, WaitTimeoutError } from '../../exitCodes.ts';
 import { startTimeoutMsDefault } from '../../manifest/defaults.ts';
-import { confirm } from '../../terminal.ts';
 import { hasStarted } from './startProgress.ts';
 
 type ControlAction = 'restart' | 'stop' | 'start' | 'kill';
@@ -63,13 +63,13 @@ const control = async (action: ControlAction, context: Context, args: ControlArg
     return exitCodes.failure;
   }
   let code: ExitCode = exitCodes.ok;
-  for (const [at, target] of targets.entries()) {
+  for (const [index, target] of targets.entries()) {
     try {
       if (waitMs !== undefined && (action === 'start' || action === 'restart')) {
         const { id } = target;
         await startAndWait(action, context, connection, target, waitMs);
         context.output.confirmation({ id, action, done: true }, () => `${id} has ${action}ed`);
-      } else await applyAction(action, context, connection, target, at > 0);
+      } else await applyAction(action, context, connection, target, index > 0);
     } catch (error) {
       if (!(error instanceof IsochronError) || context.signal.aborted) throw error;
       reportError(error, context.output, context.env);
@@ -153,19 +153,19 @@ const confirmTargets = async (
  */
 const recoveryTimeoutMs = 20_000;
 
-/** @param followsOthers whether an earlier id in this command may have taken the target down temporarily */
+/** @param hasEarlierTargets whether an earlier id in this command may have taken the target down temporarily */
 const applyAction = async (
   action: ControlAction,
   context: Context,
   connection: OperatorConnection,
   target: Target,
-  followsOthers: boolean,
+  hasEarlierTargets: boolean,
 ): Promise<void> => {
   const { clock, output, signal } = context;
   const { id, status } = target;
   if (status !== undefined && status === finalStatus[action])
     return output.confirmation({ id, action, done: true }, () => `${id} is already ${status}`);
-  const mayRecover = followsOthers && (action === 'start' || status === 'running');
+  const mayRecover = hasEarlierTargets && (action === 'start' || status === 'running');
   for (
     const endMs = clock.elapsed() + (mayRecover ? recoveryTimeoutMs : 0);
     ;
@@ -230,13 +230,13 @@ const startAndWait = async (
       await delay(clock, pollIntervalMs, signal);
     }
   };
-  let before = await fetchChild(connection, address);
+  let previousChild = await fetchChild(connection, address);
   // While a child is starting, the tree may show either its previous incarnation or its new one.
-  if (before.status === 'starting') before = await pollUntil(({ status }) => status !== 'starting');
-  const needsRequest = before.status !== finalStatus[action];
+  if (previousChild.status === 'starting') previousChild = await pollUntil(({ status }) => status !== 'starting');
+  const needsRequest = previousChild.status !== finalStatus[action];
   if (needsRequest) await sendControlRequest(action, connection, address);
-  const awaited = before.incarnation + (needsRequest ? 1 : 0);
-  await pollUntil((child) => hasStarted(child, awaited));
+  const expectedIncarnation = previousChild.incarnation + (needsRequest ? 1 : 0);
+  await pollUntil((child) => hasStarted(child, expectedIncarnation));
 };
 
 // ── restart --all: a rolling restart ────────────────────────────────────────
@@ -244,7 +244,7 @@ const startAndWait = async (
 /** How long a restarted node may take to synchronize its clock again. */
 const resyncTimeoutMs = 60_000;
 const pollIntervalMs = 200;
-const timeout = { timeoutMs: 1_000 };
+const epochTimeout = { timeoutMs: 1_000 };
 
 const restartAll = async (context: Context, waitMs: number | undefined): Promise<ExitCode> => {
   const { output } = context;
@@ -252,13 +252,13 @@ const restartAll = async (context: Context, waitMs: number | undefined): Promise
   const names = await orderWithLeaderLast(connection);
   await assertHost(connection, names, 'restart');
   for (const name of names) {
-    const before = await fetchProcessNode(connection, name);
+    const previousChild = await fetchProcessNode(connection, name);
     // Nodes that an operator has stopped are left stopped.
-    if (before?.status !== 'running') continue;
+    if (previousChild?.status !== 'running') continue;
     const address = parseActorAddress(name);
     if (waitMs === undefined) await sendControlRequest('restart', connection, address);
     else await startAndWait('restart', context, connection, address, waitMs);
-    if (!(await waitUntilSynchronized(context, connection, before))) {
+    if (!(await waitUntilSynchronized(context, connection, previousChild))) {
       output.message(
         `${name} is still not synchronized ${resyncTimeoutMs / 1_000} s after its restart; the remaining nodes were not restarted`,
       );
@@ -286,10 +286,10 @@ const waitUntilSynchronized = async (
 ): Promise<boolean> => {
   const endMs = clock.elapsed() + resyncTimeoutMs;
   while (clock.elapsed() < endMs && !signal.aborted) {
-    const now = await fetchProcessNode(connection, id);
-    const isNew = now !== undefined && now.incarnation > incarnation;
-    const epoch = isNew
-      ? await askVerb(connection.bus, id, 'epoch.get', {}, timeout).catch(() => undefined)
+    const child = await fetchProcessNode(connection, id);
+    const hasRestarted = child !== undefined && child.incarnation > incarnation;
+    const epoch = hasRestarted
+      ? await askVerb(connection.bus, id, 'epoch.get', {}, epochTimeout).catch(() => undefined)
       : undefined;
     if (epoch?.synchronized) return true;
     await sleepUnlessAborted(clock, pollIntervalMs, signal);

@@ -25,15 +25,15 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
   const connection = await connectOperator(context);
   const isListWord = args.id === 'list' && connection.nodes.every(({ name }) => name !== 'list');
   const id = isListWord ? undefined : args.id;
-  const found = await gatherDeadLetters(connection, id, args.limit);
-  if (id !== undefined && found.total === 0) await assertKnownId(connection, id);
-  const { silent, ...rest } = found;
-  output.result({ cluster: connection.cluster, ...rest }, () =>
-    found.letters.length === 0
+  const deadLetters = await gatherDeadLetters(connection, id, args.limit);
+  if (id !== undefined && deadLetters.total === 0) await assertKnownId(connection, id);
+  const { silent, ...document } = deadLetters;
+  output.result({ cluster: connection.cluster, ...document }, () =>
+    deadLetters.letters.length === 0
       ? 'no dead letters'
-      : tableLines(deadLetterColumns(clock.now()), found.letters, output).join('\n'),
+      : tableLines(deadLetterColumns(clock.now()), deadLetters.letters, output).join('\n'),
   );
-  if (!output.json) for (const line of omissionNotes(found)) output.message(line);
+  if (!output.json) for (const line of omissionNotes(deadLetters)) output.message(line);
   for (const line of silent) output.message(line);
   return undefined;
 };
@@ -81,11 +81,13 @@ export const gatherDeadLetters = async (
     result.status === 'rejected' ? { node: targets[i] ?? '', error: result.reason as unknown } : [],
   );
   // Nodes that run without `up` have no `host`.
-  const silent = failures.filter(({ node, error }) => node !== 'host' || codeOf(error) !== 'NO_RESPONDERS');
+  const unexpectedFailures = failures.filter(
+    ({ node, error }) => node !== 'host' || errorCode(error) !== 'NO_RESPONDERS',
+  );
   if (replies.length === 0) throw failures.at(-1)?.error;
   return mergeReplies(
     replies,
-    silent.map(({ node, error }) => `${node} is not responding (${codeOf(error)})`),
+    unexpectedFailures.map(({ node, error }) => `${node} is not responding (${errorCode(error)})`),
   );
 };
 
@@ -108,7 +110,7 @@ type Reply = VerbReply<'supervisor.deadLetters'>;
 
 type NodeReply = { readonly node: string; readonly reply: Reply };
 
-const codeOf = (error: unknown): string => (error instanceof IsochronError ? error.code : String(error));
+const errorCode = (error: unknown): string => (error instanceof IsochronError ? error.code : String(error));
 
 const queryNode = async ({ bus }: Connection, node: string, limit: number): Promise<NodeReply> => ({
   node,

@@ -18,8 +18,10 @@ export const run = async (context: Context, args: Arguments<'explain'>): Promise
       requestForActor(connection, address, 'supervisor.explain', { id: address.id }, interactiveTimeout),
     ),
   );
-  for (const [at, reply] of replies.entries())
-    context.output.result(reply, (paint) => [...(at === 0 ? [] : ['']), ...explanationLines(reply, paint)].join('\n'));
+  for (const [index, reply] of replies.entries())
+    context.output.result(reply, (paint) =>
+      [...(index === 0 ? [] : ['']), ...explanationLines(reply, paint)].join('\n'),
+    );
 };
 
 const labelWidth = 11;

@@ -27,14 +27,17 @@ export const run = async (context: Context, args: Arguments<'export'>): Promise<
     throw new UsageError('choose only one of --svg, --mermaid or --json');
   }
   const subject = await loadExportSubject(context, args.what, args.name);
-  const text = json
-    ? `${JSON.stringify({ name: subject.chart.name, definition: subject.definition, value: subject.value })}\n`
-    : args.mermaid
-      ? `${renderMermaid(subject.chart)}\n`
-      : await renderSvg(context, subject, args.theme);
+  const text = await renderSubject(context, subject, args);
   const file = args.output;
   if (file === undefined) context.output.document(text);
   else writeFileSync(resolve(context.cwd, file), text);
+};
+
+const renderSubject = async (context: Context, subject: ExportSubject, args: Arguments<'export'>): Promise<string> => {
+  const { chart, definition, value } = subject;
+  if (context.output.json) return `${JSON.stringify({ name: chart.name, definition, value })}\n`;
+  if (args.mermaid) return `${renderMermaid(chart)}\n`;
+  return renderSvg(context, subject, args.theme);
 };
 
 // ── Finding the statechart ──────────────────────────────────────────────────
@@ -46,19 +49,23 @@ interface ExportSubject {
   readonly value?: unknown;
 }
 
-const loadExportSubject = async (context: Context, what: string, name: string | undefined): Promise<ExportSubject> => {
-  const file = resolve(context.cwd, what);
+const loadExportSubject = async (
+  context: Context,
+  source: string,
+  name: string | undefined,
+): Promise<ExportSubject> => {
+  const file = resolve(context.cwd, source);
   const isFile = existsSync(file) && statSync(file).isFile();
-  if (isFile || /\.[cm]?[jt]sx?$/.test(what)) return loadMachineFromFile(file, name, context.clock);
-  if (name !== undefined) throw new UsageError(`--name selects a machine from a file, but there is no file ${what}`);
-  return what.includes('/') ? fetchActorMachine(context, what) : loadBuiltInMachine(what);
+  if (isFile || /\.[cm]?[jt]sx?$/.test(source)) return loadMachineFromFile(file, name, context.clock);
+  if (name !== undefined) throw new UsageError(`--name selects a machine from a file, but there is no file ${source}`);
+  return source.includes('/') ? fetchActorMachine(context, source) : loadBuiltInMachine(source);
 };
 
 const loadBuiltInMachine = async (name: string): Promise<ExportSubject> => {
   const { allMachines } = await import('../../allMachines.ts');
   const machine = Object.hasOwn(allMachines, name) ? allMachines[name] : undefined;
-  const known = `machines: ${Object.keys(allMachines).join(', ')}; or name a running actor, such as validator-1/election`;
-  if (machine === undefined) throw new UsageError(`'${name}' is neither a file nor a machine; ${known}`);
+  const hint = `machines: ${Object.keys(allMachines).join(', ')}; or name a running actor, such as validator-1/election`;
+  if (machine === undefined) throw new UsageError(`'${name}' is neither a file nor a machine; ${hint}`);
   return { chart: readStatechart(machine.config, name), definition: toPlainDefinition(machine.config) };
 };
 
@@ -114,8 +121,8 @@ const findErrorLocation = (file: string, { stack }: Failure): string => {
   const text = stack.startsWith('SyntaxError')
     ? spawnSync(process.execPath, ['--check', file]).stderr.toString()
     : stack;
-  const rest = text.split(file)[1] ?? '';
-  const line = /^:(\d+)/.exec(rest)?.[1];
+  const afterFileName = text.split(file)[1] ?? '';
+  const line = /^:(\d+)/.exec(afterFileName)?.[1];
   return line === undefined ? '' : `line ${line}`;
 };
 
@@ -151,11 +158,11 @@ interface ElkReply {
   readonly error?: { readonly message?: string };
 }
 
-type Settle = (reply: Omit<ElkReply, 'id'>) => void;
+type ReplyHandler = (reply: Omit<ElkReply, 'id'>) => void;
 
 const startElk = (): Elk & { end(): Promise<unknown> } => {
   const thread = new Worker(resolveCompiledModule(new URL('../../export/elkThread.ts', import.meta.url)));
-  const pendingRequests = new Map<number, Settle>();
+  const pendingRequests = new Map<number, ReplyHandler>();
   let workerError: Error | undefined;
   thread.on('message', ({ id, ...reply }: ElkReply) => pendingRequests.get(id)?.(reply));
   thread.on('error', (error) => {

@@ -19,15 +19,15 @@ import type { PastStep, PendingWork, TreeNode } from '../../../protocol/supervis
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { toSingleLine } from '../../../protocol/text.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
-import { matchesEvent } from '../../../visualizer/chart/activity.ts';
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../command.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import type { Output, Paint } from '../../output.ts';
 import { activityOf, colourOf, lastExitText } from '../../render/cluster.ts';
-import { renderTree, type TreeItem } from '../../render/table.ts';
-import { count, plain, wrapHanging } from '../../render/text.ts';
+import { count, plain } from '../../render/text.ts';
+import { renderTree, type TreeItem } from '../../render/tree.ts';
 import { dateTimeText, formatDuration } from '../../times.ts';
+import { isObject, stateLines } from './stateOutline.ts';
 
 export const run = async (context: Context, args: Arguments<'inspect'>): Promise<undefined> => {
   const { id: text, key } = args;
@@ -43,14 +43,15 @@ export const run = async (context: Context, args: Arguments<'inspect'>): Promise
 const inspectNode = async (output: Output, connection: Connection, address: ActorAddress): Promise<void> => {
   const { id } = address;
   const ownTree = await fetchNodeTree(connection, id);
-  const process = await fetchProcessNode(connection, address, ownTree);
-  const tree = ownTree ?? process;
+  const processNode = await fetchProcessNode(connection, address, ownTree);
+  const tree = ownTree ?? processNode;
   const extraFields = await fetchNodeFields(connection, id, ownTree);
-  output.result({ unit: { ...process, ...extraFields, children: [] }, tree: ownTree ?? null }, (paint) => {
+  output.result({ unit: { ...processNode, ...extraFields, children: [] }, tree: ownTree ?? null }, (paint) => {
     const actors = renderTree(toTreeItem(tree), (branch) => paint('dim', branch), output.width).slice(1);
-    return [...statusLines(process, paint), ...(actors.length === 0 ? [] : [heading('actors', paint), ...actors])].join(
-      '\n',
-    );
+    return [
+      ...statusLines(processNode, paint),
+      ...(actors.length === 0 ? [] : [heading('actors', paint), ...actors]),
+    ].join('\n');
   });
 };
 
@@ -72,18 +73,18 @@ const fetchNodeTree = async ({ bus, nodes }: Connection, id: string): Promise<Tr
 const fetchProcessNode = async (
   connection: Connection,
   address: ActorAddress,
-  own: TreeNode | undefined,
+  ownTree: TreeNode | undefined,
 ): Promise<TreeNode> => {
   try {
-    const process = findInTree(
+    const processNode = findInTree(
       await requestForActor(connection, address, 'supervisor.tree', {}, interactiveTimeout),
       address.id,
     );
-    if (process !== undefined) return process;
+    if (processNode !== undefined) return processNode;
   } catch (error) {
-    if (own === undefined) throw error;
+    if (ownTree === undefined) throw error;
   }
-  if (own !== undefined) return own;
+  if (ownTree !== undefined) return ownTree;
   const names = connection.nodes.map(({ name }) => name);
   throw (await suggestActorId(connection, address.id)) ?? new UnknownIdError(address.id, names);
 };
@@ -121,7 +122,8 @@ const inspectActor = async (
     ? await requestForActor(connection, address, 'actor.definition', { id }, interactiveTimeout)
     : null;
   const { children, ...withoutChildren } = actor;
-  const one = key === undefined || snapshot === null ? actor : { ...actor, state: stateText(snapshot.value) };
+  const displayedActor =
+    key === undefined || snapshot === null ? actor : { ...actor, state: stateText(snapshot.value) };
   const document = {
     unit: { ...withoutChildren, role: null, activity: actor.state, children: children.map((child) => child.id) },
     snapshot,
@@ -130,7 +132,7 @@ const inspectActor = async (
   };
   output.result(document, (paint) =>
     [
-      ...statusLines(one, paint),
+      ...statusLines(displayedActor, paint),
       ...(keys === undefined
         ? []
         : [labelledLine('keys', `${keys.total}; list them with: ${commandText(['ps', '--keyed', id])}`)]),
@@ -159,7 +161,7 @@ const fetchSnapshot = (connection: Connection, address: ActorAddress, key: strin
 /** A long history is stored in many segments, so reading it gets a longer timeout. */
 const historyTimeout = { timeoutMs: 10_000 };
 
-/** Returns the history of a keyed actor. It is empty for applications that run a version without history support. */
+/** Returns the history of a keyed actor. It is empty for applications that run 0.3 or earlier. */
 const fetchHistory = async (
   output: Output,
   connection: Connection,
@@ -167,8 +169,14 @@ const fetchHistory = async (
   key: string | undefined,
 ): Promise<readonly PastStep[]> => {
   try {
-    const found = await requestForActor(connection, address, 'actor.history', { id: address.id, key }, historyTimeout);
-    return found.steps ?? [];
+    const history = await requestForActor(
+      connection,
+      address,
+      'actor.history',
+      { id: address.id, key },
+      historyTimeout,
+    );
+    return history.steps ?? [];
   } catch (error) {
     if (error instanceof AskTimeoutError) output.warn(`the history could not be read: ${error.message}`);
     return [];
@@ -211,11 +219,11 @@ const labelledLine = (label: string, text: string): string => `${label.padEnd(la
 const statusLines = (child: TreeNode, paint: Paint): readonly string[] => {
   const { id, actor, status, state, restarts, incarnation, uptimeMs, pid, mailbox, isolation } = child;
   const lastExit = lastExitText(child);
-  const up = status === 'running' ? ` for ${formatDuration(uptimeMs)}` : '';
+  const uptimeText = status === 'running' ? ` for ${formatDuration(uptimeMs)}` : '';
   return [
     paint('bold', plain(id)),
     labelledLine('actor', plain(actor)),
-    labelledLine('status', `${paint(colourOf(status), status)}${up}`),
+    labelledLine('status', `${paint(colourOf(status), status)}${uptimeText}`),
     ...(state === '' ? [] : [labelledLine('state', plain(state))]),
     labelledLine('restarts', `${restarts} (incarnation ${incarnation})`),
     ...(lastExit === undefined ? [] : [labelledLine('last exit', plain(lastExit))]),
@@ -255,8 +263,9 @@ const timerLine = ({ dueMs, event, child }: PendingWork['timers'][number]): stri
 
 const childLine = ({ id, source, status, value, retry }: PendingWork['children'][number]): string => {
   const state = value === undefined ? '' : ` in the state ${stateText(value)}`;
-  const next = retry === undefined ? '' : ` at ${dateTimeText(retry.atMs)}, after ${count(retry.failures, 'failure')}`;
-  return [source, status + state + next, `(${id})`].map(plain).join('  ');
+  const retryText =
+    retry === undefined ? '' : ` at ${dateTimeText(retry.atMs)}, after ${count(retry.failures, 'failure')}`;
+  return [source, status + state + retryText, `(${id})`].map(plain).join('  ');
 };
 
 const pendingLines = ({ timers, children, omitted }: PendingWork, paint: Paint): readonly string[] => [
@@ -264,78 +273,3 @@ const pendingLines = ({ timers, children, omitted }: PendingWork, paint: Paint):
   ...(children.length === 0 ? [] : [heading('tasks and child machines', paint), ...children.map(childLine)]),
   ...(omitted === 0 ? [] : [`… and ${omitted} more`]),
 ];
-
-// ── A statechart as an outline ──────────────────────────────────────────────
-
-/** Renders one line per state, wrapped at `width`: `▶ leader  on heartbeat, after electionTimeout  description`. */
-export const stateLines = (
-  definition: unknown,
-  value: unknown,
-  paint: Paint,
-  width = Number.POSITIVE_INFINITY,
-): string[] => {
-  const lines: string[] = [];
-  const walk = (parent: unknown, region: unknown, depth: number): void => {
-    const states = isObject(parent) ? parent.states : undefined;
-    if (!isObject(states) || depth > nestingMax) return;
-    for (const [name, state] of Object.entries(states)) {
-      const { active, below } = lookUpActiveState(region, name);
-      const details = isObject(state) ? state : {};
-      const events = eventsOf(details);
-      const description = typeof details.description === 'string' ? plain(details.description) : '';
-      const indent = '  '.repeat(depth);
-      const label = active ? paint('green', plain(name)) : plain(name);
-      const on = events.length === 0 ? '' : `  ${paint('dim', `on ${events.map(plain).join(', ')}`)}`;
-      const text = `${label}${on}${description === '' ? '' : `  ${description}`}`;
-      const first = `${active ? paint('green', '▶') : ' '} ${indent}`;
-      lines.push(...wrapHanging(text, width, first, `${indent}${wrapIndent}`));
-      walk(state, active ? below : undefined, depth + 1);
-    }
-  };
-  walk(definition, value, 0);
-  return lines;
-};
-
-/** Returns whether an active state in `value` has a transition for the event, ignoring guards. */
-export const handlesEvent = (definition: unknown, value: unknown, type: string, depth = 0): boolean => {
-  if (!isObject(definition) || depth > nestingMax) return false;
-  if (keysOf(definition.on).some((descriptor) => matchesEvent(descriptor, type))) return true;
-  const { states } = definition;
-  if (!isObject(states)) return false;
-  return Object.entries(states).some(([name, state]) => {
-    const { active, below } = lookUpActiveState(value, name);
-    return active && handlesEvent(state, below, type, depth + 1);
-  });
-};
-
-type Json = Readonly<Record<string, unknown>>;
-
-const isObject = (value: unknown): value is Json =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
-
-const keysOf = (value: unknown): readonly string[] => (isObject(value) ? Object.keys(value) : []);
-
-/**
- * Maximum statechart depth to traverse. It protects against definitions from a faulty node; built-in statecharts stay
- * below it.
- */
-const nestingMax = 12;
-
-/**
- * Returns whether a state is active in a value such as `'leader'` or `{leader: 'idle'}`, and the value of its
- * substates.
- */
-const lookUpActiveState = (value: unknown, name: string): { readonly active: boolean; readonly below: unknown } => {
-  if (typeof value === 'string') return { active: value === name, below: undefined };
-  if (!isObject(value)) return { active: false, below: undefined };
-  return { active: Object.hasOwn(value, name), below: value[name] };
-};
-
-const eventsOf = (state: Json): readonly string[] => [
-  ...keysOf(state.on),
-  ...keysOf(state.after).map((delay) => `after ${delay}`),
-  ...(state.always === undefined ? [] : ['always']),
-];
-
-/** Additional indentation of wrapped lines. */
-const wrapIndent = '      ';

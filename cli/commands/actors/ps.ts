@@ -1,14 +1,7 @@
-/** `isochron ps`, `tree` and `top` show the processes and actors of a cluster as a table, a tree or a live screen. */
-import {
-  type ClusterObserver,
-  connectObserver,
-  connectOperator,
-  parseActorAddress,
-  requestForActor,
-} from '../../../cluster/connect.ts';
-import { messageOf, UnknownIdError, UsageError } from '../../../cluster/errors.ts';
+/** `isochron ps` and `tree` show the processes and actors of a cluster as a table or a tree. */
+import { connectObserver, connectOperator, parseActorAddress, requestForActor } from '../../../cluster/connect.ts';
+import { UnknownIdError, UsageError } from '../../../cluster/errors.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
-import { every, sleepUnlessAborted } from '../../../timing/waiting.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
@@ -18,18 +11,17 @@ import type { Paint } from '../../output.ts';
 import {
   allRows,
   childColumns,
-  clusterTable,
   colourOf,
   type DisplayedTree,
   explainUnresponsiveNodes,
-  healthLine,
   lastExitText,
   mergedTrees,
   nodeRows,
 } from '../../render/cluster.ts';
-import { renderTree, type TreeItem, tableLines } from '../../render/table.ts';
+import { tableLines } from '../../render/table.ts';
 import { plain } from '../../render/text.ts';
-import { type FullScreen, runFullScreen, type Screen, showRepeatedly } from '../../terminal.ts';
+import { renderTree, type TreeItem } from '../../render/tree.ts';
+import { showRepeatedly } from '../../terminal.ts';
 import { formatDuration } from '../../times.ts';
 
 const watchIntervalMs = 1_000;
@@ -41,50 +33,50 @@ export const ps = async (context: Context, args: Arguments<'ps'>): Promise<ExitC
   const { gatherer } = await connectObserver(context);
   const gather = () => gatherer.gather({ trees: true });
   const { id } = args;
-  const rowsOf = (view: ClusterView) => {
+  const selectRows = (view: ClusterView) => {
     if (id === undefined) return args.all ? allRows(view) : nodeRows(view);
     const ids = new Set([
       id,
-      ...subtreesOf(view, id)
+      ...findSubtrees(view, id)
         .flatMap(withDescendants)
         .map((child) => child.id),
     ]);
     return allRows(view).filter((row) => ids.has(row.id));
   };
-  const linesOf = (view: ClusterView) => [
-    ...tableLines(childColumns, rowsOf(view), output),
+  const toLines = (view: ClusterView) => [
+    ...tableLines(childColumns, selectRows(view), output),
     ...(args.watch ? explainUnresponsiveNodes(view) : []),
   ];
-  const documentOf = (view: ClusterView) => ({ cluster: view.cluster, units: rowsOf(view) });
+  const toJson = (view: ClusterView) => ({ cluster: view.cluster, units: selectRows(view) });
   if (args.watch) {
-    await showRepeatedly(context, watchIntervalMs, { gather, linesOf, documentOf });
+    await showRepeatedly(context, watchIntervalMs, { gather, toLines, toJson });
     return undefined;
   }
   const view = await gather();
-  output.result(documentOf(view), () => linesOf(view).join('\n'));
+  output.result(toJson(view), () => toLines(view).join('\n'));
   for (const warning of explainUnresponsiveNodes(view)) output.message(warning);
   return undefined;
 };
 
 const listKeys = async (context: Context, actor: string, args: Arguments<'ps'>): Promise<ExitCode> => {
-  const filter = keyFilterOf(args);
+  const filter = parseKeyFilter(args);
   const connection = await connectOperator(context);
   const address = await resolveKeyedAddress(connection, actor);
   const { id } = address;
   const keys: string[] = [];
   for (let total = 1; keys.length < total; ) {
-    const found = await requestForActor(connection, address, 'actor.keys', { ...filter, id, after: keys.at(-1) });
+    const page = await requestForActor(connection, address, 'actor.keys', { ...filter, id, after: keys.at(-1) });
     // Releases up to 0.5 ignore the filter, and a cleanup script would then get the keys of active actors.
-    if (filter.status !== undefined && found.statuses === undefined)
+    if (filter.status !== undefined && page.statuses === undefined)
       throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --status`);
-    total = found.keys.length === 0 ? 0 : found.total;
-    keys.push(...found.keys);
+    total = page.keys.length === 0 ? 0 : page.total;
+    keys.push(...page.keys);
   }
   context.output.result({ actor: id, keys }, () => keys.map(plain).join('\n'));
   return exitCodes.ok;
 };
 
-const keyFilterOf = (args: Arguments<'ps'>) => {
+const parseKeyFilter = (args: Arguments<'ps'>) => {
   const { state, where, search } = args;
   const fields = where === undefined ? undefined : parseJsonOption('--where', where);
   if (fields !== undefined && (typeof fields !== 'object' || fields === null))
@@ -104,15 +96,15 @@ const withDescendants = (tree: DisplayedTree): readonly DisplayedTree[] => [
  * Returns the tree of a node or actor. The result is empty if its node does not respond.
  * @throws UnknownIdError
  */
-const subtreesOf = (view: ClusterView, text: string): readonly DisplayedTree[] => {
+const findSubtrees = (view: ClusterView, text: string): readonly DisplayedTree[] => {
   const { id, to } = parseActorAddress(text);
-  const all = mergedTrees(view).flatMap(withDescendants);
-  const found = all.filter((child) => child.id === id);
-  if (found.length > 0 || view.nodes.some(({ name, tree }) => tree === undefined && [id, to].includes(name)))
-    return found;
+  const allChildren = mergedTrees(view).flatMap(withDescendants);
+  const matches = allChildren.filter((child) => child.id === id);
+  if (matches.length > 0 || view.nodes.some(({ name, tree }) => tree === undefined && [id, to].includes(name)))
+    return matches;
   throw new UnknownIdError(
     id,
-    all.map((child) => child.id),
+    allChildren.map((child) => child.id),
   );
 };
 
@@ -121,7 +113,7 @@ export const tree = async (context: Context, args: Arguments<'tree'>): Promise<u
   const { gatherer } = await connectObserver(context);
   const view = await gatherer.gather({ trees: true });
   const { id } = args;
-  const trees = id === undefined ? mergedTrees(view) : subtreesOf(view, id);
+  const trees = id === undefined ? mergedTrees(view) : findSubtrees(view, id);
   output.result({ cluster: view.cluster, trees }, (paint) =>
     trees
       .flatMap((tree) => renderTree(toTreeItem(tree, paint), (branch) => paint('dim', branch), output.width))
@@ -131,12 +123,12 @@ export const tree = async (context: Context, args: Arguments<'tree'>): Promise<u
 };
 
 const toTreeItem = (tree: DisplayedTree, paint: Paint): TreeItem => ({
-  label: labelOf(tree, paint),
+  label: formatLabel(tree, paint),
   children: tree.children.map((child) => toTreeItem(child, paint)),
 });
 
 /** Formats a tree label such as `election  running  leading  restarts 1  up 3m12s`. Processes also get their pid. */
-const labelOf = (tree: DisplayedTree, paint: Paint): string => {
+const formatLabel = (tree: DisplayedTree, paint: Paint): string => {
   const { id, status, state, restarts, uptimeMs, pid } = tree;
   const lastExit = lastExitText(tree);
   const name = plain(id.slice(id.lastIndexOf('/') + 1));
@@ -152,99 +144,3 @@ const labelOf = (tree: DisplayedTree, paint: Paint): string => {
   ];
   return parts.join('  ');
 };
-
-// ── Top ─────────────────────────────────────────────────────────────────────
-
-const drawIntervalMs = 250;
-const gatherIntervalMs = 1_000;
-const widthWithoutTerminal = 200;
-
-export const top = async (context: Context): Promise<ExitCode | undefined> => {
-  const observation = await connectObserver(context);
-  if (context.output.interactive) return runFullScreen(context, createTopScreen(context, observation));
-  const view = await observation.gatherer.gather({ trees: true });
-  const { cluster } = view;
-  context.output.result({ cluster, nodes: nodeRows(view), units: allRows(view) }, (paint) =>
-    [
-      healthLine(view, paint),
-      '',
-      ...clusterTable(view, { paint, width: widthWithoutTerminal, nowMs: view.atMs }),
-      '',
-      ...rowLines(context, view, true),
-    ].join('\n'),
-  );
-  return exitCodes.ok;
-};
-
-const rowLines = ({ output }: Context, view: ClusterView, all: boolean, width?: number): readonly string[] =>
-  tableLines(childColumns, all ? allRows(view) : nodeRows(view), { paint: output.paint, width });
-
-const createTopScreen =
-  (context: Context, { gatherer }: ClusterObserver) =>
-  (screen: Screen, end: AbortController): FullScreen => {
-    const { clock, output } = context;
-    const { paint } = output;
-    let showsAll = true;
-    let view: ClusterView | undefined;
-    let errorMessage: string | undefined;
-    /** The index of the first visible row, and the number of rows that fit. */
-    let [from, visibleRows] = [0, 1];
-    const draw = (): void => {
-      const keys = `q quit   a ${showsAll ? 'nodes only' : 'all actors'}`;
-      if (view === undefined) {
-        screen.draw([plain(errorMessage ?? 'querying the nodes …'), paint('dim', keys)]);
-        return;
-      }
-      const { width, height } = screen;
-      const top = [
-        errorMessage === undefined ? healthLine(view, paint) : paint('red', plain(errorMessage)),
-        '',
-        ...clusterTable(view, { paint, width, nowMs: clock.now() }),
-        '',
-      ];
-      const [titles = '', ...rows] = rowLines(context, view, showsAll, width);
-      visibleRows = Math.max(1, height - top.length - 3);
-      from = Math.min(from, Math.max(0, rows.length - visibleRows));
-      const pageRows = rows.slice(from, from + visibleRows);
-      const part = `   ↑↓ scroll   ${from + 1}–${from + pageRows.length} of ${rows.length}`;
-      screen.draw([
-        ...top,
-        titles,
-        ...pageRows,
-        '',
-        paint('dim', pageRows.length < rows.length ? `${keys}${part}` : keys),
-      ]);
-    };
-    const onKey = (key: string): void => {
-      const steps: Readonly<Record<string, number>> = {
-        next: 1,
-        j: 1,
-        back: -1,
-        k: -1,
-        pageNext: visibleRows,
-        ' ': visibleRows,
-        pageBack: -visibleRows,
-        b: -visibleRows,
-        start: Number.NEGATIVE_INFINITY,
-        end: Number.MAX_SAFE_INTEGER,
-      };
-      from = Math.max(0, from + (steps[key] ?? 0));
-      if (key === 'a') showsAll = !showsAll;
-      if (key === 'q' || key === 'Q') end.abort();
-      else draw();
-    };
-    const run = async (): Promise<void> => {
-      draw();
-      every(clock, drawIntervalMs, draw, end.signal);
-      while (!end.signal.aborted) {
-        try {
-          view = await gatherer.gather({ trees: true });
-          errorMessage = undefined;
-        } catch (error) {
-          errorMessage = messageOf(error);
-        }
-        await sleepUnlessAborted(clock, gatherIntervalMs, end.signal);
-      }
-    };
-    return { onKey, run };
-  };

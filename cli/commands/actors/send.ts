@@ -17,7 +17,7 @@ import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import { parseJsonOption } from '../../manifest/values.ts';
 import { plain } from '../../render/text.ts';
-import { handlesEvent } from './inspect.ts';
+import { handlesEvent } from './stateOutline.ts';
 
 type Preview = VerbReply<'actor.preview'>;
 
@@ -38,8 +38,11 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
   if (args.dryRun) return preview(context, connection, address, event);
   const ignoredInState = key === undefined ? await findStateIgnoringEvent(connection, address, type) : undefined;
   await requestForActor(connection, address, 'actor.send', { id, key, event, by: callerName() });
-  const to = key === undefined ? id : `${id} (key ${plain(key)})`;
-  context.output.result({ id, ...(key !== undefined && { key }), event, done: true }, () => `sent ${type} to ${to}`);
+  const recipient = key === undefined ? id : `${id} (key ${plain(key)})`;
+  context.output.result(
+    { id, ...(key !== undefined && { key }), event, done: true },
+    () => `sent ${type} to ${recipient}`,
+  );
   if (ignoredInState !== undefined)
     context.output.message(
       `the actor was in the state '${plain(ignoredInState)}', which does not handle ${plain(type)}`,
@@ -55,15 +58,16 @@ const preview = async (
   event: { readonly type: string },
 ): Promise<undefined> => {
   const { id } = address;
-  const found = await requestForActor(connection, address, 'actor.preview', { id, event });
-  output.result({ id, event, ...found }, () => previewText(id, plain(event.type), found));
+  const reply = await requestForActor(connection, address, 'actor.preview', { id, event });
+  output.result({ id, event, ...reply }, () => previewText(id, plain(event.type), reply));
 };
 
 const previewText = (id: string, type: string, { value, status, changed, actions }: Preview): string => {
   if (!changed) return `${id} would ignore ${type}`;
-  const end = status === 'done' ? ' and finish' : '';
-  const actionsText = actions.length === 0 ? '' : `; it would run ${actions.map((one) => plain(one.type)).join(', ')}`;
-  return `${type} would move ${id} to '${plain(stateText(value))}'${end}${actionsText}`;
+  const finishText = status === 'done' ? ' and finish' : '';
+  const actionsText =
+    actions.length === 0 ? '' : `; it would run ${actions.map((action) => plain(action.type)).join(', ')}`;
+  return `${type} would move ${id} to '${plain(stateText(value))}'${finishText}${actionsText}`;
 };
 
 /**

@@ -6,13 +6,13 @@ import { lastExitText } from '../../render/cluster.ts';
 
 /**
  * Returns true once the child is up or has run to completion, and false while the outcome is open.
- * @param awaited the incarnation that the command started
+ * @param expectedIncarnation the incarnation that the command started
  * @throws IsochronError with the child's own error if it has exited
  */
-export const hasStarted = (child: TreeNode, awaited: number): boolean => {
+export const hasStarted = (child: TreeNode, expectedIncarnation: number): boolean => {
   const { id, incarnation, lastExit, status } = child;
-  if (incarnation < awaited) return false;
-  const hasExited = incarnation > awaited || ['restarting', 'stopped', 'failed'].includes(status);
+  if (incarnation < expectedIncarnation) return false;
+  const hasExited = incarnation > expectedIncarnation || ['restarting', 'stopped', 'failed'].includes(status);
   if (!hasExited) return isUp(child);
   if (lastExit?.type === 'normal') return true;
   const reason = lastExitText(child) ?? `it is ${status}`;

@@ -112,8 +112,8 @@ const columns: readonly TableColumn<StoredDeadLetter>[] = [
 type DeadLetterNumbers = readonly number[] | AsyncIterable<number>;
 
 /**
- * Returns an error handler that, for `all`, ignores a dead letter that another operator has already resent or
- * discarded.
+ * Returns an error handler that ignores a dead letter that another operator has removed in the meantime. If the user
+ * named the dead letter by number, its absence is still an error.
  */
 const ignoreIfRemoved =
   (numbers: DeadLetterNumbers) =>
@@ -124,18 +124,19 @@ const ignoreIfRemoved =
 
 const resendAll = async (
   { output }: Context,
-  letters: DeadLetterClient,
+  client: DeadLetterClient,
   numbers: DeadLetterNumbers,
   event: Readonly<Record<string, unknown>> | undefined,
 ): Promise<ExitCode> => {
-  let [handled, left] = [0, 0];
+  let handledCount = 0;
+  let remainingCount = 0;
   for await (const number of numbers) {
-    const found = await letters.resend(number, event).catch(ignoreIfRemoved(numbers));
-    if (found === undefined) continue;
-    const { outcome, reason } = found;
-    if (outcome === 'handled') handled++;
+    const reply = await client.resend(number, event).catch(ignoreIfRemoved(numbers));
+    if (reply === undefined) continue;
+    const { outcome, reason } = reply;
+    if (outcome === 'handled') handledCount++;
     else {
-      left++;
+      remainingCount++;
       output.message(
         `dead letter ${number} is still stored: ${reason === undefined ? outcomeMessages[outcome] : `it failed again, ${plain(reason)}`}`,
       );
@@ -143,8 +144,8 @@ const resendAll = async (
     // No application is responding, so there is no point in trying the rest.
     if (outcome === 'unknown') break;
   }
-  output.result({ handled, left }, () => `${count(handled, 'dead letter')} handled`);
-  return left === 0 ? exitCodes.ok : exitCodes.failure;
+  output.result({ handled: handledCount, left: remainingCount }, () => `${count(handledCount, 'dead letter')} handled`);
+  return remainingCount === 0 ? exitCodes.ok : exitCodes.failure;
 };
 
 const outcomeMessages = {
@@ -156,12 +157,12 @@ const outcomeMessages = {
 
 const discardAll = async (
   { output }: Context,
-  letters: DeadLetterClient,
+  client: DeadLetterClient,
   numbers: DeadLetterNumbers,
 ): Promise<ExitCode> => {
   let removed = 0;
   for await (const number of numbers) {
-    if (await letters.discard(number).catch(ignoreIfRemoved(numbers))) removed++;
+    if (await client.discard(number).catch(ignoreIfRemoved(numbers))) removed++;
   }
   output.result({ removed }, () => `${count(removed, 'dead letter')} discarded`);
   return exitCodes.ok;

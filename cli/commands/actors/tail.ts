@@ -17,11 +17,11 @@ import { timeText } from '../../times.ts';
 
 export const run = async (context: Context, args: Arguments<'tail'>): Promise<undefined> => {
   const target = parseTailSubject(args.subject);
-  const observation = await connectObserver(context);
+  const observer = await connectObserver(context);
   const printer = new Printer(context, args.count);
-  reportConnectionStatus(context, observation);
-  if (target.mode === 'say') await tailBroadcasts(observation, target, printer);
-  else await tailLive(context, observation, target, printer);
+  reportConnectionStatus(context, observer);
+  if (target.mode === 'say') await tailBroadcasts(observer, target, printer);
+  else await tailLive(context, observer, target, printer);
   await Promise.race([printer.finished, waitForAbort(context.signal)]);
 };
 
@@ -62,10 +62,10 @@ const broadcastTopics: readonly string[] = Object.entries(topics)
   .map(([topic]) => topic);
 
 const parseBroadcastTarget = (
-  [from, concern, message, ...more]: readonly string[],
+  [from, concern, message, ...extraTokens]: readonly string[],
   subject: string,
 ): BroadcastTarget => {
-  if (more.length > 0 || (!isWildcard(from) && !isName(from ?? ''))) throw badSubjectError(subject);
+  if (extraTokens.length > 0 || (!isWildcard(from) && !isName(from ?? ''))) throw badSubjectError(subject);
   const matchingTopics = broadcastTopics.filter((topic) => {
     const [topicConcern, topicMessage] = topic.split('.');
     return (isWildcard(concern) || concern === topicConcern) && (isWildcard(message) || message === topicMessage);
@@ -120,14 +120,14 @@ class Printer {
 }
 
 const reportConnectionStatus = ({ output, onExit }: Context, { connection }: ClusterObserver): void => {
-  const stop = connection.bus.onStatus((status) => {
+  const unsubscribe = connection.bus.onStatus((status) => {
     if (status.type === 'reconnecting') output.warn('the NATS server is unreachable; reconnecting');
     if (status.type === 'connected') output.message('reconnected to the NATS server');
     if (status.type === 'slowConsumer')
       output.warn(`messages are arriving faster than they can be printed: ${status.pending} are queued`);
   });
   // The listener is removed first, so that closing the connection on exit prints nothing.
-  onExit(stop);
+  onExit(unsubscribe);
 };
 
 // ── Broadcasts ──────────────────────────────────────────────────────────────
@@ -148,23 +148,23 @@ const tailBroadcasts = async (
   await connection.bus.flush();
 };
 
-const printBroadcast = (printer: Printer, message: BusMessage, nameOf: NameOfMac): void => {
+const printBroadcast = (printer: Printer, message: BusMessage, findNodeName: NodeNameLookup): void => {
   const { from, topic, format } = message;
   const atMs = printer.context.clock.now();
   const { paint } = printer.context.output;
   const content = decodeContent(message);
   const prefix = `${paint('dim', timeText(atMs))} ${paint('cyan', from)} ${paint('bold', topic)}`;
   if (content.error !== undefined) {
-    const { code, message: why } = content.error;
+    const { code, message: reason } = content.error;
     printer.print(
       { atMs, mode: 'say', from, topic, format, error: content.error },
-      () => `${prefix} ${paint('red', `${code}: ${plain(why)}`)}`,
+      () => `${prefix} ${paint('red', `${code}: ${plain(reason)}`)}`,
     );
     return;
   }
   printer.print(
     { atMs, mode: 'say', from, topic, format, message: content.json },
-    () => `${prefix} ${fieldsText(content.value, nameOf)}`,
+    () => `${prefix} ${fieldsText(content.value, findNodeName)}`,
   );
 };
 
@@ -210,7 +210,7 @@ const tailLive = async (
 // ── Messages as text ────────────────────────────────────────────────────────
 
 /** Returns the name of the node with this MAC (twelve hex digits), or undefined if there is none. */
-type NameOfMac = (mac: string) => string | undefined;
+type NodeNameLookup = (mac: string) => string | undefined;
 
 /** Converts a decoded radio message to JSON, omitting its raw bytes. */
 export const messageJson = (value: unknown): unknown => {
@@ -218,21 +218,21 @@ export const messageJson = (value: unknown): unknown => {
   if (Array.isArray(value)) return value.map(messageJson);
   if (typeof value !== 'object' || value === null) return value;
   const entries = Object.entries(value).filter(([name]) => name !== 'bytes');
-  return Object.fromEntries(entries.map(([name, inner]) => [name, messageJson(inner)]));
+  return Object.fromEntries(entries.map(([name, fieldValue]) => [name, messageJson(fieldValue)]));
 };
 
 /** Formats an object as `epoch=5 term=513 clusterHead=validator-2 …`. Nested objects are shown as JSON. */
-export const fieldsText = (value: unknown, nameOf: NameOfMac = () => undefined): string => {
+export const fieldsText = (value: unknown, findNodeName: NodeNameLookup = () => undefined): string => {
   if (typeof value !== 'object' || value === null) return clippedValue(value);
   return Object.entries(value)
-    .filter(([name, inner]) => !hiddenFields.has(name) && inner !== undefined)
-    .map(([name, inner]) => `${plain(name)}=${fieldText(name, inner, nameOf)}`)
+    .filter(([name, fieldValue]) => !hiddenFields.has(name) && fieldValue !== undefined)
+    .map(([name, fieldValue]) => `${plain(name)}=${fieldText(name, fieldValue, findNodeName)}`)
     .join(' ');
 };
 
-const fieldText = (name: string, value: unknown, nameOf: NameOfMac): string => {
+const fieldText = (name: string, value: unknown, findNodeName: NodeNameLookup): string => {
   if (value instanceof Uint8Array)
-    return (value.length === macBytes ? nameOf(toHex(value)) : undefined) ?? clippedValue(toHex(value));
+    return (value.length === macBytes ? findNodeName(toHex(value)) : undefined) ?? clippedValue(toHex(value));
   // A whole configuration is too long for one line, so only its version is shown.
   if (name === 'featureConfig') return `v${String((value as { version?: unknown }).version)}`;
   return clippedValue(typeof value === 'object' ? JSON.stringify(messageJson(value)) : value);

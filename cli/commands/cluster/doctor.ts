@@ -18,10 +18,12 @@ import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
+import { bootstrapChecks } from '../../doctor/bootstrap.ts';
+import { type CheckResult, type CheckStatus, fail, ok, warn } from '../../doctor/checkResult.ts';
 import { directoryChecks, locallyRunningNodes } from '../../doctor/directory.ts';
 import { localNodeChecks } from '../../doctor/localNode.ts';
-import { type CheckResult, type CheckStatus, fail, machineChecks, ok, warn } from '../../doctor/machine.ts';
-import { bootstrapChecks, runningChecks } from '../../doctor/servers.ts';
+import { machineChecks } from '../../doctor/machine.ts';
+import { runningChecks } from '../../doctor/servers.ts';
 import { serverChecks } from '../../doctor/storage.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import type { Colour } from '../../output.ts';
@@ -30,8 +32,9 @@ import { count } from '../../render/text.ts';
 
 export const run = async (caller: Context, args: Arguments<'doctor'>): Promise<ExitCode | undefined> => {
   const context = { ...caller, globals: { ...caller.globals, dir: args.dir ?? caller.globals.dir } };
-  const from = args.bootstrap;
-  const results = from === undefined ? await runAllChecks(context, args) : await checkBootstrap(context, args, from);
+  const bootstrap = args.bootstrap;
+  const results =
+    bootstrap === undefined ? await runAllChecks(context, args) : await checkBootstrap(context, args, bootstrap);
   const checks = results.map((check) => ({ ...check, detail: context.output.hint(check.detail) }));
   const isOk = checks.every(({ status }) => status !== 'fail');
   context.output.result({ ok: isOk, checks }, () =>
@@ -52,8 +55,8 @@ const runAllChecks = async (context: Context, args: Arguments<'doctor'>): Promis
 /** Returns the URL of the named server if no cluster uses it. */
 const ownServerUrl = (context: Context): string | undefined => {
   try {
-    const found = tryFindCluster(context);
-    return found instanceof NoClusterError ? found.url : undefined;
+    const cluster = tryFindCluster(context);
+    return cluster instanceof NoClusterError ? cluster.url : undefined;
   } catch {
     // `clusterChecks` reports why no cluster was found.
     return undefined;
@@ -64,8 +67,8 @@ const ownServerUrl = (context: Context): string | undefined => {
 const checkBootstrap = async ({ clock, cwd, globals }: Context, args: Arguments<'doctor'>, from: string) => {
   if (!isBootstrapAddress(from)) throw new UsageError(`--bootstrap: ${bootstrapExpected}, got '${from}'`);
   const dnsServers = args.dnsServer;
-  const invalid = dnsServers.find((text) => !dnsServer.safeParse(text).success);
-  if (invalid !== undefined) throw new UsageError(`--dns-server: ${dnsServerExpected}, got '${invalid}'`);
+  const invalidServer = dnsServers.find((text) => !dnsServer.safeParse(text).success);
+  if (invalidServer !== undefined) throw new UsageError(`--dns-server: ${dnsServerExpected}, got '${invalidServer}'`);
   const caFile = globals.dir === undefined ? undefined : clusterPaths(resolve(cwd, globals.dir)).authority;
   return bootstrapChecks({
     from,
@@ -83,7 +86,7 @@ const countLocalServers = (context: Context): number => {
   try {
     const files = readClusterFiles(findCluster(context).dir);
     const { servers, url } = files.config.nats;
-    const isRemote = [url, ...(servers ?? [])].every((one) => !isLoopback(hostAndPort(one).host));
+    const isRemote = [url, ...(servers ?? [])].every((serverUrl) => !isLoopback(hostAndPort(serverUrl).host));
     return isRemote && locallyRunningNodes(files).length === 0 ? 0 : (servers?.length ?? 1);
   } catch {
     return 1;
@@ -91,9 +94,9 @@ const countLocalServers = (context: Context): number => {
 };
 
 const clusterChecks = async (context: Context): Promise<readonly CheckResult[]> => {
-  let found: FoundCluster;
+  let cluster: FoundCluster;
   try {
-    found = findCluster(context);
+    cluster = findCluster(context);
   } catch (error) {
     if (error instanceof InMemoryClusterError) return [warn('cluster', error.message)];
     if (error instanceof ClusterUnavailableError) return [ok('cluster', 'none found; specify one with --dir')];
@@ -102,20 +105,20 @@ const clusterChecks = async (context: Context): Promise<readonly CheckResult[]> 
     if (dir === undefined) return [fail('cluster', messageOf(error))];
     return directoryChecks(resolve(context.cwd, dir), undefined, context.clock);
   }
-  const { dir, nats, record } = found;
-  const observed = await connectObserver(context).then(
-    (observation) => ({ observation }),
+  const { dir, nats, record } = cluster;
+  const attempt = await connectObserver(context).then(
+    (observer) => ({ observer }),
     (error: unknown) => ({ error }),
   );
-  const isReached = 'observation' in observed;
-  const running = isReached
-    ? await runningChecks(context, observed.observation)
-    : [unreachableResult(observed.error, found)];
-  const files = await directoryChecks(dir, record !== undefined || isReached ? nats : undefined, context.clock);
+  const isReachable = 'observation' in attempt;
+  const runningResults = isReachable
+    ? await runningChecks(context, attempt.observer)
+    : [unreachableResult(attempt.error, cluster)];
+  const fileResults = await directoryChecks(dir, record !== undefined || isReachable ? nats : undefined, context.clock);
   return [
-    ...files,
+    ...fileResults,
     ...(record === undefined ? [] : [ok('cluster', `supervised by process ${record.pid}`)]),
-    ...running,
+    ...runningResults,
   ];
 };
 
@@ -153,8 +156,8 @@ const mergeIdentical = (checks: readonly CheckResult[]): readonly CheckResult[] 
 };
 
 const formatSummary = (checks: readonly CheckResult[]): string => {
-  const number = (status: CheckStatus): number => checks.filter((check) => check.status === status).length;
-  return `${number('ok')} ok, ${count(number('warn'), 'warning')}, ${number('fail')} failed`;
+  const countWithStatus = (status: CheckStatus): number => checks.filter((check) => check.status === status).length;
+  return `${countWithStatus('ok')} ok, ${count(countWithStatus('warn'), 'warning')}, ${countWithStatus('fail')} failed`;
 };
 
 const colours: Readonly<Record<CheckStatus, Colour>> = { ok: 'green', warn: 'yellow', fail: 'red' };

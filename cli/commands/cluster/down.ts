@@ -1,7 +1,7 @@
-/** `isochron ls` lists the clusters that `up` runs on this machine, and `isochron down` stops one. */
+/** `isochron down` stops a cluster that `up` runs on this machine. */
 import { resolve } from 'node:path';
 import { ClusterUnavailableError } from '../../../cluster/errors.ts';
-import { readClusterName, realDir } from '../../../cluster/files/clusterFiles.ts';
+import { realDir } from '../../../cluster/files/clusterFiles.ts';
 import {
   type ClusterRecord,
   ClusterRecords,
@@ -13,27 +13,6 @@ import { delay } from '../../../timing/waiting.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
 import { type ExitCode, WaitTimeoutError } from '../../exitCodes.ts';
-import { type TableColumn, tableLines } from '../../render/table.ts';
-
-export const ls = async ({ env, output }: Context): Promise<undefined> => {
-  const rows = new ClusterRecords(env)
-    .live()
-    .map(({ temporary: _, processStart: __, ...record }) => ({ cluster: readClusterName(record.dir), ...record }));
-  output.result({ clusters: rows }, () =>
-    rows.length === 0 ? 'No cluster is running on this machine.' : tableLines(columns, rows, output).join('\n'),
-  );
-};
-
-const columns: readonly TableColumn<Row>[] = [
-  { title: 'CLUSTER', text: ({ cluster }) => cluster ?? '-' },
-  { title: 'SERVER', text: ({ inMemory, nats }) => nats ?? (inMemory ? 'in memory' : 'starting') },
-  { title: 'PID', text: ({ pid }) => String(pid), align: 'right', optional: 1 },
-  { title: 'DIRECTORY', text: ({ dir }) => dir },
-];
-
-type Row = Omit<ClusterRecord, 'temporary' | 'processStart'> & { readonly cluster: string | null };
-
-// ── Down ────────────────────────────────────────────────────────────────────
 
 const pollMs = 50;
 
@@ -41,11 +20,11 @@ export const down = async (context: Context, args: Arguments<'down'>): Promise<E
   const { clock, output, signal } = context;
   const record = findRecord(context, args.dir);
   if (record === undefined) {
-    const others = new ClusterRecords(context.env).live().map(({ dir }) => dir);
+    const runningDirs = new ClusterRecords(context.env).live().map(({ dir }) => dir);
     output.result({ stopped: false, dir: null, pid: null }, () =>
-      others.length === 0
+      runningDirs.length === 0
         ? 'Nothing is running.'
-        : `That cluster is not running. Running clusters: ${others.join(', ')}`,
+        : `That cluster is not running. Running clusters: ${runningDirs.join(', ')}`,
     );
     return undefined;
   }

@@ -24,9 +24,9 @@ import { orDash, plain } from '../../render/text.ts';
 import { formatSignedMs } from '../../times.ts';
 
 export const run = async (context: Context, args: Arguments<'epoch'>): Promise<ExitCode | undefined> => {
-  const observation = await connectObserver(context);
-  if (args.config) return showConfig(context, observation);
-  const code = await showEpochs(context, observation);
+  const observer = await connectObserver(context);
+  if (args.config) return showConfig(context, observer);
+  const code = await showEpochs(context, observer);
   return code === exitCodes.inactive && !args.check ? exitCodes.ok : code;
 };
 
@@ -46,7 +46,7 @@ const pollWithinOneEpoch = async ({ gatherer }: ClusterObserver): Promise<Cluste
   const crossesBoundary = (view: ClusterView): boolean =>
     isAgreed(view) && new Set(view.nodes.map(({ epoch }) => epoch?.epoch)).size > 1;
   let view = await gatherer.gather();
-  for (let n = 1; n < pollsMax && crossesBoundary(view); n++) view = await gatherer.gather();
+  for (let polls = 1; polls < pollsMax && crossesBoundary(view); polls++) view = await gatherer.gather();
   return view;
 };
 
@@ -54,8 +54,8 @@ const pollWithinOneEpoch = async ({ gatherer }: ClusterObserver): Promise<Cluste
  * Prints the epochs and returns `inactive` if the nodes disagree. The caller uses that as the exit code only with
  * `--check`.
  */
-const showEpochs = async ({ output }: Context, observation: ClusterObserver): Promise<ExitCode> => {
-  const view = await pollWithinOneEpoch(observation);
+const showEpochs = async ({ output }: Context, observer: ClusterObserver): Promise<ExitCode> => {
+  const view = await pollWithinOneEpoch(observer);
   const problems = disagreements(view);
   const { head, term } = leaderOf(view);
   const agree = problems.length === 0;
@@ -69,7 +69,7 @@ const showEpochs = async ({ output }: Context, observation: ClusterObserver): Pr
         : paint('yellow', `the nodes do not agree: ${disagreements(view, false).map(plain).join('; ')}`),
     ].join('\n'),
   );
-  for (const silent of explainUnresponsiveNodes(view)) output.message(silent);
+  for (const warning of explainUnresponsiveNodes(view)) output.message(warning);
   const allSilent = view.nodes.every((node) => node.epoch === undefined);
   if (allSilent) return noReplyExitCode(view);
   return agree ? exitCodes.ok : exitCodes.inactive;
@@ -139,11 +139,11 @@ const showConfig = async ({ output }: Context, { connection }: ClusterObserver):
  * Queries the candidates in turn until one responds.
  * @throws the most informative error if none does
  */
-const firstReply = async <T>(candidates: readonly string[], ask: (to: string) => Promise<T>): Promise<T> => {
+const firstReply = async <T>(candidates: readonly string[], request: (to: string) => Promise<T>): Promise<T> => {
   let bestError: unknown;
   for (const to of candidates) {
     try {
-      return await ask(to);
+      return await request(to);
     } catch (error) {
       if (!(error instanceof IsochronError) || error.code === 'BUS_UNAVAILABLE') throw error;
       // An error about the configuration is more informative than "no validator is ready".
@@ -159,8 +159,11 @@ const fieldWidth = 20;
 
 const configLines = (config: FeatureConfigReply, paint: Paint): readonly string[] => {
   const { pilotPlan, ...fields } = config;
-  const parts = Object.entries(pilotPlan).map(([name, value]) => [`pilotPlan.${name}`, [value].flat().join(' ')]);
-  const all = Object.entries({ ...fields, ...Object.fromEntries(parts) });
-  const width = Math.max(fieldWidth, ...all.map(([name]) => name.length)) + 2;
-  return all.map(([name, value]) => `${paint('dim', name.padEnd(width))}${plain(String(value)) || '-'}`);
+  const pilotPlanEntries = Object.entries(pilotPlan).map(([name, value]) => [
+    `pilotPlan.${name}`,
+    [value].flat().join(' '),
+  ]);
+  const entries = Object.entries({ ...fields, ...Object.fromEntries(pilotPlanEntries) });
+  const width = Math.max(fieldWidth, ...entries.map(([name]) => name.length)) + 2;
+  return entries.map(([name, value]) => `${paint('dim', name.padEnd(width))}${plain(String(value)) || '-'}`);
 };

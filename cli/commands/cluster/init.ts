@@ -15,7 +15,7 @@ import { isName } from '../../../protocol/roles.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
 import { count, plain } from '../../render/text.ts';
-import { parameterChanges } from './config.ts';
+import { parameterChanges } from './parameterChanges.ts';
 
 export const run = async (context: Context, args: Arguments<'init'>): Promise<undefined> => {
   const { clock, cwd, globals, output, random } = context;
@@ -34,7 +34,7 @@ export const run = async (context: Context, args: Arguments<'init'>): Promise<un
   const cluster = args.name;
   if (cluster !== undefined && !isName(cluster))
     throw new UsageError(`--name: expected up to 32 characters from a-z, 0-9 and -, got '${cluster}'`);
-  const created = await makeCluster(
+  const newCluster = await makeCluster(
     {
       dir: resolve(cwd, args.dir),
       ...(cluster === undefined ? {} : { cluster }),
@@ -49,17 +49,17 @@ export const run = async (context: Context, args: Arguments<'init'>): Promise<un
     clock,
     random,
   );
-  const isLocal = globals.nats === undefined || isLoopback(hostAndPort(created.nats).host);
-  const folder = basename(created.dir);
-  if (cluster === undefined && created.cluster !== folder.toLowerCase())
+  const isLocal = globals.nats === undefined || isLoopback(hostAndPort(newCluster.nats).host);
+  const folder = basename(newCluster.dir);
+  if (cluster === undefined && newCluster.cluster !== folder.toLowerCase())
     output.message(
-      `the cluster is named ${created.cluster}, after ${plain(folder)}; use --name to choose another name`,
+      `the cluster is named ${newCluster.cluster}, after ${plain(folder)}; use --name to choose another name`,
     );
-  output.confirmation(created, () =>
+  output.confirmation(newCluster, () =>
     [
-      describeCluster(created, nats),
+      describeCluster(newCluster, nats),
       timingText(preset, parameters),
-      ...(isLocal ? localNextSteps(created.dir) : remoteNextSteps(created.dir, nats)),
+      ...(isLocal ? localNextSteps(newCluster.dir) : remoteNextSteps(newCluster.dir, nats)),
     ].join('\n'),
   );
 };
@@ -69,10 +69,10 @@ export const run = async (context: Context, args: Arguments<'init'>): Promise<un
  * @throws UsageError
  */
 const resolveListenAddress = (network: Arguments<'init'>['network']): string | undefined => {
-  const found = network === 'private' ? undefined : publicAddress(networkInterfaces());
-  if (network === 'public' && found === undefined)
+  const address = network === 'private' ? undefined : publicAddress(networkInterfaces());
+  if (network === 'public' && address === undefined)
     throw new UsageError('--network: this machine has no public IPv4 address; specify the servers with --nats');
-  return found;
+  return address;
 };
 
 /** Parses one server URL, or a comma-separated URL for each validator. */
@@ -124,7 +124,7 @@ const localNextSteps = (dir: string): readonly string[] => [
   `  ${commandText(['doctor', '--dir', dir])}`,
 ];
 
-const remoteNextSteps = (dir: string, { servers, ...only }: NewCluster['nats']): readonly string[] => [
+const remoteNextSteps = (dir: string, { servers, ...singleServer }: NewCluster['nats']): readonly string[] => [
   `DNS records that let new nodes discover the cluster (also in ${clusterPaths(dir).dns}):`,
   ...readText(clusterPaths(dir).dns)
     .split('\n')
@@ -132,9 +132,9 @@ const remoteNextSteps = (dir: string, { servers, ...only }: NewCluster['nats']):
     .map((line) => `  ${line}`),
   'Next:',
   servers === undefined
-    ? `  on the server's machine: install nats-server, and open ports ${formatPorts(only)}`
+    ? `  on the server's machine: install nats-server, and open ports ${formatPorts(singleServer)}`
     : "  on each validator's machine: install nats-server, and open its ports:",
-  ...(servers ?? []).map((server, at) => `    validator-${at + 1}: ${formatPorts(server)}`),
+  ...(servers ?? []).map((server, index) => `    validator-${index + 1}: ${formatPorts(server)}`),
   '  copy each directory in nodes/ to its machine and start the node there, then check the status from here:',
   `  ${cliProgramName()} node <directory>`,
   `  ${commandText(['status', '--dir', dir])}`,
@@ -170,19 +170,19 @@ export const parseMacOptions = (
   counts: NodeCounts,
 ): ReadonlyMap<string, Uint8Array> => {
   const macs = new Map<string, Uint8Array>();
-  const nodes = new Map<string, string>();
+  const nodesByMac = new Map<string, string>();
   for (const text of assignments) {
     const [, node = '', macText = ''] = /^([^=]+)=(.*)$/.exec(text) ?? [];
     const mac = readMac(macText);
     if (mac === undefined) throw new UsageError(`--mac: expected device-1=02:00:5e:10:00:01, got '${text}'`);
-    const fault = senderMacProblem(mac);
-    if (fault !== undefined) throw new UsageError(`--mac: expected a unicast MAC address, got ${fault} ${text}`);
+    const problem = senderMacProblem(mac);
+    if (problem !== undefined) throw new UsageError(`--mac: expected a unicast MAC address, got ${problem} ${text}`);
     if (!hasNode(counts, node)) throw new UsageError(`--mac: expected a node of this cluster, got '${node}'`);
-    const other = nodes.get(mac);
+    const existingOwner = nodesByMac.get(mac);
     if (macs.has(node)) throw new UsageError(`--mac: expected one MAC for ${node}, got two`);
-    if (other !== undefined)
-      throw new UsageError(`--mac: ${macWithColons(mac)} is assigned to both ${other} and ${node}`);
-    nodes.set(mac, node);
+    if (existingOwner !== undefined)
+      throw new UsageError(`--mac: ${macWithColons(mac)} is assigned to both ${existingOwner} and ${node}`);
+    nodesByMac.set(mac, node);
     macs.set(node, fromHex(mac));
   }
   return macs;

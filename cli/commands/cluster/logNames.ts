@@ -26,7 +26,7 @@ export const assertKnownActors = async (context: Context, folder: string, ids: r
   for (const { id, isBare, to } of ids.map(parseActorAddress)) {
     const reader = new LogReader(folder, { ids: [id], level: 'debug', sinceMs: Number.NEGATIVE_INFINITY });
     if (isBare || reader.read(1).length > 0) continue;
-    const known = await listActorIds(context, to);
-    if (!known.includes(id)) throw new UnknownIdError(id, known);
+    const knownIds = await listActorIds(context, to);
+    if (!knownIds.includes(id)) throw new UnknownIdError(id, knownIds);
   }
 };

@@ -31,18 +31,18 @@ export const run = async (context: Context, args: Arguments<'logs'>): Promise<Ex
   const { dir } = findCluster(context);
   const { logs, nodes } = clusterPaths(dir);
   const ids = args.ids.map((id) => parseActorAddress(id).id);
-  const known = [...new Set([...listNodesWithLogs(logs), ...tryListDirectory(nodes)])].sort();
-  for (const id of ids) assertKnownId(id, known);
+  const knownNodes = [...new Set([...listNodesWithLogs(logs), ...tryListDirectory(nodes)])].sort();
+  for (const id of ids) assertKnownId(id, knownNodes);
   const sinceText = args.since;
-  const since = sinceText === undefined ? undefined : parseSince(sinceText, clock.now());
-  const remote = existsSync(logs) ? undefined : await openRemoteLogs(context, dir, ids);
-  if (remote === undefined && !existsSync(logs)) return exitCodes.ok;
-  const folder = remote?.folder ?? logs;
+  const sinceMs = sinceText === undefined ? undefined : parseSince(sinceText, clock.now());
+  const remoteLogs = existsSync(logs) ? undefined : await openRemoteLogs(context, dir, ids);
+  if (remoteLogs === undefined && !existsSync(logs)) return exitCodes.ok;
+  const folder = remoteLogs?.folder ?? logs;
   await assertKnownActors(context, folder, ids);
   const reader = new LogReader(folder, {
     ids,
     level: args.level,
-    sinceMs: since ?? Number.NEGATIVE_INFINITY,
+    sinceMs: sinceMs ?? Number.NEGATIVE_INFINITY,
   });
   const dateHeading = output.json ? () => [] : createDateHeadings(clock.now(), output.paint);
   const show = async (lines: readonly LogLine[]): Promise<number> => {
@@ -50,16 +50,16 @@ export const run = async (context: Context, args: Arguments<'logs'>): Promise<Ex
     if (texts.length > 0) await output.written(`${texts.join('\n')}\n`);
     return lines.length;
   };
-  const linesMax = args.lines ?? args.tail ?? (since === undefined ? logLinesDefault : undefined);
+  const linesMax = args.lines ?? args.tail ?? (sinceMs === undefined ? logLinesDefault : undefined);
   const shownCount = linesMax === undefined ? await showAll(context, reader, show) : await show(reader.read(linesMax));
   if (signal.aborted) return exitCodes.interrupted;
   if (!args.follow) {
-    if (shownCount === 0) output.message(`no matching lines${remote === undefined ? ` in ${logs}` : ''}`);
+    if (shownCount === 0) output.message(`no matching lines${remoteLogs === undefined ? ` in ${logs}` : ''}`);
     return exitCodes.ok;
   }
   while (!signal.aborted) {
-    await sleepUnlessAborted(clock, remote === undefined ? followIntervalMs : remotePollIntervalMs, signal);
-    await remote?.fetch();
+    await sleepUnlessAborted(clock, remoteLogs === undefined ? followIntervalMs : remotePollIntervalMs, signal);
+    await remoteLogs?.fetch();
     await show(reader.next());
     // Stop following once the directory is gone. A temporary cluster's directory is deleted when `up` exits.
     if (existsSync(dir)) continue;
@@ -79,23 +79,24 @@ const openRemoteLogs = async (
   ids: readonly string[],
 ): Promise<RemoteLogs | undefined> => {
   const { onExit, output } = context;
-  const requested = [...new Set(ids.map(parseActorAddress).map(({ id, isBare, to }) => (isBare ? id : to)))];
-  const suggestJournal = (names: readonly string[], why: string): void => {
-    if (names.length > 0) output.message([`${why}:`, ...names.map((name) => `  ${journalCommand(name)}`)].join('\n'));
+  const requestedNodes = [...new Set(ids.map(parseActorAddress).map(({ id, isBare, to }) => (isBare ? id : to)))];
+  const suggestJournal = (names: readonly string[], reason: string): void => {
+    if (names.length > 0)
+      output.message([`${reason}:`, ...names.map((name) => `  ${journalCommand(name)}`)].join('\n'));
   };
   try {
     const { bus, nodes } = await connectOperator(context);
     const members = nodes.flatMap(({ name, role }) => (role === 'client' ? [] : [name]));
-    const remote = new RemoteLogs(bus, requested.length === 0 ? members : requested);
-    onExit(() => rmSync(remote.folder, { recursive: true, force: true }));
-    suggestJournal(await remote.fetch(), 'these nodes returned no logs; run this command on their machines');
-    return remote;
+    const remoteLogs = new RemoteLogs(bus, requestedNodes.length === 0 ? members : requestedNodes);
+    onExit(() => rmSync(remoteLogs.folder, { recursive: true, force: true }));
+    suggestJournal(await remoteLogs.fetch(), 'these nodes returned no logs; run this command on their machines');
+    return remoteLogs;
   } catch (error) {
     if (!(error instanceof IsochronError) || error.status !== 503) throw error;
     if (error instanceof ClusterStoppedError) output.message(`no logs in ${dir}: the cluster has not run yet`);
     else
       suggestJournal(
-        requested.length === 0 ? tryListDirectory(clusterPaths(dir).nodes) : requested,
+        requestedNodes.length === 0 ? tryListDirectory(clusterPaths(dir).nodes) : requestedNodes,
         `${error.message}; run this command on the nodes' machines`,
       );
     return undefined;
@@ -104,11 +105,11 @@ const openRemoteLogs = async (
 
 /** Returns a function that yields a date heading whenever a log line is from a different day than the previous one. */
 const createDateHeadings = (nowMs: number, paint: Paint) => {
-  let last = localDate(nowMs);
+  let previousDate = localDate(nowMs);
   return (timeMs: number): readonly string[] => {
-    const date = Number.isFinite(timeMs) ? localDate(timeMs) : last;
-    if (date === last) return [];
-    last = date;
+    const date = Number.isFinite(timeMs) ? localDate(timeMs) : previousDate;
+    if (date === previousDate) return [];
+    previousDate = date;
     return [paint('bold', date)];
   };
 };
@@ -137,9 +138,9 @@ const showAll = async (
  * Checks that the id belongs to a node that has a log or a directory, which includes former members.
  * @throws UnknownIdError
  */
-const assertKnownId = (id: string, known: readonly string[]): void => {
+const assertKnownId = (id: string, knownNodes: readonly string[]): void => {
   const { isBare, to } = parseActorAddress(id);
-  if (!known.includes(isBare ? id : to)) throw new UnknownIdError(id, known);
+  if (!knownNodes.includes(isBare ? id : to)) throw new UnknownIdError(id, knownNodes);
 };
 
 const tryListDirectory = (directory: string): readonly string[] => {
@@ -168,11 +169,11 @@ export const renderLog = (json: string, paint: Paint): string => {
   const line = parseLogLine(json);
   if (line === undefined) return plain(json.trimEnd());
   const { time, level, node, ...fields } = line;
-  const name = plain(String(level ?? '-'));
+  const levelName = plain(String(level ?? '-'));
   const texts = Object.entries(fields).map(([field, value]) => `${plain(field)}=${renderValue(value)}`);
   return [
     paint('dim', timeText(typeof time === 'number' ? time : Number.NaN)),
-    `${paint(colours.get(name) ?? 'dim', name)}${' '.repeat(Math.max(0, levelWidth - name.length))}`,
+    `${paint(colours.get(levelName) ?? 'dim', levelName)}${' '.repeat(Math.max(0, levelWidth - levelName.length))}`,
     paint('cyan', plain(String(node ?? '-'))),
     ...texts.map((text) => (text.startsWith('action=') ? paint('bold', text) : text)),
   ].join(' ');

@@ -62,7 +62,8 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
   rejectClusterDir(dir);
   await waitForMembership(dir, context, args);
   const servers = context.globals.nats ?? (env.ISOCHRON_NATS || env.NATS_URL || undefined);
-  if (!signal.aborted) await recoverDevice({ ...context, dir, onWait: (why) => context.output.message(why) }, servers);
+  if (!signal.aborted)
+    await recoverDevice({ ...context, dir, onWait: (reason) => context.output.message(reason) }, servers);
   if (signal.aborted) return exitCodes.ok;
   const files = await readNodeFiles(dir);
   const opened = await openNodeRuntime(files, context, args, parent.isPresent);
@@ -206,7 +207,7 @@ const settleMs = 250;
  */
 const waitUntilSynchronized = async (system: System, { clock, signal }: Context): Promise<void> => {
   const synchronized = deferred<void>();
-  const stopListening = system.facts.hear(clockFact, (now) => now.synchronized && synchronized.resolve());
+  const stopListening = system.facts.hear(clockFact, (clockState) => clockState.synchronized && synchronized.resolve());
   await synchronized.promise;
   stopListening();
   await delay(clock, settleMs, signal);
@@ -239,7 +240,7 @@ const waitForMembership = async (dir: string, context: Context, args: Arguments<
     }));
   const command = `isochron membership add ${readJoinRequest(dir)}`;
   output.message(`waiting to be added; an administrator must run:\n  ${command}`);
-  await joinCluster({ dir, clock, random, signal, onWait: (why) => output.message(`waiting: ${why}`) });
+  await joinCluster({ dir, clock, random, signal, onWait: (reason) => output.message(`waiting: ${reason}`) });
   await probes?.close();
 };
 
@@ -267,9 +268,9 @@ const resolveInitialServers = async (
   if (explicitUrls !== undefined && !hasParent) return { config, mayFind: false, urls: splitServerUrls(explicitUrls) };
   const nats =
     explicitUrls === undefined ? config.nats : { ...config.nats, servers: [...splitServerUrls(explicitUrls)] };
-  const from: NodeConfigJson = { ...config, nats };
-  const urls = await resolveServers(from, snapshot, (problem) => output.message(problem));
-  return { config: from, mayFind: true, urls };
+  const seededConfig: NodeConfigJson = { ...config, nats };
+  const urls = await resolveServers(seededConfig, snapshot, (problem) => output.message(problem));
+  return { config: seededConfig, mayFind: true, urls };
 };
 
 /**
@@ -277,8 +278,8 @@ const resolveInitialServers = async (
  * nats-server.
  */
 const serversWithout = (urls: readonly string[], foreignUrl: string | undefined): readonly string[] => {
-  const others = urls.filter((url) => url !== foreignUrl);
-  return others.length === 0 ? urls : others;
+  const remainingUrls = urls.filter((url) => url !== foreignUrl);
+  return remainingUrls.length === 0 ? urls : remainingUrls;
 };
 
 /**

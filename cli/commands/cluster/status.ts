@@ -54,18 +54,18 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
   const nodeDir = findNodeDir(context);
   if (nodeDir !== undefined) return showLocalNode(context, args, nodeDir);
   const { id } = args;
-  const observed = await connectObserver(context).catch((error: unknown) => {
+  const observer = await connectObserver(context).catch((error: unknown) => {
     if (error instanceof ClusterStoppedError) return error;
     throw error;
   });
-  if (observed instanceof ClusterStoppedError) return showStopped(context, observed, id);
-  const { connection, gatherer } = observed;
-  if (id === undefined && connection.dir === '') return showProcesses(context, args, observed);
+  if (observer instanceof ClusterStoppedError) return showStopped(context, observer, id);
+  const { connection, gatherer } = observer;
+  if (id === undefined && connection.dir === '') return showProcesses(context, args, observer);
   if (id === undefined) {
     const { dir, record } = connection;
     const inspect = () =>
       inspectClusterStorage(dir, connection.login.server).then(
-        (found) => found ?? unknownStorage(validatorsOnlyText),
+        (storage) => storage ?? unknownStorage(validatorsOnlyText),
         failedInspection,
       );
     const report = await fetchHealthReport(context, args, inspect, async () => {
@@ -102,20 +102,20 @@ const showProcesses = async (
     gatherer.gather({ trees: true }),
     inspectServerStorage(resolveServerLogin(context, connection.login.server), args.monitor, context.clock),
   ]);
-  const waiting = allRows(view).flatMap(({ id, state }) =>
+  const unreadableProblems = allRows(view).flatMap(({ id, state }) =>
     unreadableStatusPattern.test(state) ? `${id}: ${state}` : [],
   );
   const actors = await countStuckActors(
     connection,
     view.nodes.flatMap(({ tree }) => tree ?? []),
   );
-  waiting.push(...actors.flatMap(unreadableText));
-  const problems = [...waiting, ...confirmedStorageProblems(storage)];
+  unreadableProblems.push(...actors.flatMap(unreadableText));
+  const problems = [...unreadableProblems, ...confirmedStorageProblems(storage)];
   context.output.result({ programs, problems, actors, storage }, (paint) => {
-    const found = `no cluster, but these processes are running actors: ${programs.map(plain).join(', ')}; list them with: ${commandText(['ps', '--all'])}`;
-    const lines = waiting.map((problem) => labelledLine('problem', paint('yellow', plain(problem))));
+    const summary = `no cluster, but these processes are running actors: ${programs.map(plain).join(', ')}; list them with: ${commandText(['ps', '--all'])}`;
+    const lines = unreadableProblems.map((problem) => labelledLine('problem', paint('yellow', plain(problem))));
     const notes = actors.flatMap(deadLettersText).map((note) => labelledLine('warning', plain(note)));
-    return [found, ...lines, ...notes, ...storageLines(storage, paint)].join('\n');
+    return [summary, ...lines, ...notes, ...storageLines(storage, paint)].join('\n');
   });
   return args.check && problems.length > 0 ? exitCodes.inactive : exitCodes.ok;
 };
@@ -143,7 +143,7 @@ const fetchHealthReport = async <T extends HealthReport>(
   args: Arguments<'status'>,
   inspectStorage: () => Promise<StorageReport | undefined>,
   fetchReport: () => Promise<T>,
-): Promise<T & Pick<ShownReport, 'storage'>> => {
+): Promise<T & Pick<StatusReport, 'storage'>> => {
   const fetchBoth = async () => {
     const [report, storage] = await Promise.all([fetchReport(), inspectStorage()]);
     const storageProblems = storage === undefined ? [] : confirmedStorageProblems(storage);
@@ -152,7 +152,7 @@ const fetchHealthReport = async <T extends HealthReport>(
   const { report, storage, storageProblems } = await pollUntilSettled(
     context,
     fetchBoth,
-    (found) => !args.check || found.report.problems.length > 0,
+    (result) => !args.check || result.report.problems.length > 0,
   );
   return { ...report, storage, problems: [...report.problems, ...storageProblems] };
 };
@@ -175,7 +175,7 @@ const showLocalNode = async (context: Context, args: Arguments<'status'>, dir: s
   }
 };
 
-interface ShownReport extends HealthReport {
+interface StatusReport extends HealthReport {
   readonly healthUrl: string | null;
   /** The node that reported this view. */
   readonly node?: string;
@@ -192,15 +192,15 @@ const statusColours: Readonly<Record<ComponentStatus, Colour>> = {
 const showReport = (
   { output }: Context,
   args: Arguments<'status'>,
-  report: ShownReport,
-  commandOf: (words: readonly string[]) => string,
+  report: StatusReport,
+  formatCommand: (words: readonly string[]) => string,
 ): ExitCode => {
   const { cluster, components, epoch, head, health, healthUrl, leadsMs, node, phase, problems, term } = report;
   output.result({ ...report, active: health !== 'down' }, (paint) => {
-    const since = leadsMs === null ? '' : ` for ${formatDuration(leadsMs)}`;
+    const leadershipDuration = leadsMs === null ? '' : ` for ${formatDuration(leadsMs)}`;
     const lines = [
       `${paint('bold', cluster)}  ${paint(healthColours[health], health)}${node === undefined ? '' : `  as seen by ${node}`}`,
-      labelledLine('leader', head === null ? 'none' : `${head}${since}, term ${term}${roundText(term)}`),
+      labelledLine('leader', head === null ? 'none' : `${head}${leadershipDuration}, term ${term}${roundText(term)}`),
       labelledLine('epoch', epoch === null ? 'unknown' : `${epoch}, ${Math.floor((phase ?? 0) * 100)} % through`),
       labelledLine('synchronized', `${report.synchronized} of ${report.nodes} nodes`),
       ...(healthUrl === null ? [] : [labelledLine('probes', `${plain(healthUrl)}/readyz, /livez, /metrics`)]),
@@ -210,16 +210,16 @@ const showReport = (
       ...components.flatMap(({ findings }) =>
         findings.flatMap(({ status, cause, fix }) => [
           labelledLine('problem', paint(statusColours[status], plain(cause))),
-          labelledLine('  fix', plain(output.hint(fixText(fix, commandOf)))),
+          labelledLine('  fix', plain(output.hint(fixText(fix, formatCommand)))),
         ]),
       ),
       ...storageLines(report.storage, paint),
-      ...(problems.some(isTruncated) ? [labelledLine('all nodes', commandOf(['ps']))] : []),
+      ...(problems.some(isTruncated) ? [labelledLine('all nodes', formatCommand(['ps']))] : []),
     ];
     return lines.join('\n');
   });
-  const isBad = health === 'down' || (args.check && problems.length > 0);
-  return isBad ? exitCodes.inactive : exitCodes.ok;
+  const isFailure = health === 'down' || (args.check && problems.length > 0);
+  return isFailure ? exitCodes.inactive : exitCodes.ok;
 };
 
 /** Formats the election round that a term encodes, because terms are not consecutive numbers. */
@@ -233,8 +233,8 @@ const labelledLine = (label: string, text: string): string => `${label.padEnd(14
 const findRow = (view: ClusterView, { nodes }: OperatorConnection, text: string): ChildRow => {
   const address = parseActorAddress(text);
   const { id } = address;
-  const known = allRows(view).find((row) => row.id === id);
-  if (known !== undefined) return known;
+  const matchingRow = allRows(view).find((row) => row.id === id);
+  if (matchingRow !== undefined) return matchingRow;
   if (view.host !== undefined && id === view.host.id) return childRow(view.host);
   const node = view.nodes.find(({ name }) => name === address.to);
   // If its node does not respond, an actor is reported with the node's status.

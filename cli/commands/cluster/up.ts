@@ -13,7 +13,8 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
 import { type ExitCode, reportError } from '../../exitCodes.ts';
 import { clusterEndedError, type OpenedCluster, obtainServer, openCluster } from './upCluster.ts';
-import { isDetached, notifyParent, readyLine, readyMessage, upDetached } from './upReady.ts';
+import { isDetached, notifyParent, upDetached } from './upDetached.ts';
+import { readyLine, readyMessage } from './upReady.ts';
 
 /** After this long without agreement between the nodes, `up` prints that it is still waiting. */
 const slowStartMs = 20_000;
@@ -21,7 +22,7 @@ const slowStartMs = 20_000;
 export const run = async (context: Context, args: Arguments<'up'>): Promise<ExitCode | undefined> => {
   const dir = args.dir ?? context.globals.dir ?? (context.env.ISOCHRON_DIR || undefined);
   const { for: forMs, healthPort } = args;
-  const temporary = temporaryOptionsOf(args, dir);
+  const temporary = temporaryClusterOptions(args, dir);
   const timeoutMs = args.timeout;
   if (args.detach) {
     // A download must not count towards the startup timeout.
@@ -41,15 +42,15 @@ export const run = async (context: Context, args: Arguments<'up'>): Promise<Exit
   const source = dir === undefined ? { ...defaultTemporaryCluster, ...temporary } : { dir: resolve(context.cwd, dir) };
   // A background cluster needs a server, because other commands could not reach it otherwise.
   const needsServer = dir !== undefined || isDetached(context.env);
-  const opened = await openCluster(context, source, { healthPort, needsServer });
-  return runUntilStopped(context, opened, forMs);
+  const openedCluster = await openCluster(context, source, { healthPort, needsServer });
+  return runUntilStopped(context, openedCluster, forMs);
 };
 
 /**
  * Returns the options that the user passed for a temporary cluster.
  * @throws UsageError if they are combined with a cluster directory
  */
-const temporaryOptionsOf = (args: Arguments<'up'>, dir: string | undefined): Partial<TemporaryCluster> => {
+const temporaryClusterOptions = (args: Arguments<'up'>, dir: string | undefined): Partial<TemporaryCluster> => {
   const { preset, validators, devices } = args;
   const options = {
     ...(preset === undefined ? {} : { preset }),
@@ -67,10 +68,10 @@ const temporaryOptionsOf = (args: Arguments<'up'>, dir: string | undefined): Par
 /** Waits for a signal, for `--for` to elapse, or for the cluster to fail, and then stops the cluster. */
 const runUntilStopped = async (
   context: Context,
-  opened: OpenedCluster,
+  openedCluster: OpenedCluster,
   forMs: number | undefined,
 ): Promise<undefined> => {
-  const { cluster } = opened;
+  const { cluster } = openedCluster;
   const { clock, output, signal } = context;
   const stopRequested = deferred<'stop'>();
   signal.addEventListener('abort', () => stopRequested.resolve('stop'), { once: true });
@@ -83,17 +84,16 @@ const runUntilStopped = async (
     });
     reportError(error, output);
   });
-  const announcing = new AbortController();
-  const announced = reportStartup(context, opened, announcing.signal).then(() => {
+  const reportingAbort = new AbortController();
+  const startupReport = reportStartup(context, openedCluster, reportingAbort.signal).then(() => {
     if (forMs !== undefined) clock.after(forMs, () => stopRequested.resolve('stop'));
   });
-  announced.catch(() => undefined);
+  startupReport.catch(() => undefined);
   const outcome = await Promise.race([stopRequested.promise, cluster.ended, cluster.failed]);
-  announcing.abort();
+  reportingAbort.abort();
   if (output.interactive) output.message('Stopping …');
-  cluster.log.info('stopping', {
-    reason: outcome === 'stop' ? (signal.aborted ? 'signal' : 'time') : describeExit(outcome),
-  });
+  const stopCause = signal.aborted ? 'signal' : 'time';
+  cluster.log.info('stopping', { reason: outcome === 'stop' ? stopCause : describeExit(outcome) });
   await cluster.stop();
   if (outcome !== 'stop') throw clusterEndedError(outcome);
 };
@@ -101,7 +101,7 @@ const runUntilStopped = async (
 /** Reports when the cluster has started and when it is ready, and then shows the live table on a terminal. */
 const reportStartup = async (
   context: Context,
-  { cluster, health, page, whole }: OpenedCluster,
+  { cluster, health, page, files }: OpenedCluster,
   signal: AbortSignal,
 ): Promise<void> => {
   const { clock, env, output } = context;
@@ -122,7 +122,7 @@ const reportStartup = async (
   const line = readyLine(cluster, page);
   notifyParent(env, { type: 'ready', line });
   output.confirmation(line, () =>
-    readyMessage(cluster, { agreement, health: health.url, page, whole }, output, (words) =>
+    readyMessage(cluster, { agreement, health: health.url, page, files }, output, (words) =>
       commandFor(context, cluster.dir, words),
     ),
   );

@@ -30,7 +30,8 @@ export interface OpenedCluster {
   readonly health: HostHealth;
   /** The address of the web UI, or null if it is not being served. */
   readonly page: string | null;
-  readonly whole: LoadedCluster;
+  /** The configuration of the cluster and the files of all its nodes. */
+  readonly files: LoadedCluster;
 }
 
 interface OpenOptions {
@@ -52,31 +53,31 @@ export const openCluster = async (
   // killed with SIGKILL.
   records.live();
   const dir = 'dir' in source ? requireDirectory(source.dir) : await createTemporaryDir(context, source);
-  const whole = await loadCluster(dir);
-  for (const file of whole.updated) output.message(`${file}: updated to match the cluster's isochron.json`);
-  warnAboutLongSocketPaths(context, whole);
+  const files = await loadCluster(dir);
+  for (const file of files.updated) output.message(`${file}: updated to match the cluster's isochron.json`);
+  warnAboutLongSocketPaths(context, files);
   const owner = { pid: process.pid, processStart: readProcessIdentity(process.pid)?.start };
   const record = { dir, nats: null, console: null, health: null, ...owner, temporary: 'preset' in source };
   if (typeof server !== 'string') {
     output.message(inMemoryNotice(server));
     const { startMemoryCluster } = await import('../../../cluster/host/memoryCluster.ts');
-    const health = await serveHostHealth(context, whole, healthPort);
+    const health = await serveHostHealth(context, files, healthPort);
     try {
       register(context, records, { ...record, health: health.url, inMemory: true });
     } catch (error) {
       // This fallback must also work for a user without a writable home directory.
       output.message(`Other commands will not know about this cluster: ${messageOf(error)}`);
     }
-    const cluster = startMemoryCluster({ whole, clock, random, env, metrics: health.metrics, isServed: true });
+    const cluster = startMemoryCluster({ whole: files, clock, random, env, metrics: health.metrics, isServed: true });
     context.onExit(() => cluster.stop());
     health.follow(cluster);
-    return { cluster, health, page: null, whole };
+    return { cluster, health, page: null, files };
   }
   register(context, records, record);
-  const health = await serveHostHealth(context, whole, healthPort);
-  const cluster = await startNatsCluster({ whole, clock, random, env, metrics: health.metrics });
+  const health = await serveHostHealth(context, files, healthPort);
+  const cluster = await startNatsCluster({ whole: files, clock, random, env, metrics: health.metrics });
   context.onExit(() => cluster.stop());
-  const page = await serveWebUi(context, whole, cluster);
+  const page = await serveWebUi(context, files, cluster);
   // Other commands connect to the server in the record, so it is updated after every reconnect.
   const updateRecord = (): void => {
     try {
@@ -95,7 +96,7 @@ export const openCluster = async (
     if (type === 'connected') updateRecord();
   });
   health.follow(cluster);
-  return { cluster, health, page, whole };
+  return { cluster, health, page, files };
 };
 
 const register = (context: Context, records: ClusterRecords, record: ClusterRecord): void => {
@@ -133,13 +134,13 @@ const requireDirectory = (dir: string): string => {
  */
 export const obtainServer = async (
   { env, output, signal }: Context,
-  required: boolean,
+  isRequired: boolean,
 ): Promise<string | IsochronError> => {
   try {
     return await ensureNatsServer({ env, signal, announce: (message) => output.message(message) });
   } catch (error) {
     const isAbsent = error instanceof NatsServerMissingError || error instanceof BusOptionError;
-    if (isAbsent && !required) return error;
+    if (isAbsent && !isRequired) return error;
     throw error;
   }
 };

@@ -8,11 +8,11 @@ import { messageOf } from '../../../cluster/errors.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
+import { confirm } from '../../confirm.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { count } from '../../render/text.ts';
-import { confirm } from '../../terminal.ts';
 
-/** The root of the checkout. `mainFile` is `<dir>/dist/cli/main.js`. */
+/** The root of the checkout. `cliMainFile` is `<dir>/dist/cli/main.js`. */
 const checkoutDir = resolve(cliMainFile, '../../..');
 
 export const run = async (context: Context, args: Arguments<'update'>): Promise<ExitCode> => {
@@ -44,7 +44,7 @@ const updateText = ({ behind, latest, version }: UpdateState): string =>
 
 // ── The checkout ────────────────────────────────────────────────────────────
 
-const runIn = async (dir: string, program: string, args: readonly string[], timeout: number): Promise<string> => {
+const runProgram = async (dir: string, program: string, args: readonly string[], timeout: number): Promise<string> => {
   // There is no terminal for a password prompt, so git must fail rather than wait.
   const env = { ...process.env, GIT_TERMINAL_PROMPT: '0' };
   try {
@@ -68,7 +68,7 @@ interface UpdateState {
   readonly behind: number;
 }
 
-const git = (dir: string, ...args: readonly string[]): Promise<string> => runIn(dir, 'git', args, gitTimeoutMs);
+const git = (dir: string, ...args: readonly string[]): Promise<string> => runProgram(dir, 'git', args, gitTimeoutMs);
 
 const parsePackageVersion = (text: string): string => {
   const { version } = JSON.parse(text) as { readonly version?: unknown };
@@ -90,5 +90,5 @@ export const checkUpdate = async (dir: string): Promise<UpdateState> => {
 /** Fast-forwards to the origin, installs dependencies and builds. Local commits and changes are never lost. */
 export const applyUpdate = async (dir: string): Promise<void> => {
   await git(dir, 'merge', '--ff-only', '--quiet', '@{upstream}');
-  await runIn(dir, 'npm', ['ci', '--no-audit', '--no-fund'], installTimeoutMs);
+  await runProgram(dir, 'npm', ['ci', '--no-audit', '--no-fund'], installTimeoutMs);
 };

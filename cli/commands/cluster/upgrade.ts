@@ -29,8 +29,8 @@ import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
+import { confirm } from '../../confirm.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { confirm } from '../../terminal.ts';
 import { confirmAndReplace, loadAdministrator, sign } from '../membership/signedChange.ts';
 
 interface OutdatedReport {
@@ -49,25 +49,27 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
   const membership = await openMembership(context);
   const { cluster } = membership.files.config;
   if (membership.connection === undefined) return upgradeStopped(context, membership);
-  const before = await findOutdated(membership, membership.connection);
+  const initialReport = await findOutdated(membership, membership.connection);
   const missingServerCount = countMissingServers(membership.files, membership.present.snapshot);
   if (missingServerCount > 0)
     output.message(
       `${missingServerCount} validators share one nats-server, which is a single point of failure. Give each its own with: ${commandFor(context, membership.files.dir, ['upgrade', '--own-servers'])}`,
     );
-  const isUpToDate = before.forbidden.length + before.earlier.length === 0;
+  const isUpToDate = initialReport.forbidden.length + initialReport.earlier.length === 0;
   if (isUpToDate || args.check) {
-    output.result({ cluster, ...before, next: [] }, () => (isUpToDate ? upToDateText(cluster) : outdatedText(before)));
+    output.result({ cluster, ...initialReport, next: [] }, () =>
+      isUpToDate ? upToDateText(cluster) : outdatedText(initialReport),
+    );
     return isUpToDate ? exitCodes.ok : exitCodes.failure;
   }
-  output.message(outdatedText(before));
+  output.message(outdatedText(initialReport));
   if (!(await confirm(context, 'Upgrade the cluster now? It will keep running.'))) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  const next = await upgrade(context, membership, membership.connection, before);
-  const after = next.length === 0 ? upToDate : await findOutdated(membership, membership.connection);
-  output.result({ cluster, ...after, next }, () =>
+  const next = await upgrade(context, membership, membership.connection, initialReport);
+  const finalReport = next.length === 0 ? upToDate : await findOutdated(membership, membership.connection);
+  output.result({ cluster, ...finalReport, next }, () =>
     next.length === 0 ? upToDateText(cluster) : ['Next:', ...next.map((line) => `  ${line}`)].join('\n'),
   );
   return next.length === 0 ? exitCodes.ok : exitCodes.failure;
@@ -75,12 +77,12 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
 
 const upToDateText = (cluster: string): string => `Cluster ${cluster} is up to date.`;
 
-const outdatedText = ({ earlier, forbidden: [first, ...others] }: OutdatedReport): string =>
+const outdatedText = ({ earlier, forbidden: [firstRequest, ...otherRequests] }: OutdatedReport): string =>
   [
-    ...(first === undefined
+    ...(firstRequest === undefined
       ? []
       : [
-          `The nats-server still uses permissions from an earlier version: it forbids ${first} and ${others.length} more requests.`,
+          `The nats-server still uses permissions from an earlier version: it forbids ${firstRequest} and ${otherRequests.length} more requests.`,
         ]),
     ...(earlier.length === 0 ? [] : [`Running an earlier version: ${earlier.join(', ')}.`]),
   ].join('\n');
@@ -161,7 +163,7 @@ const upgradeStopped = async ({ output }: Context, { files, present }: Membershi
 // ── New certificates ────────────────────────────────────────────────────────
 
 /**
- * Distributes new certificates with the membership. Nodes on an earlier version install theirs once they are upgraded.
+ * Distributes new certificates with the membership. Nodes on 0.3 or earlier install theirs once they are upgraded.
  */
 const renewCertificates = async (context: Context): Promise<ExitCode> => {
   const membership = await openMembership(context);
@@ -174,52 +176,56 @@ const renewCertificates = async (context: Context): Promise<ExitCode> => {
   if (!existsSync(nodes))
     throw new UsageError(`cannot find the node directories (which contain the server keys) in ${nodes}`);
   const settings = reissueCertificates(files);
-  const signed = sign(context, membership, loadAdministrator(context, {}, membership), {}, { settings });
+  const signedMembership = sign(context, membership, loadAdministrator(context, {}, membership), {}, { settings });
   const { members } = present.snapshot;
   const names = members.map(({ name }) => name);
-  const drafts = [...signed.drafts, ...renewedCertificateDrafts(files, names, settings)];
-  const renewed = Object.keys(settings.certificates ?? {});
-  context.output.message(`Issued new certificates for the CA and ${renewed.length} servers; their keys are unchanged.`);
+  const drafts = [...signedMembership.drafts, ...renewedCertificateDrafts(files, names, settings)];
+  const renewedNames = Object.keys(settings.certificates ?? {});
+  context.output.message(
+    `Issued new certificates for the CA and ${renewedNames.length} servers; their keys are unchanged.`,
+  );
   const hasTls = ({ addresses }: Member): boolean =>
     addresses.flatMap(toServerUrls).some((url) => url.startsWith('tls:'));
-  for (const { name } of members.filter((one) => hasTls(one) && !renewed.includes(one.name)))
+  for (const { name } of members.filter((member) => hasTls(member) && !renewedNames.includes(member.name)))
     context.output.message(
       `${name} keeps its old certificate; copy ${tlsFiles.keyFile} from its machine to ${nodes}/${name}/ and run this command again`,
     );
-  return confirmAndReplace(context, membership, { ...signed, drafts });
+  return confirmAndReplace(context, membership, { ...signedMembership, drafts });
 };
 
 // ── Switching between one server and a server per validator ─────────────────
 
-const changeServers = async (context: Context, isOwn: boolean): Promise<ExitCode> => {
+const changeServers = async (context: Context, usesOwnServers: boolean): Promise<ExitCode> => {
   const { env, globals, output, random } = context;
   const { dir, record } = findCluster({ ...context, globals: { ...globals, nats: undefined } });
   const files = readClusterFiles(dir);
   const { snapshot } = readClusterMembership(files);
-  const question = isOwn ? 'Give each validator a nats-server?' : 'Switch to one nats-server for all nodes?';
+  const question = usesOwnServers ? 'Give each validator a nats-server?' : 'Switch to one nats-server for all nodes?';
   if (!(await confirm(context, `${question} The cluster will be unavailable while it restarts.`))) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
   const urls = splitServerUrls(globals.nats ?? (env.ISOCHRON_NATS || ''));
-  const nodes = isOwn
+  const nodes = usesOwnServers
     ? await migrateToOwnServers(files, snapshot, urls.length === 0 ? undefined : urls, random)
     : revertToSingleServer(files, snapshot);
   const isLocal = isLoopback(hostAndPort(readClusterFiles(dir).config.nats.url).host);
-  const next = isLocal ? restartInstructions(context, dir, record !== undefined) : copyInstructions(dir, nodes, isOwn);
+  const next = isLocal
+    ? restartInstructions(context, dir, record !== undefined)
+    : copyInstructions(dir, nodes, usesOwnServers);
   output.result({ cluster: files.config.cluster, nodes, next }, () =>
     ['The files are ready. Next:', ...next.map((line) => `  ${line}`)].join('\n'),
   );
   return exitCodes.ok;
 };
 
-const copyInstructions = (dir: string, nodes: readonly string[], isOwn: boolean): readonly string[] => [
+const copyInstructions = (dir: string, nodes: readonly string[], usesOwnServers: boolean): readonly string[] => [
   ...nodes.map(
     (name) => `copy ${clusterPaths(dir).node(name)}/ to ${name}'s machine, replacing the existing directory`,
   ),
-  isOwn
+  usesOwnServers
     ? "open ports 4222, 5222 and 6222 on the validators' machines, or the ports derived from their URLs"
     : `start nats-server -c ${clusterPaths(dir).natsConf} on the first validator's machine`,
   'then restart all nodes, validators first; the cluster is unavailable until a majority is back',
-  ...(isOwn ? ['then stop the old shared nats-server'] : []),
+  ...(usesOwnServers ? ['then stop the old shared nats-server'] : []),
 ];

@@ -42,14 +42,14 @@ export const run = async (baseContext: Context, args: Arguments<'deputies'>): Pr
   const context = await withDeputies(baseContext, args);
   const { clock, cwd, output, random } = context;
   const { names } = args;
-  const invalid = names.find((name, at) => !deputyNamePattern.test(name) || names.indexOf(name) < at);
-  if (invalid !== undefined)
-    throw new UsageError(`expected distinct names made of letters, digits, dots and -, got '${invalid}'`);
+  const invalidName = names.find((name, index) => !deputyNamePattern.test(name) || names.indexOf(name) < index);
+  if (invalidName !== undefined)
+    throw new UsageError(`expected distinct names made of letters, digits, dots and -, got '${invalidName}'`);
   const { needed } = args;
   if (names.length < needed) throw new UsageError(`expected at least ${needed} deputies, got ${names.length}`);
   const files = names.map((name) => resolve(cwd, `${name}.deputy`));
-  const existing = files.find((file) => existsSync(file));
-  if (existing !== undefined) throw new UsageError(`${existing} already exists; nothing was written`);
+  const existingFile = files.find((file) => existsSync(file));
+  if (existingFile !== undefined) throw new UsageError(`${existingFile} already exists; nothing was written`);
   const cluster = readClusterFiles(findCluster(context).dir);
   const system = loadSystemKey({ ...cluster, system: context.system });
   const passphrases = [];
@@ -71,16 +71,17 @@ export const run = async (baseContext: Context, args: Arguments<'deputies'>): Pr
 
 /** Writes all files or none. */
 const writeAllOrNone = (files: readonly string[], texts: readonly string[]): void => {
-  const written: string[] = [];
+  const writtenFiles: string[] = [];
   try {
-    for (const [at, file] of files.entries()) {
-      writeFileSync(file, texts[at] ?? '', { mode: 0o600, flag: 'wx', flush: true });
-      written.push(file);
+    for (const [index, file] of files.entries()) {
+      writeFileSync(file, texts[index] ?? '', { mode: 0o600, flag: 'wx', flush: true });
+      writtenFiles.push(file);
     }
   } catch (error) {
     // The last file may be incomplete, so it is removed too, unless another process created it.
-    const last = systemCodeOf(error) === 'EEXIST' ? [] : files.slice(written.length, written.length + 1);
-    for (const file of [...written, ...last]) rmSync(file, { force: true });
+    const partialFiles =
+      systemCodeOf(error) === 'EEXIST' ? [] : files.slice(writtenFiles.length, writtenFiles.length + 1);
+    for (const file of [...writtenFiles, ...partialFiles]) rmSync(file, { force: true });
     throw error;
   }
 };

@@ -23,7 +23,7 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
 import { caFileOf } from '../../loginOptions.ts';
 import { parseMacOption } from '../../manifest/values.ts';
-import { parameterChanges } from '../cluster/config.ts';
+import { parameterChanges } from '../cluster/parameterChanges.ts';
 
 export const run = async (context: Context, args: Arguments<'join'>): Promise<undefined> => {
   const { cwd, output, random } = context;
@@ -31,8 +31,13 @@ export const run = async (context: Context, args: Arguments<'join'>): Promise<un
   const ca = caFileOf(context.globals, args);
   const config = await buildNodeConfig(context, args, dir);
   const mac = parseMacOption('--mac', args.mac);
-  const joiner = { dir, config, caFile: ca && resolve(cwd, ca), mac: mac === undefined ? undefined : fromHex(mac) };
-  const request = writeJoiningNode(joiner, (length) => random.bytes(length));
+  const joiningNode = {
+    dir,
+    config,
+    caFile: ca && resolve(cwd, ca),
+    mac: mac === undefined ? undefined : fromHex(mac),
+  };
+  const request = writeJoiningNode(joiningNode, (length) => random.bytes(length));
   const { cluster, name, role } = config;
   output.result({ dir, cluster, name, role, request }, () =>
     [
@@ -105,7 +110,9 @@ const greetingTimeoutMs = 3_000;
  */
 const fetchClusterName = async ({ clock }: Context, servers: readonly string[]): Promise<string> => {
   const greetings = await Promise.all(servers.map((url) => probeServerInfo(url, clock, greetingTimeoutMs)));
-  const names = greetings.flatMap((one) => (one === undefined ? [] : [one.cluster || one.server_name]));
+  const names = greetings.flatMap((greeting) =>
+    greeting === undefined ? [] : [greeting.cluster || greeting.server_name],
+  );
   const name = names.find((text) => text.startsWith('isochron-'))?.slice('isochron-'.length);
   if (name !== undefined && isName(name)) return name;
   throw new UsageError(
@@ -114,8 +121,8 @@ const fetchClusterName = async ({ clock }: Context, servers: readonly string[]):
 };
 
 const validateAll = (texts: readonly string[], isValid: (text: string) => boolean, expected: string): string[] => {
-  const invalid = texts.find((text) => !isValid(text));
-  if (invalid !== undefined) throw new UsageError(`${expected}, got '${invalid}'`);
+  const invalidText = texts.find((text) => !isValid(text));
+  if (invalidText !== undefined) throw new UsageError(`${expected}, got '${invalidText}'`);
   return [...texts];
 };
 

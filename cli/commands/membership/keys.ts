@@ -19,20 +19,20 @@ export const run = async (context: Context): Promise<ExitCode | undefined> => {
   context.output.result({ dir, keys }, (paint) =>
     wrappedTableLines(columns, keys, { paint, width }, keyChars).join('\n'),
   );
-  const bad = keys.filter((key) => !key.private || key.problem !== null);
-  for (const { file, mode, problem } of bad) {
+  const problemKeys = keys.filter((key) => !key.private || key.problem !== null);
+  for (const { file, mode, problem } of problemKeys) {
     context.output.warn(
       problem ??
         `${file}: mode ${mode}, expected 0600: other users can read it; run: chmod 600 ${shellQuote(resolve(dir, file))}`,
     );
   }
-  return bad.length === 0 ? exitCodes.ok : exitCodes.failure;
+  return problemKeys.length === 0 ? exitCodes.ok : exitCodes.failure;
 };
 
 /** Returns the given directory if it belongs to a node, and the cluster directory otherwise. */
 const findKeyDirectory = (context: Context): string => {
-  const here = resolve(context.cwd, context.globals.dir ?? '.');
-  return existsSync(nodePaths(here).memberKey) ? realDir(here) : locateCluster(context).dir;
+  const dir = resolve(context.cwd, context.globals.dir ?? '.');
+  return existsSync(nodePaths(dir).memberKey) ? realDir(dir) : locateCluster(context).dir;
 };
 
 /** The length of the longest public key, so that no key is truncated. */

@@ -25,7 +25,7 @@ import { count, plain } from '../../render/text.ts';
 export const run: Handler<'membership'> = async (context, args) => {
   const { action } = args;
   const handler = await loadSubcommand(args);
-  const code = await handler(await withDeputiesIfAsked(context, args), args);
+  const code = await handler(await applyDeputyOption(context, args), args);
   if (action !== 'status') warnIfBackupOutdated(context);
   return code;
 };
@@ -42,7 +42,7 @@ const loadSubcommand = async ({ action, operand }: Arguments<'membership'>): Pro
 const actionsWithoutOperand: readonly Arguments<'membership'>['action'][] = ['show', 'status', 'renew', 'new-logins'];
 
 /** Adds the system key to the context if `--deputy` was given. */
-export const withDeputiesIfAsked = async (
+export const applyDeputyOption = async (
   context: Context,
   args: Pick<Arguments<'membership'>, 'deputy'>,
 ): Promise<Context> =>
@@ -110,9 +110,9 @@ const nsPerDay = 86_400_000_000_000n;
 const warnDays = 30n;
 
 const renewHint = (endNs: bigint, nowMs: number): readonly string[] => {
-  const leftNs = endNs - BigInt(Math.floor(nowMs)) * 1_000_000n;
-  if (leftNs >= warnDays * nsPerDay) return [];
-  const expiry = leftNs > 0n ? 'expires soon' : 'has expired';
+  const remainingNs = endNs - BigInt(Math.floor(nowMs)) * 1_000_000n;
+  if (remainingNs >= warnDays * nsPerDay) return [];
+  const expiry = remainingNs > 0n ? 'expires soon' : 'has expired';
   return [
     `The administrator authorisation ${expiry}; renew it with keys/system.nk: ${commandText(['membership', 'renew'])}`,
   ];
@@ -128,11 +128,13 @@ const status = async ({ output, ...caller }: Context): Promise<ExitCode> => {
     connection && gatherPresence({ bus: connection.bus, members }),
     ...members.map(({ name }) => fetchStatus(connection, name)),
   ]);
-  const rows = statuses.map((one, at): Row => ({ name: members[at]?.name ?? '', ...one, seen: view?.members[at] }));
+  const rows = statuses.map(
+    (ownStatus, index): Row => ({ name: members[index]?.name ?? '', ...ownStatus, seen: view?.members[index] }),
+  );
   for (const hint of renewHint(present.snapshot.adminProof.validToNs, caller.clock.now())) output.message(hint);
-  const removed = listRemovedNodes(files.dir, present.snapshot);
-  const names = removed.map(({ name }) => name).join(', ');
-  output.result({ cluster: files.config.cluster, nodes: [...rows, ...removed] }, () =>
+  const removedNodes = listRemovedNodes(files.dir, present.snapshot);
+  const names = removedNodes.map(({ name }) => name).join(', ');
+  output.result({ cluster: files.config.cluster, nodes: [...rows, ...removedNodes] }, () =>
     [
       ...tableLines(statusColumns, rows, output),
       ...(names === '' ? [] : [`Former members that still have a directory here: ${names}`]),
@@ -180,8 +182,8 @@ const colours = { healthy: 'green', degraded: 'yellow', unconfigured: 'red', sil
 /** Formats the majority view and any dissenting observers: `unreachable (validator-2 sees it as online)`. */
 const presenceText = ({ seen }: Row): string => {
   if (seen === undefined) return '-';
-  const others = Object.entries(seen.seenBy).filter(([, state]) => state !== seen.state && state !== 'unknown');
-  const dissent = others
+  const dissenters = Object.entries(seen.seenBy).filter(([, state]) => state !== seen.state && state !== 'unknown');
+  const dissent = dissenters
     .map(([observer, state]) => `${plain(observer)} sees it as ${presenceLabels[state]}`)
     .join(', ');
   const majority = presenceLabels[seen.state];

@@ -1,7 +1,4 @@
-/**
- * Subcommands that sign a new membership: `membership add|remove|revoke|push|renew|hand-over|new-logins` and `mat
- * redeal`.
- */
+/** Subcommands that sign a new membership: `membership add|remove|revoke|push|renew|hand-over|new-logins`. */
 
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -16,18 +13,13 @@ import {
   readMembership,
 } from '../../../cluster/files/clusterFiles.ts';
 import { loadOrGenerateKeys, newNodeDrafts } from '../../../cluster/files/newNode.ts';
-import {
-  type Administrator,
-  type LoginKeys,
-  type RedealResult,
-  redealCluster,
-} from '../../../cluster/files/nextMembership.ts';
+import type { Administrator, LoginKeys } from '../../../cluster/files/nextMembership.ts';
 import { planNewServer } from '../../../cluster/files/servers/newServer.ts';
 import { initialValidatorNames } from '../../../cluster/files/servers/serverFile.ts';
 import { dealShares, thresholdAdvice } from '../../../cluster/files/tokenKey.ts';
 import { secretFile } from '../../../cluster/files/write.ts';
-import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
-import { type Membership, openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
+import { commandFor } from '../../../cluster/findCluster.ts';
+import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import { fromHex } from '../../../protocol/bytes.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
@@ -46,15 +38,11 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { parseMacOption } from '../../manifest/values.ts';
-import { confirm } from '../../terminal.ts';
 import {
   checkedSigningTime,
   confirmAndReplace,
   findOutdatedNodes,
   loadAdministrator,
-  pushExitCode,
-  pushResultLines,
-  pushResultsJson,
   rejectIfOutdated,
   sign,
 } from './signedChange.ts';
@@ -65,7 +53,7 @@ const assertNew = (name: string, { members }: Snapshot): void => {
     throw new UsageError(
       `expected a name of up to 32 characters from a-z, 0-9 and -, other than ${[...reservedNames].join(', ')}; got '${name}'`,
     );
-  if (members.some((one) => one.name === name)) throw new UsageError(`${name} is already a member`);
+  if (members.some((member) => member.name === name)) throw new UsageError(`${name} is already a member`);
 };
 
 /** @throws UsageError if the subcommand has no argument */
@@ -114,31 +102,31 @@ const addWithNewKeys = async (context: Context, membership: Membership, admin: A
   const { operand: name, role } = args;
   if (role === undefined) throw new UsageError('membership add needs --role validator or --role device');
   assertNew(name, present.snapshot);
-  const given = parseMacOption('--mac', args.mac);
-  const mac = given === undefined ? undefined : fromHex(given);
-  const material = loadOrGenerateKeys(files, present.snapshot, { name, role, mac }, context.random);
+  const macHex = parseMacOption('--mac', args.mac);
+  const mac = macHex === undefined ? undefined : fromHex(macHex);
+  const nodeKeys = loadOrGenerateKeys(files, present.snapshot, { name, role, mac }, context.random);
   const server = role === 'validator' ? await planServer(context, args, membership, name) : undefined;
-  const change = withMember(present.snapshot, { ...toPublicMember(material), addresses: server?.addresses ?? [] });
+  const change = withMember(present.snapshot, { ...toPublicMember(nodeKeys), addresses: server?.addresses ?? [] });
   if (role === 'validator') await rejectIfOutdated(membership, 'token_shares');
   const tokenKey =
     role === 'validator'
       ? await dealShares(membership, change.members, context.random, { keepsRoutes: true })
       : undefined;
-  const next = sign(context, membership, admin, change, { tokenKey });
-  const node = { ...material, groupShare: tokenKey?.shares.get(name) };
+  const nextMembership = sign(context, membership, admin, change, { tokenKey });
+  const node = { ...nodeKeys, groupShare: tokenKey?.shares.get(name) };
   const dir = clusterPaths(files.dir).node(name);
   const isRemote = !isLoopback(hostAndPort(server?.url ?? files.config.nats.url).host);
   const copyInstruction = `copy ${dir}/ to ${name}'s machine and start it there: sudo systemctl enable --now isochron@${name}, or isochron node ${name}`;
   const signers = tokenKey && { threshold: tokenKey.threshold, validators: tokenKey.shares.size };
   const thresholdHint = signers && thresholdAdvice(signers, (words) => commandFor(context, files.dir, words));
   return confirmAndReplace(context, membership, {
-    ...next,
-    drafts: [...next.drafts, ...newNodeDrafts(files, node, server)],
+    ...nextMembership,
+    drafts: [...nextMembership.drafts, ...newNodeDrafts(files, node, server)],
     next: [
       ...(isRemote ? [copyInstruction] : []),
       ...(thresholdHint === undefined ? [] : [`once ${name} is running: ${thresholdHint}`]),
     ],
-    ...(!isRemote && { starts: { name, command: commandText(['node', dir]) } }),
+    ...(!isRemote && { nodeToStart: { name, command: commandText(['node', dir]) } }),
     ...(signers && { notes: [`Tokens are now signed by ${signers.threshold} of ${signers.validators} validators.`] }),
   });
 };
@@ -154,10 +142,15 @@ const planServer = async (
   name: string,
 ) => {
   const { files, present } = membership;
-  const given = args.server;
-  const url = given === undefined ? undefined : normalizeServerUrl(given);
-  if (given !== undefined && (url === undefined || (url.startsWith('nats:') && !isLoopback(new URL(url).hostname))))
-    throw new UsageError(`--server: expected a tls://host:port URL that the other machines can reach, got '${given}'`);
+  const requestedUrl = args.server;
+  const url = requestedUrl === undefined ? undefined : normalizeServerUrl(requestedUrl);
+  if (
+    requestedUrl !== undefined &&
+    (url === undefined || (url.startsWith('nats:') && !isLoopback(new URL(url).hostname)))
+  )
+    throw new UsageError(
+      `--server: expected a tls://host:port URL that the other machines can reach, got '${requestedUrl}'`,
+    );
   const server = await planNewServer(files, present.snapshot, name, url, random);
   if (server !== undefined || files.config.nats.servers === undefined) return server;
   output.message(`${name} will not have its own nats-server; to give it one, use --server tls://host:port`);
@@ -174,12 +167,14 @@ const removeOrRevoke = async (
   const { files, present } = membership;
   const fields = (isRevoked ? withRevokedMember : withoutMember)(present.snapshot, name);
   const admin = loadAdministrator(context, args, membership);
-  if (present.snapshot.members.every((one) => one.name !== name || one.role !== 'validator'))
+  if (present.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))
     return confirmAndReplace(context, membership, sign(context, membership, admin, fields));
   // A departing validator still has its token key share, so the others need a new key.
-  const outdated = (await findOutdatedNodes(membership, 'routes')).filter((one) => one !== 'host' && one !== name);
-  if (outdated.length > 0) {
-    const followUp = `${outdated.join(', ')}: restart with this version, then rotate the secrets that ${name} knows with ${commandText(['mat', 'redeal', files.dir])}`;
+  const outdatedNodes = (await findOutdatedNodes(membership, 'routes')).filter(
+    (node) => node !== 'host' && node !== name,
+  );
+  if (outdatedNodes.length > 0) {
+    const followUp = `${outdatedNodes.join(', ')}: restart with this version, then rotate the secrets that ${name} knows with ${commandText(['mat', 'redeal', files.dir])}`;
     return confirmAndReplace(context, membership, { ...sign(context, membership, admin, fields), next: [followUp] });
   }
   const { members } = fields;
@@ -187,11 +182,11 @@ const removeOrRevoke = async (
   // move data off it.
   const disconnectsImmediately = isRevoked ? hasMajority(files, members) : !hasJetStream(files, name);
   const tokenKey = await dealShares(membership, members, context.random, { keepsRoutes: !disconnectsImmediately });
-  const signed = sign(context, membership, admin, fields, { tokenKey });
+  const signedMembership = sign(context, membership, admin, fields, { tokenKey });
   const { servers, url } = files.config.nats;
   const knowsRouteSecret = !disconnectsImmediately && servers !== undefined && !isLoopback(hostAndPort(url).host);
-  const next = knowsRouteSecret ? [routeSecretHint(name, files.dir)] : [];
-  return confirmAndReplace(context, membership, { ...signed, next });
+  const nextSteps = knowsRouteSecret ? [routeSecretHint(name, files.dir)] : [];
+  return confirmAndReplace(context, membership, { ...signedMembership, next: nextSteps });
 };
 
 const hasJetStream = ({ config }: ClusterFiles, name: string): boolean =>
@@ -199,8 +194,10 @@ const hasJetStream = ({ config }: ClusterFiles, name: string): boolean =>
 
 /** Returns whether JetStream keeps its quorum if the servers of all non-members are disconnected at once. */
 const hasMajority = ({ config }: ClusterFiles, members: readonly Pick<Member, 'name'>[]): boolean => {
-  const first = initialValidatorNames(config.nats.servers?.length ?? 0);
-  return 2 * first.filter((name) => members.some((one) => one.name === name)).length > first.length;
+  const jetStreamNodes = initialValidatorNames(config.nats.servers?.length ?? 0);
+  return (
+    2 * jetStreamNodes.filter((name) => members.some((member) => member.name === name)).length > jetStreamNodes.length
+  );
 };
 
 const routeSecretHint = (name: string, dir: string): string =>
@@ -220,10 +217,15 @@ const pushSigned = async (context: Context, args: Arguments<'membership'>): Prom
   const file = resolve(context.cwd, requireOperand(args, 'a signed membership file'));
   const membership = await openMembership(context);
   const { files, present } = membership;
-  const next = readMembership(file, files.config, checkedSigningTime(context, membership));
-  assertBuiltOn(next.snapshot, present.snapshot);
-  isSuccessor(next.snapshot, present.snapshot);
-  return confirmAndReplace(context, membership, { ...next, envelope: envelopeSchema.parse(next.envelope), drafts: [] });
+  const nextMembership = readMembership(file, files.config, checkedSigningTime(context, membership));
+  assertBuiltOn(nextMembership.snapshot, present.snapshot);
+  // The result is ignored, because pushing the current membership again is allowed. A conflicting one throws.
+  isSuccessor(nextMembership.snapshot, present.snapshot);
+  return confirmAndReplace(context, membership, {
+    ...nextMembership,
+    envelope: envelopeSchema.parse(nextMembership.envelope),
+    drafts: [],
+  });
 };
 
 /**
@@ -233,14 +235,14 @@ const pushSigned = async (context: Context, args: Arguments<'membership'>): Prom
  */
 export const renew = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const next = sign(context, membership, loadAdministrator(context, args, membership), {});
+  const nextMembership = sign(context, membership, loadAdministrator(context, args, membership), {});
   const { files, present } = membership;
   const expiresAtNs = expiryOf(present.snapshot);
-  if (expiryOf(next.snapshot) > expiresAtNs) return confirmAndReplace(context, membership, next);
+  if (expiryOf(nextMembership.snapshot) > expiresAtNs) return confirmAndReplace(context, membership, nextMembership);
   const unchangedText = `the membership still expires on ${new Date(Number(expiresAtNs / nsPerMs)).toISOString().slice(0, 10)}, and nothing was signed`;
-  const system = clusterPaths(files.dir).key('system');
-  if (!existsSync(system))
-    throw new FileError(system, '', `expected the system key, or --deputy files instead; ${unchangedText}`);
+  const systemKeyFile = clusterPaths(files.dir).key('system');
+  if (!existsSync(systemKeyFile))
+    throw new FileError(systemKeyFile, '', `expected the system key, or --deputy files instead; ${unchangedText}`);
   throw new UsageError(
     `--admin-key: only the administrator key in this directory can be reauthorised; ${unchangedText}`,
   );
@@ -254,14 +256,14 @@ const expiryOf = ({ adminProof, expiresAtNs }: Snapshot): bigint =>
 
 /**
  * Generates operator and viewer keys.
- * @throws UsageError while servers on an earlier version are running
+ * @throws UsageError while nodes are running whose version would ignore `changedField`
  */
 const generateLoginKeys = async (
   { random }: Context,
   membership: Membership,
-  changed: ExtensionField,
+  changedField: ExtensionField,
 ): Promise<LoginKeys> => {
-  await rejectIfOutdated(membership, changed);
+  await rejectIfOutdated(membership, changedField);
   const bytes = (length: number): Uint8Array => random.bytes(length);
   return { operator: generateNkey(bytes), viewer: generateNkey(bytes) };
 };
@@ -282,16 +284,21 @@ const rotateLogins = async (context: Context, args: Arguments<'membership'>): Pr
 const handOverCluster = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
-  const from = args.operand;
+  const earlierFile = args.operand;
   const userKeys = await generateLoginKeys(context, membership, 'routes');
   const admin = generateNkey((length) => context.random.bytes(length));
   const { members, revoked = [] } =
-    from === undefined ? present.snapshot : readMembership(resolve(context.cwd, from), files.config).snapshot;
+    earlierFile === undefined
+      ? present.snapshot
+      : readMembership(resolve(context.cwd, earlierFile), files.config).snapshot;
   const tokenKey = await dealShares(membership, members, context.random);
   const change = { members, revoked: revoked.slice(-revokedKeysMax) };
-  const next = sign(context, membership, admin, change, { isHandOver: true, people: userKeys, tokenKey });
+  const nextMembership = sign(context, membership, admin, change, { isHandOver: true, people: userKeys, tokenKey });
   const key = secretFile(clusterPaths(files.dir).key('admin'), `${admin.seed}\n`);
-  const code = await confirmAndReplace(context, membership, { ...next, drafts: [key, ...next.drafts] });
+  const code = await confirmAndReplace(context, membership, {
+    ...nextMembership,
+    drafts: [key, ...nextMembership.drafts],
+  });
   if (code === exitCodes.ok && membership.connection !== undefined) await warnAboutHolders(context);
   return code;
 };
@@ -309,45 +316,6 @@ const warnAboutHolders = async (context: Context): Promise<void> => {
     `${holdersText} will receive no new shares until you confirm their keys, which were signed by the previous administrator. Run isochron delivery holders, then isochron delivery register <name> for each`,
   );
 };
-
-// ── mat redeal ──────────────────────────────────────────────────────────────
-
-export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<ExitCode | undefined> => {
-  const { globals, output, random } = context;
-  const { dir } = findCluster({ ...context, globals: { ...globals, dir: args.operand ?? globals.dir } });
-  const caller = { ...context, globals: { ...globals, dir } };
-  const membership = await openMembership(caller);
-  await rejectIfOutdated(membership, 'routes');
-  const given = { ...membership, nowMs: checkedSigningTime(context, membership), threshold: args.threshold };
-  const { next, redealt: redealResult } = await redealCluster(given, random);
-  if (!(await confirm(context, `Create a new group key for ${dir}?`))) {
-    output.message('cancelled; nothing was changed');
-    return exitCodes.failure;
-  }
-  const { nodes } = await replaceMembership(caller, membership, next);
-  const running = membership.connection !== undefined;
-  output.result({ ...redealResult, running, nodes: pushResultsJson(nodes) }, () =>
-    redealText(context, redealResult, pushResultLines(nodes, running)),
-  );
-  return pushExitCode(nodes);
-};
-
-const redealText = (
-  context: Context,
-  { cluster, dir, overlapMs, restart, threshold, validators }: RedealResult,
-  pushLines: readonly string[],
-): string =>
-  [
-    `Cluster ${cluster} has a new group key: ${threshold} of ${validators} validators must sign each token.`,
-    ...pushLines,
-    ...(restart.length === 0
-      ? ['Each validator receives its new key share with the membership.']
-      : [
-          `Restart the validators within ${overlapMs / 1_000} s; until then, tokens signed with either key are valid.`,
-          'Next:',
-          ...restart.map((name) => `  ${commandFor(context, dir, ['restart', name])}`),
-        ]),
-  ].join('\n');
 
 export const changeActions = {
   add,

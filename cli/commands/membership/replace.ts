@@ -40,22 +40,22 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   const { addresses, mac, name, role } = member;
   if (role === 'client') throw new UsageError(`${name} is a client application, not a node`);
   const isRevoked = args.revoke;
-  const material = loadOrGenerateKeys(files, snapshot, { name, role, mac, hasNewKeys: isRevoked }, context.random);
+  const nodeKeys = loadOrGenerateKeys(files, snapshot, { name, role, mac, hasNewKeys: isRevoked }, context.random);
   const relocation = await relocateServer(context, membership, member, args.server);
-  const next = { ...toPublicMember(material), addresses: relocation?.server.addresses ?? addresses };
-  const change = withUpdatedMember(snapshot, next, isRevoked);
+  const updatedMember = { ...toPublicMember(nodeKeys), addresses: relocation?.server.addresses ?? addresses };
+  const change = withUpdatedMember(snapshot, updatedMember, isRevoked);
   if (role === 'validator') await rejectIfOutdated(membership, isRevoked ? 'routes' : 'token_shares');
   const tokenKey =
     role === 'validator'
       ? await dealShares(membership, change.members, context.random, { keepsRoutes: !isRevoked })
       : undefined;
-  const signed = sign(context, membership, admin, change, { tokenKey });
-  const node = { ...material, groupShare: tokenKey?.shares.get(name) };
+  const signedMembership = sign(context, membership, admin, change, { tokenKey });
+  const node = { ...nodeKeys, groupShare: tokenKey?.shares.get(name) };
   const formerDrafts = formerKeyDrafts(files, node, context.clock.now());
-  const drafts = [...signed.drafts, ...newNodeDrafts(files, node, relocation?.server), ...formerDrafts];
+  const drafts = [...signedMembership.drafts, ...newNodeDrafts(files, node, relocation?.server), ...formerDrafts];
   const dir = clusterPaths(files.dir).node(name);
   return confirmAndReplace(context, membership, {
-    ...signed,
+    ...signedMembership,
     drafts: [...drafts, ...(relocation?.drafts(drafts) ?? [])],
     ...nextSteps(
       membership,
@@ -74,11 +74,16 @@ export const moveServer = async (context: Context, args: Arguments<'move'>): Pro
   const relocation = await relocateServer(context, membership, member, args.address);
   if (relocation === undefined) throw new UsageError(whyNotMovable(member, files.config));
   const { addresses } = relocation.server;
-  const signed = sign(context, membership, admin, withUpdatedMember(present.snapshot, { ...member, addresses }));
+  const signedMembership = sign(
+    context,
+    membership,
+    admin,
+    withUpdatedMember(present.snapshot, { ...member, addresses }),
+  );
   const dir = clusterPaths(files.dir).node(member.name);
-  const drafts = [...signed.drafts, ...relocation.server.drafts];
+  const drafts = [...signedMembership.drafts, ...relocation.server.drafts];
   return confirmAndReplace(context, membership, {
-    ...signed,
+    ...signedMembership,
     drafts: [...drafts, ...relocation.drafts(drafts)],
     ...nextSteps(
       membership,
@@ -95,8 +100,8 @@ const whyNotMovable = ({ name, role }: Member, { nats }: ClusterConfigJson): str
 
 interface ServerRelocation {
   readonly server: NewServer;
-  /** Returns updated drafts of the files that contain the old address. `others` are pending drafts to build on. */
-  readonly drafts: (others: readonly FileDraft[]) => readonly FileDraft[];
+  /** Returns updated drafts of the files that contain the old address, building on the pending drafts. */
+  readonly drafts: (pendingDrafts: readonly FileDraft[]) => readonly FileDraft[];
 }
 
 /**
@@ -111,24 +116,29 @@ const relocateServer = async (
 ): Promise<ServerRelocation | undefined> => {
   if (role !== 'validator') return undefined;
   const file = readServerFile(clusterPaths(files.dir).node(name));
-  const before = await planNewServer(files, present.snapshot, name, undefined, random);
-  if (before === undefined) return undefined;
-  const url = address === undefined ? before.url : parseServerAddress(address, before.url);
-  const server = url === before.url ? before : await planNewServer(files, present.snapshot, name, url, random);
+  const currentServer = await planNewServer(files, present.snapshot, name, undefined, random);
+  if (currentServer === undefined) return undefined;
+  const url = address === undefined ? currentServer.url : parseServerAddress(address, currentServer.url);
+  const server =
+    url === currentServer.url ? currentServer : await planNewServer(files, present.snapshot, name, url, random);
   if (server === undefined) return undefined;
-  const endpoints = [planServer(before.url, file), planServer(url)] as const;
-  return { server, drafts: (others) => (url === before.url ? [] : movedServerDrafts(files, name, endpoints, others)) };
+  const endpoints = [planServer(currentServer.url, file), planServer(url)] as const;
+  return {
+    server,
+    drafts: (pendingDrafts) =>
+      url === currentServer.url ? [] : movedServerDrafts(files, name, endpoints, pendingDrafts),
+  };
 };
 
 /**
  * Parses a full URL, a host or `host:port`. A missing scheme or port is taken from the previous URL.
  * @throws UsageError
  */
-const parseServerAddress = (address: string, before: string): string => {
-  const [scheme = ''] = before.split('://');
+const parseServerAddress = (address: string, previousUrl: string): string => {
+  const [scheme = ''] = previousUrl.split('://');
   const hasPort = /:\d+$/.test(address) && (!address.includes('::') || address.includes(']'));
   const url = normalizeServerUrl(
-    address.includes('://') ? address : `${scheme}://${address}${hasPort ? '' : `:${hostAndPort(before).port}`}`,
+    address.includes('://') ? address : `${scheme}://${address}${hasPort ? '' : `:${hostAndPort(previousUrl).port}`}`,
   );
   if (url?.startsWith('tls://') || (url !== undefined && isLoopback(hostAndPort(url).host))) return url;
   throw new UsageError(`expected an address such as v3.example.com or tls://v3.example.com:4222, got '${address}'`);
@@ -145,7 +155,7 @@ const nextSteps = (
 ): Partial<MembershipChange> => {
   const { config, dir } = files;
   const isLocal = (config.nats.servers ?? [config.nats.url]).every((url) => isLoopback(hostAndPort(url).host));
-  if (connection?.record !== undefined) return { closing: `${name} is restarting now.` };
+  if (connection?.record !== undefined) return { closingLine: `${name} is restarting now.` };
   if (connection === undefined && isLocal) return { next: [commandText(['up', dir])] };
   return {
     next: [copyInstruction, `restart it there: sudo systemctl restart isochron@${name}, or isochron node ${name}`],

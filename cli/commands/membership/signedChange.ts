@@ -25,26 +25,27 @@ import type { ExtensionField, Snapshot, SnapshotFields } from '../../../protocol
 import { issuerClockSkewMs } from '../../../protocol/membership/verify.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
+import { confirm } from '../../confirm.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { count } from '../../render/text.ts';
-import { confirm } from '../../terminal.ts';
 
 /** Returns the validators (and `host`) whose version would ignore a change to this field. */
 export const findOutdatedNodes = async (
   { connection, present }: Membership,
-  changed: ExtensionField,
+  changedField: ExtensionField,
 ): Promise<readonly string[]> =>
-  connection === undefined ? [] : listOutdatedNodes(connection.bus, present, callerName(), changed);
+  connection === undefined ? [] : listOutdatedNodes(connection.bus, present, callerName(), changedField);
 
 /** @throws UsageError while nodes are running that cannot apply the change */
-export const rejectIfOutdated = async (membership: Membership, changed: ExtensionField): Promise<void> => {
-  const outdated = await findOutdatedNodes(membership, changed);
-  if (outdated.length === 0) return;
+export const rejectIfOutdated = async (membership: Membership, changedField: ExtensionField): Promise<void> => {
+  const outdatedNodes = await findOutdatedNodes(membership, changedField);
+  if (outdatedNodes.length === 0) return;
   throw new UsageError(
-    `${outdated.join(', ')}: restart with this version first; an earlier version ${incompatibilities[changed]}`,
+    `${outdatedNodes.join(', ')}: restart with this version first; an earlier version ${incompatibilities[changedField]}`,
   );
 };
 
+/** Nodes support `logins` and `token_shares` since 0.3, and `routes` since 0.4. */
 const incompatibilities: Readonly<Record<ExtensionField, string>> = {
   logins: 'would not accept the new operator and viewer keys',
   token_shares: 'would not find its new share of the token key',
@@ -84,11 +85,11 @@ export interface MembershipChange extends SignedMembership {
   /** Commands or instructions that the user must follow next. */
   readonly next?: readonly string[];
   /** A new local node, which `host` starts if it is running. */
-  readonly starts?: { readonly name: string; readonly command: string };
+  readonly nodeToStart?: { readonly name: string; readonly command: string };
   /** Consequences of the change that the diff does not show. */
   readonly notes?: readonly string[];
   /** A final line that describes what happens automatically. */
-  readonly closing?: string;
+  readonly closingLine?: string;
 }
 
 export const loadAdministrator = (
@@ -123,8 +124,12 @@ const adminLines = (before: Snapshot, after: Snapshot): readonly string[] => {
 };
 
 const recoveryLines = (context: Context, dir: string, before: Snapshot, after: Snapshot): readonly string[] => {
-  const previous = ledgerValidatorsOf(before);
-  if (previous.length === 0 || !needsRecovery(new ValidatorSet(0, previous), ledgerValidatorsOf(after))) return [];
+  const previousValidators = ledgerValidatorsOf(before);
+  if (
+    previousValidators.length === 0 ||
+    !needsRecovery(new ValidatorSet(0, previousValidators), ledgerValidatorsOf(after))
+  )
+    return [];
   return [
     `When every validator is running, resume the ledger with: ${commandFor(context, dir, ['ledger', 'recover'])}`,
   ];
@@ -134,38 +139,40 @@ const recoveryLines = (context: Context, dir: string, before: Snapshot, after: S
 export const confirmAndReplace = async (
   context: Context,
   membership: Membership,
-  next: MembershipChange,
+  change: MembershipChange,
 ): Promise<ExitCode> => {
   const { output } = context;
   const { connection, files, present } = membership;
-  const difference = diffMemberships(present.snapshot, next.snapshot);
-  const lines = [...formatDifference(difference), ...adminLines(present.snapshot, next.snapshot)];
-  const { seq } = next.snapshot;
+  const difference = diffMemberships(present.snapshot, change.snapshot);
+  const lines = [...formatDifference(difference), ...adminLines(present.snapshot, change.snapshot)];
+  const { seq } = change.snapshot;
   const shownLines = lines.length === 0 ? ['  no changes to the members'] : lines;
   output.message([`Membership version ${seq} of cluster ${files.config.cluster}:`, ...shownLines].join('\n'));
   if (!(await confirm(context, 'Replace the membership?'))) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  const { hasHost, hasOldServer, nodes } = await replaceMembership(context, membership, next);
+  const { hasHost, hasOldServer, nodes } = await replaceMembership(context, membership, change);
   const names = {
     added: difference.added.map(({ name }) => name),
     removed: difference.removed.map(({ name }) => name),
   };
   // Removed and re-keyed nodes are notified too, but they may be disconnected before they can reply.
   const rekeyedNodes = difference.changed.filter(({ fields }) => fields.includes('peer_id')).map(({ name }) => name);
-  const leaving = new Set([...names.removed, ...rekeyedNodes]);
-  const expected = nodes.filter(({ node, error }) => error === null || !isUnreachable(error) || !leaving.has(node));
+  const departingNodes = new Set([...names.removed, ...rekeyedNodes]);
+  const reportedResults = nodes.filter(
+    ({ node, error }) => error === null || !isUnreachable(error) || !departingNodes.has(node),
+  );
   const running = connection !== undefined;
   output.result({ cluster: files.config.cluster, seq, running, ...names, nodes: pushResultsJson(nodes) }, () =>
     [
-      ...pushResultLines(expected, running),
-      ...(next.notes ?? []),
+      ...pushResultLines(reportedResults, running),
+      ...(change.notes ?? []),
       ...nextStepLines(
-        { ...next, next: [...(next.next ?? []), ...(hasOldServer ? [serverHint(files.dir)] : [])] },
+        { ...change, next: [...(change.next ?? []), ...(hasOldServer ? [serverHint(files.dir)] : [])] },
         hasHost,
       ).map((line) => output.hint(line)),
-      ...recoveryLines(context, files.dir, present.snapshot, next.snapshot),
+      ...recoveryLines(context, files.dir, present.snapshot, change.snapshot),
     ].join('\n'),
   );
   return pushExitCode(nodes);
@@ -189,8 +196,8 @@ const isUnreachable = ({ code }: { readonly code: string }): boolean =>
 
 const resultLine = (pushResults: readonly PushResult[], isRunning: boolean): string => {
   if (!isRunning) return 'The cluster is not running. Its nodes will load the new membership when they start.';
-  const updated = pushResults.filter(({ error }) => error === null).length;
-  return `${updated} of ${count(pushResults.length, 'node')} have the new membership.`;
+  const updatedCount = pushResults.filter(({ error }) => error === null).length;
+  return `${updatedCount} of ${count(pushResults.length, 'node')} have the new membership.`;
 };
 
 const pushProblemLines = (pushResults: readonly PushResult[]): readonly string[] => {
@@ -209,9 +216,12 @@ const pushProblemLines = (pushResults: readonly PushResult[]): readonly string[]
 const serverHint = (dir: string): string =>
   `copy ${clusterPaths(dir).natsConf} to the server's machine, and reload it there: nats-server --signal reload`;
 
-const nextStepLines = ({ closing, next = [], starts }: MembershipChange, hasHost: boolean): readonly string[] => {
-  if (closing !== undefined) return [closing];
-  const started = starts !== undefined && hasHost ? [`${starts.name} is starting now.`] : [];
-  const commands = starts === undefined || hasHost ? next : [starts.command, ...next];
-  return [...started, ...(commands.length === 0 ? [] : ['Next:', ...commands.map((line) => `  ${line}`)])];
+const nextStepLines = (
+  { closingLine, next = [], nodeToStart }: MembershipChange,
+  hasHost: boolean,
+): readonly string[] => {
+  if (closingLine !== undefined) return [closingLine];
+  const startNotice = nodeToStart !== undefined && hasHost ? [`${nodeToStart.name} is starting now.`] : [];
+  const commands = nodeToStart === undefined || hasHost ? next : [nodeToStart.command, ...next];
+  return [...startNotice, ...(commands.length === 0 ? [] : ['Next:', ...commands.map((line) => `  ${line}`)])];
 };

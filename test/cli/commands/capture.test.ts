@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Decoder } from 'cbor-x';
 import { describe, expect, it } from 'vitest';
 import type { Arguments } from '../../../cli/arguments.ts';
-import { plotLines } from '../../../cli/capture/table.ts';
+import { plotLines } from '../../../cli/capture/textPlot.ts';
 import { run } from '../../../cli/commands/capture.ts';
 import { pilotSamples } from '../../../hardware/iq/preamble.ts';
 import type { CsiFrame } from '../../../hardware/ports.ts';

@@ -7,7 +7,10 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { Arguments } from '../../../cli/arguments.ts';
 import { parseCommandLine } from '../../../cli/commandLine.ts';
 import { run as replay } from '../../../cli/commands/replay.ts';
-import { chooseRuns, type ScenarioRunner, SimulationProgress, run as sim } from '../../../cli/commands/sim.ts';
+import { type ScenarioRunner, run as sim } from '../../../cli/commands/sim.ts';
+import { createKeyDecoder } from '../../../cli/render/fullScreen.ts';
+import { chooseRuns } from '../../../cli/sim/chooseRuns.ts';
+import { SimulationProgress } from '../../../cli/sim/progress.ts';
 import {
   failureLines,
   RunTally,
@@ -16,7 +19,6 @@ import {
   summaryLines,
   summaryToJson,
 } from '../../../cli/sim/results.ts';
-import { createKeyDecoder } from '../../../cli/terminal.ts';
 import { formatSimulationTime, parseSimulationTime } from '../../../cli/times.ts';
 import { drawScenario } from '../../../simulation/fuzz.ts';
 import { type RunResult, runScenario } from '../../../simulation/run.ts';
@@ -30,9 +32,9 @@ import { unpainted } from '../../support/terminal.ts';
 import { until } from '../../support/until.ts';
 
 const argsOf = (...argv: string[]) => {
-  const { request: asked } = parseCommandLine(['sim', ...argv]);
-  if ('text' in asked) throw new Error('not a call');
-  return asked.args as Arguments<'sim'>;
+  const { request } = parseCommandLine(['sim', ...argv]);
+  if ('text' in request) throw new Error('not a call');
+  return request.args as Arguments<'sim'>;
 };
 const cwd = '/nowhere';
 const random = { bytes: (length: number) => new Uint8Array(length), fraction: () => 0.5 };
@@ -42,16 +44,16 @@ describe('scenario selection', () => {
   it('defaults to twenty random scenarios from a random seed', () => {
     const choice = chosen();
     expect([choice.firstSeed, choice.runs]).toEqual([500_000, 20]);
-    expect(choice.scenarioOf(7)).toEqual(drawScenario(7));
+    expect(choice.scenarioForSeed(7)).toEqual(drawScenario(7));
   });
 
   it('applies the size and duration options to a named scenario', () => {
     const choice = chosen(...'--scenario split --seed 3 --hours 1 --minutes 30 --validators 4 --devices 0'.split(' '));
     expect([choice.firstSeed, choice.runs]).toEqual([3, 1]);
     const expected = scenarioNamed('split', { seed: 3, durationMs: 90 * 60_000, validators: 4, devices: 0 });
-    expect(choice.scenarioOf(3)).toEqual(expected);
-    const again = 'sim --scenario split --hours 1 --minutes 30 --validators 4 --devices 0 --seed 9';
-    expect(choice.again(9).join(' ')).toBe(again);
+    expect(choice.scenarioForSeed(3)).toEqual(expected);
+    const reproductionArgs = 'sim --scenario split --hours 1 --minutes 30 --validators 4 --devices 0 --seed 9';
+    expect(choice.reproductionArgs(9).join(' ')).toBe(again);
   });
 
   it('uses the seed of a scenario file unless --seed is given', () => {
@@ -59,8 +61,8 @@ describe('scenario selection', () => {
     const scenario = parseScenario({ durationMs: 1_000, seed: 12, devices: 3 });
     writeFileSync(file, scenarioJson(scenario));
     expect(chosen('--scenario', file).firstSeed).toBe(12);
-    expect(chosen('--scenario', file).scenarioOf(12)).toEqual(scenario);
-    expect(chosen('--scenario', file, '--seed', '4', '--preset', 'lab').scenarioOf(4)).toEqual({
+    expect(chosen('--scenario', file).scenarioForSeed(12)).toEqual(scenario);
+    expect(chosen('--scenario', file, '--seed', '4', '--preset', 'lab').scenarioForSeed(4)).toEqual({
       ...scenario,
       seed: 4,
       preset: 'lab',
@@ -118,7 +120,7 @@ describe('the output of sim', () => {
   it('summarises all runs', () => {
     const tally = new RunTally();
     for (const seed of [1, 2]) tally.add(result(seed));
-    const summed = { tally, firstSeed: 1, asked: 2, realMs: 600 };
+    const summed = { tally, firstSeed: 1, requestedRuns: 2, realMs: 600 };
     expect(summaryLines(summed, unpainted)).toEqual([
       '2 runs, from seed 1: all invariants held',
       '  virtual time  12m00s in 600ms',
@@ -127,7 +129,7 @@ describe('the output of sim', () => {
       '  failed        none',
     ]);
     tally.add(result(3, [late, broken, broken]));
-    expect(summaryLines({ ...summed, asked: 5 }, unpainted)).toEqual([
+    expect(summaryLines({ ...summed, requestedRuns: 5 }, unpainted)).toEqual([
       '3 of 5 runs, from seed 1: invariants were violated',
       '  virtual time  18m00s in 600ms',
       '  speed         1 800× real time',
@@ -136,7 +138,7 @@ describe('the output of sim', () => {
       '  violated      1× everyone is back',
       '  violated      2× no two heads',
     ]);
-    expect(summaryToJson({ ...summed, asked: 5 })).toEqual({
+    expect(summaryToJson({ ...summed, requestedRuns: 5 })).toEqual({
       summary: {
         runs: 3,
         failed: 1,
@@ -152,7 +154,11 @@ describe('the output of sim', () => {
 
   it('shows the seed, violations, reproduction command and shortest scenario of a failed run', () => {
     const shortest = parseScenario({ durationMs: 5_000, seed: 3 });
-    const done = { result: result(3, [broken, late]), shortest, again: ['sim', '--seed', '3', '--runs', '1'] };
+    const done = {
+      result: result(3, [broken, late]),
+      shortest,
+      reproductionArgs: ['sim', '--seed', '3', '--runs', '1'],
+    };
     const lines = failureLines(done, unpainted).join('\n');
     expect(lines).toContain('seed 3 violated an invariant: no two heads');
     expect(lines).toContain('  0:02:31.250  device-1: a and b in term 3\n');

@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { bootstrapChecks } from '../../../cli/doctor/servers.ts';
+import { bootstrapChecks } from '../../../cli/doctor/bootstrap.ts';
 import { createAuthority } from '../../../cluster/files/servers/certificates.ts';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';

@@ -1,13 +1,14 @@
 /** Tests the rendering of text, durations, bars, tables, trees, log lines, statecharts and messages. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { handlesEvent, stateLines } from '../../../cli/commands/actors/inspect.ts';
+import { handlesEvent, stateLines } from '../../../cli/commands/actors/stateOutline.ts';
 import { fieldsText, messageJson } from '../../../cli/commands/actors/tail.ts';
 import { renderLog } from '../../../cli/commands/cluster/logs.ts';
 import type { Paint } from '../../../cli/output.ts';
 import { differenceLines } from '../../../cli/render/differences.ts';
-import { renderTree, type TableColumn, tableLines, wrappedTableLines } from '../../../cli/render/table.ts';
+import { type TableColumn, tableLines, wrappedTableLines } from '../../../cli/render/table.ts';
 import { bytesText, clip, displayWidth, plain, progressBar, withoutColours, wrap } from '../../../cli/render/text.ts';
+import { renderTree } from '../../../cli/render/tree.ts';
 import { formatDuration, formatSignedMs, timeText } from '../../../cli/times.ts';
 import type { Heartbeat } from '../../../protocol/messages.ts';
 import { unpainted } from '../../support/terminal.ts';
@@ -61,7 +62,7 @@ describe('the differences between two texts', () => {
   const textOf = (at: number, ...lines: readonly string[]): string => same.with(at, lines.join('\n')).join('\n');
   const [left, right] = [textOf(19, 'by\teu'), textOf(19, 'by us, who write longer lines', 'and more')];
   const linesAt = (width: number | undefined) =>
-    differenceLines(['eu', left], ['us', right], { paint: unpainted, width });
+    differenceLines({ title: 'eu', text: left }, { title: 'us', text: right }, { paint: unpainted, width });
 
   it('are shown side by side on a terminal, with long lines wrapped', () => {
     expect(linesAt(50)).toEqual([

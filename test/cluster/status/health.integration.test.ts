@@ -6,7 +6,7 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { CheckResult } from '../../../cli/doctor/machine.ts';
+import type { CheckResult } from '../../../cli/doctor/checkResult.ts';
 import { readServerFile, serverFilePath } from '../../../cluster/files/servers/serverFile.ts';
 import type { ComponentName, HealthReport } from '../../../protocol/health.ts';
 import { lastingCli, type Running } from '../../support/cli.ts';

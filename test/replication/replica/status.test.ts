@@ -1,6 +1,6 @@
 /** Tests the output of `isochron replicate status` for running and stopped replicas. */
 import { expect, it } from 'vitest';
-import { statusLines } from '../../../cli/replication/reporter.ts';
+import { statusLines } from '../../../cli/replication/statusText.ts';
 import { openReplica } from '../../../replication/replica/replica.ts';
 import type { TransferProgress } from '../../../replication/replica/site.ts';
 import { buildRegionStatus, trackProgress } from '../../../replication/replica/status.ts';

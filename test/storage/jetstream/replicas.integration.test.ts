@@ -6,7 +6,7 @@ import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { createMachine } from 'xstate';
-import type { CheckResult } from '../../../cli/doctor/machine.ts';
+import type { CheckResult } from '../../../cli/doctor/checkResult.ts';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { defineActor } from '../../../runtime/core/define.ts';

@@ -1,7 +1,7 @@
 /** A simulated cluster that serves share deliveries, with helpers for its holders and administrator. */
 import '../../../actors/delivery/service.ts';
 import { deliverySchema, deliveryTablesName } from '../../../actors/delivery/storage/schema.ts';
-import { deliveryServerOf } from '../../../cli/delivery/holders.ts';
+import { deliveryServerOf } from '../../../cli/delivery/connection.ts';
 import { DeliveryClient, type DeliveryClientOptions } from '../../../client/delivery/client.ts';
 import { Dealer } from '../../../client/delivery/dealer.ts';
 import type { DeliveryKey } from '../../../client/delivery/key.ts';

@@ -18,10 +18,10 @@ describe('the ready message', () => {
   const withNodes = (...configs: readonly object[]) =>
     ({ nodes: configs.map((config) => ({ dir: '/c/nodes/n', config })) }) as unknown as LoadedCluster;
 
-  const linesOf = (nats: string | null, interactive = true, whole = withNodes({})): readonly string[] =>
+  const linesOf = (nats: string | null, interactive = true, files = withNodes({})): readonly string[] =>
     readyMessage(
       cluster(nats),
-      { agreement, health: 'http://127.0.0.1:9464', page: nats && 'http://127.0.0.1:4290/#key=SU', whole },
+      { agreement, health: 'http://127.0.0.1:9464', page: nats && 'http://127.0.0.1:4290/#key=SU', files },
       { interactive, paint: unpainted },
       (words) => `npx isochron ${words.join(' ')} --dir /c`,
     ).split('\n');
@@ -35,8 +35,8 @@ describe('the ready message', () => {
 
   it('mentions simulated radios, and synced folders unless the cluster runs in memory', () => {
     const demo = withNodes({ hardware: { source: 'sim:' }, folder: { path: '../../folders/n' } });
-    const extras = (nats: string | null, whole: LoadedCluster) =>
-      linesOf(nats, true, whole).filter((line) => /simulated|folders/.test(line));
+    const extras = (nats: string | null, files: LoadedCluster) =>
+      linesOf(nats, true, files).filter((line) => /simulated|folders/.test(line));
     expect(extras('nats://127.0.0.1:4222', demo)).toEqual([
       'The radios are simulated.',
       'Synced folders: /c/folders/n',

@@ -35,9 +35,9 @@ describe('init --mac', () => {
       '--mac',
       'validator-1=a4cf.1210.0002',
     ];
-    const { request: asked } = parseCommandLine(line);
-    if (!('args' in asked)) throw new Error('expected a command');
-    await init(commandContext({ cwd }).context, asked.args as Arguments<'init'>);
+    const { request } = parseCommandLine(line);
+    if (!('args' in request)) throw new Error('expected a command');
+    await init(commandContext({ cwd }).context, request.args as Arguments<'init'>);
     const dir = join(cwd, 'lab');
     const { members } = readMembership(clusterPaths(dir).membership, readClusterFiles(dir).config).snapshot;
     const macs = new Map(members.map(({ name, mac }) => [name, toHex(mac)]));

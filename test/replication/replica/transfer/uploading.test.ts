@@ -2,7 +2,7 @@
 import { closeSync, openSync, renameSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { statusLines } from '../../../../cli/replication/reporter.ts';
+import { statusLines } from '../../../../cli/replication/statusText.ts';
 import { pieceBytes } from '../../../../replication/messages/change.ts';
 import { ReplicationError } from '../../../../replication/messages/errors.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';

@@ -1,0 +1,128 @@
+/** Accumulates the statistics of a capture for each sender, and averages its frames into windows. */
+
+import {
+  amplitudesOf,
+  averageAmplitudes,
+  ChannelHistory,
+  type ChannelWindow,
+  frameShapeOf,
+} from '../../hardware/csi/amplitudes.ts';
+import type { CsiFrame } from '../../hardware/ports.ts';
+
+/**
+ * Maximum number of senders tracked individually; the rest are counted together. A radio in a crowded area can receive
+ * frames from thousands.
+ */
+const sendersMax = 256;
+
+/** The number of frames averaged into one window, equal to `sampleCount` in the presets. */
+const windowFrames = 6;
+
+/** The maximum number of shapes tracked per sender. Nexmon has at most 32 core and stream combinations. */
+const shapesMax = 32;
+
+/** Frames of one sender with the same antennas and tones, which can be averaged. */
+interface Shape {
+  frames: number;
+  /** Frames of the current, incomplete window. */
+  pendingFrames: CsiFrame[];
+}
+
+export interface SenderStats {
+  /** The MAC in hex, `-` if the format has none, or `*` for all senders beyond the limit. */
+  readonly name: string;
+  frames: number;
+  /** Means over the frames that report the value. */
+  readonly snr: Mean;
+  readonly rssi: Mean;
+  last: CsiFrame;
+  readonly shapes: Map<string, Shape>;
+  /** The shape selected for the entropy estimate and the plot, with its history and last frame. */
+  dominantShape: { readonly shape: Shape; readonly history: ChannelHistory; last: CsiFrame } | undefined;
+}
+
+export class Mean {
+  #sum = 0;
+  #count = 0;
+
+  add(value: number | undefined): void {
+    if (value === undefined) return;
+    this.#sum += value;
+    this.#count++;
+  }
+
+  get value(): number | null {
+    return this.#count === 0 ? null : this.#sum / this.#count;
+  }
+}
+
+/**
+ * Adds a window to the history of the selected shape. Another shape is selected only once it has twice as many frames,
+ * because switching discards the history.
+ */
+const recordWindow = (sender: SenderStats, shape: Shape, last: CsiFrame, window: ChannelWindow): void => {
+  const { dominantShape } = sender;
+  if (dominantShape === undefined || shape.frames > 2 * dominantShape.shape.frames)
+    sender.dominantShape = { shape, history: new ChannelHistory(), last };
+  if (sender.dominantShape?.shape !== shape) return;
+  sender.dominantShape.last = last;
+  sender.dominantShape.history.add(window);
+};
+
+export class FrameTally {
+  readonly senders = new Map<string, SenderStats>();
+  readonly snr = new Mean();
+  frames = 0;
+
+  /** Adds a frame, and returns the window that it completes, if any. */
+  add(frame: CsiFrame): { readonly sender: SenderStats; readonly window: ChannelWindow } | undefined {
+    this.frames++;
+    this.snr.add(frame.snrDb);
+    const sender = this.#ensureSender(frame);
+    sender.frames++;
+    sender.snr.add(frame.snrDb);
+    sender.rssi.add(frame.rssiDbm);
+    sender.last = frame;
+    const shape = this.#ensureShape(sender, frame);
+    shape.frames++;
+    shape.pendingFrames.push(frame);
+    if (shape.pendingFrames.length < windowFrames) return undefined;
+    const window = averageAmplitudes(shape.pendingFrames.map(amplitudesOf));
+    shape.pendingFrames = [];
+    recordWindow(sender, shape, frame, window);
+    return { sender, window };
+  }
+
+  /** The sender with the most frames. */
+  get busiestSender(): SenderStats | undefined {
+    return [...this.senders.values()].sort((a, b) => b.frames - a.frames)[0];
+  }
+
+  /** Returns the frame's shape, creating it if necessary. Shapes beyond `shapesMax` are not stored. */
+  #ensureShape({ shapes }: SenderStats, frame: CsiFrame): Shape {
+    const key = frameShapeOf(frame);
+    const existingShape = shapes.get(key);
+    if (existingShape !== undefined) return existingShape;
+    const shape = { frames: 0, pendingFrames: [] };
+    if (shapes.size < shapesMax) shapes.set(key, shape);
+    return shape;
+  }
+
+  #ensureSender(frame: CsiFrame): SenderStats {
+    const address = frame.sender ?? '-';
+    const name = this.senders.has(address) || this.senders.size < sendersMax ? address : '*';
+    const existingSender = this.senders.get(name);
+    if (existingSender !== undefined) return existingSender;
+    const sender: SenderStats = {
+      name,
+      frames: 0,
+      snr: new Mean(),
+      rssi: new Mean(),
+      last: frame,
+      shapes: new Map(),
+      dominantShape: undefined,
+    };
+    this.senders.set(name, sender);
+    return sender;
+  }
+}

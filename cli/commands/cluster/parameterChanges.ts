@@ -1,0 +1,57 @@
+/** Parses the `--set` option of `init` and `join`, such as `epochTolerance=2` or `pilotPlan.pilotSlots=0,5`. */
+import { commandText } from '../../../cluster/commandText.ts';
+import { UsageError } from '../../../cluster/errors.ts';
+import { type Parameters, type Preset, parametersSchema, presets } from '../../../protocol/parameters.ts';
+import { parseDuration } from '../../times.ts';
+
+/** The subset of a zod schema that this file needs. */
+interface Schema {
+  readonly shape?: Readonly<Record<string, Schema>>;
+  safeParse(value: unknown): { readonly success: boolean };
+}
+
+/**
+ * Converts `--set` values to parameter overrides. `parseParameters` validates them later.
+ * @throws UsageError
+ */
+export const parameterChanges = (preset: Preset, settings: readonly string[]): Partial<Parameters> => {
+  const changes: Record<string, unknown> = {};
+  for (const setting of settings) {
+    const [, name, field, text] = /^(\w+)(?:\.(\w+))?=(.*)$/s.exec(setting) ?? [];
+    if (name === undefined || text === undefined)
+      throw new UsageError(`--set: expected name=value, such as epochTolerance=2, got '${setting}'`);
+    const parentSchema = fieldSchemaOf(parametersSchema, name);
+    const schema = field === undefined ? parentSchema : fieldSchemaOf(parentSchema, field);
+    if (schema === undefined) {
+      const configCommand = commandText(['config', '--preset', preset]);
+      throw new UsageError(`--set: expected a parameter listed by ${configCommand}, got '${setting}'`);
+    }
+    const value = readValue(field ?? name, text, schema);
+    const currentValue = (changes[name] ?? presets[preset][name as keyof Parameters]) as object;
+    changes[name] = field === undefined ? value : { ...currentValue, [field]: value };
+  }
+  return changes;
+};
+
+const fieldSchemaOf = (schema: Schema | undefined, name: string): Schema | undefined =>
+  schema?.shape !== undefined && Object.hasOwn(schema.shape, name) ? schema.shape[name] : undefined;
+
+/**
+ * Parses the text as a duration, JSON, a list and a plain string, and returns the first result that the schema accepts.
+ */
+const readValue = (name: string, text: string, schema: Schema): unknown => {
+  const duration = name.endsWith('Ms') ? parseDuration(text) : undefined;
+  const candidates = [duration, tryParseJson(text), tryParseJson(`[${text}]`), text, text.split(',')];
+  return (
+    candidates.find((candidate) => schema.safeParse(candidate).success) ??
+    candidates.find((candidate) => candidate !== undefined)
+  );
+};
+
+const tryParseJson = (text: string): unknown => {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+};

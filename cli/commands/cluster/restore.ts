@@ -1,0 +1,133 @@
+/** `isochron restore` restores a cluster directory or keyed actors from a file written by `isochron backup`. */
+import { existsSync } from 'node:fs';
+import { basename, resolve } from 'node:path';
+import { BusDeniedError } from '../../../bus/errors.ts';
+import { withoutCredentials } from '../../../bus/nats/servers.ts';
+import { UsageError } from '../../../cluster/errors.ts';
+import { type Backup, openBackup, restoreBackup } from '../../../cluster/files/backup.ts';
+import {
+  type ClusterFiles,
+  clusterPaths,
+  readClusterMembership,
+  readNkey,
+} from '../../../cluster/files/clusterFiles.ts';
+import { commandFor } from '../../../cluster/findCluster.ts';
+import { type Membership, openMembership, saveNewestMembership } from '../../../cluster/membership/members.ts';
+import type { Snapshot } from '../../../protocol/membership/types.ts';
+import { isBackup, readBackup } from '../../../runtime/durable/admin/backup.ts';
+import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
+import { isServerUrl } from '../../../runtime/durable/admin/stores.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
+import { askPassphrase } from '../../passphrase.ts';
+import { count } from '../../render/text.ts';
+import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
+
+export const restore = async (context: Context, args: Arguments<'restore'>): Promise<undefined> => {
+  const { cwd, output } = context;
+  const file = resolve(cwd, args.file);
+  if (existsSync(file) && (await isBackup(file))) return restoreActors(context, file, args);
+  const archive = await openBackup(file, () => askPassphrase(context, basename(file)));
+  const dir = resolve(cwd, args.to ?? basename(archive.dir));
+  const files = restoreBackup(file, archive, dir);
+  const restoredSnapshot = readClusterMembership(files).snapshot;
+  const isSealed = existsSync(clusterPaths(files.dir).sealed);
+  const membership = isSealed ? undefined : await fetchCurrentMembership(context, files);
+  const isNewer = membership?.connection !== undefined && saveNewestMembership(membership);
+  const { snapshot } = membership?.present ?? { snapshot: restoredSnapshot };
+  const isClusterReachable = membership?.connection !== undefined;
+  const membershipText = isClusterReachable
+    ? membershipVersionText(snapshot, isNewer)
+    : unreachableText(context, files, archive);
+  output.result(
+    {
+      cluster: archive.cluster,
+      dir: files.dir,
+      madeAt: archive.madeAt,
+      seq: snapshot.seq,
+      reached: isClusterReachable,
+    },
+    () =>
+      [
+        `Restored cluster ${archive.cluster} to ${files.dir} from the backup dated ${backupTimeText(archive)}.`,
+        ...(isSealed
+          ? encryptedKeysNotice(context, files)
+          : [membershipText, ...rotatedKeysAdvice(context, files, restoredSnapshot, snapshot)]),
+      ].join('\n'),
+  );
+  return undefined;
+};
+
+const restoreActors = async (context: Context, file: string, args: Arguments<'restore'>): Promise<undefined> => {
+  const { clock, output, random } = context;
+  const { to } = args;
+  if (to === undefined)
+    throw new UsageError(
+      'specify where to restore the actors: a database file (isochron restore FILE shop.db) or a NATS server URL',
+    );
+  const { place, login } = resolveStoreLocation(context, to);
+  const server = login && { ...login, maxBytes: args.maxBytes };
+  const replaces = args.replace;
+  const actors = await restoreItems(() => readBackup(file), { place, login: server, replaces, clock, random }).catch(
+    throwWithLoginAdvice,
+  );
+  const displayedLocation = isServerUrl(to) ? withoutCredentials(to) : to;
+  output.result(
+    { place: displayedLocation, actors },
+    () => `Restored ${count(actors, 'actor')} to ${displayedLocation}.`,
+  );
+};
+
+const encryptedKeysNotice = (context: Context, { dir }: ClusterFiles): readonly string[] => [
+  'Its keys are encrypted. To decrypt them, run a command with a quorum of deputy files:',
+  `  ${commandFor(context, dir, ['membership', 'hand-over', '--deputy', 'FILE', '--deputy', 'FILE'])}`,
+];
+
+const backupTimeText = ({ madeAt }: Pick<Backup, 'madeAt'>): string => `${madeAt.slice(0, 16).replace('T', ' ')} UTC`;
+
+/** Fetches the membership from the running nodes. Returns undefined if they reject all keys in the backup. */
+const fetchCurrentMembership = async (context: Context, { dir }: ClusterFiles): Promise<Membership | undefined> => {
+  const { globals } = context;
+  try {
+    return await openMembership({ ...context, globals: { ...globals, dir } });
+  } catch (error) {
+    if (error instanceof BusDeniedError) return undefined;
+    throw error;
+  }
+};
+
+const membershipVersionText = ({ seq }: Snapshot, isNewer: boolean): string =>
+  isNewer
+    ? `The membership has changed since the backup. Version ${seq} was fetched from the running nodes.`
+    : `The running nodes have the same membership (version ${seq}).`;
+
+const unreachableText = (context: Context, { dir }: ClusterFiles, backup: Backup): string =>
+  [
+    `No node responded, so the membership is the one in the backup (version ${backup.seq}). Nodes that were removed or revoked later`,
+    'are members again until this directory is updated. If any node is still running, contact it before you start this cluster:',
+    `  ${commandFor(context, dir, ['membership', 'show'])}    # add --nats URL if the servers have moved`,
+  ].join('\n');
+
+/** Returns advice if administrator or operator keys were rotated after the backup. */
+const rotatedKeysAdvice = (
+  context: Context,
+  { dir }: ClusterFiles,
+  restoredSnapshot: Snapshot,
+  { adminProof, logins }: Snapshot,
+): readonly string[] => {
+  const { key } = clusterPaths(dir);
+  const wasAdminRotated = (adminProof.generation ?? 0) > (restoredSnapshot.adminProof.generation ?? 0);
+  if (wasAdminRotated)
+    return [
+      'The administrator keys were rotated after the backup. Obtain the current keys/admin.nk and keys/operator.nk, or generate new ones with the system key:',
+      `  ${commandFor(context, dir, ['membership', 'hand-over'])}`,
+    ];
+  const isReplaced =
+    logins !== undefined && existsSync(key('operator')) && readNkey(key('operator')).publicKey !== logins.operator;
+  return isReplaced
+    ? [
+        'The operator and viewer keys were rotated after the backup. Obtain the current keys, or generate new ones:',
+        `  ${commandFor(context, dir, ['membership', 'new-logins'])}`,
+      ]
+    : [];
+};

@@ -1,0 +1,79 @@
+import { FileError } from '../../../cluster/errors.ts';
+import { readInput } from '../../../cluster/files/read.ts';
+import { formatNameList } from '../../../cluster/status/view.ts';
+import { macWithColons, readMac, senderMacProblem } from '../../../protocol/bytes.ts';
+import { wordsOf } from '../../../protocol/text.ts';
+import type { VerbRequest } from '../../../protocol/verbs.ts';
+import type { Context } from '../../command.ts';
+
+export type Device = VerbRequest<'keys.enrol'>['devices'][number];
+
+/** Maximum file size. It fits about 800,000 devices, which is more than a cluster can serve in one epoch. */
+export const fleetBytesMax = 64 * 1_048_576;
+
+const deviceExpected = 'expected a MAC of 12 hex digits and an X25519 key of 64 hex digits';
+
+type NumberedDevice = Device & { readonly line: number };
+
+/**
+ * Reads and validates the whole file before any device is enrolled.
+ * @throws FileError that names the line
+ */
+export const readDevices = async (context: Context, file: string): Promise<readonly Device[]> => {
+  const { source, text } = await readInput(context, file, fleetBytesMax);
+  const devicesByMac = new Map<string, NumberedDevice>();
+  const duplicates: string[] = [];
+  for (const device of parseDevices(source, text)) {
+    const previous = devicesByMac.get(device.deviceMac);
+    checkMac(source, device, previous);
+    if (previous === undefined) devicesByMac.set(device.deviceMac, device);
+    else duplicates.push(`line ${device.line} duplicates the device on line ${previous.line}`);
+  }
+  if (devicesByMac.size === 0)
+    throw new FileError(source, '', 'expected a MAC address and a public key on each line, found none');
+  if (duplicates.length > 0) context.output.message(`${source}: ${formatNameList(duplicates)}`);
+  return [...devicesByMac.values()].map(({ deviceMac, kexKey }) => ({ deviceMac, kexKey }));
+};
+
+/**
+ * Returns whether a word looks like part of a MAC or key, even a damaged one. Lines without such a word are headings or
+ * labels.
+ */
+const looksLikeMacOrKey = (word: string): boolean => /(?:[0-9a-f]{2}[:.-]?){4}/i.test(word);
+
+/**
+ * Parses one MAC and key per line. It tolerates the extra columns and headings of a spreadsheet, and a key that an
+ * email client has wrapped onto the next line.
+ */
+export function* parseDevices(source: string, text: string): Generator<NumberedDevice> {
+  let pending: { readonly macs: readonly string[]; readonly line: number } | undefined;
+  const invalidLineError = (line: number): FileError => new FileError(source, `line ${line}`, deviceExpected);
+  for (const [index, words] of text
+    .split(/\r\n?|\n/)
+    .map(wordsOf)
+    .entries()) {
+    if (words[0]?.startsWith('#') || !words.some(looksLikeMacOrKey)) continue;
+    const line = pending?.line ?? index + 1;
+    const macs = [...(pending?.macs ?? []), ...words.flatMap((word) => readMac(word) ?? [])];
+    const [kexKey, ...extraKeys] = words.filter((word) => /^[0-9a-f]{64}$/i.test(word));
+    const [deviceMac] = macs;
+    if (deviceMac === undefined || macs.length > 1 || extraKeys.length > 0) throw invalidLineError(line);
+    pending = kexKey === undefined ? { macs, line } : undefined;
+    if (kexKey !== undefined) yield { deviceMac, kexKey: kexKey.toLowerCase(), line };
+  }
+  if (pending !== undefined) throw invalidLineError(pending.line);
+}
+
+/**
+ * Checks that a MAC is valid and is not listed with two different keys.
+ * @param previous the earlier entry with this MAC, if any
+ * @throws FileError
+ */
+const checkMac = (source: string, { deviceMac, kexKey, line }: NumberedDevice, previous?: NumberedDevice): void => {
+  const mac = macWithColons(deviceMac);
+  const problem = senderMacProblem(deviceMac);
+  if (problem !== undefined)
+    throw new FileError(source, `line ${line}`, `expected a unicast MAC address, got ${problem} ${mac}`);
+  if (previous === undefined || previous.kexKey === kexKey) return;
+  throw new FileError(source, `line ${line}`, `the key for ${mac} differs from the one on line ${previous.line}`);
+};

@@ -1,0 +1,51 @@
+import { type RedealResult, redealCluster } from '../../../cluster/files/nextMembership.ts';
+import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
+import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
+import { confirm } from '../../confirm.ts';
+import { type ExitCode, exitCodes } from '../../exitCodes.ts';
+import {
+  checkedSigningTime,
+  pushExitCode,
+  pushResultLines,
+  pushResultsJson,
+  rejectIfOutdated,
+} from './signedChange.ts';
+
+export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<ExitCode | undefined> => {
+  const { globals, output, random } = context;
+  const { dir } = findCluster({ ...context, globals: { ...globals, dir: args.operand ?? globals.dir } });
+  const caller = { ...context, globals: { ...globals, dir } };
+  const membership = await openMembership(caller);
+  await rejectIfOutdated(membership, 'routes');
+  const redealOptions = { ...membership, nowMs: checkedSigningTime(context, membership), threshold: args.threshold };
+  const { next: nextMembership, redealt: redealResult } = await redealCluster(redealOptions, random);
+  if (!(await confirm(context, `Create a new group key for ${dir}?`))) {
+    output.message('cancelled; nothing was changed');
+    return exitCodes.failure;
+  }
+  const { nodes } = await replaceMembership(caller, membership, nextMembership);
+  const running = membership.connection !== undefined;
+  output.result({ ...redealResult, running, nodes: pushResultsJson(nodes) }, () =>
+    redealText(context, redealResult, pushResultLines(nodes, running)),
+  );
+  return pushExitCode(nodes);
+};
+
+const redealText = (
+  context: Context,
+  { cluster, dir, overlapMs, restart, threshold, validators }: RedealResult,
+  pushLines: readonly string[],
+): string =>
+  [
+    `Cluster ${cluster} has a new group key: ${threshold} of ${validators} validators must sign each token.`,
+    ...pushLines,
+    ...(restart.length === 0
+      ? ['Each validator receives its new key share with the membership.']
+      : [
+          `Restart the validators within ${overlapMs / 1_000} s; until then, tokens signed with either key are valid.`,
+          'Next:',
+          ...restart.map((name) => `  ${commandFor(context, dir, ['restart', name])}`),
+        ]),
+  ].join('\n');

@@ -1,0 +1,83 @@
+/** Connects operator commands to the delivery service, and loads the administrator key that they sign with. */
+
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { DeliveryRouter, withRetries } from '../../client/delivery/transport.ts';
+import { connectOperator, type OperatorConnection } from '../../cluster/connect.ts';
+import { ClusterUnavailableError } from '../../cluster/errors.ts';
+import { clusterPaths, readClusterFiles, readMembership } from '../../cluster/files/clusterFiles.ts';
+import { type Administrator, extractAdminProof, readAdministrator } from '../../cluster/files/nextMembership.ts';
+import { Members, type Snapshot } from '../../protocol/membership/types.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
+
+export interface ServerConnection extends Pick<OperatorConnection, 'bus' | 'cluster' | 'dir' | 'login'> {
+  readonly server: DeliveryServer;
+  /** The names of all validators. */
+  readonly names: readonly string[];
+  readonly ask: DeliveryRouter['ask'];
+}
+
+export const connectServer = async (context: Context): Promise<ServerConnection> => {
+  const { bus, cluster, dir, login } = await connectOperator(context);
+  const server = readDeliveryServer(dir);
+  const names = server.all.map(({ name }) => name);
+  const router = new DeliveryRouter(bus, names);
+  const { clock, random, signal } = context;
+  const retryOptions = { clock, random, signal, ...retryBudget, onRetry: () => undefined };
+  const ask: DeliveryRouter['ask'] = (...request) => withRetries(() => router.ask(...request), retryOptions);
+  return { bus, cluster, dir, login, server, names, ask };
+};
+
+/**
+ * Loads the administrator key from `--admin-key` or `keys/admin.nk`. An unauthorised `keys/admin.nk` is ignored unless
+ * `--replace` is set, in which case the server reports the problem.
+ * @throws FileError
+ */
+export const loadAdministratorKey = (
+  { clock, cwd }: Context,
+  args: Arguments<'delivery'>,
+  { dir }: Pick<ServerConnection, 'dir'>,
+): Administrator | undefined => {
+  const { key, membership } = clusterPaths(dir);
+  const keyFile = args.adminKey;
+  if (keyFile === undefined && !existsSync(key('admin'))) return undefined;
+  const { envelope, snapshot } = readMembership(membership, readClusterFiles(dir).config);
+  const { peerId, validToNs } = snapshot.adminProof;
+  const loadedAdmin = readAdministrator(keyFile === undefined ? key('admin') : resolve(cwd, keyFile));
+  // The proof lets others verify later who signed.
+  const proof =
+    loadedAdmin.proof ?? (peerId === loadedAdmin.publicKey ? extractAdminProof(membership, envelope) : undefined);
+  const admin = proof === undefined ? loadedAdmin : { ...loadedAdmin, proof };
+  if (keyFile !== undefined) return admin;
+  const isAuthorised = peerId === admin.publicKey && Number(validToNs / 1_000_000n) > clock.now();
+  return isAuthorised || args.replace ? admin : undefined;
+};
+
+/** Retries last long enough for another validator to take over the delivery service. */
+const retryBudget = { retries: 0, totalMs: 10_000 };
+
+interface DeliveryServer {
+  readonly name: string;
+  /** The X25519 key to which secrets are encrypted in transit. */
+  readonly kexKey: Uint8Array;
+  /** The member keys (`U…`) of all validators. */
+  readonly validators: readonly string[];
+  /** All validators, starting with this one. One of them runs the delivery service. */
+  readonly all: readonly Pick<DeliveryServer, 'name' | 'kexKey'>[];
+}
+
+/** Returns the validator with the lowest rank. Ranks are never reused, so a later member cannot displace it. */
+export const deliveryServerOf = (snapshot: Pick<Snapshot, 'members'>): DeliveryServer => {
+  const { validators } = new Members(snapshot);
+  const server = validators.at(-1);
+  if (server === undefined) throw new ClusterUnavailableError('this cluster has no validator to store shares');
+  const all = validators.map(({ name, kexKey }) => ({ name, kexKey })).reverse();
+  return { name: server.name, kexKey: server.kexKey, validators: validators.map(({ peerId }) => peerId), all };
+};
+
+/** @throws FileError */
+export const readDeliveryServer = (dir: string): DeliveryServer => {
+  const { config } = readClusterFiles(dir);
+  return deliveryServerOf(readMembership(clusterPaths(dir).membership, config).snapshot);
+};

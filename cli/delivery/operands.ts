@@ -1,0 +1,38 @@
+import { UsageError } from '../../cluster/errors.ts';
+import { clientName } from '../../protocol/delivery/fields.ts';
+import type { Arguments } from '../arguments.ts';
+import { plain } from '../render/text.ts';
+
+/**
+ * Returns the only argument after the subcommand.
+ * @throws UsageError if it is missing or there are more
+ */
+export const onlyArgument = (args: Arguments<'delivery'>, expected: string): string => {
+  const [first, second] = args.operands;
+  const { action } = args;
+  if (first === undefined) throw new UsageError(`delivery ${action} needs ${expected}`);
+  if (second !== undefined) throw new UsageError(`delivery ${action} takes only ${expected}, but also got '${second}'`);
+  return first;
+};
+
+/** @throws UsageError if the text is not a valid client name */
+export const parseClientName = (text: string): string => {
+  const { data, error } = clientName.safeParse(text.trim());
+  if (data === undefined) throw new UsageError(`client name: ${error?.issues[0]?.message}, got '${text}'`);
+  return data;
+};
+
+/** Returns the clients listed in `--to`. */
+export const parseRecipients = (args: Arguments<'delivery'>): readonly string[] =>
+  (args.to?.split(',') ?? []).filter((name) => name.trim() !== '').map(parseClientName);
+
+/** Formats a backup id with its name, if it has one. */
+export const formatBackupId = (id: string, names: Readonly<Record<string, string>> = {}): string =>
+  names[id] === undefined ? id : `${id} (${plain(names[id])})`;
+
+/** @throws UsageError */
+export const parseBackupId = (text: string, idKind = 'a backup'): string => {
+  const id = text.toLowerCase();
+  if (!/^[0-9a-f]{32}$/.test(id)) throw new UsageError(`expected ${idKind} id (32 hex digits), got '${text}'`);
+  return id;
+};

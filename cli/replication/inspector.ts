@@ -1,0 +1,42 @@
+/** Reports a replica's state machines to `isochron viz`. */
+
+import { createInspect, type Sanitize } from '../../client/inspect.ts';
+import type { ReplicaContext } from '../../replication/replica/site.ts';
+import { buildRegionStatus } from '../../replication/replica/status.ts';
+import { isMachine } from '../../runtime/core/machineNames.ts';
+import type { World } from '../../runtime/world/world.ts';
+import type { Clock } from '../../timing/clock.ts';
+
+/**
+ * Creates the inspector for a replica if a web UI URL is set. Inspection is opt-in, because the process that serves the
+ * web UI can send events to the actors.
+ */
+export const createRegionInspector =
+  (webUiUrl: string | undefined, clock: Clock) =>
+  (site: ReplicaContext): World['inspect'] => {
+    if (webUiUrl === undefined || webUiUrl === '') return undefined;
+    const sanitize: Sanitize = (value, kind) =>
+      kind === 'context' && isReplicationContext(value) ? { ...summarizeRegions(site, clock), ...value } : value;
+    const inspect = createInspect({ name: `region ${site.replica.region}`, sanitize });
+    // Report only state machines, because the short-lived tasks that they invoke would flood the UI.
+    return (event) => {
+      if (isMachine((event as InspectedEvent).actorRef.logic)) inspect(event);
+    };
+  };
+
+interface InspectedEvent {
+  readonly actorRef: { readonly logic?: Parameters<typeof isMachine>[0] };
+}
+
+/** Recognises the context of the `replication` actor. */
+const isReplicationContext = (value: unknown): value is object =>
+  typeof value === 'object' && value !== null && 'pollIntervalMs' in value;
+
+const summarizeRegions = (site: ReplicaContext, clock: Clock): object => {
+  const status = buildRegionStatus(site, clock.now());
+  const entries = [status, ...status.others].map(({ conflicts, lagSeconds, queued, region }) => [
+    region,
+    { queued, lagSeconds, conflicts },
+  ]);
+  return { regions: Object.fromEntries(entries) };
+};

@@ -1,0 +1,115 @@
+/** Formats the status of a replica, for `replicate status` and for the messages of a running replica. */
+
+import { cliProgramName, commandText } from '../../cluster/commandText.ts';
+import type { RegionState } from '../../replication/messages/regionState.ts';
+import type { TransferProgress } from '../../replication/replica/site.ts';
+import type { RegionStatus, RegionView } from '../../replication/replica/status.ts';
+import { withProgramName } from '../hints.ts';
+import { type TableColumn, type TableOptions, wrappedTableLines } from '../render/table.ts';
+import { bytesText, count, plain, progressBar, wrapHanging } from '../render/text.ts';
+import { dateMinuteText, formatDuration } from '../times.ts';
+
+const msPerSecond = 1_000;
+const barWidth = 20;
+
+/** Formats a summary such as `12 files, 3 to send, 1 conflict`. */
+export const formatSyncSummary = ({
+  conflicts,
+  due,
+  files,
+  ignored = 0,
+  may,
+  queued,
+  refused,
+  unstored = 0,
+}: RegionState & Partial<RegionStatus>): string =>
+  [
+    count(files, 'file'),
+    ignored > 0 ? `${ignored} ignored` : '',
+    queued > 0 ? `${queued} ${may === 'read' ? 'changed only here' : 'to send'}` : '',
+    due > 0 ? `${due} to receive` : '',
+    unstored > 0 ? `${unstored} not on the server yet` : '',
+    conflicts > 0 ? count(conflicts, 'conflict') : '',
+    refused > 0 ? count(refused, 'problem') : '',
+  ]
+    .filter((part) => part !== '')
+    .join(', ');
+
+/** Formats a transfer such as `receiving ████░░░░ 12 of 40 MB film.mp4`. */
+export const progressText = ({ bytes, doing: activity, of: totalBytes, path }: TransferProgress): string =>
+  `${activity} ${progressBar(bytes / Math.max(1, totalBytes), barWidth)} ${bytesText(bytes)} of ${bytesText(totalBytes)}  ${plain(path)}`;
+
+const regionColumns = (localStatus: RegionStatus, nowMs: number): readonly TableColumn<RegionView>[] => [
+  { title: 'computer', text: ({ region }) => region },
+  {
+    title: 'state',
+    text: (replica) => {
+      if (replica.isRunning) return replica === localStatus ? 'this computer' : 'connected';
+      if (replica === localStatus) return 'not running';
+      return `${replica.isStopped ? 'stopped' : 'offline'} for ${formatDuration(Math.max(0, nowMs - replica.atMs))}`;
+    },
+    colour: ({ isRunning }) => (isRunning ? 'green' : 'yellow'),
+  },
+  {
+    title: 'behind',
+    text: ({ lagSeconds }) => (lagSeconds > 0 ? formatDuration(lagSeconds * msPerSecond) : '-'),
+    align: 'right',
+  },
+  // The last report from an offline computer may be out of date.
+  {
+    title: 'files',
+    text: (replica) =>
+      replica.isRunning || replica === localStatus
+        ? formatSyncSummary(replica)
+        : `last seen with ${formatSyncSummary(replica)}`,
+  },
+];
+
+const problemText = ({ path, remedy, text }: RegionStatus['troubles'][number]): string =>
+  [`${path}: ${text}`, remedy && withProgramName(remedy, cliProgramName())]
+    .filter((part) => part !== undefined)
+    .join('. To fix it: ');
+
+const formatOpenFile = ({ by, path, region, sinceMs, state }: RegionStatus['open'][number]): string => {
+  const user = by === '' ? region : `${by} (${region})`;
+  const since = `since ${dateMinuteText(sinceMs)}`;
+  if (state === 'left') return `${path} is no longer open: ${user}'s application crashed`;
+  return `${path} is open: ${user}, ${since}${state === 'silent' ? '; that computer is now offline' : ''}`;
+};
+
+const lowStorageWarning = (freeBytes: number): string =>
+  `the server has only ${bytesText(freeBytes)} of storage left; free some disk space, or raise its limit with ${commandText(['replicate', 'serve', '--room'])}`;
+
+interface StatusLayout extends TableOptions {
+  readonly nowMs: number;
+  readonly folder: string;
+}
+
+export const statusLines = (status: RegionStatus, { folder, nowMs, ...options }: StatusLayout): readonly string[] => {
+  const { conflicts, failures, may, moving: transfers, open, others, server, share, troubles, versions } = status;
+  const warnings = [
+    ...failures,
+    ...(may === 'read' ? [`this folder has read-only access to '${share}', so local changes are not sent`] : []),
+    ...(server?.isNearlyFull ? [lowStorageWarning(server.freeBytes)] : []),
+    ...status.unstoredFiles.map(
+      ({ path }) => `${path}: not on the server yet; leave a computer with this file online until it is uploaded`,
+    ),
+    ...troubles.map(problemText),
+    ...(conflicts > 0
+      ? [`${count(conflicts, 'conflict')} to resolve: ${commandText(['conflicts', 'list', folder])}`]
+      : []),
+  ];
+  const limitText = versions.bytesMax === undefined ? '' : ` of at most ${bytesText(versions.bytesMax)}`;
+  const versionsText = `${count(versions.count, 'old version')} kept for ${formatDuration(versions.keptMs).replace(/(?<=d)00h$/, '')}: ${bytesText(versions.bytes)}${limitText}`;
+  return [
+    ...wrappedTableLines(regionColumns(status, nowMs), [status, ...others], options),
+    ...transfers.map(progressText),
+    ...open.map((openFile) => plain(formatOpenFile(openFile))),
+    ...(versions.count > 0 ? [versionsText] : []),
+    ...warnings
+      .flatMap((text) =>
+        options.width === undefined ? plain(text) : wrapHanging(plain(text), options.width, '', '  '),
+      )
+      .map((line) => options.paint('yellow', line)),
+  ];
+};
