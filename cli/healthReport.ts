@@ -1,4 +1,5 @@
 /** Obtains a complete health report for `status` and `doctor`, from a cluster or from one local node. */
+
 import { askService } from '../client/service.ts';
 import { commandText, serviceCommand } from '../cluster/commandText.ts';
 import { ClusterStoppedError, ClusterUnavailableError, messageOf } from '../cluster/errors.ts';
@@ -8,7 +9,7 @@ import { socketPathProblem } from '../cluster/service/listen.ts';
 import { isNodeRunning } from '../cluster/status/localNode.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import type { HealthReport } from '../protocol/health.ts';
-import { sleepUnlessAborted } from '../timing/waiting.ts';
+import { pollUntil } from '../timing/waiting.ts';
 import type { Context } from './command.ts';
 
 /**
@@ -24,10 +25,14 @@ export const pollUntilSettled = async <T extends Pick<HealthReport, 'settling'>>
   fetchReport: () => Promise<T>,
   isConclusive: (report: T) => boolean = () => false,
 ): Promise<T> => {
-  for (const endMs = clock.elapsed() + settleTimeoutMs; ; await sleepUnlessAborted(clock, pollIntervalMs, signal)) {
-    const report = await fetchReport();
-    if (!report.settling || isConclusive(report) || signal.aborted || clock.elapsed() >= endMs) return report;
-  }
+  let lastReport: T | undefined;
+  const hasSettled = async (): Promise<boolean> => {
+    lastReport = await fetchReport();
+    return !lastReport.settling || isConclusive(lastReport);
+  };
+  await pollUntil(clock, hasSettled, { intervalMs: pollIntervalMs, timeoutMs: settleTimeoutMs, signal });
+  // `pollUntil` always checks at least once.
+  return lastReport as T;
 };
 
 /** Timeout for a health request. It allows for the node itself waiting one second for the other nodes. */

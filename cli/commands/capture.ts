@@ -2,6 +2,7 @@
 
 import { UsageError } from '../../cluster/errors.ts';
 import { type CsiFrame, type CsiSource, SourceError } from '../../hardware/ports.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { every, sleepUnlessAborted } from '../../timing/waiting.ts';
 import type { Arguments } from '../arguments.ts';
 import { CsvRows } from '../capture/csv.ts';
@@ -48,7 +49,8 @@ export const run = async (context: Context, args: Arguments<'capture'>): Promise
   const readAbort = new AbortController();
   signal.addEventListener('abort', () => readAbort.abort(), { once: true });
   const forMs = args.for;
-  const timer = forMs === undefined ? undefined : clock.after(forMs, () => readAbort.abort());
+  const durationLimit = new Timeout(clock);
+  if (forMs !== undefined) durationLimit.start(forMs, () => readAbort.abort());
   const createFilter = (): FrameFilter | undefined => {
     const { only } = args;
     return only === undefined ? undefined : new FrameFilter(only, clock.now());
@@ -79,7 +81,7 @@ export const run = async (context: Context, args: Arguments<'capture'>): Promise
     output.message(error.message);
     return exitCodes.failure;
   } finally {
-    if (timer !== undefined) clock.cancel(timer);
+    durationLimit.cancel();
   }
 };
 

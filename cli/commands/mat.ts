@@ -8,7 +8,7 @@ import { fromBase64, readMac, toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { decodeMat } from '../../protocol/tokens/mats.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
-import { sleepUnlessAborted } from '../../timing/waiting.ts';
+import { pollUntil } from '../../timing/waiting.ts';
 import type { Arguments, Handler } from '../arguments.ts';
 import type { Context } from '../command.ts';
 import { exitCodes } from '../exitCodes.ts';
@@ -61,7 +61,8 @@ const requestToken = async (
   const { bus } = connection;
   const grantee = parseGrantee(connection, subject);
   const validator = await findReadyValidator(connection);
-  for (const endMs = clock.elapsed() + keysWaitMs; ; await sleepUnlessAborted(clock, keysRetryMs, signal)) {
+  let lastError: unknown;
+  const tryGrant = async () => {
     const { clusterHead, epoch } = await askVerb(bus, validator, 'epoch.get', {});
     // Devices derive their keys with the leader, so the leader is the first to know a pseudonym.
     const issuer = 'device' in grantee ? (clusterHead ?? validator) : validator;
@@ -70,9 +71,14 @@ const requestToken = async (
       return await askVerb(bus, issuer, 'mat.grant', request, timeout);
     } catch (error) {
       const hasNoKeys = error instanceof IsochronError && error.code === 'KEYS_NOT_FOUND';
-      if (!hasNoKeys || clock.elapsed() >= endMs || signal.aborted) throw error;
+      if (!hasNoKeys) throw error;
+      lastError = error;
+      return undefined;
     }
-  }
+  };
+  const reply = await pollUntil(clock, tryGrant, { intervalMs: keysRetryMs, timeoutMs: keysWaitMs, signal });
+  if (reply === undefined) throw lastError;
+  return reply;
 };
 
 const grant: Handler<'mat'> = async (context, args) => {

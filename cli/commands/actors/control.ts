@@ -20,7 +20,7 @@ import { commandFor } from '../../../cluster/findCluster.ts';
 import { isNatsServer } from '../../../cluster/status/view.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
-import { delay, sleepUnlessAborted } from '../../../timing/waiting.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
 import type { Arguments, Handler } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
 import { confirm } from '../../confirm.ts';
@@ -166,19 +166,19 @@ const applyAction = async (
   if (status !== undefined && status === finalStatus[action])
     return output.confirmation({ id, action, done: true }, () => `${id} is already ${status}`);
   const mayRecover = hasEarlierTargets && (action === 'start' || status === 'running');
-  for (
-    const endMs = clock.elapsed() + (mayRecover ? recoveryTimeoutMs : 0);
-    ;
-    await sleepUnlessAborted(clock, pollIntervalMs, signal)
-  ) {
+  let lastError: unknown;
+  const trySend = async (): Promise<boolean> => {
     try {
       await sendControlRequest(action, connection, target);
-      break;
+      return true;
     } catch (error) {
-      if (!isTransientError(error) || isAncestorStopped(error) || clock.elapsed() >= endMs || signal.aborted)
-        throw error;
+      if (!isTransientError(error) || isAncestorStopped(error)) throw error;
+      lastError = error;
+      return false;
     }
-  }
+  };
+  const timeoutMs = mayRecover ? recoveryTimeoutMs : 0;
+  if (!(await pollUntil(clock, trySend, { intervalMs: pollIntervalMs, timeoutMs, signal }))) throw lastError;
   output.confirmation({ id, action, done: true }, () =>
     successMessages[action](id, commandFor(context, connection.dir, ['start', id])),
   );
@@ -222,21 +222,23 @@ const startAndWait = async (
   waitMs: number,
 ): Promise<void> => {
   const endMs = clock.elapsed() + waitMs;
-  const pollUntil = async (isDone: (child: TreeNode) => boolean): Promise<TreeNode> => {
-    for (;;) {
+  const waitForChild = async (isDone: (child: TreeNode) => boolean): Promise<TreeNode> => {
+    const fetchIfDone = async () => {
       const child = await tryFetchChild(connection, address);
-      if (child !== undefined && isDone(child)) return child;
-      if (clock.elapsed() >= endMs) throw new WaitTimeoutError(`${address.id} did not start`, waitMs);
-      await delay(clock, pollIntervalMs, signal);
-    }
+      return child !== undefined && isDone(child) ? child : undefined;
+    };
+    const timeoutMs = endMs - clock.elapsed();
+    const child = await pollUntil(clock, fetchIfDone, { intervalMs: pollIntervalMs, timeoutMs, signal });
+    if (child === undefined) throw new WaitTimeoutError(`${address.id} did not start`, waitMs);
+    return child;
   };
   let previousChild = await fetchChild(connection, address);
   // While a child is starting, the tree may show either its previous incarnation or its new one.
-  if (previousChild.status === 'starting') previousChild = await pollUntil(({ status }) => status !== 'starting');
+  if (previousChild.status === 'starting') previousChild = await waitForChild(({ status }) => status !== 'starting');
   const needsRequest = previousChild.status !== finalStatus[action];
   if (needsRequest) await sendControlRequest(action, connection, address);
   const expectedIncarnation = previousChild.incarnation + (needsRequest ? 1 : 0);
-  await pollUntil((child) => hasStarted(child, expectedIncarnation));
+  await waitForChild((child) => hasStarted(child, expectedIncarnation));
 };
 
 // ── restart --all: a rolling restart ────────────────────────────────────────
@@ -284,15 +286,14 @@ const waitUntilSynchronized = async (
   connection: OperatorConnection,
   { id, incarnation }: TreeNode,
 ): Promise<boolean> => {
-  const endMs = clock.elapsed() + resyncTimeoutMs;
-  while (clock.elapsed() < endMs && !signal.aborted) {
+  const isSynchronized = async () => {
     const child = await fetchProcessNode(connection, id);
-    const hasRestarted = child !== undefined && child.incarnation > incarnation;
-    const epoch = hasRestarted
-      ? await askVerb(connection.bus, id, 'epoch.get', {}, epochTimeout).catch(() => undefined)
-      : undefined;
-    if (epoch?.synchronized) return true;
-    await sleepUnlessAborted(clock, pollIntervalMs, signal);
-  }
-  return false;
+    if (child === undefined || child.incarnation <= incarnation) return false;
+    const epoch = await askVerb(connection.bus, id, 'epoch.get', {}, epochTimeout).catch(() => undefined);
+    return epoch?.synchronized;
+  };
+  return (
+    (await pollUntil(clock, isSynchronized, { intervalMs: pollIntervalMs, timeoutMs: resyncTimeoutMs, signal })) ??
+    false
+  );
 };

@@ -1,4 +1,5 @@
 /** `isochron down` stops a cluster that `up` runs on this machine. */
+
 import { resolve } from 'node:path';
 import { ClusterUnavailableError } from '../../../cluster/errors.ts';
 import { realDir } from '../../../cluster/files/clusterFiles.ts';
@@ -9,12 +10,12 @@ import {
   locateCluster,
 } from '../../../cluster/findCluster.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { delay } from '../../../timing/waiting.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
 import { type ExitCode, WaitTimeoutError } from '../../exitCodes.ts';
 
-const pollMs = 50;
+const pollIntervalMs = 50;
 
 export const down = async (context: Context, args: Arguments<'down'>): Promise<ExitCode | undefined> => {
   const { clock, output, signal } = context;
@@ -54,9 +55,10 @@ const waitForExit = async (
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> => {
-  const deadlineMs = clock.elapsed() + timeoutMs;
-  while (isRecordedProcessAlive(record)) {
-    if (clock.elapsed() >= deadlineMs) throw new WaitTimeoutError(`process ${record.pid} did not stop`, timeoutMs);
-    await delay(clock, pollMs, signal);
-  }
+  const hasExited = await pollUntil(clock, () => !isRecordedProcessAlive(record), {
+    intervalMs: pollIntervalMs,
+    timeoutMs,
+    signal,
+  });
+  if (!hasExited) throw new WaitTimeoutError(`process ${record.pid} did not stop`, timeoutMs);
 };
