@@ -1,5 +1,5 @@
 /** Commands that create and run clusters. */
-import { detachTimeoutMsDefault } from './defaults.ts';
+import { defaultTemporaryCluster, detachTimeoutMsDefault } from './defaults.ts';
 import type { CommandSpec, OptionSpec } from './spec.ts';
 import { choice, countBetween, duration, text } from './values.ts';
 
@@ -117,15 +117,18 @@ export const clusterCommands = [
         value: duration,
       },
       { name: 'for', summary: 'how long to run the cluster once it is ready', value: duration },
-      { ...presetOption, summary: 'parameter preset for a temporary cluster (default: lab)' },
+      {
+        ...presetOption,
+        summary: `parameter preset for a temporary cluster (default: ${defaultTemporaryCluster.preset})`,
+      },
       {
         name: 'validators',
-        summary: 'number of validators in a temporary cluster (default: 2)',
+        summary: `number of validators in a temporary cluster (default: ${defaultTemporaryCluster.validators})`,
         value: countBetween(1, validatorsMax),
       },
       {
         name: 'devices',
-        summary: 'number of devices in a temporary cluster (default: 1)',
+        summary: `number of devices in a temporary cluster (default: ${defaultTemporaryCluster.devices})`,
         value: countBetween(0, devicesMax),
       },
       {

@@ -14,3 +14,6 @@ export const logLinesDefault = 100;
 
 /** The number of runs that `sim` performs without `--scenario`. */
 export const randomRunsDefault = 20;
+
+/** What `up` runs without a directory: the smallest cluster that has a leader election and a device. */
+export const defaultTemporaryCluster = { preset: 'lab', validators: 2, devices: 1 } as const;

@@ -111,9 +111,6 @@ export interface TemporaryCluster {
   readonly parameters?: Partial<Parameters>;
 }
 
-/** The smallest cluster that has a leader election and a device. */
-export const defaultTemporaryCluster: TemporaryCluster = { preset: 'lab', validators: 2, devices: 1 };
-
 /** Creates a cluster on free ports and returns its directory. @throws IsochronError */
 export const makeTemporaryCluster = async (
   { servers, ...plan }: TemporaryCluster,

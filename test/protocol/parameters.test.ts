@@ -3,11 +3,8 @@ import { expect, test } from 'vitest';
 import { epochOfShard } from '../../actors/identity/epochKeys.ts';
 import { Keyring, keyring, storedEpochs } from '../../actors/identity/keyring.ts';
 import { parameterChanges } from '../../cli/commands/cluster/parameterChanges.ts';
-import {
-  defaultTemporaryCluster,
-  makeTemporaryCluster,
-  removeTemporaryCluster,
-} from '../../cluster/files/makeCluster.ts';
+import { defaultTemporaryCluster } from '../../cli/manifest/defaults.ts';
+import { makeTemporaryCluster, removeTemporaryCluster } from '../../cluster/files/makeCluster.ts';
 import { loadCluster } from '../../cluster/files/readCluster.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { type ParameterError, parametersSchema, parseParameters } from '../../protocol/parameters.ts';
