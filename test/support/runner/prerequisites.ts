@@ -63,6 +63,7 @@ const probes: Readonly<Record<string, Probe>> = {
   ),
   promtool: needsCommand(promtool, ['--version'], 'promtool is not installed (Debian package prometheus)'),
   nginx: needsCommand(nginx, ['-v'], 'nginx is not installed; install it, or set NGINX to its path'),
+  procfs: needsFile('/proc/self/fd', 'this system has no /proc'),
   'dev-full': needsFile('/dev/full', 'this system has no /dev/full'),
   'pid-namespaces': needsCommand('unshare', [...asPid1, 'true'], 'unshare cannot create a PID namespace'),
   'network-namespaces': () => noHosts,
