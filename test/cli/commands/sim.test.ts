@@ -52,8 +52,8 @@ describe('scenario selection', () => {
     expect([choice.firstSeed, choice.runs]).toEqual([3, 1]);
     const expected = scenarioNamed('split', { seed: 3, durationMs: 90 * 60_000, validators: 4, devices: 0 });
     expect(choice.scenarioForSeed(3)).toEqual(expected);
-    const reproductionArgs = 'sim --scenario split --hours 1 --minutes 30 --validators 4 --devices 0 --seed 9';
-    expect(choice.reproductionArgs(9).join(' ')).toBe(again);
+    const expectedCommand = 'sim --scenario split --hours 1 --minutes 30 --validators 4 --devices 0 --seed 9';
+    expect(choice.reproductionArgs(9).join(' ')).toBe(expectedCommand);
   });
 
   it('uses the seed of a scenario file unless --seed is given', () => {
