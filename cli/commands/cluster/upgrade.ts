@@ -48,7 +48,7 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
   if (args.certificates) return renewCertificates(context);
   const membership = await openMembership(context);
   const { cluster } = membership.files.config;
-  if (membership.connection === undefined) return upgradeStopped(context, membership);
+  if (membership.connection === undefined) return upgradeStopped(context, membership, args.check);
   const initialReport = await findOutdated(membership, membership.connection);
   const missingServerCount = countMissingServers(membership.files, membership.present.snapshot);
   if (missingServerCount > 0)
@@ -143,12 +143,25 @@ const nodeInstructions = (names: readonly string[]): readonly string[] => [
  * Upgrades a stopped cluster by rewriting `nats.conf`, which a manually started server uses. All other files are
  * updated at startup.
  */
-const upgradeStopped = async ({ output }: Context, { files, present }: Membership): Promise<ExitCode> => {
+const upgradeStopped = async (
+  context: Context,
+  { files, present }: Membership,
+  onlyChecks: boolean,
+): Promise<ExitCode> => {
   const outdatedFiles = singleServerDrafts(files, present.snapshot).filter(
     ({ file, content }) => readText(file) !== content,
   );
-  writeFilesAtomic(files.dir, outdatedFiles);
+  const { output } = context;
   const { cluster } = files.config;
+  if (onlyChecks && outdatedFiles.length > 0) {
+    const command = commandFor(context, files.dir, ['upgrade']);
+    output.result(
+      { cluster, ...upToDate, next: [command] },
+      () => `${clusterPaths(files.dir).natsConf} is out of date. Update it with: ${command}`,
+    );
+    return exitCodes.failure;
+  }
+  writeFilesAtomic(files.dir, outdatedFiles);
   output.result({ cluster, ...upToDate, next: [] }, () =>
     [
       `Cluster ${cluster} is not running, or is unreachable from here.`,

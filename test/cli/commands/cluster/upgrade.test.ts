@@ -1,0 +1,25 @@
+/** Tests `isochron upgrade` on a cluster that is not running. */
+import { appendFileSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { run } from '../../../../cli/commands/cluster/upgrade.ts';
+import { clusterPaths } from '../../../../cluster/files/clusterFiles.ts';
+import { argumentsOf, commandContext, initCluster } from '../../../support/commandContext.ts';
+import { startClosingServer } from '../../../support/servers/closingServer.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+
+it('--check reports an outdated nats.conf without rewriting it', { tags: 'slow' }, async () => {
+  const dir = join(temporaryDirectory(), 'lab');
+  const [, port] = (await startClosingServer()).split(':');
+  await initCluster(dir, { nats: `nats://127.0.0.1:${port}` });
+  const { natsConf } = clusterPaths(dir);
+  appendFileSync(natsConf, '# outdated\n');
+  const { context, release } = commandContext({ globals: { dir } });
+  onTestFinished(release);
+  const upgrade = (check: boolean) => run(context, argumentsOf('upgrade', { check }));
+
+  expect(await upgrade(true)).toBe(1);
+  expect(readFileSync(natsConf, 'utf8')).toContain('# outdated');
+  expect(await upgrade(false)).toBe(0);
+  expect(await upgrade(true)).toBe(0);
+});
