@@ -72,7 +72,7 @@ export const cliPage = (): string =>
     '',
     'Results go to stdout and messages to stderr. A command looks for its cluster in this order: `--dir`, `--nats`, the current directory, and the only running cluster. If several clusters are running, it lists them. Commands that print a list also accept the word `list`, as in `isochron servers list`. Flags override environment variables (`ISOCHRON_DIR`, `ISOCHRON_NATS`, `NATS_URL`, `ISOCHRON_LOG_LEVEL`, `ISOCHRON_HARDWARE`), which override configuration files ([configuration](configuration.md)).',
     '',
-    'A command that needs confirmation asks whenever stdin is a terminal, even if its output is redirected. Without a terminal it proceeds, unless the next line of stdin is `n` or `no` and arrives within half a second. Scripts should pass `--yes`, which leaves stdin unread. Commands that can expose or destroy a secret or stored data require it.',
+    'A command that needs confirmation asks whenever stdin is a terminal, even if its output is redirected. Without a terminal it proceeds, unless the next line of stdin is `n` or `no` and arrives within half a second (on Linux, within a minute if another command is piped directly into this one). Scripts should pass `--yes`, which leaves stdin unread. Commands that can expose or destroy a secret or stored data require it.',
     '',
     "Control characters in names are printed as `\\u001b`, and in suggested commands as `$'\\033'`, which bash and zsh understand. IPv4 addresses with leading zeros are rejected, because some programs read them as octal.",
     '',

@@ -3,18 +3,21 @@
  * because it may be the rest of a script or the list of a `while read` loop. Node.js streams read ahead, so this module
  * uses the file descriptor.
  */
-import { closeSync, constants, existsSync, fstatSync, openSync, readFileSync, readSync, writeSync } from 'node:fs';
-import { systemCodeOf } from '../cluster/errors.ts';
-import { sleepUnlessAborted } from '../timing/waiting.ts';
+
+import { existsSync, fstatSync, readFileSync, readSync } from 'node:fs';
+import { pollUntil } from '../timing/waiting.ts';
 import type { Context } from './command.ts';
+import { isDedicatedPipe, pushBack, readAvailable } from './pipes.ts';
 
 /** How long an open pipe may stay silent. Programs often leave a child's stdin open without ever writing to it. */
 const answerTimeoutMs = 500;
+/** The timeout in `producer | isochron …`, where the pipe most likely exists to carry the answer. */
+const dedicatedPipeTimeoutMs = 60_000;
 const pollIntervalMs = 10;
 /** A longer line is not an answer. */
 const answerBytesMax = 16;
-/** The default capacity of a pipe on Linux. */
-const pipeBytes = 65_536;
+/** A limit for skipping a line, because the input may not be text. */
+const lineBytesMax = 65_536;
 const lineFeed = 0x0a;
 
 export const parseAnswer = (line: string): boolean | undefined => {
@@ -27,11 +30,11 @@ export const readPipedAnswer = async (context: Context): Promise<boolean | undef
   const { fd } = context.stdin;
   if (fd === undefined) return undefined;
   const input = fstatSync(fd);
-  if (input.isFile()) return readFromFile(fd);
+  if (input.isFile()) return readFromFile(context, fd);
   return input.isFIFO() || input.isSocket() ? readFromPipe(context, fd) : undefined;
 };
 
-const readFromFile = (fd: number): boolean | undefined => {
+const readFromFile = async (context: Context, fd: number): Promise<boolean | undefined> => {
   // Only Linux reveals the current position. A read with an explicit position does not advance it.
   const infoFile = `/proc/self/fdinfo/${fd}`;
   const info = existsSync(infoFile) ? readFileSync(infoFile, 'utf8') : '';
@@ -39,9 +42,9 @@ const readFromFile = (fd: number): boolean | undefined => {
   const buffer = Buffer.alloc(answerBytesMax);
   const length = readSync(fd, buffer, 0, buffer.length, position);
   const line = buffer.subarray(0, buffer.indexOf(lineFeed) + 1 || length);
-  const answer = parseAnswer(line.toString());
-  if (answer !== undefined) readSync(fd, line);
-  return answer;
+  if (parseAnswer(line.toString()) === undefined) return undefined;
+  // On other systems, that was the first line of the file, and an earlier confirmation may have consumed it.
+  return parseAnswer((await readLine(context, fd, answerBytesMax, 0)).bytes.toString());
 };
 
 /**
@@ -51,49 +54,41 @@ const readFromFile = (fd: number): boolean | undefined => {
 const setNonBlocking = (stdin: object): void =>
   (stdin as { readonly _handle?: { setBlocking?(isBlocking: boolean): void } })._handle?.setBlocking?.(false);
 
-const readFromPipe = async ({ clock, output, signal, stdin }: Context, fd: number): Promise<boolean | undefined> => {
-  const endMs = clock.elapsed() + answerTimeoutMs;
-  let line = Buffer.alloc(0);
-  while (line.at(-1) !== lineFeed && line.length < answerBytesMax) {
+/** Reads up to and including a line feed. It reads one byte at a time, so that the following lines stay unread. */
+const readLine = async ({ clock, signal, stdin }: Context, fd: number, bytesMax: number, timeoutMs: number) => {
+  const bytes: number[] = [];
+  const readToEndOfLine = (): boolean => {
     setNonBlocking(stdin);
-    const byte = readAvailable(fd, 1);
-    if (byte?.length === 0 || (byte === undefined && clock.elapsed() >= endMs)) break;
-    if (byte === undefined) await sleepUnlessAborted(clock, pollIntervalMs, signal);
-    else line = Buffer.concat([line, byte]);
-    if (signal.aborted) return false;
+    while (bytes.at(-1) !== lineFeed && bytes.length < bytesMax) {
+      const chunk = readAvailable(fd, 1);
+      if (chunk === undefined) return false;
+      if (chunk.length === 0) break;
+      bytes.push(...chunk);
+    }
+    return true;
+  };
+  const isComplete = await pollUntil(clock, readToEndOfLine, { intervalMs: pollIntervalMs, timeoutMs, signal });
+  return { bytes: Buffer.from(bytes), hasTimedOut: !isComplete };
+};
+
+const readFromPipe = async (context: Context, fd: number): Promise<boolean | undefined> => {
+  let line = await readLine(context, fd, answerBytesMax, answerTimeoutMs);
+  if (line.hasTimedOut && line.bytes.length === 0 && isDedicatedPipe(fd)) {
+    context.output.message(
+      `waiting up to ${dedicatedPipeTimeoutMs / 1_000} s for y or n on standard input; pass --yes to skip this`,
+    );
+    line = await readLine(context, fd, answerBytesMax, dedicatedPipeTimeoutMs);
   }
-  const answer = parseAnswer(line.toString());
-  if (answer === undefined && line.length > 0 && !putBack(fd, line))
-    output.warn('standard input was consumed while looking for a confirmation; pass --yes to leave it unread');
+  const answer = parseAnswer(line.bytes.toString());
+  if (answer === undefined && line.bytes.length > 0) await restoreInput(context, fd, line.bytes);
   return answer;
 };
 
-/** Returns undefined if no bytes are available yet, and an empty buffer at the end of the input. */
-const readAvailable = (fd: number, bytesMax: number): Buffer | undefined => {
-  const buffer = Buffer.alloc(bytesMax);
-  try {
-    return buffer.subarray(0, readSync(fd, buffer));
-  } catch (error) {
-    if (systemCodeOf(error) === 'EAGAIN') return undefined;
-    throw error;
-  }
-};
-
-/**
- * A pipe cannot be peeked at, but Linux lets its reader open it for writing. This empties the pipe and refills it with
- * `head` in front. Returns false if that fails, as it does for a socket or another user's pipe.
- */
-const putBack = (fd: number, head: Buffer): boolean => {
-  const bytes = Buffer.concat([head, readAvailable(fd, pipeBytes) ?? Buffer.alloc(0)]);
-  // The writer of a nearly full pipe may be waiting to write more, which would then come first.
-  if (process.platform !== 'linux' || bytes.length > pipeBytes / 2) return false;
-  let writer: number | undefined;
-  try {
-    writer = openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK);
-    return writeSync(writer, bytes) === bytes.length;
-  } catch {
-    return false;
-  } finally {
-    if (writer !== undefined) closeSync(writer);
-  }
+/** Returns input that was not an answer to the pipe, or warns if that is impossible. */
+const restoreInput = async (context: Context, fd: number, bytes: Buffer): Promise<void> => {
+  const lostBytes = pushBack(fd, bytes, context.random);
+  if (lostBytes.length === 0) return;
+  // The next reader would mistake the rest of a line for a different name or command.
+  if (lostBytes.at(-1) !== lineFeed) await readLine(context, fd, lineBytesMax, answerTimeoutMs);
+  context.output.warn('standard input was consumed while looking for a confirmation; pass --yes to leave it unread');
 };

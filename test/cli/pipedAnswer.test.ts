@@ -1,7 +1,10 @@
 /** Tests confirmations whose standard input is a real file or pipe. */
-import { execFileSync } from 'node:child_process';
+
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { closeSync, constants, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { confirm } from '../../cli/confirm.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
@@ -45,7 +48,9 @@ describe.each(['file', 'pipe'] as const)('a %s', (kind) => {
     const list = 'node-2\nnode-3\n';
     writeFileSync(path, list);
     expect(await ask()).toBe(true);
-    expect([rest(), messages.length]).toEqual(kind === 'file' || process.platform === 'linux' ? [list, 0] : ['', 1]);
+    expect([rest(), messages.length]).toEqual(
+      kind === 'file' || process.platform === 'linux' ? [list, 0] : ['node-3\n', 1],
+    );
   });
 });
 
@@ -61,4 +66,37 @@ it.each([
   await clock.advance(1_000);
   expect(await answer).toBe(expected);
   closeSync(writer);
+});
+
+const numberedLines = (length: number): string => Array.from({ length }, (_, index) => `${index}\n`).join('');
+
+it('a long list in a pipe is left complete', { tags: 'procfs' }, async () => {
+  const { ask, messages, path, rest } = openStdin('pipe');
+  const list = numberedLines(10_000);
+  writeFileSync(path, list);
+  await ask();
+  expect([rest(), messages]).toEqual([list, []]);
+});
+
+it('a full pipe loses exactly one line, with a warning', { tags: 'procfs' }, async () => {
+  const { ask, messages, path, rest } = openStdin('pipe');
+  const line = `${'x'.repeat(63)}\n`;
+  const writer = openSync(path, constants.O_WRONLY | constants.O_NONBLOCK);
+  const capacity = writeSync(writer, line.repeat(20_000));
+  closeSync(writer);
+  await ask();
+  expect([rest().length, messages.length]).toEqual([capacity - line.length, 1]);
+});
+
+it('a list keeps its order while another process is still writing it', { tags: ['slow', 'procfs'] }, async () => {
+  const { ask, path, rest } = openStdin('pipe');
+  writeFileSync(path, '0\n');
+  const writer = spawn('sh', ['-c', 'for i in $(seq 4999); do echo $i >> "$0"; done', path], { stdio: 'ignore' });
+  const exit = once(writer, 'exit');
+  while (writer.exitCode === null) {
+    await ask();
+    await setImmediate();
+  }
+  await exit;
+  expect(rest()).toBe(numberedLines(5_000));
 });
