@@ -110,7 +110,7 @@ const clusterChecks = async (context: Context): Promise<readonly CheckResult[]> 
     (observer) => ({ observer }),
     (error: unknown) => ({ error }),
   );
-  const isReachable = 'observation' in attempt;
+  const isReachable = 'observer' in attempt;
   const runningResults = isReachable
     ? await runningChecks(context, attempt.observer)
     : [unreachableResult(attempt.error, cluster)];
