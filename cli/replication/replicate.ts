@@ -20,37 +20,40 @@ import { replicationMetrics } from '../../replication/replica/status.ts';
 import type { Coordinator } from '../../replication/server/coordinator.ts';
 import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
 import { runtimeMetrics } from '../../runtime/observability/metrics/metricsTable.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { loginArguments } from '../loginOptions.ts';
 import { count, plain } from '../render/text.ts';
-import { createRegionInspector, SyncReporter, statusLines } from './reporter.ts';
+import { createRegionInspector } from './inspector.ts';
+import { SyncReporter } from './reporter.ts';
+import { statusLines } from './statusText.ts';
 import { restorePaths, versions } from './versions.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const word = args.required('folder');
+export const run = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
+  const word = args.folder;
   const folder = resolve(context.cwd, word);
-  const [unexpected] = args.list('paths');
+  const [extraArgument] = args.paths;
   const subcommand = subcommands.get(word);
-  const isFolder = unexpected === undefined && shadowsSubcommand(word, folder, args);
+  const isFolder = extraArgument === undefined && shadowsSubcommand(word, folder, args);
   if (subcommand !== undefined && !isFolder) return subcommand(context, args);
-  if (unexpected !== undefined) throw new UsageError(extraArgumentText(word, unexpected));
+  if (extraArgument !== undefined) throw new UsageError(extraArgumentText(word, extraArgument));
   if (isUnconfiguredFolder(context, args, folder)) throw new UsageError(gettingStartedText(word));
-  if (args.flag('systemd')) {
-    const words = process.argv.slice(2).filter((one) => one !== '--systemd');
+  if (args.systemd) {
+    const words = process.argv.slice(2).filter((argument) => argument !== '--systemd');
     return installService(
       context,
       folder,
-      ensureRegionFile(folder, regionSettingsOf(context, args), context.random),
+      ensureRegionFile(folder, replicaSettings(context, args), context.random),
       words,
     );
   }
-  if (!args.flag('dry-run')) return replicate(context, args, folder);
+  if (!args.dryRun) return replicate(context, args, folder);
   return printDryRun(
     context,
     args,
     folder,
-    readOrBuildRegionFile(folder, regionSettingsOf(context, args), context.random),
+    readOrBuildRegionFile(folder, replicaSettings(context, args), context.random),
   );
 };
 
@@ -58,13 +61,13 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
  * Returns whether the word names a folder rather than a subcommand. This keeps older folder names working: 0.1 had only
  * the subcommand `status`, and 0.4 had no `list`.
  */
-const shadowsSubcommand = (word: string, folder: string, args: Arguments): boolean =>
-  word === 'list' ? existsSync(folder) || args.text('region') !== undefined : word !== 'status' && isReplicated(folder);
+const shadowsSubcommand = (word: string, folder: string, args: Arguments<'replicate'>): boolean =>
+  word === 'list' ? existsSync(folder) || args.region !== undefined : word !== 'status' && isReplicated(folder);
 
 /** Returns whether the folder is not synced yet and no option identifies a share or server. */
-const isUnconfiguredFolder = ({ env, globals }: Context, args: Arguments, folder: string): boolean =>
+const isUnconfiguredFolder = ({ env, globals }: Context, args: Arguments<'replicate'>, folder: string): boolean =>
   !isReplicated(folder) &&
-  [args.text('region'), globals.dir, globals.nats, env.ISOCHRON_NATS, env.NATS_URL].every((one) => !one);
+  [args.region, globals.dir, globals.nats, env.ISOCHRON_NATS, env.NATS_URL].every((setting) => !setting);
 
 const gettingStartedText = (word: string): string =>
   `${word} is not part of a sync group yet. To join one, paste the invitation command that you were sent. To create one, run this on a machine that stays on: isochron replicate serve`;
@@ -77,16 +80,16 @@ const extraArgumentText = (first: string, second: string): string => {
   return `replicate takes one folder, or a subcommand (${subcommandNames}); got '${first}' and '${second}'. Put quotes around a name that contains spaces`;
 };
 
-const join = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const strategy = await loadConflictStrategy(args.text('strategy') ?? 'lww', context.cwd);
+const join = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
+  const strategy = await loadConflictStrategy(args.strategy, context.cwd);
   const { readInvitation } = await import('./joining.ts');
-  const joining = await readInvitation(context, args, strategy);
-  if (joining === undefined) return exitCodes.interrupted;
-  const { about, folder, join } = joining;
-  context.output.message(`the sync group '${about.share}' is hosted at ${about.nats}`);
-  if (args.flag('dry-run')) return printDryRun(context, args, folder, about);
+  const preparedJoin = await readInvitation(context, args, strategy);
+  if (preparedJoin === undefined) return exitCodes.interrupted;
+  const { about: regionFile, folder, join } = preparedJoin;
+  context.output.message(`the sync group '${regionFile.share}' is hosted at ${regionFile.nats}`);
+  if (args.dryRun) return printDryRun(context, args, folder, regionFile);
   await join();
-  if (args.flag('systemd'))
+  if (args.systemd)
     return installService(context, folder, readRegionFile(folder), [
       'replicate',
       folder,
@@ -95,18 +98,18 @@ const join = async (context: Context, args: Arguments): Promise<ExitCode | undef
   return replicate(context, args, folder);
 };
 
-const regionSettingsOf = ({ globals }: Context, args: Arguments): RegionSettings => ({
-  region: args.text('region'),
-  share: args.text('share'),
-  isEncrypted: args.flag('encrypt'),
+const replicaSettings = ({ globals }: Context, args: Arguments<'replicate'>): RegionSettings => ({
+  region: args.region,
+  share: args.share,
+  isEncrypted: args.encrypt,
   nats: globals.nats,
 });
 
 /** Creates the coordinator. The NATS client is loaded lazily, so that local queries start quickly. */
 const createCoordinator = async (
   context: Context,
-  args: Arguments,
-  about: RegionFile,
+  args: Arguments<'replicate'>,
+  regionFile: RegionFile,
   onKeys?: (keys: readonly string[]) => void,
 ): Promise<Coordinator> => {
   const credentials = await import('../../replication/process/credentials.ts');
@@ -124,35 +127,39 @@ const createCoordinator = async (
       : context.output.warn(
           `the NATS server ${plain(server)} cannot reach a majority of its cluster; trying the other servers`,
         );
-  const sync = { ...warnings, onQuorumChange, clock: context.clock, maxBytes: args.number('max-bytes') };
-  return credentials.createShareCoordinator(context, about, onKeys, sync);
+  const syncOptions = { ...warnings, onQuorumChange, clock: context.clock, maxBytes: args.maxBytes };
+  return credentials.createShareCoordinator(context, regionFile, onKeys, syncOptions);
 };
 
 /**
  * Installs a systemd user service.
  * @param words the arguments that follow `isochron`
  */
-const installService = async (context: Context, folder: string, about: RegionFile, words: readonly string[]) => {
+const installService = async (context: Context, folder: string, regionFile: RegionFile, words: readonly string[]) => {
   const { runAsService } = await import('../../replication/process/service.ts');
-  const unit = await runAsService(`${about.share}-${about.region}`, { ...context, words });
+  const unit = await runAsService(`${regionFile.share}-${regionFile.region}`, { ...context, words });
   context.output.message(`systemd is now syncing ${plain(folder)}; check it with: systemctl --user status ${unit}`);
   return exitCodes.ok;
 };
 
-const replicate = async (context: Context, args: Arguments, folder: string): Promise<ExitCode | undefined> => {
+const replicate = async (
+  context: Context,
+  args: Arguments<'replicate'>,
+  folder: string,
+): Promise<ExitCode | undefined> => {
   const { clock, cwd, env, output, random, signal } = context;
-  const strategy = await loadConflictStrategy(args.text('strategy') ?? 'lww', cwd);
-  const reporter = new SyncReporter(context, args.flag('once'));
+  const strategy = await loadConflictStrategy(args.strategy, cwd);
+  const reporter = new SyncReporter(context, args.once);
   const metrics = createMetrics({ ...runtimeMetrics, ...replicationMetrics });
-  const running = await startRegion({
+  const replica = await startRegion({
     folder,
-    ...regionSettingsOf(context, args),
+    ...replicaSettings(context, args),
     strategy,
     clock,
     random,
     metrics,
-    isOnce: args.flag('once'),
-    allowsManyDeletions: args.flag('allow-deletions'),
+    isOnce: args.once,
+    allowsManyDeletions: args.allowDeletions,
     onProgress: (progress) => reporter.progress(progress),
     onFailure: (error) => reporter.failed(error),
     onDataLost: () =>
@@ -160,24 +167,24 @@ const replicate = async (context: Context, args: Arguments, folder: string): Pro
         'the server has lost data from this sync group, or was restored from a backup; uploading the files again',
       ),
     onRound: () => reporter.round(),
-    healthPort: args.number('health-port'),
+    healthPort: args.healthPort,
     inspect: createRegionInspector(env.ISOCHRON_VIZ, clock),
-    keepMs: args.number('keep'),
-    only: args.list('only'),
-    coordinator: (about) => createCoordinator(context, args, about, (keys) => saveShareKeys(folder, keys)),
+    keepMs: args.keep,
+    only: args.only,
+    coordinator: (regionFile) => createCoordinator(context, args, regionFile, (keys) => saveShareKeys(folder, keys)),
   });
   try {
-    const { healthUrl, isEncrypted, region, share } = running;
+    const { healthUrl, isEncrypted, region, share } = replica;
     const only = selectedSubfolders(folder);
-    const part = only === undefined ? '' : `, limited to ${only}`;
-    const about = `'${share}'${isEncrypted ? ' (encrypted)' : ''}${part}`;
-    output.message(`syncing ${plain(folder)} as replica '${region}' in the sync group ${plain(about)}`);
+    const subfolderNote = only === undefined ? '' : `, limited to ${only}`;
+    const groupText = `'${share}'${isEncrypted ? ' (encrypted)' : ''}${subfolderNote}`;
+    output.message(`syncing ${plain(folder)} as replica '${region}' in the sync group ${plain(groupText)}`);
     if (healthUrl !== undefined)
       output.result({ region, share, health: healthUrl }, () => `health and metrics: ${healthUrl}`);
-    return await reporter.follow(running, signal);
+    return await reporter.follow(replica, signal);
   } finally {
     reporter.close();
-    await running.stop();
+    await replica.stop();
   }
 };
 
@@ -185,51 +192,52 @@ const actionLabels = { send: 'would send', write: 'would write', conflict: 'conf
 
 const printDryRun = async (
   context: Context,
-  args: Arguments,
+  args: Arguments<'replicate'>,
   folder: string,
-  about: RegionFile,
+  regionFile: RegionFile,
 ): Promise<undefined> => {
   const { clock, cwd, output, signal } = context;
-  if (args.list('only').length > 0)
+  if (args.only.length > 0)
     throw new UsageError('--only cannot be combined with --dry-run, because it changes the saved folder settings');
-  const { region, share } = about;
-  const coordinator = await createCoordinator(context, args, about);
+  const { region, share } = regionFile;
+  const coordinator = await createCoordinator(context, args, regionFile);
   context.onExit(() => coordinator.close());
-  const strategy = await loadConflictStrategy(args.text('strategy') ?? 'lww', cwd);
-  const planned = await planDryRun({ folder, region, share, strategy, clock, coordinator, signal });
-  for (const one of planned) output.result(one, () => formatPlannedAction(one));
-  output.message(planned.length === 0 ? 'nothing to do' : count(planned.length, 'change'));
+  const strategy = await loadConflictStrategy(args.strategy, cwd);
+  const plannedActions = await planDryRun({ folder, region, share, strategy, clock, coordinator, signal });
+  for (const action of plannedActions) output.result(action, () => formatPlannedAction(action));
+  output.message(plannedActions.length === 0 ? 'nothing to do' : count(plannedActions.length, 'change'));
 };
 
 const formatPlannedAction = ({ path, region, type, would }: PlannedAction): string =>
   `${actionLabels[would]}  ${type.padEnd('METADATA'.length)}  ${plain(path)}  (${region})`;
 
 /** Returns the folder argument of a subcommand that applies to a whole folder. */
-const resolveFolderArgument = ({ cwd }: Context, args: Arguments): string => resolve(cwd, args.list('paths')[0] ?? '.');
+const resolveFolderArgument = ({ cwd }: Context, args: Arguments<'replicate'>): string =>
+  resolve(cwd, args.paths[0] ?? '.');
 
-const status = async (context: Context, args: Arguments): Promise<undefined> => {
+const status = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { clock, output } = context;
   const folder = resolveFolderArgument(context, args);
-  const found = await callReplica(folder, { ask: 'status' }, context);
+  const replicaStatus = await callReplica(folder, { ask: 'status' }, context);
   const layout = { width: output.width, nowMs: clock.now(), folder };
-  output.result(found, (paint) => statusLines(found, { ...layout, paint }).join('\n'));
+  output.result(replicaStatus, (paint) => statusLines(replicaStatus, { ...layout, paint }).join('\n'));
 };
 
-const allowDeletions = async (context: Context, args: Arguments): Promise<undefined> => {
+const allowDeletions = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const reply = await callReplica(resolveFolderArgument(context, args), { ask: 'allowDeletions' }, context);
   context.output.result(reply, () => `sending ${count(reply.deletions, 'deletion')} to the other replicas`);
 };
 
-const serve = async (context: Context, args: Arguments): Promise<ExitCode | undefined> =>
+const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> =>
   (await import('./serve.ts')).serve(context, args);
 
-const people = async (context: Context, args: Arguments): Promise<undefined> =>
+const people = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> =>
   (await import('./people.ts')).listReplicas(context, args);
 
-const remove = async (context: Context, args: Arguments): Promise<ExitCode> =>
+const remove = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> =>
   (await import('./people.ts')).removeReplica(context, args);
 
-const invite = async (context: Context, args: Arguments): Promise<ExitCode | undefined> =>
+const invite = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> =>
   (await import('./joining.ts')).printInvitation(context, args);
 
 /** The subcommands, which take the place of the folder argument. `cli/manifest/folders.ts` has their help. */

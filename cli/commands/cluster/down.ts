@@ -1,7 +1,8 @@
-/** `isochron ls` lists the clusters that `up` runs on this machine, and `isochron down` stops one. */
+/** `isochron down` stops a cluster that `up` runs on this machine. */
+
 import { resolve } from 'node:path';
 import { ClusterUnavailableError } from '../../../cluster/errors.ts';
-import { readClusterName, realDir } from '../../../cluster/files/clusterFiles.ts';
+import { realDir } from '../../../cluster/files/clusterFiles.ts';
 import {
   type ClusterRecord,
   ClusterRecords,
@@ -9,49 +10,28 @@ import {
   locateCluster,
 } from '../../../cluster/findCluster.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { delay } from '../../../timing/waiting.ts';
-import type { Arguments, Context } from '../../command.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, WaitTimeoutError } from '../../exitCodes.ts';
-import { type TableColumn, tableLines } from '../../render/table.ts';
 
-export const ls = async ({ env, output }: Context): Promise<undefined> => {
-  const rows = new ClusterRecords(env)
-    .live()
-    .map(({ temporary: _, processStart: __, ...record }) => ({ cluster: readClusterName(record.dir), ...record }));
-  output.result({ clusters: rows }, () =>
-    rows.length === 0 ? 'No cluster is running on this machine.' : tableLines(columns, rows, output).join('\n'),
-  );
-};
+const pollIntervalMs = 50;
 
-const columns: readonly TableColumn<Row>[] = [
-  { title: 'CLUSTER', text: ({ cluster }) => cluster ?? '-' },
-  { title: 'SERVER', text: ({ inMemory, nats }) => nats ?? (inMemory ? 'in memory' : 'starting') },
-  { title: 'PID', text: ({ pid }) => String(pid), align: 'right', optional: 1 },
-  { title: 'DIRECTORY', text: ({ dir }) => dir },
-];
-
-type Row = Omit<ClusterRecord, 'temporary' | 'processStart'> & { readonly cluster: string | null };
-
-// ── Down ────────────────────────────────────────────────────────────────────
-
-const pollMs = 50;
-const timeoutDefaultMs = 30_000;
-
-export const down = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const down = async (context: Context, args: Arguments<'down'>): Promise<ExitCode | undefined> => {
   const { clock, output, signal } = context;
-  const record = findRecord(context, args.text('dir'));
+  const record = findRecord(context, args.dir);
   if (record === undefined) {
-    const others = new ClusterRecords(context.env).live().map(({ dir }) => dir);
+    const runningDirs = new ClusterRecords(context.env).live().map(({ dir }) => dir);
     output.result({ stopped: false, dir: null, pid: null }, () =>
-      others.length === 0
+      runningDirs.length === 0
         ? 'Nothing is running.'
-        : `That cluster is not running. Running clusters: ${others.join(', ')}`,
+        : `That cluster is not running. Running clusters: ${runningDirs.join(', ')}`,
     );
     return undefined;
   }
   const { dir, pid } = record;
   process.kill(pid, 'SIGTERM');
-  await waitForExit(record, args.number('timeout') ?? timeoutDefaultMs, clock, signal);
+  await waitForExit(record, args.timeout, clock, signal);
   output.result({ stopped: true, dir, pid }, () => `Stopped the cluster in ${dir}.`);
   return undefined;
 };
@@ -75,9 +55,10 @@ const waitForExit = async (
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> => {
-  const deadlineMs = clock.elapsed() + timeoutMs;
-  while (isRecordedProcessAlive(record)) {
-    if (clock.elapsed() >= deadlineMs) throw new WaitTimeoutError(`process ${record.pid} did not stop`, timeoutMs);
-    await delay(clock, pollMs, signal);
-  }
+  const hasExited = await pollUntil(clock, () => !isRecordedProcessAlive(record), {
+    intervalMs: pollIntervalMs,
+    timeoutMs,
+    signal,
+  });
+  if (!hasExited) throw new WaitTimeoutError(`process ${record.pid} did not stop`, timeoutMs);
 };

@@ -16,23 +16,37 @@ import { macText } from '../../../protocol/identity/identity.ts';
 import { formatRfc3339Nano } from '../../../protocol/membership/envelope.ts';
 import type { Member, Snapshot } from '../../../protocol/membership/types.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
-import type { Arguments, CommandSpec, Context } from '../../command.ts';
+import type { Arguments, Handler } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { count, plain } from '../../render/text.ts';
 
-export const run: CommandSpec['run'] = async (context, args) => {
-  const action = args.required('action');
-  checkArgument(args, action);
-  const handler = actions[action] ?? (await import('./membershipChange.ts')).changeActions[action];
-  const code = await handler?.(await withDeputiesIfAsked(context, args), args);
+export const run: Handler<'membership'> = async (context, args) => {
+  const { action } = args;
+  const handler = await loadSubcommand(args);
+  const code = await handler(await applyDeputyOption(context, args), args);
   if (action !== 'status') warnIfBackupOutdated(context);
   return code;
 };
 
+/** @throws UsageError for an unexpected argument */
+const loadSubcommand = async ({ action, operand }: Arguments<'membership'>): Promise<Handler<'membership'>> => {
+  if (actionsWithoutOperand.includes(action) && operand !== undefined)
+    throw new UsageError(`membership ${action} takes no arguments, got '${operand}'`);
+  if (action === 'show') return show;
+  if (action === 'status') return status;
+  return (await import('./membershipChange.ts')).changeActions[action];
+};
+
+const actionsWithoutOperand: readonly Arguments<'membership'>['action'][] = ['show', 'status', 'renew', 'new-logins'];
+
 /** Adds the system key to the context if `--deputy` was given. */
-export const withDeputiesIfAsked = async (context: Context, args: Arguments): Promise<Context> =>
-  args.list('deputy').length === 0 ? context : (await import('./deputies.ts')).withDeputies(context, args);
+export const applyDeputyOption = async (
+  context: Context,
+  args: Pick<Arguments<'membership'>, 'deputy'>,
+): Promise<Context> =>
+  args.deputy.length === 0 ? context : (await import('./deputies.ts')).withDeputies(context, args);
 
 /** Warns if the membership has changed since the last backup. It prints nothing if there has never been a backup. */
 const warnIfBackupOutdated = (context: Context): void => {
@@ -43,28 +57,6 @@ const warnIfBackupOutdated = (context: Context): void => {
   context.output.message(
     `The membership has changed since the last backup (${lastBackup.madeAt.slice(0, 10)}). Update it with: ${backupCommand}`,
   );
-};
-
-const actions: Readonly<Record<string, CommandSpec['run']>> = {
-  show: (context) => show(context),
-  status: (context) => status(context),
-};
-
-/** The argument that each subcommand requires. */
-const requiredArguments: Readonly<Record<string, string>> = {
-  add: 'the name of the new node, or the join request printed by isochron join',
-  remove: 'a member name',
-  revoke: 'a member name',
-  push: 'a signed membership file',
-};
-
-/** @throws UsageError for a missing or unexpected argument */
-const checkArgument = (args: Arguments, action: string): void => {
-  const what = args.text('what');
-  const needed = requiredArguments[action];
-  if (needed !== undefined && what === undefined) throw new UsageError(`membership ${action} needs ${needed}`);
-  if (needed === undefined && what !== undefined && action !== 'hand-over')
-    throw new UsageError(`membership ${action} takes no arguments, got '${what}'`);
 };
 
 // ── Show ────────────────────────────────────────────────────────────────────
@@ -118,9 +110,9 @@ const nsPerDay = 86_400_000_000_000n;
 const warnDays = 30n;
 
 const renewHint = (endNs: bigint, nowMs: number): readonly string[] => {
-  const leftNs = endNs - BigInt(Math.floor(nowMs)) * 1_000_000n;
-  if (leftNs >= warnDays * nsPerDay) return [];
-  const expiry = leftNs > 0n ? 'expires soon' : 'has expired';
+  const remainingNs = endNs - BigInt(Math.floor(nowMs)) * 1_000_000n;
+  if (remainingNs >= warnDays * nsPerDay) return [];
+  const expiry = remainingNs > 0n ? 'expires soon' : 'has expired';
   return [
     `The administrator authorisation ${expiry}; renew it with keys/system.nk: ${commandText(['membership', 'renew'])}`,
   ];
@@ -136,11 +128,13 @@ const status = async ({ output, ...caller }: Context): Promise<ExitCode> => {
     connection && gatherPresence({ bus: connection.bus, members }),
     ...members.map(({ name }) => fetchStatus(connection, name)),
   ]);
-  const rows = statuses.map((one, at): Row => ({ name: members[at]?.name ?? '', ...one, seen: view?.members[at] }));
+  const rows = statuses.map(
+    (ownStatus, index): Row => ({ name: members[index]?.name ?? '', ...ownStatus, seen: view?.members[index] }),
+  );
   for (const hint of renewHint(present.snapshot.adminProof.validToNs, caller.clock.now())) output.message(hint);
-  const removed = listRemovedNodes(files.dir, present.snapshot);
-  const names = removed.map(({ name }) => name).join(', ');
-  output.result({ cluster: files.config.cluster, nodes: [...rows, ...removed] }, () =>
+  const removedNodes = listRemovedNodes(files.dir, present.snapshot);
+  const names = removedNodes.map(({ name }) => name).join(', ');
+  output.result({ cluster: files.config.cluster, nodes: [...rows, ...removedNodes] }, () =>
     [
       ...tableLines(statusColumns, rows, output),
       ...(names === '' ? [] : [`Former members that still have a directory here: ${names}`]),
@@ -188,8 +182,8 @@ const colours = { healthy: 'green', degraded: 'yellow', unconfigured: 'red', sil
 /** Formats the majority view and any dissenting observers: `unreachable (validator-2 sees it as online)`. */
 const presenceText = ({ seen }: Row): string => {
   if (seen === undefined) return '-';
-  const others = Object.entries(seen.seenBy).filter(([, state]) => state !== seen.state && state !== 'unknown');
-  const dissent = others
+  const dissenters = Object.entries(seen.seenBy).filter(([, state]) => state !== seen.state && state !== 'unknown');
+  const dissent = dissenters
     .map(([observer, state]) => `${plain(observer)} sees it as ${presenceLabels[state]}`)
     .join(', ');
   const majority = presenceLabels[seen.state];

@@ -22,7 +22,8 @@ import { type Membership, openMembership } from '../../../cluster/membership/mem
 import { toPublicMember } from '../../../protocol/material.ts';
 import { memberNamed, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import { confirmAndReplace, loadAdministrator, type MembershipChange, rejectIfOutdated, sign } from './signedChange.ts';
 
@@ -30,31 +31,31 @@ import { confirmAndReplace, loadAdministrator, type MembershipChange, rejectIfOu
  * Rebuilds a node's directory. Its existing keys are reused if they are available, because the ledger identifies the
  * node by them. Replacing a validator also gives every validator a new token key share.
  */
-export const replaceNode = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const replaceNode = async (context: Context, args: Arguments<'replace'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
   const { snapshot } = present;
   const admin = loadAdministrator(context, args, membership);
-  const member = memberNamed(snapshot, args.required('node'));
+  const member = memberNamed(snapshot, args.node);
   const { addresses, mac, name, role } = member;
   if (role === 'client') throw new UsageError(`${name} is a client application, not a node`);
-  const isRevoked = args.flag('revoke');
-  const material = loadOrGenerateKeys(files, snapshot, { name, role, mac, hasNewKeys: isRevoked }, context.random);
-  const relocation = await relocateServer(context, membership, member, args.text('server'));
-  const next = { ...toPublicMember(material), addresses: relocation?.server.addresses ?? addresses };
-  const change = withUpdatedMember(snapshot, next, isRevoked);
+  const isRevoked = args.revoke;
+  const nodeKeys = loadOrGenerateKeys(files, snapshot, { name, role, mac, hasNewKeys: isRevoked }, context.random);
+  const relocation = await relocateServer(context, membership, member, args.server);
+  const updatedMember = { ...toPublicMember(nodeKeys), addresses: relocation?.server.addresses ?? addresses };
+  const change = withUpdatedMember(snapshot, updatedMember, isRevoked);
   if (role === 'validator') await rejectIfOutdated(membership, isRevoked ? 'routes' : 'token_shares');
   const tokenKey =
     role === 'validator'
       ? await dealShares(membership, change.members, context.random, { keepsRoutes: !isRevoked })
       : undefined;
-  const signed = sign(context, membership, admin, change, { tokenKey });
-  const node = { ...material, groupShare: tokenKey?.shares.get(name) };
+  const signedMembership = sign(context, membership, admin, change, { tokenKey });
+  const node = { ...nodeKeys, groupShare: tokenKey?.shares.get(name) };
   const formerDrafts = formerKeyDrafts(files, node, context.clock.now());
-  const drafts = [...signed.drafts, ...newNodeDrafts(files, node, relocation?.server), ...formerDrafts];
+  const drafts = [...signedMembership.drafts, ...newNodeDrafts(files, node, relocation?.server), ...formerDrafts];
   const dir = clusterPaths(files.dir).node(name);
   return confirmAndReplace(context, membership, {
-    ...signed,
+    ...signedMembership,
     drafts: [...drafts, ...(relocation?.drafts(drafts) ?? [])],
     ...nextSteps(
       membership,
@@ -65,19 +66,24 @@ export const replaceNode = async (context: Context, args: Arguments): Promise<Ex
 };
 
 /** Changes the address of a validator's nats-server. */
-export const moveServer = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const moveServer = async (context: Context, args: Arguments<'move'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, present } = membership;
   const admin = loadAdministrator(context, args, membership);
-  const member = memberNamed(present.snapshot, args.required('node'));
-  const relocation = await relocateServer(context, membership, member, args.required('address'));
+  const member = memberNamed(present.snapshot, args.node);
+  const relocation = await relocateServer(context, membership, member, args.address);
   if (relocation === undefined) throw new UsageError(whyNotMovable(member, files.config));
   const { addresses } = relocation.server;
-  const signed = sign(context, membership, admin, withUpdatedMember(present.snapshot, { ...member, addresses }));
+  const signedMembership = sign(
+    context,
+    membership,
+    admin,
+    withUpdatedMember(present.snapshot, { ...member, addresses }),
+  );
   const dir = clusterPaths(files.dir).node(member.name);
-  const drafts = [...signed.drafts, ...relocation.server.drafts];
+  const drafts = [...signedMembership.drafts, ...relocation.server.drafts];
   return confirmAndReplace(context, membership, {
-    ...signed,
+    ...signedMembership,
     drafts: [...drafts, ...relocation.drafts(drafts)],
     ...nextSteps(
       membership,
@@ -94,8 +100,8 @@ const whyNotMovable = ({ name, role }: Member, { nats }: ClusterConfigJson): str
 
 interface ServerRelocation {
   readonly server: NewServer;
-  /** Returns updated drafts of the files that contain the old address. `others` are pending drafts to build on. */
-  readonly drafts: (others: readonly FileDraft[]) => readonly FileDraft[];
+  /** Returns updated drafts of the files that contain the old address, building on the pending drafts. */
+  readonly drafts: (pendingDrafts: readonly FileDraft[]) => readonly FileDraft[];
 }
 
 /**
@@ -110,24 +116,29 @@ const relocateServer = async (
 ): Promise<ServerRelocation | undefined> => {
   if (role !== 'validator') return undefined;
   const file = readServerFile(clusterPaths(files.dir).node(name));
-  const before = await planNewServer(files, present.snapshot, name, undefined, random);
-  if (before === undefined) return undefined;
-  const url = address === undefined ? before.url : parseServerAddress(address, before.url);
-  const server = url === before.url ? before : await planNewServer(files, present.snapshot, name, url, random);
+  const currentServer = await planNewServer(files, present.snapshot, name, undefined, random);
+  if (currentServer === undefined) return undefined;
+  const url = address === undefined ? currentServer.url : parseServerAddress(address, currentServer.url);
+  const server =
+    url === currentServer.url ? currentServer : await planNewServer(files, present.snapshot, name, url, random);
   if (server === undefined) return undefined;
-  const endpoints = [planServer(before.url, file), planServer(url)] as const;
-  return { server, drafts: (others) => (url === before.url ? [] : movedServerDrafts(files, name, endpoints, others)) };
+  const endpoints = [planServer(currentServer.url, file), planServer(url)] as const;
+  return {
+    server,
+    drafts: (pendingDrafts) =>
+      url === currentServer.url ? [] : movedServerDrafts(files, name, endpoints, pendingDrafts),
+  };
 };
 
 /**
  * Parses a full URL, a host or `host:port`. A missing scheme or port is taken from the previous URL.
  * @throws UsageError
  */
-const parseServerAddress = (address: string, before: string): string => {
-  const [scheme = ''] = before.split('://');
+const parseServerAddress = (address: string, previousUrl: string): string => {
+  const [scheme = ''] = previousUrl.split('://');
   const hasPort = /:\d+$/.test(address) && (!address.includes('::') || address.includes(']'));
   const url = normalizeServerUrl(
-    address.includes('://') ? address : `${scheme}://${address}${hasPort ? '' : `:${hostAndPort(before).port}`}`,
+    address.includes('://') ? address : `${scheme}://${address}${hasPort ? '' : `:${hostAndPort(previousUrl).port}`}`,
   );
   if (url?.startsWith('tls://') || (url !== undefined && isLoopback(hostAndPort(url).host))) return url;
   throw new UsageError(`expected an address such as v3.example.com or tls://v3.example.com:4222, got '${address}'`);
@@ -144,7 +155,7 @@ const nextSteps = (
 ): Partial<MembershipChange> => {
   const { config, dir } = files;
   const isLocal = (config.nats.servers ?? [config.nats.url]).every((url) => isLoopback(hostAndPort(url).host));
-  if (connection?.record !== undefined) return { closing: `${name} is restarting now.` };
+  if (connection?.record !== undefined) return { closingLine: `${name} is restarting now.` };
   if (connection === undefined && isLocal) return { next: [commandText(['up', dir])] };
   return {
     next: [copyInstruction, `restart it there: sudo systemctl restart isochron@${name}, or isochron node ${name}`],
