@@ -44,6 +44,8 @@ const upToDate: OutdatedReport = { forbidden: [], earlier: [] };
 
 export const run = async (context: Context, args: Arguments<'upgrade'>): Promise<ExitCode> => {
   const { output } = context;
+  if (args.check && (args.ownServers || args.oneServer || args.certificates))
+    throw new UsageError('--check changes nothing, so omit it to use --own-servers, --one-server or --certificates');
   if (args.ownServers || args.oneServer) return changeServers(context, args.ownServers);
   if (args.certificates) return renewCertificates(context);
   const membership = await openMembership(context);

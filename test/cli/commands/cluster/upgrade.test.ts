@@ -23,3 +23,10 @@ it('--check reports an outdated nats.conf without rewriting it', { tags: 'slow' 
   expect(await upgrade(false)).toBe(0);
   expect(await upgrade(true)).toBe(0);
 });
+
+it.each(['ownServers', 'oneServer', 'certificates'])('--check does not carry out the option %s', async (option) => {
+  const { context, release } = commandContext({ globals: { dir: temporaryDirectory() } });
+  onTestFinished(release);
+  const args = argumentsOf('upgrade', { check: true, [option]: true });
+  await expect(run(context, args)).rejects.toThrow('--check changes nothing');
+});
