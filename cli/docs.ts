@@ -1,14 +1,10 @@
 /** Generates docs/cli.md from the manifest. */
-import {
-  type CommandSpec,
-  commandGroups,
-  globalOptions,
-  type HelpTopic,
-  type OptionSpec,
-  takesOnlySubcommands,
-} from './command.ts';
+
 import { exitCodes } from './exitCodes.ts';
 import { argumentText, optionFlags, optionSummary } from './help.ts';
+import { globalOptions } from './manifest/globalOptions.ts';
+import { commandGroups } from './manifest/groups.ts';
+import { type CommandSpec, type HelpTopic, type OptionSpec, takesOnlySubcommands } from './manifest/spec.ts';
 import { manifest } from './manifest.ts';
 
 const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {
@@ -30,18 +26,18 @@ const escapeCell = (text: string): string => text.replaceAll('|', '\\|');
 const escapeProse = (text: string): string => text.replaceAll('<', '\\<');
 
 const optionRow = (option: OptionSpec): string => {
-  const shown = option.default === undefined ? '' : ` (default: ${option.default})`;
-  return `| \`${escapeCell(optionFlags(option))}\` | ${escapeCell(optionSummary(option))}${shown} |`;
+  const defaultNote = option.default === undefined ? '' : ` (default: ${option.default})`;
+  return `| \`${escapeCell(optionFlags(option))}\` | ${escapeCell(optionSummary(option))}${defaultNote} |`;
 };
 
-const usage = (path: string, { args = [], options = [] }: HelpTopic): string =>
+const usageText = (path: string, { args = [], options = [] }: HelpTopic): string =>
   ['isochron', path, ...(options.length > 0 ? ['[options]'] : []), ...args.map(argumentText)].join(' ');
 
 const topicLines = (usageLine: string, topic: HelpTopic): readonly string[] => {
   const { args = [], description, examples = {}, json, options = [], summary } = topic;
-  const lines = Object.entries(examples).map(([command, purpose]) => `${command}  # ${purpose}`);
+  const exampleLines = Object.entries(examples).map(([command, purpose]) => `${command}  # ${purpose}`);
   const rows = [
-    ...args.map((one) => `| \`${escapeCell(argumentText(one))}\` | ${escapeCell(one.summary)} |`),
+    ...args.map((argument) => `| \`${escapeCell(argumentText(argument))}\` | ${escapeCell(argument.summary)} |`),
     ...options.map(optionRow),
   ];
   return [
@@ -51,20 +47,20 @@ const topicLines = (usageLine: string, topic: HelpTopic): readonly string[] => {
     '',
     ...(rows.length === 0 ? [] : ['| Argument or option | Description |', '|---|---|', ...rows, '']),
     ...(json === undefined ? [] : [`JSON output: ${escapeProse(json)}`, '']),
-    ...(lines.length === 0 ? [] : ['```sh', ...lines, '```', '']),
+    ...(exampleLines.length === 0 ? [] : ['```sh', ...exampleLines, '```', '']),
   ];
 };
 
-const section = (spec: CommandSpec): readonly string[] => [
+const commandSection = (spec: CommandSpec): readonly string[] => [
   `### ${spec.name}`,
   '',
   ...(takesOnlySubcommands(spec)
     ? topicLines(`isochron ${spec.name} <subcommand>`, { ...spec, args: [] })
-    : topicLines(usage(spec.name, spec), spec)),
+    : topicLines(usageText(spec.name, spec), spec)),
   ...(spec.subcommands ?? []).flatMap((subcommand) => {
     const path = `${spec.name} ${subcommand.name}`;
     const alias = subcommand.alias === undefined ? [] : [`Alias: \`${spec.name} ${subcommand.alias}\`.`, ''];
-    return [`#### ${path}`, '', ...topicLines(usage(path, subcommand), subcommand), ...alias];
+    return [`#### ${path}`, '', ...topicLines(usageText(path, subcommand), subcommand), ...alias];
   }),
 ];
 
@@ -76,7 +72,7 @@ export const cliPage = (): string =>
     '',
     'Results go to stdout and messages to stderr. A command looks for its cluster in this order: `--dir`, `--nats`, the current directory, and the only running cluster. If several clusters are running, it lists them. Commands that print a list also accept the word `list`, as in `isochron servers list`. Flags override environment variables (`ISOCHRON_DIR`, `ISOCHRON_NATS`, `NATS_URL`, `ISOCHRON_LOG_LEVEL`, `ISOCHRON_HARDWARE`), which override configuration files ([configuration](configuration.md)).',
     '',
-    'A command that needs confirmation asks whenever stdin is a terminal, even if its output is redirected. Without a terminal it proceeds, unless the next line of stdin is `n` or `no` and arrives within half a second. Scripts should pass `--yes`, which leaves stdin unread. Commands that can expose or destroy a secret or stored data require it.',
+    'A command that needs confirmation asks whenever stdin is a terminal, even if its output is redirected. Without a terminal it proceeds, unless the next line of stdin is `n` or `no` and arrives within half a second (on Linux, within a minute if another command is piped directly into this one). Scripts should pass `--yes`, which leaves stdin unread. Commands that can expose or destroy a secret or stored data require it.',
     '',
     "Control characters in names are printed as `\\u001b`, and in suggested commands as `$'\\033'`, which bash and zsh understand. IPv4 addresses with leading zeros are rejected, because some programs read them as octal.",
     '',
@@ -95,7 +91,7 @@ export const cliPage = (): string =>
     ...Object.keys(commandGroups).flatMap((group) => [
       `## ${group}`,
       '',
-      ...manifest.filter((spec) => spec.group === group && spec.hidden !== true).flatMap(section),
+      ...manifest.filter((spec) => spec.group === group && spec.hidden !== true).flatMap(commandSection),
     ]),
   ]
     .join('\n')

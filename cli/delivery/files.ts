@@ -7,7 +7,8 @@ import { readText } from '../../cluster/files/read.ts';
 import type { Share } from '../../protocol/delivery/limits.ts';
 import { firstShareIn } from '../../protocol/delivery/share.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 
 const ownerOnlyMode = 0o600;
 
@@ -15,9 +16,9 @@ const ownerOnlyMode = 0o600;
  * Returns the absolute path given with `-o`.
  * @throws UsageError if it is missing
  */
-export const requireOutputPath = ({ cwd }: Context, args: Arguments): string => {
-  const file = args.text('output');
-  const action = args.required('action');
+export const requireOutputPath = ({ cwd }: Context, args: Arguments<'delivery'>): string => {
+  const file = args.output;
+  const { action } = args;
   if (file === undefined) throw new UsageError(`delivery ${action} needs -o <file>`);
   if (file === '-')
     throw new UsageError('-o: expected a file (delivery combine also accepts a pipe, such as /dev/stdout)');
@@ -29,20 +30,20 @@ export const requireOutputPath = ({ cwd }: Context, args: Arguments): string => 
  * @throws FileError
  */
 export const writeSecret = (file: string, bytes: string | Uint8Array): void => {
-  const temporary = `${file}.${process.pid}.tmp`;
+  const temporaryFile = `${file}.${process.pid}.tmp`;
   try {
     if (isPipe(file)) {
       writeFileSync(redirectedStdoutFd(file) ?? file, bytes);
       return;
     }
-    writeFileSync(temporary, bytes, { mode: ownerOnlyMode, flag: 'wx', flush: true });
-    if (!moveIfAbsent(temporary, file)) throw alreadyExistsError(file);
+    writeFileSync(temporaryFile, bytes, { mode: ownerOnlyMode, flag: 'wx', flush: true });
+    if (!moveIfAbsent(temporaryFile, file)) throw alreadyExistsError(file);
   } catch (error) {
     if (error instanceof FileError) throw error;
     if (systemCodeOf(error) === 'ENOENT') throw new FileError(file, '', 'its directory does not exist', error);
     throw new FileError(file, '', `cannot be written (${messageOf(error)})`, error);
   } finally {
-    rmSync(temporary, { force: true });
+    rmSync(temporaryFile, { force: true });
   }
 };
 
@@ -54,15 +55,15 @@ const stdoutFd = 1;
  */
 const redirectedStdoutFd = (file: string): number | undefined => {
   if (!/^\/(?:dev\/stdout|(?:dev|proc\/self)\/fd\/1)$/.test(file)) return undefined;
-  const found = fstatSync(stdoutFd);
-  return found.isFile() || found.isSocket() ? stdoutFd : undefined;
+  const stats = fstatSync(stdoutFd);
+  return stats.isFile() || stats.isSocket() ? stdoutFd : undefined;
 };
 
 /** Returns whether the path is a pipe, a device or stdout, where writing overwrites nothing. */
 export const isPipe = (file: string): boolean => {
   if (redirectedStdoutFd(file) !== undefined) return true;
-  const found = statSync(file, { throwIfNoEntry: false });
-  return found !== undefined && !found.isFile() && !found.isDirectory();
+  const stats = statSync(file, { throwIfNoEntry: false });
+  return stats !== undefined && !stats.isFile() && !stats.isDirectory();
 };
 
 const alreadyExistsError = (file: string): FileError =>
@@ -75,10 +76,10 @@ export const assertNotExists = (file: string): void => {
 };
 
 /** Reads and parses a text file, adding the file name to any error. */
-export const readAndParse = <T>(file: string, read: (text: string) => T): T => {
+export const readAndParse = <T>(file: string, parse: (text: string) => T): T => {
   const text = readText(file);
   try {
-    return read(text);
+    return parse(text);
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
     throw new FileError(file, '', error.message, error);

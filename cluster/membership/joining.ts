@@ -1,37 +1,22 @@
-/**
- * Starts a node that is not a member yet. It discovers the cluster's servers by domain or address and waits until an
- * administrator has added it.
- *
- * A joining node takes all settings from the membership, so they cannot be mistyped. That includes the CA certificate,
- * so the first connection, which fetches the membership, cannot verify the server. This is safe because the membership
- * is signed and NATS authentication does not reveal the key. Trade-off: a man in the middle can send requests as this
- * node until that connection closes.
- */
-import { Resolver } from 'node:dns/promises';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
 import { splitServerUrls } from '../../bus/nats/servers.ts';
 import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import {
-  type DnsaddrReferral,
-  parseMultiaddr,
-  parseTxtRecord,
-  type ServerAddress,
-} from '../../protocol/membership/multiaddr.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { verifyAllowingSlowClock } from '../../protocol/membership/verify.ts';
 import type { Random } from '../../runtime/world/world.ts';
+import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
-import { messageOf, systemCodeOf } from '../errors.ts';
 import { type NodeConfigJson, nodeConfigSchema, parametersOf, readNkey, tlsOption } from '../files/clusterFiles.ts';
 import { isBrokenJson, quarantinePath, restoreMembership } from '../files/emptiedFiles.ts';
 import { quarantineLostStore } from '../files/lostStore.ts';
-import { nodePaths, tlsFiles, urlsOf } from '../files/nodeFiles.ts';
+import { nodePaths, serverUrlList, tlsFiles } from '../files/nodeFiles.ts';
 import { readText, readValidatedJson } from '../files/read.ts';
 import { applyPendingChange, jsonText, readableFile, writeFilesAtomic } from '../files/write.ts';
+import { findServers } from './discovery.ts';
 import type { VerifiedMembership } from './heldMembership.ts';
 
 /** The file that holds the join request until the node is a member. */
@@ -46,10 +31,9 @@ export const isAwaitingMembership = (dir: string): boolean => {
 /** @throws FileError */
 export const readJoinRequest = (dir: string): string => readText(joinRequestFile(dir)).trim();
 
-/** The initial retry delay. It doubles up to the maximum, because a node may wait for days. */
-const retryMs = 1_000;
-const retryMsMax = 5_000;
-const askTimeoutMs = 3_000;
+/** Attempts back off, because a node may wait for days. */
+const joinBackoff = { minMs: 1_000, maxMs: 5_000 };
+const requestTimeoutMs = 3_000;
 
 interface JoinContext {
   /** The node directory. */
@@ -103,7 +87,7 @@ const awaitMembership = async (
 ): Promise<VerifiedMembership | undefined> => {
   const { clock, onWait, signal } = context;
   let lastReason = '';
-  for (let waitMs = retryMs; !signal.aborted; waitMs = Math.min(retryMsMax, 2 * waitMs)) {
+  for (let retries = 0; !signal.aborted; retries++) {
     try {
       return await fetchOwnMembership(context, config, trust);
     } catch (error) {
@@ -112,7 +96,7 @@ const awaitMembership = async (
       if (reason !== lastReason) onWait(reason);
       lastReason = reason;
     }
-    await sleepUnlessAborted(clock, waitMs, signal);
+    await sleepUnlessAborted(clock, backoffMs(retries, joinBackoff), signal);
   }
   return undefined;
 };
@@ -133,16 +117,19 @@ const fetchOwnMembership = async (
   const { seed, publicKey } = readNkey(nodePaths(dir).natsKey);
   const { cluster, name, role, systemKey } = config;
   // Certificates cannot be verified yet, because the CA arrives with the signed membership.
-  const tls = !knowsAuthority && config.nats.tls === undefined && servers.some((url) => url.startsWith('tls:'));
-  const known = tls ? { tls: { rejectUnauthorized: false } as const } : tlsOption(dir, config.nats.tls);
-  const common = { cluster, node: name, role, clock, random, ...known };
+  const skipsVerification =
+    !knowsAuthority && config.nats.tls === undefined && servers.some((url) => url.startsWith('tls:'));
+  const tlsOptions = skipsVerification
+    ? { tls: { rejectUnauthorized: false } as const }
+    : tlsOption(dir, config.nats.tls);
+  const busOptions = { cluster, node: name, role, clock, random, ...tlsOptions };
   const { connectNats } = await import('../../bus/nats/transport.ts');
-  const bus = await connectNats({ ...common, servers, seed }).catch((error: unknown) => {
+  const bus = await connectNats({ ...busOptions, servers, seed }).catch((error: unknown) => {
     if (!(error instanceof BusUnavailableError) || problems.length === 0) throw error;
     throw new BusUnavailableError([error.message, ...problems].join('; '), { cause: error });
   });
   try {
-    const { envelope } = await askVerb(bus, 'any', 'membership.get', {}, { timeoutMs: askTimeoutMs });
+    const { envelope } = await askVerb(bus, 'any', 'membership.get', {}, { timeoutMs: requestTimeoutMs });
     const snapshot = verifyAllowingSlowClock(envelope, { systemKey, clusterId: cluster, nowMs: clock.now() });
     const isMember = snapshot.members.some((member) => member.name === name && member.natsKey === publicKey);
     if (!isMember) throw new BusDeniedError('not a member yet');
@@ -153,18 +140,19 @@ const fetchOwnMembership = async (
 };
 
 /** Writes the membership and applies its settings to the node's configuration. */
-const writeMembership = (dir: string, given: NodeConfigJson, { envelope, snapshot }: VerifiedMembership): void => {
+const writeMembership = (dir: string, nodeConfig: NodeConfigJson, { envelope, snapshot }: VerifiedMembership): void => {
   const { config: file, membership, tls } = nodePaths(dir);
   const { deltaTMs, settings } = snapshot;
-  const ca = given.nats.tls === undefined && urlsOf(given).startsWith('tls:') ? settings?.ca : undefined;
+  const ca =
+    nodeConfig.nats.tls === undefined && serverUrlList(nodeConfig).startsWith('tls:') ? settings?.ca : undefined;
   const config = {
-    ...given,
-    preset: (['lab', 'field'] as const).find((one) => one === settings?.preset) ?? given.preset,
-    parameters: { ...settings?.parameters, ...given.parameters },
-    nats: { ...given.nats, ...(ca === undefined ? {} : { tls: { caFile: tlsFiles.caFile } }) },
+    ...nodeConfig,
+    preset: (['lab', 'field'] as const).find((preset) => preset === settings?.preset) ?? nodeConfig.preset,
+    parameters: { ...settings?.parameters, ...nodeConfig.parameters },
+    nats: { ...nodeConfig.nats, ...(ca === undefined ? {} : { tls: { caFile: tlsFiles.caFile } }) },
   };
-  const isAligned = parametersOf(file, config).epochDurationMs === deltaTMs;
-  const parameters = isAligned ? config.parameters : { ...config.parameters, epochDurationMs: deltaTMs };
+  const hasSameEpochDuration = parametersOf(file, config).epochDurationMs === deltaTMs;
+  const parameters = hasSameEpochDuration ? config.parameters : { ...config.parameters, epochDurationMs: deltaTMs };
   writeFilesAtomic(dir, [
     ...(ca === undefined ? [] : [readableFile(tls('caFile'), ca)]),
     readableFile(file, jsonText({ ...config, parameters })),
@@ -182,120 +170,13 @@ export const resolveServers = async (
   snapshot: Pick<Snapshot, 'members'> | undefined,
   onProblem: (problem: string) => void,
 ): Promise<readonly string[]> => {
-  const configured = config.nats.servers ?? [config.nats.url];
+  const configuredUrls = config.nats.servers ?? [config.nats.url];
   const { bootstrap = [], dnsServers } = config;
-  const found = await findServers({ from: bootstrap, dnsServers });
-  const known = await findServers({ from: (snapshot?.members ?? []).flatMap(({ addresses }) => addresses) });
-  for (const problem of found.problems) onProblem(problem);
-  const discoveredUrls = [...found.nodes, ...known.nodes].flatMap(({ servers }) => servers);
+  const bootstrapResult = await findServers({ from: bootstrap, dnsServers });
+  const membershipResult = await findServers({ from: (snapshot?.members ?? []).flatMap(({ addresses }) => addresses) });
+  for (const problem of bootstrapResult.problems) onProblem(problem);
+  const discoveredUrls = [...bootstrapResult.nodes, ...membershipResult.nodes].flatMap(({ servers }) => servers);
   // A connection uses TLS for either all of its servers or none.
-  const isTls = configured.some((url) => url.startsWith('tls:'));
-  return [...new Set([...configured, ...discoveredUrls.filter((url) => url.startsWith('tls:') === isTls)])];
-};
-
-// ── Server discovery (`bootstrap` in `isochron.json`) ──
-
-/** Timeout for each of the two DNS attempts. A starting node must not wait long for a dead resolver. */
-const lookupTimeoutMs = 1_500;
-const lookupAttempts = 2;
-/** Maximum depth of referrals from one domain to another. */
-const referralsMax = 3;
-const addressesMax = 64;
-
-interface FoundNode {
-  /** The node's identity, or its host if the addresses have no identity. */
-  readonly id: string;
-  /** The `nats://` and `tls://` URLs, for nodes. */
-  readonly servers: readonly string[];
-  /** The `ws://` and `wss://` URLs, for browsers. */
-  readonly websockets: readonly string[];
-}
-
-interface FindOptions {
-  /** Domains and multiaddrs. Multiaddrs start with a slash. */
-  readonly from: readonly string[];
-  /** DNS server addresses, such as `127.0.0.1:5353`. Default: the system's resolvers. */
-  readonly dnsServers?: readonly string[] | undefined;
-}
-
-/** Resolves all sources. It never throws, and reports failed lookups in `problems`. */
-export const findServers = async ({ from, dnsServers }: FindOptions) => {
-  const finder = new ServerFinder(dnsServers);
-  for (const one of from) await finder.add(one);
-  return { nodes: nodesOf(finder.addresses), problems: finder.problems };
-};
-
-class ServerFinder {
-  readonly addresses: ServerAddress[] = [];
-  readonly problems: string[] = [];
-  readonly #resolver = new Resolver({ timeout: lookupTimeoutMs, tries: lookupAttempts });
-  readonly #visited = new Set<string>();
-
-  /** @throws Error if a DNS server address is invalid */
-  constructor(dnsServers: readonly string[] | undefined) {
-    if (dnsServers !== undefined) this.#resolver.setServers(dnsServers);
-  }
-
-  async add(source: string): Promise<void> {
-    if (!source.startsWith('/')) return this.#resolveDomain({ domain: source, node: undefined }, 0);
-    try {
-      await this.#collect([parseMultiaddr(source)], undefined, 0);
-    } catch (error) {
-      this.problems.push(messageOf(error));
-    }
-  }
-
-  /** Looks up `_dnsaddr.<domain>`, and falls back to the domain itself if that lists nothing. */
-  async #resolveDomain({ domain, node }: DnsaddrReferral, depth: number): Promise<void> {
-    if (this.#visited.has(domain) || depth > referralsMax) return;
-    this.#visited.add(domain);
-    for (const name of [`_dnsaddr.${domain}`, domain]) {
-      const found = await this.#lookupRecords(name);
-      if (found === undefined) return;
-      if (found.length > 0) return this.#collect(found, node, depth);
-    }
-    this.problems.push(`${domain}: no address found in the TXT records of _dnsaddr.${domain} or ${domain}`);
-  }
-
-  /** Returns undefined if the DNS server does not reply. */
-  async #lookupRecords(name: string): Promise<readonly (ServerAddress | DnsaddrReferral)[] | undefined> {
-    try {
-      // A long TXT record is split into several strings.
-      const read = (await this.#resolver.resolveTxt(name)).map((strings) => parseTxtRecord(strings.join('')));
-      for (const { message } of read.flatMap(({ wrong }) => wrong)) this.problems.push(`${name}: ${message}`);
-      return read.flatMap(({ found }) => found);
-    } catch (error) {
-      const code = systemCodeOf(error);
-      if (code === 'ENOTFOUND' || code === 'ENODATA') return [];
-      this.problems.push(`${name}: no answer from the DNS server (${code || messageOf(error)})`);
-      return undefined;
-    }
-  }
-
-  /** @param only if set, only this node's addresses are collected */
-  async #collect(
-    found: readonly (ServerAddress | DnsaddrReferral)[],
-    only: string | undefined,
-    depth: number,
-  ): Promise<void> {
-    for (const one of found) {
-      if (only !== undefined && one.node !== undefined && one.node !== only) continue;
-      if ('domain' in one) await this.#resolveDomain(one, depth + 1);
-      else if (this.addresses.length < addressesMax) this.addresses.push(one);
-    }
-  }
-}
-
-/** Groups addresses by node, in the order in which they were found. */
-const nodesOf = (addresses: readonly ServerAddress[]): readonly FoundNode[] => {
-  const nodes = new Map<string, Set<string>>();
-  for (const { url, node } of addresses) {
-    const id = node ?? new URL(url).hostname;
-    nodes.set(id, (nodes.get(id) ?? new Set()).add(url));
-  }
-  return [...nodes].map(([id, urls]) => ({
-    id,
-    servers: [...urls].filter((url) => !url.startsWith('ws')),
-    websockets: [...urls].filter((url) => url.startsWith('ws')),
-  }));
+  const isTls = configuredUrls.some((url) => url.startsWith('tls:'));
+  return [...new Set([...configuredUrls, ...discoveredUrls.filter((url) => url.startsWith('tls:') === isTls)])];
 };

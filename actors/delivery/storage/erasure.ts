@@ -1,7 +1,8 @@
 /**
  * Decides when deleted shares are erased from JetStream. The change log still contains every share that the tables have
- * deleted, and so does the Raft log of its stream, which neither a purge nor a message deletion clears. Only deleting the
- * stream removes both, so `primary.ts` replaces the stream with a new one that begins with a snapshot of the tables.
+ * deleted, and so does the Raft log of its stream, which neither a purge nor a message deletion clears. Only deleting
+ * the stream removes both, so `primary.ts` replaces the stream with a new one that begins with a snapshot of the
+ * tables.
  *
  * Trade-off: requests wait while the snapshot is written. Deletions are therefore batched, and large tables are
  * snapshotted less often.
@@ -38,7 +39,7 @@ export class ErasureSchedule {
   #pending: { readonly firstMs: number; readonly lastMs: number } | undefined;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
-  deleted(nowMs: number): void {
+  recordDeletion(nowMs: number): void {
     this.#pending = { firstMs: this.#pending?.firstMs ?? nowMs, lastMs: nowMs };
   }
 
@@ -47,12 +48,12 @@ export class ErasureSchedule {
     return nowMs >= Math.min(this.#pending.lastMs + debounceMs, this.#pending.firstMs + debounceMaxMs);
   }
 
-  erased(nowMs: number, tableBytes: number): void {
+  recordErasure(nowMs: number, tableBytes: number): void {
     this.#pending = undefined;
     this.#notBeforeMs = nowMs + tableBytes * spacingMsPerByte;
   }
 
-  failed(nowMs: number): void {
+  recordFailure(nowMs: number): void {
     this.#notBeforeMs = nowMs + retryMs;
   }
 }

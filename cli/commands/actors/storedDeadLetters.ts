@@ -13,7 +13,8 @@ import { UsageError } from '../../../cluster/errors.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { toSingleLine } from '../../../protocol/text.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
@@ -24,19 +25,17 @@ import { readJsonObject } from './send.ts';
 type Page = VerbReply<'actor.letters'>;
 type StoredDeadLetter = Page['letters'][number];
 
-const limitDefault = 20;
-
-export const run = async (context: Context, args: Arguments): Promise<ExitCode> => {
-  const text = args.text('id');
+export const run = async (context: Context, args: Arguments<'dead-letters'>): Promise<ExitCode> => {
+  const text = args.id;
   if (text === undefined) throw new UsageError('specify a keyed actor or job pool, such as order');
-  const [resend, discard, data] = [args.text('resend'), args.text('discard'), args.text('data')];
+  const { resend, discard, data } = args;
   if (resend !== undefined && discard !== undefined) throw new UsageError('--resend and --discard cannot be combined');
   if (data !== undefined && resend === undefined) throw new UsageError('--data can only be used with --resend');
   const event = data === undefined ? undefined : await readJsonObject(context, data);
   const connection = await connectOperator(context);
-  const client = new DeadLetterClient(connection, await resolveKeyedAddress(connection, text), args.text('key'));
+  const client = new DeadLetterClient(connection, await resolveKeyedAddress(connection, text), args.key);
   const selection = resend ?? discard;
-  if (selection === undefined) return printPage(context, await client.page(0, args.number('limit') ?? limitDefault));
+  if (selection === undefined) return printPage(context, await client.page(0, args.limit));
   const numbers = selection === 'all' ? client.all() : [parseDeadLetterNumber(selection)];
   return discard === undefined ? resendAll(context, client, numbers, event) : discardAll(context, client, numbers);
 };
@@ -113,8 +112,8 @@ const columns: readonly TableColumn<StoredDeadLetter>[] = [
 type DeadLetterNumbers = readonly number[] | AsyncIterable<number>;
 
 /**
- * Returns an error handler that, for `all`, ignores a dead letter that another operator has already resent or
- * discarded.
+ * Returns an error handler that ignores a dead letter that another operator has removed in the meantime. If the user
+ * named the dead letter by number, its absence is still an error.
  */
 const ignoreIfRemoved =
   (numbers: DeadLetterNumbers) =>
@@ -125,18 +124,19 @@ const ignoreIfRemoved =
 
 const resendAll = async (
   { output }: Context,
-  letters: DeadLetterClient,
+  client: DeadLetterClient,
   numbers: DeadLetterNumbers,
   event: Readonly<Record<string, unknown>> | undefined,
 ): Promise<ExitCode> => {
-  let [handled, left] = [0, 0];
+  let handledCount = 0;
+  let remainingCount = 0;
   for await (const number of numbers) {
-    const found = await letters.resend(number, event).catch(ignoreIfRemoved(numbers));
-    if (found === undefined) continue;
-    const { outcome, reason } = found;
-    if (outcome === 'handled') handled++;
+    const reply = await client.resend(number, event).catch(ignoreIfRemoved(numbers));
+    if (reply === undefined) continue;
+    const { outcome, reason } = reply;
+    if (outcome === 'handled') handledCount++;
     else {
-      left++;
+      remainingCount++;
       output.message(
         `dead letter ${number} is still stored: ${reason === undefined ? outcomeMessages[outcome] : `it failed again, ${plain(reason)}`}`,
       );
@@ -144,8 +144,8 @@ const resendAll = async (
     // No application is responding, so there is no point in trying the rest.
     if (outcome === 'unknown') break;
   }
-  output.result({ handled, left }, () => `${count(handled, 'dead letter')} handled`);
-  return left === 0 ? exitCodes.ok : exitCodes.failure;
+  output.result({ handled: handledCount, left: remainingCount }, () => `${count(handledCount, 'dead letter')} handled`);
+  return remainingCount === 0 ? exitCodes.ok : exitCodes.failure;
 };
 
 const outcomeMessages = {
@@ -157,12 +157,12 @@ const outcomeMessages = {
 
 const discardAll = async (
   { output }: Context,
-  letters: DeadLetterClient,
+  client: DeadLetterClient,
   numbers: DeadLetterNumbers,
 ): Promise<ExitCode> => {
   let removed = 0;
   for await (const number of numbers) {
-    if (await letters.discard(number).catch(ignoreIfRemoved(numbers))) removed++;
+    if (await client.discard(number).catch(ignoreIfRemoved(numbers))) removed++;
   }
   output.result({ removed }, () => `${count(removed, 'dead letter')} discarded`);
   return exitCodes.ok;

@@ -18,23 +18,25 @@ import { simulateMachine } from '../../../cluster/webUi/play.ts';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
 import { createRunStore, serveClusterWebUi, serveConsole } from '../../../cluster/webUi/server.ts';
 import { openFolderHub } from '../../../replication/index.ts';
-import { type Arguments, type Context, parseJsonOption } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
+import { parseJsonOption } from '../../manifest/values.ts';
 import { waitForAbort } from '../../terminal.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const [file, ...others] = args.list('file');
-  const [port, input] = [args.number('port'), args.text('input')];
-  const as = args.flag('operator') ? 'operator' : 'viewer';
+export const run = async (context: Context, args: Arguments<'viz'>): Promise<ExitCode | undefined> => {
+  const [file, ...otherPaths] = args.file;
+  const { port, input } = args;
+  const as = args.operator ? 'operator' : 'viewer';
   if (file !== undefined && statSync(resolve(context.cwd, file), { throwIfNoEntry: false })?.isDirectory())
-    return printAndWait(context, await serveFolders(context, { given: [file, ...others], as, port }));
-  if (others.length > 0) throw new UsageError('viz accepts either one machine file or several synced folders');
-  for (const option of ['name', 'input'])
-    if (file === undefined && args.text(option) !== undefined)
+    return printAndWait(context, await serveFolders(context, { paths: [file, ...otherPaths], as, port }));
+  if (otherPaths.length > 0) throw new UsageError('viz accepts either one machine file or several synced folders');
+  for (const option of ['name', 'input'] as const)
+    if (file === undefined && args[option] !== undefined)
       throw new UsageError(`--${option} requires a file that exports a machine`);
   if (file === undefined) return showRunningActors(context, { as, port });
   rejectDatabase(resolve(context.cwd, file));
-  const machine = { file, name: args.text('name'), input: input && parseJsonOption('--input', input) };
+  const machine = { file, name: args.name, input: input && parseJsonOption('--input', input) };
   return printAndWait(context, await serveApplications(context, { ...machine, port }));
 };
 
@@ -140,13 +142,13 @@ const serveStandalone = async (
 
 interface FolderOptions {
   /** The synced folders, or paths inside them. */
-  readonly given: readonly string[];
+  readonly paths: readonly string[];
   readonly as: 'operator' | 'viewer';
   readonly port: number | undefined;
 }
 
 /** @throws FileError if a path is not in a synced folder */
-const serveFolders = async (context: Context, { as, given: paths, port }: FolderOptions): Promise<string> => {
+const serveFolders = async (context: Context, { as, paths, port }: FolderOptions): Promise<string> => {
   const { clock, cwd, env, onExit, random } = context;
   const folders = await openFolderHub({ folders: paths.map((path) => resolve(cwd, path)), as, clock, random });
   const programs = createProgramHub({ clock, runs: createRunStore(env) });

@@ -11,15 +11,19 @@ import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFi
 import { createCustodianFiles, recoverSystemKey } from '../../../cluster/files/deputies.ts';
 import { loadSystemKey } from '../../../cluster/files/nextMembership.ts';
 import { findCluster } from '../../../cluster/findCluster.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { askNewPassphrase, askPassphrase } from '../../passphrase.ts';
 
 /**
  * Returns the context with the system key recovered from the `--deputy` files. It also decrypts a restored backup's
  * keys.
  */
-export const withDeputies = async (context: Context, args: Arguments): Promise<Context> => {
-  const files = args.list('deputy').map((file) => resolve(context.cwd, file));
+export const withDeputies = async (
+  context: Context,
+  args: Pick<Arguments<'membership'>, 'deputy'>,
+): Promise<Context> => {
+  const files = args.deputy.map((file) => resolve(context.cwd, file));
   if (files.length === 0) return context;
   const cluster = readClusterFiles(findCluster(context).dir);
   const system = await recoverSystemKey(files, cluster.config, (file) => askPassphrase(context, basename(file)));
@@ -34,18 +38,18 @@ export const withDeputies = async (context: Context, args: Arguments): Promise<C
 /** Valid deputy names. They are restricted because they are also used as file names. */
 const deputyNamePattern = /^[\p{L}\p{N}][\p{L}\p{N}._-]{0,63}$/u;
 
-export const run = async (baseContext: Context, args: Arguments): Promise<undefined> => {
+export const run = async (baseContext: Context, args: Arguments<'deputies'>): Promise<undefined> => {
   const context = await withDeputies(baseContext, args);
   const { clock, cwd, output, random } = context;
-  const names = args.list('names');
-  const invalid = names.find((name, at) => !deputyNamePattern.test(name) || names.indexOf(name) < at);
-  if (invalid !== undefined)
-    throw new UsageError(`expected distinct names made of letters, digits, dots and -, got '${invalid}'`);
-  const needed = args.number('needed') ?? thresholdDefault;
+  const { names } = args;
+  const invalidName = names.find((name, index) => !deputyNamePattern.test(name) || names.indexOf(name) < index);
+  if (invalidName !== undefined)
+    throw new UsageError(`expected distinct names made of letters, digits, dots and -, got '${invalidName}'`);
+  const { needed } = args;
   if (names.length < needed) throw new UsageError(`expected at least ${needed} deputies, got ${names.length}`);
   const files = names.map((name) => resolve(cwd, `${name}.deputy`));
-  const existing = files.find((file) => existsSync(file));
-  if (existing !== undefined) throw new UsageError(`${existing} already exists; nothing was written`);
+  const existingFile = files.find((file) => existsSync(file));
+  if (existingFile !== undefined) throw new UsageError(`${existingFile} already exists; nothing was written`);
   const cluster = readClusterFiles(findCluster(context).dir);
   const system = loadSystemKey({ ...cluster, system: context.system });
   const passphrases = [];
@@ -65,20 +69,19 @@ export const run = async (baseContext: Context, args: Arguments): Promise<undefi
   return undefined;
 };
 
-const thresholdDefault = 2;
-
 /** Writes all files or none. */
 const writeAllOrNone = (files: readonly string[], texts: readonly string[]): void => {
-  const written: string[] = [];
+  const writtenFiles: string[] = [];
   try {
-    for (const [at, file] of files.entries()) {
-      writeFileSync(file, texts[at] ?? '', { mode: 0o600, flag: 'wx', flush: true });
-      written.push(file);
+    for (const [index, file] of files.entries()) {
+      writeFileSync(file, texts[index] ?? '', { mode: 0o600, flag: 'wx', flush: true });
+      writtenFiles.push(file);
     }
   } catch (error) {
     // The last file may be incomplete, so it is removed too, unless another process created it.
-    const last = systemCodeOf(error) === 'EEXIST' ? [] : files.slice(written.length, written.length + 1);
-    for (const file of [...written, ...last]) rmSync(file, { force: true });
+    const partialFiles =
+      systemCodeOf(error) === 'EEXIST' ? [] : files.slice(writtenFiles.length, writtenFiles.length + 1);
+    for (const file of [...writtenFiles, ...partialFiles]) rmSync(file, { force: true });
     throw error;
   }
 };
