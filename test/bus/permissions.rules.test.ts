@@ -36,7 +36,7 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
   [['host'], ['health.counters']],
   [
     ['validator', 'device'],
-    ['membership.offer', 'presence.ping', 'health.get', 'keys.derive', 'keys.get', 'mat.issue', 'app.*'],
+    ['membership.offer', 'presence.ping', 'health.get', 'keys.derive', 'keys.get', 'mat.issue'],
   ],
   [
     ['host', 'operator', 'viewer'],
@@ -149,7 +149,8 @@ describe.each(roles)('the role %s', (role) => {
     const requests = policy
       .flatMap(([callers, methods]) => (callers.includes(role) ? methods : []))
       .map((method) => `ask.*.me.${method}`);
-    expect(actual.publish.toSorted()).toEqual([...expected.publish, ...inCluster(...requests)].sort());
+    const applicationMethods = role === 'validator' || role === 'device' ? ['ask.*.me.app.*'] : [];
+    expect(actual.publish.toSorted()).toEqual([...expected.publish, ...applicationMethods, ...inCluster(...requests)].sort());
   });
 
   test('receives only the messages meant for it', () => {
