@@ -1,8 +1,9 @@
 /** An in-memory replacement for the UDP transport, for tests and simulations. */
+
+import type { Clock } from '../timing/clock.ts';
 import type { Unsubscribe } from './bus.ts';
 import type { Link } from './memory.ts';
 import type { Air } from './udp.ts';
-import type { Clock } from '../timing/clock.ts';
 
 /** The largest IPv4 datagram: 65 535 bytes minus the IP and UDP headers. */
 const datagramMax = 65_507;

@@ -3,9 +3,9 @@
  * it needs no verification, and losing it merely delays the update.
  */
 import type { Topic } from '../protocol/topics.ts';
+import type { Clock } from '../timing/clock.ts';
 import { Timeout } from '../timing/timeout.ts';
 import type { Bus, Unsubscribe } from './bus.ts';
-import type { Clock } from '../timing/clock.ts';
 
 /** The delay between a hint and its poll. It limits the request rate during a burst of hints. */
 const hintDelayMs = 50;

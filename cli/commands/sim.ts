@@ -12,6 +12,7 @@ import type { Arguments } from '../arguments.ts';
 import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { wrappedTableLines } from '../render/table.ts';
+import { resolveActorsModule } from '../sim/actorsModule.ts';
 import { type ChosenRuns, chooseRuns } from '../sim/chooseRuns.ts';
 import { SimulationProgress } from '../sim/progress.ts';
 import {
@@ -24,7 +25,6 @@ import {
   summaryToJson,
 } from '../sim/results.ts';
 import { inlineScreen, type Screen } from '../terminal.ts';
-import { resolveActorsModule } from '../sim/actorsModule.ts';
 
 const drawIntervalMs = 250;
 

@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
+import type { MemoryHub } from '../../bus/memory.ts';
 import type { ServerLogin } from '../../bus/nats/credentials.ts';
 import { checkServers } from '../../bus/nats/servers.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -22,7 +23,6 @@ import { createProgramHub, type ProgramHub } from './programs.ts';
 import { RunStore } from './runStore.ts';
 import { notFoundResponse, serveStaticFile } from './staticFiles.ts';
 import { listWebsocketAddresses, proxyWebSocket, type WebsocketAddress } from './websocketProxy.ts';
-import type { MemoryHub } from '../../bus/memory.ts';
 
 interface ClusterWebUiOptions {
   readonly files: Pick<ClusterFiles, 'dir' | 'config'>;

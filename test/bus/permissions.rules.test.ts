@@ -23,7 +23,8 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
       'membership.status',
       'membership.push',
       'presence.status',
-      'mat.state', 'mat.verify',
+      'mat.state',
+      'mat.verify',
       'delivery.request',
       'delivery.batch',
       'delivery.confirm',
@@ -150,7 +151,9 @@ describe.each(roles)('the role %s', (role) => {
       .flatMap(([callers, methods]) => (callers.includes(role) ? methods : []))
       .map((method) => `ask.*.me.${method}`);
     const applicationMethods = role === 'validator' || role === 'device' ? ['ask.*.me.app.*'] : [];
-    expect(actual.publish.toSorted()).toEqual([...expected.publish, ...applicationMethods, ...inCluster(...requests)].sort());
+    expect(actual.publish.toSorted()).toEqual(
+      [...expected.publish, ...applicationMethods, ...inCluster(...requests)].sort(),
+    );
   });
 
   test('receives only the messages meant for it', () => {

@@ -35,7 +35,8 @@ createActor(machine, {'{'} inspect {'}'}).start();</pre>
       {/if}
       <p>
         If your application uses <code>createSystem</code>, start it with <code>ISOCHRON_INSPECT=1</code>, and then run
-        <code>isochron viz</code> again.
+        <code>isochron viz</code>
+        again.
       </p>
     </section>
   {:else}
