@@ -150,7 +150,7 @@ describe.each(roles)('the role %s', (role) => {
     const requests = policy
       .flatMap(([callers, methods]) => (callers.includes(role) ? methods : []))
       .map((method) => `ask.*.me.${method}`);
-    const applicationMethods = role === 'validator' || role === 'device' ? ['ask.*.me.app.*'] : [];
+    const applicationMethods = role === 'validator' || role === 'device' ? inCluster('ask.*.me.app.*') : [];
     expect(actual.publish.toSorted()).toEqual(
       [...expected.publish, ...applicationMethods, ...inCluster(...requests)].sort(),
     );
