@@ -11,7 +11,6 @@ import { IsochronError } from '../protocol/errors.ts';
 import type { Members } from '../protocol/membership/types.ts';
 import type { Beacon, FeatureConfig } from '../protocol/messages.ts';
 import { keyRetentionEpochs } from '../protocol/parameters.ts';
-import type { AgreementEntropy } from '../protocol/radio/entropy.ts';
 import type { MeasuredWindow } from '../protocol/radio/history.ts';
 import { fact } from '../runtime/core/facts.ts';
 import type { NodeActorWorld } from './world.ts';
@@ -96,14 +95,6 @@ export const udpBeaconFact = fact<UdpBeaconFact>('air.beacon');
 export const featuresFact = fact<Readonly<Record<string, MeasuredWindow>>>('sampler.features', {
   orphaned: () => ({}),
 });
-
-/** Whether the keys depend on a measured channel, the reason if they do not, and the last measured entropy. */
-interface AgreementFact {
-  readonly channel: 'test' | 'sampler';
-  readonly reason: string | null;
-  readonly worth: AgreementEntropy | null;
-}
-export const agreementFact = fact<AgreementFact>('keyRotation.agreement');
 
 /**
  * Whether this validator may have missed a revocation and must reject all tokens. It is true while `gossip` is down.

@@ -125,7 +125,7 @@ const announce = (world: NodeActorWorld, adopted: SignedSnapshot, before: Signed
   for (const name of [...removedNames, ...gossipTargets(world, nonClientNames(snapshot)), 'host'])
     offerTo(world, name, adopted);
   log.info('membership_changed', { seq: snapshot.seq, members: snapshot.members.length, removed: removedNames.length });
-  self.send({ type: 'snapshot.taken', snapshot, isMember: isListed(world, adopted) });
+  self.send({ type: 'snapshot.accepted', snapshot, isMember: isListed(world, adopted) });
 };
 
 /** Checks whether the snapshot lists this node with its current key. */

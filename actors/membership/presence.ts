@@ -115,7 +115,7 @@ const receiveHeartbeat = (world: NodeActorWorld) => {
   const ignore = (reason: string): undefined => world.metrics.count('presence_ignored_total', { reason }) as undefined;
   return (
     bus: BusMessage<'presence.here'>,
-  ): ({ readonly type: 'here.heard' } & PresenceHeartbeatParams) | Refusal | undefined => {
+  ): ({ readonly type: 'heartbeat.received' } & PresenceHeartbeatParams) | Refusal | undefined => {
     const members = world.facts.get(membersFact);
     const sender = members?.byName(bus.from);
     if (!members?.byName(world.identity.name)) return ignore('no_membership');
@@ -127,7 +127,7 @@ const receiveHeartbeat = (world: NodeActorWorld) => {
     if (Math.abs(timestampMs - clusterNow(world)) > clockToleranceMs) return refuse('not_fresh');
     if (count <= peers.countOf(sender.name)) return refuse('replayed');
     const names = missing.flatMap((mac) => members.byMac(mac)?.name ?? []);
-    return { type: 'here.heard', from: sender.name, count, lateMs, missing: names };
+    return { type: 'heartbeat.received', from: sender.name, count, lateMs, missing: names };
   };
 };
 

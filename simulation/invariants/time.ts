@@ -21,7 +21,7 @@ interface SentBeacon {
 /** The beacon that a node accepted, and its resulting clock. `baseMs` is cluster time minus monotonic time. */
 interface AcceptedBeacon {
   readonly beacon: Beacon;
-  readonly head: string;
+  readonly leader: string;
   readonly baseMs: number;
   /** The node's measurements of the current leader's clock. */
   readonly samples: readonly unknown[] | null;
@@ -53,7 +53,7 @@ export const acceptedBeacons: Invariant = {
      * fresh.
      */
     const windowMs = (type: string): number =>
-      freshnessWindows * beaconFreshnessMs + (type === 'time.answered' ? beaconTimeoutMs : 0);
+      freshnessWindows * beaconFreshnessMs + (type === 'timeReply.received' ? beaconTimeoutMs : 0);
     /**
      * A new leader's time may differ from its predecessor's. Until the receiver has measured it, freshness can be
      * checked only against the receiver's own clock.
@@ -67,7 +67,7 @@ export const acceptedBeacons: Invariant = {
       (beacon.term > before.term || samples?.length === 0) &&
       Math.abs((cluster.clockOf(node)?.elapsed() ?? 0) + baseMs - beacon.timestampMs) <= beaconFreshnessMs;
     const checkAccepted = (node: string, accepted: AcceptedBeacon, type: string): void => {
-      const { beacon, head: leader } = accepted;
+      const { beacon, leader } = accepted;
       const origin = sent.get(beaconKey(beacon));
       const before = last.get(node);
       last.set(node, beacon);
@@ -94,14 +94,11 @@ export const acceptedBeacons: Invariant = {
       },
       handled: ({ node, actor, event, context }) => {
         if (actor !== 'epoch') return;
-        const {
-          beacon,
-          head: leader,
-          baseMs,
-          samples,
-        } = context as { readonly [K in keyof AcceptedBeacon]: AcceptedBeacon[K] | null };
+        const { beacon, leader, baseMs, samples } = context as {
+          readonly [K in keyof AcceptedBeacon]: AcceptedBeacon[K] | null;
+        };
         if (beacon === null || leader === null || baseMs === null || beacon === last.get(node)) return;
-        checkAccepted(node, { beacon, head: leader, baseMs, samples }, event.type);
+        checkAccepted(node, { beacon, leader, baseMs, samples }, event.type);
       },
     };
   },
@@ -222,7 +219,7 @@ export const soonResynchronized: Invariant = {
         receivedAtMs.delete(to);
       },
       handled: ({ node, actor, event }) => {
-        if (actor !== 'epoch' || event.type !== 'beacon.heard' || traitors.size > 0) return;
+        if (actor !== 'epoch' || event.type !== 'beacon.unconfirmed' || traitors.size > 0) return;
         if (receivedAtMs.has(node) || !isResyncing(node)) return;
         const sinceMs = nowMs();
         receivedAtMs.set(node, sinceMs);
@@ -250,7 +247,7 @@ export const refusedReplays: Invariant = {
         if (type === 'started') accepted.set(node, new Map());
       },
       handled: ({ node, actor, event }) => {
-        if (actor !== 'epoch' || event.type !== 'time.requested') return;
+        if (actor !== 'epoch' || event.type !== 'timeRequest.received') return;
         const { from, nonce } = event as TimeRequestEvent;
         const own = accepted.get(node);
         const key = `${from} ${toHex(nonce)}`;

@@ -185,7 +185,7 @@ const stepLine = ({ atMs, event, snapshot }: PastStep, withPayload: boolean): st
 };
 
 /**
- * Explains the `channel`, `reason` and `worth` fields of `keyRotation`, whose normal values could be mistaken for
+ * Explains the `channel`, `reason` and `entropy` fields of `keyRotation`, whose normal values could be mistaken for
  * faults.
  */
 const keySourceLines = (context: unknown): readonly string[] => {
@@ -194,11 +194,7 @@ const keySourceLines = (context: unknown): readonly string[] => {
     context.reason === 'NO_WINDOW'
       ? 'No radio measurements are available (NO_WINDOW), which is normal for a node without a radio.'
       : 'The reason field says why the radio measurements were not used; see docs/hardware.md.';
-  return [
-    '',
-    "Keys are derived from the link secret only (channel: 'test'), so no entropy is estimated (worth).",
-    cause,
-  ];
+  return ['', "Keys are derived from the link secret only (channel: 'test'), so no entropy is estimated.", cause];
 };
 
 const heading = (text: string, paint: Paint): string => `\n${paint('bold', text)}`;

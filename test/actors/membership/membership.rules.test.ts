@@ -13,7 +13,7 @@ const removal = nextMembership(withRevokedMember(firstSnapshot, 'device-1'));
 test('a removed node learns of its removal, and does not rejoin after a restart', async () => {
   const node = new TestNode('device-1');
   await node.load(membership).request('operator', 'membership.push', { envelope: removal });
-  expect(node.events).toMatchObject([{ type: 'snapshot.taken', isMember: false }]);
+  expect(node.events).toMatchObject([{ type: 'snapshot.accepted', isMember: false }]);
   await expect(node.restart().load(membership).effects.verifySnapshot(undefined, signal)).rejects.toMatchObject({
     code: 'MEMBERSHIP_UNKNOWN_MEMBER',
   });

@@ -19,8 +19,8 @@ const receive = (node: TestNode, count: number, offsetMs = 0, signer = 'device-1
 
 test.each([
   [-300_001, 'not_fresh'],
-  [-300_000, 'here.heard'],
-  [300_000, 'here.heard'],
+  [-300_000, 'heartbeat.received'],
+  [300_000, 'heartbeat.received'],
   [300_001, 'not_fresh'],
 ])('a heartbeat dated %i ms from now results in %s', (offsetMs, result) => {
   expect(receive(new TestNode(), 1, offsetMs)).toBe(result);
@@ -37,5 +37,5 @@ test('a heartbeat cannot be replayed, even after a restart', () => {
   effects.recordHeartbeat({ from: 'device-1', count: 5, lateMs: 0, missing: [] });
   peerTable.of(node.world).save(node.store, 0);
   for (const receiver of [node, node.restart()])
-    expect([4, 5, 6].map((count) => receive(receiver, count))).toEqual(['replayed', 'replayed', 'here.heard']);
+    expect([4, 5, 6].map((count) => receive(receiver, count))).toEqual(['replayed', 'replayed', 'heartbeat.received']);
 });

@@ -216,7 +216,7 @@ describe('send', () => {
   });
 
   it('rejects a non-operable event with exit 7, and lists the operable ones', async () => {
-    const { code, stderr } = await cli.call('send', 'validator-1/election', 'peer.answered');
+    const { code, stderr } = await cli.call('send', 'validator-1/election', 'candidacy.answered');
     expect(code).toBe(7);
     expect(stderr).toContain('operator.stepDown');
   });

@@ -26,7 +26,7 @@ test('a machine from a file is drawn without anything that the file prints', { t
 });
 
 test('a built-in statechart is exported as a Mermaid diagram or as its definition', async () => {
-  expect(await exported({ what: 'beacon', mermaid: true })).toContain('standby --> broadcasting : head.won');
+  expect(await exported({ what: 'beacon', mermaid: true })).toContain('standby --> broadcasting : leadership.won');
   expect(JSON.parse(await exported({ what: 'beacon' }, true))).toMatchObject({
     name: 'beacon',
     definition: { initial: 'standby' },
