@@ -17,7 +17,7 @@ export interface UdpTiming {
 
 /** A beacon with a valid signature, and its arrival time on the monotonic clock. */
 export interface ReceivedBeacon {
-  readonly head: string;
+  readonly leader: string;
   readonly beacon: Beacon;
   readonly atMs: number;
 }
@@ -26,13 +26,13 @@ export type UdpContext = {
   readonly timing: UdpTiming;
   readonly last: ReceivedBeacon | null;
   /** Clock offset (cluster time − monotonic time) implied by each beacon of the series, ignoring delay. Newest last. */
-  readonly basesMs: readonly number[];
+  readonly clockOffsetsMs: readonly number[];
 };
 
 export type UdpEvent =
   /** This node is the leader and has broadcast this beacon. */
-  | { readonly type: 'beacon.own'; readonly beacon: Beacon }
-  | { readonly type: 'beacon.caught'; readonly caught: ReceivedBeacon };
+  | { readonly type: 'beacon.sent'; readonly beacon: Beacon }
+  | { readonly type: 'beacon.received'; readonly received: ReceivedBeacon };
 
 /**
  * Number of beacons used to estimate the clock. With fewer, one late beacon would skew the estimate. With more, clock
@@ -54,13 +54,13 @@ const isNewerBeacon = ({ last }: UdpContext, { beacon }: ReceivedBeacon): boolea
   (beacon.term === last.beacon.term && beacon.beaconSeq > last.beacon.beaconSeq);
 
 /** Checks that the beacon arrived about one interval or more after the previous one, matching their timestamps. */
-const matchesTiming = ({ last, timing }: UdpContext, caught: ReceivedBeacon): boolean => {
-  if (last === null || last.beacon.term !== caught.beacon.term) return false;
+const matchesTiming = ({ last, timing }: UdpContext, received: ReceivedBeacon): boolean => {
+  if (last === null || last.beacon.term !== received.beacon.term) return false;
   const jitterMs = timing.beaconIntervalMs * jitterTolerance;
-  const timestampGapMs = caught.beacon.timestampMs - last.beacon.timestampMs;
+  const timestampGapMs = received.beacon.timestampMs - last.beacon.timestampMs;
   return (
     timestampGapMs >= timing.beaconIntervalMs - jitterMs &&
-    Math.abs(clockOffsetOf(caught) - clockOffsetOf(last)) <= jitterMs
+    Math.abs(clockOffsetOf(received) - clockOffsetOf(last)) <= jitterMs
   );
 };
 
@@ -69,13 +69,13 @@ const matchesTiming = ({ last, timing }: UdpContext, caught: ReceivedBeacon): bo
  * have in common, only the spread between their delays.
  */
 export const estimateClockOffset = ({
-  basesMs,
+  clockOffsetsMs,
 }: UdpContext): { readonly baseMs: number; readonly spreadMs: number } => {
-  const baseMs = Math.max(...basesMs);
-  return { baseMs, spreadMs: baseMs - Math.min(...basesMs) };
+  const baseMs = Math.max(...clockOffsetsMs);
+  return { baseMs, spreadMs: baseMs - Math.min(...clockOffsetsMs) };
 };
 
-const receivedBeaconOf = (event: UdpEvent): ReceivedBeacon => narrowEvent(event, 'beacon.caught').caught;
+const receivedBeaconOf = (event: UdpEvent): ReceivedBeacon => narrowEvent(event, 'beacon.received').received;
 
 const udpSetup = setup({
   types: {
@@ -89,13 +89,13 @@ const udpSetup = setup({
     sendDatagram: action<{ readonly beacon: Beacon }>(),
     startSeries: assign(({ event }) => ({
       last: receivedBeaconOf(event),
-      basesMs: [clockOffsetOf(receivedBeaconOf(event))],
+      clockOffsetsMs: [clockOffsetOf(receivedBeaconOf(event))],
     })),
     continueSeries: assign(({ context, event }) => ({
       last: receivedBeaconOf(event),
-      basesMs: [...context.basesMs, clockOffsetOf(receivedBeaconOf(event))].slice(-clockOffsetsMax),
+      clockOffsetsMs: [...context.clockOffsetsMs, clockOffsetOf(receivedBeaconOf(event))].slice(-clockOffsetsMax),
     })),
-    clearSeries: assign({ last: null, basesMs: [] }),
+    clearSeries: assign({ last: null, clockOffsetsMs: [] }),
   },
   guards: {
     matchesTiming: ({ context, event }) =>
@@ -107,23 +107,23 @@ const udpSetup = setup({
 
 export const airMachine = udpSetup.createMachine({
   id: 'air',
-  context: ({ input }) => ({ timing: input, last: null, basesMs: [] }),
+  context: ({ input }) => ({ timing: input, last: null, clockOffsetsMs: [] }),
   invoke: { id: 'receiver', src: 'receiveDatagrams' },
   on: {
-    'beacon.own': { actions: { type: 'sendDatagram', params: ({ event }) => ({ beacon: event.beacon }) } },
+    'beacon.sent': { actions: { type: 'sendDatagram', params: ({ event }) => ({ beacon: event.beacon }) } },
   },
   initial: 'noSignal',
   states: {
     noSignal: {
       description: 'No beacon datagram has arrived within beaconTimeout.',
       entry: 'clearSeries',
-      on: { 'beacon.caught': { target: 'unverified', actions: 'startSeries' } },
+      on: { 'beacon.received': { target: 'unverified', actions: 'startSeries' } },
     },
     unverified: {
       description: 'A beacon has arrived, but it could be a replay.',
       after: { beaconTimeout: 'noSignal' },
       on: {
-        'beacon.caught': [
+        'beacon.received': [
           { guard: 'matchesTiming', target: 'verified', actions: 'continueSeries' },
           { guard: 'isNewerBeacon', target: 'unverified', reenter: true, actions: 'startSeries' },
         ],
@@ -134,7 +134,7 @@ export const airMachine = udpSetup.createMachine({
       tags: 'verified',
       after: { beaconTimeout: 'noSignal' },
       on: {
-        'beacon.caught': [
+        'beacon.received': [
           { guard: 'matchesTiming', target: 'verified', reenter: true, actions: 'continueSeries' },
           { guard: 'isNewerBeacon', target: 'unverified', actions: 'startSeries' },
         ],

@@ -12,8 +12,8 @@ export type BeaconContext = {
   readonly configVersion: number;
 };
 export type BeaconEvent =
-  | { readonly type: 'head.won'; readonly term: number }
-  | { readonly type: 'head.lost' }
+  | { readonly type: 'leadership.won'; readonly term: number }
+  | { readonly type: 'leadership.lost' }
   | { readonly type: 'beacon.sent'; readonly beacon: Beacon }
   /** The feature configuration was rotated for this epoch. The next beacon carries the new one. */
   | { readonly type: 'config.rotated'; readonly version: number };
@@ -27,14 +27,14 @@ const beacon = setup({
   },
   actors: { broadcastBeacons: activity<BroadcastInput>() },
   actions: {
-    adoptTerm: assign(({ event }) => ({ term: narrowEvent(event, 'head.won').term, sent: 0 })),
+    adoptTerm: assign(({ event }) => ({ term: narrowEvent(event, 'leadership.won').term, sent: 0 })),
     countBeacon: assign(({ context, event }) => ({
       sent: context.sent + 1,
       last: narrowEvent(event, 'beacon.sent').beacon,
     })),
     recordConfigVersion: assign(({ event }) => ({ configVersion: narrowEvent(event, 'config.rotated').version })),
   },
-  guards: { isDifferentTerm: ({ context, event }) => narrowEvent(event, 'head.won').term !== context.term },
+  guards: { isDifferentTerm: ({ context, event }) => narrowEvent(event, 'leadership.won').term !== context.term },
 });
 
 export const beaconMachine = beacon.createMachine({
@@ -44,7 +44,7 @@ export const beaconMachine = beacon.createMachine({
   states: {
     standby: {
       description: 'This node is not the leader, so it sends no beacons.',
-      on: { 'head.won': { target: 'broadcasting', actions: 'adoptTerm' } },
+      on: { 'leadership.won': { target: 'broadcasting', actions: 'adoptTerm' } },
     },
     broadcasting: {
       description:
@@ -54,8 +54,8 @@ export const beaconMachine = beacon.createMachine({
       on: {
         'beacon.sent': { actions: 'countBeacon' },
         'config.rotated': { actions: 'recordConfigVersion' },
-        'head.lost': 'standby',
-        'head.won': { guard: 'isDifferentTerm', target: 'broadcasting', reenter: true, actions: 'adoptTerm' },
+        'leadership.lost': 'standby',
+        'leadership.won': { guard: 'isDifferentTerm', target: 'broadcasting', reenter: true, actions: 'adoptTerm' },
       },
     },
   },

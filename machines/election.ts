@@ -1,5 +1,5 @@
 /**
- * Statechart of leader election: the bully algorithm with fencing terms. Event and field names call the leader `head`.
+ * Statechart of leader election: the bully algorithm with fencing terms. Event and field names call the leader `leader`.
  *
  * Terms. A term is round · 256 + rank. A validator persists a term before it sends any message that uses it, so two
  * validators never claim the same term, even during a network partition. In every state, a validator that receives a
@@ -49,12 +49,12 @@ export type ElectionInput = {
 export type Leader = { readonly name: string; readonly term: number };
 export type ElectionContext = ElectionInput & {
   /** Validators that may have a higher priority. They get a chance to reply before this validator claims a term. */
-  readonly rivals: readonly string[];
-  readonly head: Leader | null;
+  readonly higherPriorityPeers: readonly string[];
+  readonly leader: Leader | null;
   /** Monotonic time of the last message from the leader. */
-  readonly heardAtMs: number;
+  readonly leaderSeenAtMs: number;
   /** Whether this incarnation has ever known a leader. A restarted validator must not start an election immediately. */
-  readonly hadHead: boolean;
+  readonly hadLeader: boolean;
   readonly synchronized: boolean;
   /** How many times this validator has recently lost leadership without a handover. */
   readonly flaps: number;
@@ -63,29 +63,34 @@ export type ElectionContext = ElectionInput & {
 /** The combined replies of the other validators to a poll. */
 export type PollResult = {
   /** Some validator has recently received a heartbeat from a leader whose term is at least this validator's term. */
-  readonly headAlive: boolean;
+  readonly isLeaderAlive: boolean;
   /** Every other validator replied, and none has known a leader since it started. */
-  readonly nobodyHadHead: boolean;
+  readonly isColdStart: boolean;
   /** The cluster has other validators, but no member replied. */
-  readonly isAlone: boolean;
+  readonly isIsolated: boolean;
   /** The highest plausible term that any member reported. A returning validator must not claim an older term. */
   readonly term: number;
 };
 
 export type ElectionEvent =
-  | { readonly type: 'membership.known'; readonly rivals: readonly string[] }
-  | { readonly type: 'epoch.synchronized'; readonly synchronized: boolean }
-  /** A message from the leader. `announced` is true for the announcement of a new leader, and false for a heartbeat. */
+  | { readonly type: 'membership.updated'; readonly higherPriorityPeers: readonly string[] }
+  | { readonly type: 'clock.updated'; readonly synchronized: boolean }
+  /** A message from the leader. `isAnnouncement` is true for the announcement of a new leader, and false for a heartbeat. */
   | {
-      readonly type: 'head.heard';
+      readonly type: 'leader.seen';
       readonly name: string;
       readonly term: number;
       readonly atMs: number;
-      readonly announced: boolean;
+      readonly isAnnouncement: boolean;
     }
-  | { readonly type: 'rival.heard'; readonly name: string; readonly term: number }
-  | { readonly type: 'peer.stands'; readonly name: string; readonly term: number; readonly stronger: boolean }
-  | { readonly type: 'peer.answered'; readonly name: string; readonly term: number }
+  | { readonly type: 'staleLeader.seen'; readonly name: string; readonly term: number }
+  | {
+      readonly type: 'candidacy.received';
+      readonly name: string;
+      readonly term: number;
+      readonly hasHigherPriority: boolean;
+    }
+  | { readonly type: 'candidacy.answered'; readonly name: string; readonly term: number }
   /** Some members have seen this term, so they will not follow a leader with an older one. */
   | { readonly type: 'term.seen'; readonly term: number }
   /** This follower's epoch is ahead of the leader's, and the cluster time may be stepped forward to it. */
@@ -94,7 +99,7 @@ export type ElectionEvent =
 
 export type TermParams = { readonly term: number };
 export type PeerParams = { readonly name: string; readonly term: number };
-export type ElectionParams = { readonly term: number; readonly rivals: readonly string[] };
+export type ElectionParams = { readonly term: number; readonly higherPriorityPeers: readonly string[] };
 
 /** Jitter lengthens the hold-down by up to this fraction. */
 const holdDownJitter = 0.25;
@@ -114,7 +119,7 @@ const pollOf = ({ event }: { event: { readonly output: PollResult } }): PollResu
 const currentTerm = ({ context }: { context: ElectionContext }): TermParams => ({ term: context.term });
 const candidacyOf = ({ context }: { context: ElectionContext }): ElectionParams => ({
   term: nextTerm(context),
-  rivals: context.rivals,
+  higherPriorityPeers: context.higherPriorityPeers,
 });
 
 const election = setup({
@@ -142,46 +147,48 @@ const election = setup({
     replyToCandidate: action<PeerParams>(),
     countSplitBrain: action<PeerParams>(),
 
-    updatePeers: assign(({ event }) => ({ rivals: narrowEvent(event, 'membership.known').rivals })),
+    updatePeers: assign(({ event }) => ({
+      higherPriorityPeers: narrowEvent(event, 'membership.updated').higherPriorityPeers,
+    })),
     updateClockStatus: assign(({ event }) => ({
-      synchronized: narrowEvent(event, 'epoch.synchronized').synchronized,
+      synchronized: narrowEvent(event, 'clock.updated').synchronized,
     })),
     followLeader: assign(({ event }) => {
-      const { name, term, atMs: heardAtMs } = narrowEvent(event, 'head.heard');
-      return { head: { name, term }, term, heardAtMs, hadHead: true };
+      const { name, term, atMs: leaderSeenAtMs } = narrowEvent(event, 'leader.seen');
+      return { leader: { name, term }, term, leaderSeenAtMs, hadLeader: true };
     }),
     updateTerm: assign(({ context }, { term }: TermParams) => ({ term: Math.max(context.term, term) })),
-    clearLeader: assign({ head: null }),
+    clearLeader: assign({ leader: null }),
     /** Counts a loss of leadership as a flap, unless a higher-priority validator announced a deliberate takeover. */
-    countFlap: assign(({ context: { flaps, rivals }, event }) => {
-      const { name, announced } = narrowEvent(event, 'head.heard');
-      return { flaps: announced && rivals.includes(name) ? flaps : Math.min(flaps + 1, flapsMax) };
+    countFlap: assign(({ context: { flaps, higherPriorityPeers }, event }) => {
+      const { name, isAnnouncement } = narrowEvent(event, 'leader.seen');
+      return { flaps: isAnnouncement && higherPriorityPeers.includes(name) ? flaps : Math.min(flaps + 1, flapsMax) };
     }),
     resetFlaps: assign({ flaps: 0 }),
     /** After a failed claim, this validator must not report itself as the leader. Any other known leader is kept. */
-    clearOwnLeadership: assign(({ context: { head, self } }) => ({ head: head?.name === self ? null : head })),
+    clearOwnLeadership: assign(({ context: { leader, self } }) => ({ leader: leader?.name === self ? null : leader })),
     claimTerm: assign(({ context }) => {
       const term = nextTerm(context);
-      return { term, head: { name: context.self, term }, hadHead: true };
+      return { term, leader: { name: context.self, term }, hadLeader: true };
     }),
   },
   guards: {
     isNewerLeader: ({ context, event }) => {
-      const { term } = narrowEvent(event, 'head.heard');
-      return term > context.term || (term === context.term && context.head === null);
+      const { term } = narrowEvent(event, 'leader.seen');
+      return term > context.term || (term === context.term && context.leader === null);
     },
     /**
      * Checks whether the message has the current term. That never happens in `leading`, because a term encodes the rank
      * of its owner.
      */
-    isCurrentLeader: ({ context, event }) => narrowEvent(event, 'head.heard').term === context.term,
+    isCurrentLeader: ({ context, event }) => narrowEvent(event, 'leader.seen').term === context.term,
     /**
      * Checks for an orderly handover, in which the new leader announces itself. If a heartbeat arrives first instead,
      * both validators were leading at the same time.
      */
     isHandOver: ({ context, event }) => {
-      const { term, announced } = narrowEvent(event, 'head.heard');
-      return announced && term > context.term;
+      const { term, isAnnouncement } = narrowEvent(event, 'leader.seen');
+      return isAnnouncement && term > context.term;
     },
     isLaterTerm: ({ context, event }) => narrowEvent(event, 'term.seen').term > context.term,
     /**
@@ -189,17 +196,17 @@ const election = setup({
      * leader.
      */
     isCandidateAhead: ({ context, event }) => {
-      const { term, stronger } = narrowEvent(event, 'peer.stands');
-      return !stronger && roundOf(term) > roundOf(context.term) + 1;
+      const { term, hasHigherPriority } = narrowEvent(event, 'candidacy.received');
+      return !hasHigherPriority && roundOf(term) > roundOf(context.term) + 1;
     },
-    isLowerPriority: ({ event }) => !narrowEvent(event, 'peer.stands').stronger,
-    hasHighestPriority: ({ context }) => context.rivals.length === 0,
+    isLowerPriority: ({ event }) => !narrowEvent(event, 'candidacy.received').hasHigherPriority,
+    hasHighestPriority: ({ context }) => context.higherPriorityPeers.length === 0,
     mayTakeOver: ({ context }) =>
-      context.synchronized && context.head !== null && !context.rivals.includes(context.head.name),
-    isLeaderAlive: (_, { headAlive }: PollResult) => headAlive,
-    hasReachedMember: (_, { isAlone }: PollResult) => !isAlone,
-    isFlappingAndIsolated: ({ context }, { isAlone }: PollResult) => isAlone && context.flaps > 0,
-    isColdStart: (_, { nobodyHadHead }: PollResult) => nobodyHadHead,
+      context.synchronized && context.leader !== null && !context.higherPriorityPeers.includes(context.leader.name),
+    isLeaderAlive: (_, { isLeaderAlive }: PollResult) => isLeaderAlive,
+    hasReachedMember: (_, { isIsolated }: PollResult) => !isIsolated,
+    isFlappingAndIsolated: ({ context }, { isIsolated }: PollResult) => isIsolated && context.flaps > 0,
+    isColdStart: (_, { isColdStart }: PollResult) => isColdStart,
   },
   delays: {
     discoveryTimeout: ({ context }) => 2 * context.timing.electionTimeoutMs,
@@ -252,36 +259,36 @@ export const electionMachine = election.createMachine({
   id: 'election',
   context: ({ input }) => ({
     ...input,
-    rivals: [],
-    head: null,
-    heardAtMs: 0,
-    hadHead: false,
+    higherPriorityPeers: [],
+    leader: null,
+    leaderSeenAtMs: 0,
+    hadLeader: false,
     synchronized: false,
     flaps: 0,
   }),
   initial: 'unconfigured',
   on: {
-    'membership.known': { actions: 'updatePeers' },
-    'epoch.synchronized': { actions: 'updateClockStatus' },
-    'head.heard': [
+    'membership.updated': { actions: 'updatePeers' },
+    'clock.updated': { actions: 'updateClockStatus' },
+    'leader.seen': [
       { guard: 'isNewerLeader', target: '.following', actions: followLeader },
       { guard: 'isCurrentLeader', target: '.following', actions: 'followLeader' },
     ],
-    'peer.stands': { guard: 'isLowerPriority', actions: replyToCandidate },
+    'candidacy.received': { guard: 'isLowerPriority', actions: replyToCandidate },
   },
   states: {
     unconfigured: {
       description: 'Waits for a membership that lists the validators.',
       on: {
-        'membership.known': { target: 'starting', actions: 'updatePeers' },
-        'peer.stands': {},
+        'membership.updated': { target: 'starting', actions: 'updatePeers' },
+        'candidacy.received': {},
       },
     },
     starting: {
       description: 'Looks for an existing leader. Starts an election immediately only on a cold start of the cluster.',
       tags: 'seeking',
       after: { discoveryTimeout: 'checking' },
-      on: { 'peer.stands': {} },
+      on: { 'candidacy.received': {} },
       ...pollUntil('isColdStart', '#election.electing'),
     },
     following: {
@@ -296,7 +303,7 @@ export const electionMachine = election.createMachine({
             monitoring: {
               after: { electionTimeout: '#election.checking' },
               on: {
-                'head.heard': {
+                'leader.seen': {
                   guard: 'isCurrentLeader',
                   target: 'monitoring',
                   reenter: true,
@@ -365,8 +372,8 @@ export const electionMachine = election.createMachine({
       always: { guard: 'hasHighestPriority', target: 'claiming' },
       after: { answerTimeout: 'claiming' },
       on: {
-        'peer.answered': 'waiting',
-        'head.heard': [{ guard: 'isNewerLeader', target: 'following', actions: followLeader }, {}],
+        'candidacy.answered': 'waiting',
+        'leader.seen': [{ guard: 'isNewerLeader', target: 'following', actions: followLeader }, {}],
       },
     },
     waiting: {
@@ -385,13 +392,13 @@ export const electionMachine = election.createMachine({
         onError: { target: 'abstaining', actions: 'clearOwnLeadership' },
       },
       // As in `electing`, heartbeats from the leader that is being replaced are ignored.
-      on: { 'head.heard': [{ guard: 'isNewerLeader', target: 'following', actions: followLeader }, {}] },
+      on: { 'leader.seen': [{ guard: 'isNewerLeader', target: 'following', actions: followLeader }, {}] },
     },
     abstaining: {
       description: 'Cannot persist a term, so it must not lead. Follows any other leader, and retries later.',
       tags: 'seeking',
       after: { electionTimeout: 'starting' },
-      on: { 'peer.stands': {} },
+      on: { 'candidacy.received': {} },
     },
     leading: {
       description: 'Leads the cluster. Beacons are broadcast only in this state.',
@@ -403,7 +410,7 @@ export const electionMachine = election.createMachine({
       ],
       after: { stablePeriod: { actions: 'resetFlaps' } },
       on: {
-        'head.heard': [
+        'leader.seen': [
           { guard: 'isHandOver', target: 'following', actions: ['countFlap', ...followLeader] },
           {
             guard: 'isNewerLeader',
@@ -411,11 +418,11 @@ export const electionMachine = election.createMachine({
             actions: [countSplitBrain, 'countFlap', ...followLeader],
           },
         ],
-        'rival.heard': {
+        'staleLeader.seen': {
           description: 'Announces this term again, so that a leader with an older term steps down.',
           actions: [countSplitBrain, announceLeadership],
         },
-        'peer.stands': [
+        'candidacy.received': [
           {
             guard: 'isCandidateAhead',
             target: 'claiming',

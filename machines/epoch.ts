@@ -38,9 +38,9 @@ export type EpochInput = {
   /**
    * State of the previous incarnation, if it knew the time. It lets the epoch count continue across an actor restart.
    */
-  readonly before: {
-    readonly head: string;
-    readonly aloneSince: number;
+  readonly previous: {
+    readonly leader: string;
+    readonly holdoverStartEpoch: number;
     readonly config?: FeatureConfig | null;
   } | null;
 };
@@ -59,42 +59,42 @@ export type EpochContext = {
   /** Drift of this clock relative to the leader's, in ms per ms. */
   readonly drift: number;
   /** Monotonic time at which `baseMs` was last corrected. */
-  readonly rightAtMs: number;
+  readonly correctedAtMs: number;
   /** The last accepted beacon. */
   readonly beacon: Beacon | null;
   /** The current feature configuration. It comes from the last beacon that carried an intact one. */
   readonly config: FeatureConfig | null;
-  readonly head: string | null;
+  readonly leader: string | null;
   /** The leader whose beacon caused this node to request the time. */
-  readonly heardFrom: string | null;
-  readonly asked: TimeRequest | null;
+  readonly timeSource: string | null;
+  readonly pendingRequest: TimeRequest | null;
   readonly everSynchronized: boolean;
   /** The epoch in which holdover began. It is null while beacons are arriving, and before the first beacon. */
-  readonly aloneSince: number | null;
+  readonly holdoverStartEpoch: number | null;
 };
 
-/** `isConfigSound` is true if the configuration in the beacon is intact. */
-type BeaconParams = { readonly head: string; readonly beacon: Beacon; readonly isConfigSound: boolean };
+/** `isConfigValid` is true if the configuration in the beacon is intact. */
+type BeaconParams = { readonly leader: string; readonly beacon: Beacon; readonly isConfigValid: boolean };
 
 export type EpochEvent =
   /** A valid, newer beacon that contradicts this node's clock, or whose freshness cannot be checked. */
-  | { readonly type: 'beacon.heard'; readonly head: string }
+  | { readonly type: 'beacon.unconfirmed'; readonly leader: string }
   /** A verified, fresh, newer beacon. */
   | ({ readonly type: 'beacon.accepted' } & BeaconParams)
   /** This node is the leader and has broadcast this beacon. */
-  | ({ readonly type: 'beacon.own' } & BeaconParams)
+  | ({ readonly type: 'beacon.sent' } & BeaconParams)
   /** This node has become the leader. */
-  | { readonly type: 'office.taken'; readonly atMs: number }
-  | { readonly type: 'time.asked'; readonly asked: TimeRequest }
-  | ({ readonly type: 'time.answered'; readonly sample: ClockSample } & BeaconParams)
+  | { readonly type: 'leadership.won'; readonly atMs: number }
+  | { readonly type: 'timeRequest.sent'; readonly pendingRequest: TimeRequest }
+  | ({ readonly type: 'timeReply.received'; readonly sample: ClockSample } & BeaconParams)
   /**
    * Two UDP beacons arrived at an interval that matches their timestamps. UDP has no request/reply to prove the time.
    */
-  | ({ readonly type: 'beacon.paired'; readonly sample: ClockSample } & BeaconParams)
-  /** Holdover has lasted too long, so this node must request the time from `head`. */
-  | { readonly type: 'time.sought'; readonly head: string }
+  | ({ readonly type: 'udpBeacon.verified'; readonly sample: ClockSample } & BeaconParams)
+  /** Holdover has lasted too long, so this node must request the time from `leader`. */
+  | { readonly type: 'resync.requested'; readonly leader: string }
   | {
-      readonly type: 'time.requested';
+      readonly type: 'timeRequest.received';
       readonly from: string;
       readonly nonce: Uint8Array;
       readonly timestampMs: number;
@@ -107,14 +107,14 @@ export type EpochEvent =
 
 type RecordParams = { readonly record: EpochRecord };
 type TickInput = { readonly baseMs: number; readonly epoch: number };
-type TimeRequestInput = { readonly head: string | null; readonly epoch: number };
+type TimeRequestInput = { readonly leader: string | null; readonly epoch: number };
 /** `beacon` is the last accepted beacon, which is included as proof of the time. */
 type ReplyParams = {
-  readonly request: Extract<EpochEvent, { readonly type: 'time.requested' }>;
+  readonly request: Extract<EpochEvent, { readonly type: 'timeRequest.received' }>;
   readonly beacon: Beacon | null;
 };
 type ConfigParams = { readonly config: FeatureConfig | null };
-export type FetchInput = { readonly head: string | null; readonly configId: Uint8Array | null };
+export type FetchInput = { readonly leader: string | null; readonly configId: Uint8Array | null };
 
 /** Number of recent measurements from which the clock filter chooses. */
 const samplesMax = 8;
@@ -132,21 +132,30 @@ export const isNewer = (record: EpochRecord, term: number, seq: number): boolean
   term > record.term || (term === record.term && seq > record.seq);
 
 /** Returns the number of epochs spent in holdover, or null if the node is not in holdover. */
-export const holdoverEpochs = ({ record, aloneSince }: EpochContext): number | null =>
-  aloneSince === null ? null : record.epoch - aloneSince;
+export const holdoverEpochs = ({ record, holdoverStartEpoch }: EpochContext): number | null =>
+  holdoverStartEpoch === null ? null : record.epoch - holdoverStartEpoch;
 
-const initialContext = ({ timing, record, baseMs, before }: EpochInput): EpochContext => {
+const initialContext = ({ timing, record, baseMs, previous }: EpochInput): EpochContext => {
   const emptyContext = {
     samples: [],
     skewMs: null,
     drift: 0,
-    rightAtMs: 0,
+    correctedAtMs: 0,
     beacon: null,
-    heardFrom: null,
-    asked: null,
+    timeSource: null,
+    pendingRequest: null,
   };
-  const { head = null, aloneSince = null, config = null } = before ?? {};
-  return { timing, record, baseMs, head, aloneSince, config, everSynchronized: before !== null, ...emptyContext };
+  const { leader = null, holdoverStartEpoch = null, config = null } = previous ?? {};
+  return {
+    timing,
+    record,
+    baseMs,
+    leader,
+    holdoverStartEpoch,
+    config,
+    everSynchronized: previous !== null,
+    ...emptyContext,
+  };
 };
 
 /** The two values that determine when every epoch starts. */
@@ -194,7 +203,7 @@ const estimateDrift = (samples: readonly ClockSample[]): number => {
   return Math.max(-2 * driftMax, Math.min(2 * driftMax, drift));
 };
 
-const beaconEventTypes = ['beacon.accepted', 'beacon.own', 'time.answered', 'beacon.paired'] as const;
+const beaconEventTypes = ['beacon.accepted', 'beacon.sent', 'timeReply.received', 'udpBeacon.verified'] as const;
 
 const epoch = setup({
   types: {
@@ -214,59 +223,66 @@ const epoch = setup({
     replyWithTime: action<ReplyParams>(),
 
     acceptBeacon: assign(({ context, event }) => {
-      const { head, beacon, isConfigSound } = narrowEvent(event, ...beaconEventTypes);
+      const { leader, beacon, isConfigValid } = narrowEvent(event, ...beaconEventTypes);
       return {
-        head,
-        heardFrom: null,
+        leader,
+        timeSource: null,
         beacon,
-        config: isConfigSound ? beacon.featureConfig : context.config,
+        config: isConfigValid ? beacon.featureConfig : context.config,
         everSynchronized: true,
-        aloneSince: null,
+        holdoverStartEpoch: null,
         // Measurements against a previous leader's clock do not apply to the new leader.
         samples: beacon.term > context.record.term ? [] : context.samples,
         record: { epoch: Math.max(context.record.epoch, beacon.epoch), term: beacon.term, seq: beacon.beaconSeq },
       };
     }),
     applyMeasurement: assign(({ context, event }) => {
-      const { sample } = narrowEvent(event, 'time.answered', 'beacon.paired');
+      const { sample } = narrowEvent(event, 'timeReply.received', 'udpBeacon.verified');
       const samples = [...context.samples, sample].slice(-samplesMax);
       const best = bestSample(samples, sample.atMs) ?? sample;
       const baseMs = Math.abs(best.baseMs - context.baseMs) > correctionMinMs ? best.baseMs : context.baseMs;
       const skewMs = context.baseMs - sample.baseMs;
-      return { samples, skewMs, asked: null, baseMs, rightAtMs: best.atMs, drift: estimateDrift(samples) };
+      return { samples, skewMs, pendingRequest: null, baseMs, correctedAtMs: best.atMs, drift: estimateDrift(samples) };
     }),
     /**
      * Moves a new leader's clock forward if it is behind the current epoch. Epochs never decrease, and other nodes
      * reject a beacon whose epoch does not match its timestamp. They then take the time from this leader.
      */
     advanceClockToEpoch: assign(({ context, event }) => {
-      const { atMs } = narrowEvent(event, 'office.taken');
+      const { atMs } = narrowEvent(event, 'leadership.won');
       const minBaseMs = epochStart(context.record.epoch, context.timing) - atMs;
-      return minBaseMs > context.baseMs ? { baseMs: minBaseMs, rightAtMs: atMs, samples: [], asked: null } : {};
+      return minBaseMs > context.baseMs
+        ? { baseMs: minBaseMs, correctedAtMs: atMs, samples: [], pendingRequest: null }
+        : {};
     }),
     advanceEpoch: assign(({ context: { record }, event }) => ({
       record: { ...record, epoch: narrowEvent(event, 'epoch.began').epoch },
     })),
     /** Applies the last known drift, even during holdover. */
-    correctDrift: assign(({ context: { baseMs, drift, rightAtMs }, event }) => {
+    correctDrift: assign(({ context: { baseMs, drift, correctedAtMs }, event }) => {
       const { atMs } = narrowEvent(event, 'epoch.began');
-      return drift === 0 ? {} : { baseMs: baseMs + drift * (atMs - rightAtMs), rightAtMs: atMs };
+      return drift === 0 ? {} : { baseMs: baseMs + drift * (atMs - correctedAtMs), correctedAtMs: atMs };
     }),
-    startHoldover: assign(({ context }) => ({ samples: [], aloneSince: context.aloneSince ?? context.record.epoch })),
+    startHoldover: assign(({ context }) => ({
+      samples: [],
+      holdoverStartEpoch: context.holdoverStartEpoch ?? context.record.epoch,
+    })),
     adoptConfig: assign(({ event }) => ({ config: narrowEvent(event, 'config.fetched').config })),
-    recordRequest: assign(({ event }) => ({ asked: narrowEvent(event, 'time.asked').asked })),
-    clearRequest: assign({ asked: null }),
-    recordLeader: assign(({ event }) => ({ heardFrom: narrowEvent(event, 'beacon.heard', 'time.sought').head })),
+    recordRequest: assign(({ event }) => ({ pendingRequest: narrowEvent(event, 'timeRequest.sent').pendingRequest })),
+    clearRequest: assign({ pendingRequest: null }),
+    recordLeader: assign(({ event }) => ({
+      timeSource: narrowEvent(event, 'beacon.unconfirmed', 'resync.requested').leader,
+    })),
   },
   guards: {
     isNewerBeacon: ({ context, event }) => {
       const { term, beaconSeq } = narrowEvent(event, ...beaconEventTypes).beacon;
       return isNewer(context.record, term, beaconSeq);
     },
-    knowsLeader: ({ context }) => (context.heardFrom ?? context.head) !== null,
+    knowsLeader: ({ context }) => (context.timeSource ?? context.leader) !== null,
     /** The leader that was asked may be dead, so a beacon from a different leader starts a new request. */
     isDifferentLeader: ({ context, event }) =>
-      narrowEvent(event, 'beacon.heard').head !== (context.heardFrom ?? context.head),
+      narrowEvent(event, 'beacon.unconfirmed').leader !== (context.timeSource ?? context.leader),
     isLaterEpoch: ({ context, event }) => narrowEvent(event, 'epoch.began').epoch > context.record.epoch,
     wasSynchronized: ({ context }) => context.everSynchronized,
     /** The leader is using a configuration that this node does not have. */
@@ -282,8 +298,10 @@ const epoch = setup({
      * The first measurements are taken at short intervals, because they are the least accurate. A node in holdover
      * keeps the long interval, since its leader is gone and the next beacon triggers a request anyway.
      */
-    calibrationInterval: ({ context: { samples, aloneSince, timing } }) =>
-      samples.length < samplesAtStart && aloneSince === null ? timing.answerTimeoutMs : timing.calibrationIntervalMs,
+    calibrationInterval: ({ context: { samples, holdoverStartEpoch, timing } }) =>
+      samples.length < samplesAtStart && holdoverStartEpoch === null
+        ? timing.answerTimeoutMs
+        : timing.calibrationIntervalMs,
     refetchInterval: ({ context }) => context.timing.calibrationIntervalMs,
   },
 });
@@ -306,9 +324,9 @@ const acceptBeacon = {
 } as const;
 /** The only events that can synchronise an unsynchronised node. A broadcast beacon on its own could be a replay. */
 const synchronizingTransitions = {
-  'time.answered': acceptBeacon,
-  'beacon.paired': acceptBeacon,
-  'beacon.own': acceptBeacon,
+  'timeReply.received': acceptBeacon,
+  'udpBeacon.verified': acceptBeacon,
+  'beacon.sent': acceptBeacon,
 };
 
 export const epochMachine = epoch.createMachine({
@@ -329,7 +347,7 @@ export const epochMachine = epoch.createMachine({
           tags: 'synchronized',
           after: { beaconTimeout: 'progressing' },
           on: {
-            'time.requested': {
+            'timeRequest.received': {
               actions: {
                 type: 'replyWithTime',
                 params: ({ context, event }) => ({ request: event, beacon: context.beacon }),
@@ -355,8 +373,8 @@ export const epochMachine = epoch.createMachine({
           description: 'The epoch boundaries are not known yet.',
           always: { guard: 'wasSynchronized', target: 'ticking' },
           on: {
-            'time.answered': 'ticking',
-            'office.taken': { actions: 'advanceClockToEpoch' },
+            'timeReply.received': 'ticking',
+            'leadership.won': { actions: 'advanceClockToEpoch' },
           },
         },
         ticking: {
@@ -373,16 +391,16 @@ export const epochMachine = epoch.createMachine({
               reenter: true,
               actions: ['advanceEpoch', 'correctDrift', storeRecord],
             },
-            'time.answered': { target: 'ticking', reenter: true },
-            'beacon.paired': { guard: 'isNewerBeacon', target: 'ticking', reenter: true },
-            'office.taken': { target: 'ticking', reenter: true, actions: 'advanceClockToEpoch' },
+            'timeReply.received': { target: 'ticking', reenter: true },
+            'udpBeacon.verified': { guard: 'isNewerBeacon', target: 'ticking', reenter: true },
+            'leadership.won': { target: 'ticking', reenter: true, actions: 'advanceClockToEpoch' },
           },
         },
       },
     },
     calibration: {
       initial: 'idle',
-      on: { 'beacon.paired': { guard: 'isNewerBeacon', actions: 'applyMeasurement' } },
+      on: { 'udpBeacon.verified': { guard: 'isNewerBeacon', actions: 'applyMeasurement' } },
       states: {
         idle: {
           description: 'Uses the current clock correction until the next calibration.',
@@ -393,8 +411,8 @@ export const epochMachine = epoch.createMachine({
             ],
           },
           on: {
-            'beacon.heard': { target: 'measuring', actions: 'recordLeader' },
-            'time.sought': { target: 'measuring', actions: 'recordLeader' },
+            'beacon.unconfirmed': { target: 'measuring', actions: 'recordLeader' },
+            'resync.requested': { target: 'measuring', actions: 'recordLeader' },
             'operator.calibrate': 'measuring',
           },
         },
@@ -403,14 +421,19 @@ export const epochMachine = epoch.createMachine({
           invoke: {
             id: 'timeRequest',
             src: 'requestTime',
-            input: ({ context }) => ({ head: context.heardFrom ?? context.head, epoch: context.record.epoch }),
+            input: ({ context }) => ({ leader: context.timeSource ?? context.leader, epoch: context.record.epoch }),
           },
           after: { answerTimeout: { target: 'idle', actions: 'clearRequest' } },
           on: {
-            'beacon.heard': { guard: 'isDifferentLeader', target: 'measuring', reenter: true, actions: 'recordLeader' },
-            'time.sought': { actions: 'recordLeader' },
-            'time.asked': { actions: 'recordRequest' },
-            'time.answered': { target: 'idle', actions: 'applyMeasurement' },
+            'beacon.unconfirmed': {
+              guard: 'isDifferentLeader',
+              target: 'measuring',
+              reenter: true,
+              actions: 'recordLeader',
+            },
+            'resync.requested': { actions: 'recordLeader' },
+            'timeRequest.sent': { actions: 'recordRequest' },
+            'timeReply.received': { target: 'idle', actions: 'applyMeasurement' },
           },
         },
       },
@@ -429,7 +452,7 @@ export const epochMachine = epoch.createMachine({
           invoke: {
             id: 'fetcher',
             src: 'fetchConfig',
-            input: ({ context: { head, beacon } }) => ({ head, configId: beacon?.featureConfig.configId ?? null }),
+            input: ({ context: { leader, beacon } }) => ({ leader, configId: beacon?.featureConfig.configId ?? null }),
           },
           after: { refetchInterval: { target: 'fetching', reenter: true } },
           on: {

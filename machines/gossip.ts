@@ -12,9 +12,9 @@ import { narrowEvent } from './assertedEvent.ts';
 
 export type GossipInput = {
   /** A validator that receives nothing from other validators for this long considers itself isolated. */
-  readonly silenceMs: number;
+  readonly peerTimeoutMs: number;
   /** How long a confirmation stays valid (one epoch). */
-  readonly patienceMs: number;
+  readonly confirmationTimeoutMs: number;
 };
 export type GossipContext = GossipInput;
 
@@ -23,16 +23,16 @@ type RevocationComparison = {
   readonly from: string;
   /** The sender's epoch, which determines the revocations that are compared. */
   readonly epoch: number;
-  readonly agrees: boolean;
+  readonly isMatch: boolean;
 };
 export type GossipEvent =
-  | ({ readonly type: 'digest.heard' } & RevocationComparison)
-  | ({ readonly type: 'known.heard' } & RevocationComparison)
-  | { readonly type: 'revocations.heard'; readonly revocations: readonly Revocation[] }
+  | ({ readonly type: 'digest.received' } & RevocationComparison)
+  | ({ readonly type: 'digestReply.received' } & RevocationComparison)
+  | { readonly type: 'revocations.received'; readonly revocations: readonly Revocation[] }
   /** The membership lists no other validator. */
   | { readonly type: 'peers.none' }
-  /** `hasSlept` is true if the machine was suspended, which invalidates an earlier confirmation. */
-  | { readonly type: 'epoch.began'; readonly epoch: number; readonly hasSlept: boolean };
+  /** `wasSuspended` is true if the machine was suspended, which invalidates an earlier confirmation. */
+  | { readonly type: 'epoch.began'; readonly epoch: number; readonly wasSuspended: boolean };
 
 export type DigestReplyParams = { readonly to: string };
 export type EntriesParams = { readonly to: string; readonly epoch: number };
@@ -52,13 +52,13 @@ const gossip = setup({
     pruneRevocations: action<{ readonly epoch: number }>(),
   },
   guards: {
-    digestMatches: ({ event }) => narrowEvent(event, 'digest.heard', 'known.heard').agrees,
-    digestDiffers: ({ event }) => !narrowEvent(event, 'digest.heard', 'known.heard').agrees,
-    wasSuspended: ({ event }) => narrowEvent(event, 'epoch.began').hasSlept,
+    digestMatches: ({ event }) => narrowEvent(event, 'digest.received', 'digestReply.received').isMatch,
+    digestDiffers: ({ event }) => !narrowEvent(event, 'digest.received', 'digestReply.received').isMatch,
+    wasSuspended: ({ event }) => narrowEvent(event, 'epoch.began').wasSuspended,
   },
   delays: {
-    peerTimeout: ({ context }) => context.silenceMs,
-    confirmationTimeout: ({ context }) => context.patienceMs,
+    peerTimeout: ({ context }) => context.peerTimeoutMs,
+    confirmationTimeout: ({ context }) => context.confirmationTimeoutMs,
   },
 });
 
@@ -95,15 +95,19 @@ export const gossipMachine = gossip.createMachine({
           tags: 'heard',
           after: { peerTimeout: 'isolated' },
           on: {
-            'digest.heard': stayReachable,
-            'known.heard': stayReachable,
-            'revocations.heard': stayReachable,
+            'digest.received': stayReachable,
+            'digestReply.received': stayReachable,
+            'revocations.received': stayReachable,
             'peers.none': 'isolated',
           },
         },
         isolated: {
           description: 'No other validator is reachable, so only the local revocations apply.',
-          on: { 'digest.heard': 'reachable', 'known.heard': 'reachable', 'revocations.heard': 'reachable' },
+          on: {
+            'digest.received': 'reachable',
+            'digestReply.received': 'reachable',
+            'revocations.received': 'reachable',
+          },
         },
       },
     },
@@ -112,15 +116,15 @@ export const gossipMachine = gossip.createMachine({
       states: {
         unconfirmed: {
           description: 'Other validators may know of revocations that are missing here.',
-          on: { 'digest.heard': confirmOnMatch, 'known.heard': confirmOnMatch },
+          on: { 'digest.received': confirmOnMatch, 'digestReply.received': confirmOnMatch },
         },
         confirmed: {
           description: 'Revocations matched those of another validator less than an epoch ago.',
           tags: 'confirmed',
           after: { confirmationTimeout: 'unconfirmed' },
           on: {
-            'digest.heard': reconfirmOnMatch,
-            'known.heard': reconfirmOnMatch,
+            'digest.received': reconfirmOnMatch,
+            'digestReply.received': reconfirmOnMatch,
             'epoch.began': unconfirmAfterSuspend,
           },
         },
@@ -138,12 +142,12 @@ export const gossipMachine = gossip.createMachine({
             'Sends a digest of its revocations to a few validators in each round. Entries are sent only if digests differ.',
           invoke: { id: 'rounds', src: 'sendDigests' },
           on: {
-            'digest.heard': [
+            'digest.received': [
               { guard: 'digestDiffers', actions: [sendRevocations, sendDigestReply] },
               { actions: sendDigestReply },
             ],
-            'known.heard': { guard: 'digestDiffers', actions: sendRevocations },
-            'revocations.heard': {
+            'digestReply.received': { guard: 'digestDiffers', actions: sendRevocations },
+            'revocations.received': {
               actions: { type: 'mergeRevocations', params: ({ event }) => ({ revocations: event.revocations }) },
             },
             'epoch.began': { actions: pruneRevocations },

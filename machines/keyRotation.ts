@@ -16,7 +16,7 @@ export type KeyRotationInput = {
   /** Delay before a retry. */
   readonly retryMs: number;
   /** Number of epochs for which keys are retained after their own epoch ends. */
-  readonly epochsKept: number;
+  readonly retentionEpochs: number;
   /** Whether this node is a device with a radio. */
   readonly startsAgreements?: boolean;
 };
@@ -29,15 +29,15 @@ export type KeyRotationContext = KeyRotationInput & {
   /** Source of the channel bits. With `test` the bits are public, and only the link secret protects the keys. */
   readonly channel: 'test' | 'sampler';
   /** Number of channel key agreements in this epoch. */
-  readonly agreed: number;
+  readonly agreements: number;
   /** Number of agreements for the next epoch, which begins slightly earlier on some devices. */
-  readonly agreedEarly: number;
+  readonly earlyAgreements: number;
   /** Number of times that this epoch's first agreement has been retried. */
   readonly retries: number;
   /** Error code that explains why the keys do not use a measured channel, or null if they do. */
   readonly reason: string | null;
   /** Entropy of the channel in the last agreement, or null before the first agreement. */
-  readonly worth: AgreementEntropy | null;
+  readonly entropy: AgreementEntropy | null;
 };
 
 export type ClockUpdate = {
@@ -46,10 +46,10 @@ export type ClockUpdate = {
   readonly isSynchronized: boolean;
 };
 export type KeyRotationEvent =
-  | ({ readonly type: 'clock.told' } & ClockUpdate)
+  | ({ readonly type: 'clock.updated' } & ClockUpdate)
   /** The device's radio has finished a measurement window. */
   | { readonly type: 'channel.measured' }
-  | { readonly type: 'device.agreed'; readonly epoch: number; readonly worth: AgreementEntropy }
+  | { readonly type: 'device.agreed'; readonly epoch: number; readonly entropy: AgreementEntropy }
   /** Holdover has lasted too long, so this node's keys are no longer valid. */
   | { readonly type: 'resync.forced' };
 
@@ -59,15 +59,15 @@ export type DerivedKeys = { readonly devices: number; readonly isAgreed?: boolea
 export type RotationParams = KeysInput & { readonly devices: number };
 export type DeleteKeysParams = { readonly before: number };
 export type KeyFailure = { readonly error: unknown };
-export type AgreementParams = { readonly worth: AgreementEntropy };
+export type AgreementParams = { readonly entropy: AgreementEntropy };
 export type NoChannelParams = { readonly reason: string };
 
 /** The reason stays `NO_WINDOW` until a radio has measured a window. */
 const initialKeyStatus = {
   devices: 0,
   channel: 'test',
-  agreed: 0,
-  agreedEarly: 0,
+  agreements: 0,
+  earlyAgreements: 0,
   retries: 0,
   reason: 'NO_WINDOW',
 } as const;
@@ -118,20 +118,20 @@ const keyRotation = setup({
     reportAgreementFailure: action<NoChannelParams>(),
 
     adoptEpoch: assign(({ context, event }) => {
-      const { epoch, home } = narrowEvent(event, 'clock.told');
-      const agreed = context.agreedEarly;
-      return { epoch, home, ...initialKeyStatus, agreed, ...(agreed > 0 && measuredKeyStatus) };
+      const { epoch, home } = narrowEvent(event, 'clock.updated');
+      const agreements = context.earlyAgreements;
+      return { epoch, home, ...initialKeyStatus, agreements, ...(agreements > 0 && measuredKeyStatus) };
     }),
     countDevices: assign((_, { devices }: { readonly devices: number }) => ({ devices })),
-    countAgreement: assign(({ context }, { worth }: AgreementParams) => ({
+    countAgreement: assign(({ context }, { entropy }: AgreementParams) => ({
       ...measuredKeyStatus,
-      agreed: context.agreed + 1,
-      worth,
+      agreements: context.agreements + 1,
+      entropy,
     })),
     adoptAgreement: assign(measuredKeyStatus),
-    countEarlyAgreement: assign(({ context }, { worth }: AgreementParams) => ({
-      agreedEarly: context.agreedEarly + 1,
-      worth,
+    countEarlyAgreement: assign(({ context }, { entropy }: AgreementParams) => ({
+      earlyAgreements: context.earlyAgreements + 1,
+      entropy,
     })),
     countRetry: assign(({ context }) => ({ retries: context.retries + 1 })),
     recordReason: assign((_, { reason }: NoChannelParams) => ({ reason })),
@@ -144,9 +144,9 @@ const keyRotation = setup({
     isAlreadyAgreed: (_, { isAgreed }: DerivedKeys) => isAgreed === true,
     areKeysInUse: (_, { reason }: NoChannelParams) => reason === 'KEYS_IN_USE',
     isForNextEpoch: ({ context, event }) => narrowEvent(event, 'device.agreed').epoch - 1 === context.epoch,
-    isSynchronized: ({ event }) => narrowEvent(event, 'clock.told').isSynchronized,
+    isSynchronized: ({ event }) => narrowEvent(event, 'clock.updated').isSynchronized,
     isNewEpochOrLeader: ({ context, event }) => {
-      const { epoch, home } = narrowEvent(event, 'clock.told');
+      const { epoch, home } = narrowEvent(event, 'clock.updated');
       return epoch !== context.epoch || home !== context.home;
     },
   },
@@ -156,7 +156,7 @@ const keyRotation = setup({
 const deleteExpiredKeys = {
   type: 'deleteExpiredKeys',
   params: ({ context, event }: { context: KeyRotationContext; event: ClockUpdate }): DeleteKeysParams => ({
-    before: event.epoch - context.epochsKept,
+    before: event.epoch - context.retentionEpochs,
   }),
 } as const;
 
@@ -171,7 +171,7 @@ const reportRotation = {
 } as const;
 const countAgreement = {
   type: 'countAgreement',
-  params: ({ event }: { event: { readonly output: AgreementEntropy } }): AgreementParams => ({ worth: event.output }),
+  params: ({ event }: { event: { readonly output: AgreementEntropy } }): AgreementParams => ({ entropy: event.output }),
 } as const;
 const recordAgreementFailure = [
   { type: 'recordReason', params: failureReasonOf },
@@ -180,14 +180,14 @@ const recordAgreementFailure = [
 
 export const keyRotationMachine = keyRotation.createMachine({
   id: 'keyRotation',
-  context: ({ input }) => ({ ...input, epoch: null, home: null, worth: null, ...initialKeyStatus }),
+  context: ({ input }) => ({ ...input, epoch: null, home: null, entropy: null, ...initialKeyStatus }),
   initial: 'waiting',
   invoke: { id: 'fleet', src: 'replicateFleet' },
   states: {
     waiting: {
       description: 'Does not know the epoch yet, so it derives no keys.',
       on: {
-        'clock.told': [
+        'clock.updated': [
           { guard: 'isSynchronized', target: 'active', actions: ['adoptEpoch', deleteExpiredKeys] },
           { actions: deleteExpiredKeys },
         ],
@@ -197,7 +197,7 @@ export const keyRotationMachine = keyRotation.createMachine({
       description: 'Derives keys for every new epoch, even without a leader.',
       initial: 'starting',
       on: {
-        'clock.told': { guard: 'isNewEpochOrLeader', target: 'active', actions: ['adoptEpoch', deleteExpiredKeys] },
+        'clock.updated': { guard: 'isNewEpochOrLeader', target: 'active', actions: ['adoptEpoch', deleteExpiredKeys] },
         'device.agreed': [
           { guard: 'isForNextEpoch', actions: { type: 'countEarlyAgreement', params: ({ event }) => event } },
           { actions: { type: 'countAgreement', params: ({ event }) => event } },

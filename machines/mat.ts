@@ -15,16 +15,16 @@ import { action, task } from '../runtime/core/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 export type ChosenSigner = { readonly name: string; readonly commitment: Commitment };
-/** `call` is the request ID. The token and its proof stay in the effects, because the context is public. */
-export type SigningRound = { readonly call: number; readonly signers: readonly ChosenSigner[] };
+/** The token and its proof stay in the effects, because the context is public. */
+export type SigningRound = { readonly requestId: number; readonly signers: readonly ChosenSigner[] };
 /** Unused commitments by validator. */
 export type CommitmentPool = Readonly<Record<string, readonly Commitment[]>>;
 
 /** Why a signing round failed. If it lists no validator, the token itself cannot be signed. */
 export type RoundFailure = {
   readonly message: string;
-  readonly silent: readonly string[];
-  readonly cheated: readonly string[];
+  readonly unresponsive: readonly string[];
+  readonly faulty: readonly string[];
 };
 
 export type MatInput = {
@@ -39,10 +39,10 @@ export type MatContext = MatInput & {
   readonly queue: readonly number[];
   /** Moving average of the time that one token takes. */
   readonly signingMs: number;
-  readonly stock: CommitmentPool;
-  readonly cheaters: readonly string[];
+  readonly commitmentPool: CommitmentPool;
+  readonly excludedSigners: readonly string[];
   /** Whether commitments were requested from all validators for the first token in the queue. */
-  readonly hasPrepared: boolean;
+  readonly hasRequestedCommitments: boolean;
   /**
    * The last signing round for the first token in the queue, or null if no round has run since commitments were
    * collected.
@@ -50,18 +50,18 @@ export type MatContext = MatInput & {
   readonly round: SigningRound | null;
 };
 export type MatEvent =
-  | { readonly type: 'token.wanted'; readonly call: number; readonly timeoutMs: number }
+  | { readonly type: 'token.requested'; readonly requestId: number; readonly timeoutMs: number }
   /** The caller's timeout has passed. */
-  | { readonly type: 'token.abandoned'; readonly call: number }
+  | { readonly type: 'token.abandoned'; readonly requestId: number }
   /** The signer actor has completed a task, or the task has failed. */
-  | { readonly type: 'work.done'; readonly call: number; readonly outcome: unknown }
+  | { readonly type: 'signer.replied'; readonly requestId: number; readonly outcome: unknown }
   | { readonly type: 'epoch.began'; readonly epoch: number };
 
 export type SignedToken = { readonly token: Uint8Array; readonly tookMs: number };
-export type DeliverParams = { readonly call: number; readonly token: Uint8Array };
-export type RejectTokensParams = { readonly calls: readonly number[]; readonly reason: string };
-export type SettleParams = { readonly call: number; readonly outcome: unknown };
-type ExcludeParams = Pick<RoundFailure, 'silent' | 'cheated'>;
+export type DeliverParams = { readonly requestId: number; readonly token: Uint8Array };
+export type RejectTokensParams = { readonly requestIds: readonly number[]; readonly reason: string };
+export type SettleParams = { readonly requestId: number; readonly outcome: unknown };
+type ExcludeParams = Pick<RoundFailure, 'unresponsive' | 'faulty'>;
 
 /** The assumed time per token until it has been measured. */
 const initialSigningMs = 50;
@@ -71,19 +71,19 @@ const latestTokenWeight = 1 / 8;
 const timeoutFractionMax = 0.8;
 
 /** Returns the validators that can sign now: this one first, then those with the most unused commitments. */
-export const availableSigners = ({ self, stock, cheaters }: MatContext): readonly ChosenSigner[] =>
-  Object.entries(stock)
-    .filter(([name]) => !cheaters.includes(name))
+export const availableSigners = ({ self, commitmentPool, excludedSigners }: MatContext): readonly ChosenSigner[] =>
+  Object.entries(commitmentPool)
+    .filter(([name]) => !excludedSigners.includes(name))
     .sort(([a, some], [b, others]) => Number(b === self) - Number(a === self) || others.length - some.length)
     .flatMap(([name, [commitment]]) => (commitment === undefined ? [] : [{ name, commitment }]));
 
-const withoutValidators = (stock: CommitmentPool, names: readonly string[]): CommitmentPool =>
-  Object.fromEntries(Object.entries(stock).filter(([name]) => !names.includes(name)));
+const withoutValidators = (commitmentPool: CommitmentPool, names: readonly string[]): CommitmentPool =>
+  Object.fromEntries(Object.entries(commitmentPool).filter(([name]) => !names.includes(name)));
 
 /** Removes the commitments of a round. A commitment is never reused, even if the round fails. */
-const withoutUsedCommitments = (stock: CommitmentPool, signers: readonly ChosenSigner[]): CommitmentPool => ({
-  ...stock,
-  ...Object.fromEntries(signers.map(({ name }) => [name, (stock[name] ?? []).slice(1)])),
+const withoutUsedCommitments = (commitmentPool: CommitmentPool, signers: readonly ChosenSigner[]): CommitmentPool => ({
+  ...commitmentPool,
+  ...Object.fromEntries(signers.map(({ name }) => [name, (commitmentPool[name] ?? []).slice(1)])),
 });
 
 const currentRequestId = ({ context }: { context: MatContext }): number => context.queue[0] ?? 0;
@@ -105,61 +105,63 @@ const mat = setup({
     updateGroupKeys: action(),
 
     enqueue: assign(({ context, event }) => ({
-      queue: [...context.queue, narrowEvent(event, 'token.wanted').call],
+      queue: [...context.queue, narrowEvent(event, 'token.requested').requestId],
     })),
-    dequeue: assign(({ context }) => ({ queue: context.queue.slice(1), hasPrepared: false, round: null })),
+    dequeue: assign(({ context }) => ({ queue: context.queue.slice(1), hasRequestedCommitments: false, round: null })),
     /** The first token stays in the queue, because its signing round is already running. */
     dropAbandoned: assign(({ context, event }) => ({
-      queue: context.queue.filter((call, at) => at === 0 || call !== narrowEvent(event, 'token.abandoned').call),
+      queue: context.queue.filter(
+        (requestId, at) => at === 0 || requestId !== narrowEvent(event, 'token.abandoned').requestId,
+      ),
     })),
     recordDuration: assign(({ context }, { tookMs }: Pick<SignedToken, 'tookMs'>) => ({
       signingMs: Math.round(context.signingMs + latestTokenWeight * (tookMs - context.signingMs)),
     })),
-    clearQueue: assign({ queue: [], hasPrepared: false, round: null }),
+    clearQueue: assign({ queue: [], hasRequestedCommitments: false, round: null }),
     selectSigners: assign(({ context }) => {
       const signers = availableSigners(context).slice(0, context.threshold);
       return {
-        round: { call: currentRequestId({ context }), signers },
-        stock: withoutUsedCommitments(context.stock, signers),
+        round: { requestId: currentRequestId({ context }), signers },
+        commitmentPool: withoutUsedCommitments(context.commitmentPool, signers),
       };
     }),
-    storeCommitments: assign((_, { stock }: { readonly stock: CommitmentPool }) => ({
-      stock,
-      hasPrepared: true,
+    storeCommitments: assign((_, { commitmentPool }: { readonly commitmentPool: CommitmentPool }) => ({
+      commitmentPool,
+      hasRequestedCommitments: true,
       round: null,
     })),
-    excludeSigners: assign(({ context }, { silent, cheated }: ExcludeParams) => ({
-      stock: withoutValidators(context.stock, [...silent, ...cheated]),
-      cheaters: [...context.cheaters, ...cheated],
+    excludeSigners: assign(({ context }, { unresponsive, faulty }: ExcludeParams) => ({
+      commitmentPool: withoutValidators(context.commitmentPool, [...unresponsive, ...faulty]),
+      excludedSigners: [...context.excludedSigners, ...faulty],
     })),
     /**
      * Readmits excluded signers. A validator may have signed incorrectly because its key share was outdated, and may
      * have a new one by now.
      */
-    readmitSigners: assign({ cheaters: [] }),
+    readmitSigners: assign({ excludedSigners: [] }),
   },
   guards: {
     isQueueEmpty: ({ context }) => context.queue.length === 0,
     hasEnoughSigners: ({ context }) => availableSigners(context).length >= context.threshold,
-    hasRequestedCommitments: ({ context }) => context.hasPrepared,
+    hasRequestedCommitments: ({ context }) => context.hasRequestedCommitments,
     /**
      * Enough validators provided commitments but then declined to sign. The token itself is at fault, so it is
      * rejected.
      */
-    wasRefusedBySigners: ({ context }) => context.hasPrepared && context.round !== null,
+    wasRefusedBySigners: ({ context }) => context.hasRequestedCommitments && context.round !== null,
     isQueueFull: ({ context }) => context.queue.length >= context.capacity,
     wouldTimeOut: ({ context, event }) =>
       (context.queue.length + 1) * context.signingMs >
-      timeoutFractionMax * narrowEvent(event, 'token.wanted').timeoutMs,
-    hasFaultySigners: (_, { silent, cheated }: ExcludeParams) => silent.length + cheated.length > 0,
+      timeoutFractionMax * narrowEvent(event, 'token.requested').timeoutMs,
+    hasFaultySigners: (_, { unresponsive, faulty }: ExcludeParams) => unresponsive.length + faulty.length > 0,
   },
 });
 
 const failureOf = ({ event }: { event: { readonly error: unknown } }): RoundFailure => event.error as RoundFailure;
 const refuseToken = {
   type: 'rejectTokens',
-  params: ({ event }: { event: { readonly call: number } }) => ({
-    calls: [event.call],
+  params: ({ event }: { event: { readonly requestId: number } }) => ({
+    requestIds: [event.requestId],
     reason: 'too many tokens are waiting to be signed',
   }),
 } as const;
@@ -170,28 +172,31 @@ export const matMachine = mat.createMachine({
     ...input,
     queue: [],
     signingMs: initialSigningMs,
-    stock: {},
-    cheaters: [],
-    hasPrepared: false,
+    commitmentPool: {},
+    excludedSigners: [],
+    hasRequestedCommitments: false,
     round: null,
   }),
   initial: 'idle',
   on: {
-    'token.wanted': [
+    'token.requested': [
       { guard: 'isQueueFull', actions: refuseToken },
       { guard: 'wouldTimeOut', actions: refuseToken },
       { actions: 'enqueue' },
     ],
     'token.abandoned': { actions: 'dropAbandoned' },
-    'work.done': {
-      actions: { type: 'settleSignerTask', params: ({ event }) => ({ call: event.call, outcome: event.outcome }) },
+    'signer.replied': {
+      actions: {
+        type: 'settleSignerTask',
+        params: ({ event }) => ({ requestId: event.requestId, outcome: event.outcome }),
+      },
     },
     'epoch.began': { actions: ['readmitSigners', 'updateGroupKeys'] },
   },
   states: {
     idle: {
       description: 'No token is waiting to be signed.',
-      on: { 'token.wanted': { target: 'selectingSigners', actions: 'enqueue' } },
+      on: { 'token.requested': { target: 'selectingSigners', actions: 'enqueue' } },
     },
     selectingSigners: {
       description: 'Takes the next token from the queue and chooses its signers.',
@@ -205,7 +210,7 @@ export const matMachine = mat.createMachine({
             {
               type: 'rejectTokens',
               params: ({ context }) => ({
-                calls: [currentRequestId({ context })],
+                requestIds: [currentRequestId({ context })],
                 reason: 'too few validators agreed to sign the token',
               }),
             },
@@ -218,7 +223,7 @@ export const matMachine = mat.createMachine({
           actions: [
             {
               type: 'rejectTokens',
-              params: ({ context }) => ({ calls: context.queue, reason: 'too few validators can sign now' }),
+              params: ({ context }) => ({ requestIds: context.queue, reason: 'too few validators can sign now' }),
             },
             'clearQueue',
           ],
@@ -233,9 +238,12 @@ export const matMachine = mat.createMachine({
         src: 'collectCommitments',
         onDone: {
           target: 'selectingSigners',
-          actions: { type: 'storeCommitments', params: ({ event }) => ({ stock: event.output }) },
+          actions: { type: 'storeCommitments', params: ({ event }) => ({ commitmentPool: event.output }) },
         },
-        onError: { target: 'selectingSigners', actions: { type: 'storeCommitments', params: () => ({ stock: {} }) } },
+        onError: {
+          target: 'selectingSigners',
+          actions: { type: 'storeCommitments', params: () => ({ commitmentPool: {} }) },
+        },
       },
     },
     signing: {
@@ -249,7 +257,7 @@ export const matMachine = mat.createMachine({
           actions: [
             {
               type: 'deliverToken',
-              params: ({ context, event }) => ({ call: currentRequestId({ context }), token: event.output.token }),
+              params: ({ context, event }) => ({ requestId: currentRequestId({ context }), token: event.output.token }),
             },
             { type: 'recordDuration', params: ({ event }) => ({ tookMs: event.output.tookMs }) },
             'dequeue',
@@ -267,7 +275,7 @@ export const matMachine = mat.createMachine({
               {
                 type: 'rejectTokens',
                 params: ({ context, event }) => ({
-                  calls: [currentRequestId({ context })],
+                  requestIds: [currentRequestId({ context })],
                   reason: failureOf({ event }).message,
                 }),
               },

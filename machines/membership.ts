@@ -13,7 +13,7 @@ export type MembershipEvent =
   /** Another machine is running under this node's name and has replaced it. */
   | { readonly type: 'name.taken'; readonly reason: string }
   /** A newer snapshot was verified and stored. `isMember` is true if it lists this node. */
-  | { readonly type: 'snapshot.taken'; readonly snapshot: Snapshot; readonly isMember: boolean };
+  | { readonly type: 'snapshot.accepted'; readonly snapshot: Snapshot; readonly isMember: boolean };
 export type RejectionParams = { readonly reason: string };
 type SnapshotParams = { readonly snapshot: Snapshot };
 
@@ -36,7 +36,7 @@ const membership = setup({
     rejectSnapshot: assign((_, { reason }: RejectionParams) => ({ snapshot: null, reason })),
   },
   guards: {
-    isMember: ({ event }) => narrowEvent(event, 'snapshot.taken').isMember,
+    isMember: ({ event }) => narrowEvent(event, 'snapshot.accepted').isMember,
     isReplaced: ({ event }) => (event as unknown as ErrorEvent).error.code === 'MEMBERSHIP_NAME_TAKEN',
   },
 });
@@ -67,7 +67,7 @@ export const membershipMachine = membership.createMachine({
         { type: 'reportRejection', params: ({ event }) => event },
       ],
     },
-    'snapshot.taken': [
+    'snapshot.accepted': [
       {
         guard: 'isMember',
         target: '.confirmed',
@@ -105,7 +105,7 @@ export const membershipMachine = membership.createMachine({
     replaced: {
       description: "Another machine has taken over this node's name. No other actor runs here.",
       // A newer snapshot does not end this state. It is still stored, and determines which machine keeps the name.
-      on: { 'operator.verify': 'verifying', 'snapshot.taken': {} },
+      on: { 'operator.verify': 'verifying', 'snapshot.accepted': {} },
     },
     unconfigured: {
       description: 'There is no valid membership that lists this node, so all messages are ignored.',

@@ -25,7 +25,7 @@ export type PresenceEvent =
   | { readonly type: 'member.joined' }
   /** The membership is unknown or does not include this node. */
   | { readonly type: 'member.left' }
-  | ({ readonly type: 'here.heard' } & PresenceHeartbeatParams)
+  | ({ readonly type: 'heartbeat.received' } & PresenceHeartbeatParams)
   | { readonly type: 'connected.changed'; readonly connected: readonly string[] };
 
 const presence = setup({
@@ -73,7 +73,7 @@ export const presenceMachine = presence.createMachine({
           { guard: 'hasConnectedPeers', target: '.connected', actions: setConnected },
           { target: '.isolated', actions: setConnected },
         ],
-        'here.heard': { actions: { type: 'recordHeartbeat', params: ({ event }) => event } },
+        'heartbeat.received': { actions: { type: 'recordHeartbeat', params: ({ event }) => event } },
       },
       initial: 'isolated',
       states: {

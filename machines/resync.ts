@@ -17,7 +17,7 @@ export type ResyncInput = {
 };
 export type ResyncContext = ResyncInput & {
   /** Number of time requests since this node stopped trusting its own clock. */
-  readonly questions: number;
+  readonly timeRequests: number;
 };
 export type ResyncEvent =
   | { readonly type: 'time.known' }
@@ -36,15 +36,15 @@ const resync = setup({
     reportHoldover: action<HoldoverParams>(),
     reportResync: action<HoldoverParams>(),
     reportRecovery: action(),
-    countRequest: assign(({ context }) => ({ questions: context.questions + 1 })),
-    resetRequests: assign({ questions: 0 }),
+    countRequest: assign(({ context }) => ({ timeRequests: context.timeRequests + 1 })),
+    resetRequests: assign({ timeRequests: 0 }),
   },
   guards: {
     isHoldoverExpired: ({ context, event }) => narrowEvent(event, 'time.lost').epochs > context.maxLocalEpochs,
   },
   delays: {
-    backoff: ({ context: { backoffMs, backoffMaxMs, questions } }) =>
-      Math.min(backoffMaxMs, backoffMs * 2 ** (questions - 1)),
+    backoff: ({ context: { backoffMs, backoffMaxMs, timeRequests } }) =>
+      Math.min(backoffMaxMs, backoffMs * 2 ** (timeRequests - 1)),
   },
 });
 
@@ -58,7 +58,7 @@ const reportHoldover = { type: 'reportHoldover', params: holdoverParamsOf } as c
 
 export const resyncMachine = resync.createMachine({
   id: 'resync',
-  context: ({ input }) => ({ ...input, questions: 0 }),
+  context: ({ input }) => ({ ...input, timeRequests: 0 }),
   initial: 'listening',
   states: {
     listening: {

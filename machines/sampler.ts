@@ -14,7 +14,7 @@ export type SamplerInput = {
   readonly retryMs: number;
   readonly retryMaxMs: number;
   /** Timeout for opening the device. */
-  readonly openMs: number;
+  readonly openTimeoutMs: number;
   /** Set if the radio is simulated, so that an operator does not mistake it for real hardware. */
   readonly simulated?: true;
 };
@@ -38,7 +38,7 @@ export type MeasurementWindow = {
 /** The result of capturing one window. `reason` describes the fault, if there was one. */
 export type Capture = {
   readonly frames: number;
-  readonly trouble: CaptureFault | null;
+  readonly fault: CaptureFault | null;
   readonly reason: string | null;
 };
 
@@ -51,7 +51,7 @@ export type Estimate = {
   readonly frames: number;
   /** SNR of the best peer, or null if the radio does not report it. */
   readonly snrDb: number | null;
-  readonly trouble: EstimateFault | null;
+  readonly fault: EstimateFault | null;
   readonly reason: string | null;
 };
 
@@ -62,24 +62,24 @@ export type SamplerContext = SamplerInput & {
   /** Summary of the last window that produced a vector. */
   readonly estimate: Estimate | null;
   /** Number of consecutive faults. */
-  readonly troubles: number;
+  readonly consecutiveFaults: number;
   /** Number of consecutive windows without any frame. */
-  readonly silent: number;
+  readonly emptyWindows: number;
   /** Description of the last fault. It is reset to null by the next successful measurement. */
   readonly reason: string | null;
 };
 
 export type PlanUpdate = { readonly version: number | null };
 export type SamplerEvent =
-  | ({ readonly type: 'plan.told' } & PlanUpdate)
+  | ({ readonly type: 'plan.updated' } & PlanUpdate)
   | { readonly type: 'radio.opened' }
   | { readonly type: 'radio.lost'; readonly reason: string }
   /** The radio was plugged in again. */
   | { readonly type: 'operator.reopen' };
 
-export type FaultParams = { readonly trouble: SamplerFault; readonly reason: string };
+export type FaultParams = { readonly fault: SamplerFault; readonly reason: string };
 
-type FaultResult = Pick<Capture | Estimate, 'trouble' | 'reason'>;
+type FaultResult = Pick<Capture | Estimate, 'fault' | 'reason'>;
 
 /** The device is reopened after this many windows without a frame, because a hung device reports no error. */
 const emptyWindowsMax = 3;
@@ -100,31 +100,34 @@ const sampler = setup({
   actions: {
     reportFault: action<FaultParams>(),
 
-    adoptPlan: assign(({ event }) => ({ version: narrowEvent(event, 'plan.told').version })),
+    adoptPlan: assign(({ event }) => ({ version: narrowEvent(event, 'plan.updated').version })),
     setWindow: assign((_, window: MeasurementWindow) => ({ window })),
     countEmptyWindow: assign(({ context }, { frames }: Pick<Capture, 'frames'>) => ({
-      silent: frames === 0 ? context.silent + 1 : 0,
+      emptyWindows: frames === 0 ? context.emptyWindows + 1 : 0,
     })),
-    countFault: assign(({ context }, { reason }: FaultParams) => ({ troubles: context.troubles + 1, reason })),
-    recordEstimate: assign((_, estimate: Estimate) => ({ estimate, troubles: 0, reason: null })),
-    resetEmptyWindows: assign({ silent: 0 }),
-    reset: assign({ version: null, estimate: null, window: null, troubles: 0, silent: 0, reason: null }),
+    countFault: assign(({ context }, { reason }: FaultParams) => ({
+      consecutiveFaults: context.consecutiveFaults + 1,
+      reason,
+    })),
+    recordEstimate: assign((_, estimate: Estimate) => ({ estimate, consecutiveFaults: 0, reason: null })),
+    resetEmptyWindows: assign({ emptyWindows: 0 }),
+    reset: assign({ version: null, estimate: null, window: null, consecutiveFaults: 0, emptyWindows: 0, reason: null }),
   },
   guards: {
-    hasPlan: ({ event }) => narrowEvent(event, 'plan.told').version !== null,
-    hasNoPlan: ({ event }) => narrowEvent(event, 'plan.told').version === null,
-    isNewPlan: ({ context, event }) => narrowEvent(event, 'plan.told').version !== context.version,
-    isOverrun: (_, { trouble }: FaultResult) => trouble === 'overrun',
-    isGap: (_, { trouble }: FaultResult) => trouble === 'gap',
-    hasTooFewFrames: (_, { trouble }: FaultResult) => trouble === 'tooFewFrames',
-    isLowSnr: (_, { trouble }: FaultResult) => trouble === 'lowSnr',
-    isAntennaLost: (_, { trouble }: FaultResult) => trouble === 'antennaLost',
+    hasPlan: ({ event }) => narrowEvent(event, 'plan.updated').version !== null,
+    hasNoPlan: ({ event }) => narrowEvent(event, 'plan.updated').version === null,
+    isNewPlan: ({ context, event }) => narrowEvent(event, 'plan.updated').version !== context.version,
+    isOverrun: (_, { fault }: FaultResult) => fault === 'overrun',
+    isGap: (_, { fault }: FaultResult) => fault === 'gap',
+    hasTooFewFrames: (_, { fault }: FaultResult) => fault === 'tooFewFrames',
+    isLowSnr: (_, { fault }: FaultResult) => fault === 'lowSnr',
+    isAntennaLost: (_, { fault }: FaultResult) => fault === 'antennaLost',
     isDeviceSilent: ({ context }, { frames }: Pick<Capture, 'frames'>) =>
-      frames === 0 && context.silent + 1 >= emptyWindowsMax,
+      frames === 0 && context.emptyWindows + 1 >= emptyWindowsMax,
   },
   delays: {
-    openTimeout: ({ context }) => context.openMs,
-    retryDelay: ({ context }) => Math.min(context.retryMaxMs, context.retryMs * 2 ** (context.troubles - 1)),
+    openTimeout: ({ context }) => context.openTimeoutMs,
+    retryDelay: ({ context }) => Math.min(context.retryMaxMs, context.retryMs * 2 ** (context.consecutiveFaults - 1)),
   },
 });
 
@@ -133,8 +136,8 @@ const outputOf = <Output>({ event }: TaskDone<Output>): Output => event.output;
 
 const countEmptyWindow = { type: 'countEmptyWindow', params: outputOf<Pick<Capture, 'frames'>> } as const;
 
-const faultActions = <Trouble extends SamplerFault>(trouble: Trouble) => {
-  const params = ({ event }: TaskDone<FaultResult>): FaultParams => ({ trouble, reason: event.output.reason ?? '' });
+const faultActions = <Fault extends SamplerFault>(fault: Fault) => {
+  const params = ({ event }: TaskDone<FaultResult>): FaultParams => ({ fault, reason: event.output.reason ?? '' });
   return [
     { type: 'countFault', params },
     { type: 'reportFault', params },
@@ -142,16 +145,16 @@ const faultActions = <Trouble extends SamplerFault>(trouble: Trouble) => {
 };
 
 /** Builds the transition for a fault in one window. */
-const faultTransition = <Guard extends string, Trouble extends SamplerFault>(guard: Guard, trouble: Trouble) =>
+const faultTransition = <Guard extends string, Fault extends SamplerFault>(guard: Guard, fault: Fault) =>
   ({
     guard: { type: guard, params: outputOf<FaultResult> },
-    target: trouble,
-    actions: [countEmptyWindow, ...faultActions(trouble)],
+    target: fault,
+    actions: [countEmptyWindow, ...faultActions(fault)],
   }) as const;
 
 /** Builds the transition for a device that was disconnected or has stopped sending. */
 const deviceLostTransition = (reasonOf: (args: { event: unknown }) => string) => {
-  const params = (args: { event: unknown }): FaultParams => ({ trouble: 'deviceLost', reason: reasonOf(args) });
+  const params = (args: { event: unknown }): FaultParams => ({ fault: 'deviceLost', reason: reasonOf(args) });
   return {
     target: '#sampler.deviceLost',
     actions: [
@@ -162,8 +165,8 @@ const deviceLostTransition = (reasonOf: (args: { event: unknown }) => string) =>
 };
 
 /** Builds the state for a fault in one window. The device stays open. */
-const faultState = <Trouble extends SamplerFault>(trouble: Trouble, description: string) =>
-  ({ description, tags: ['trouble', trouble], after: { retryDelay: 'armed' } }) as const;
+const faultState = <Fault extends SamplerFault>(fault: Fault, description: string) =>
+  ({ description, tags: ['trouble', fault], after: { retryDelay: 'armed' } }) as const;
 
 export const samplerMachine = sampler.createMachine({
   id: 'sampler',
@@ -172,15 +175,15 @@ export const samplerMachine = sampler.createMachine({
     version: null,
     window: null,
     estimate: null,
-    troubles: 0,
-    silent: 0,
+    consecutiveFaults: 0,
+    emptyWindows: 0,
     reason: null,
   }),
   initial: 'idle',
   states: {
     idle: {
       description: 'The time or the pilot plan is unknown, so the radio stays closed.',
-      on: { 'plan.told': { guard: 'hasPlan', target: 'attached', actions: 'adoptPlan' } },
+      on: { 'plan.updated': { guard: 'hasPlan', target: 'attached', actions: 'adoptPlan' } },
     },
     attached: {
       description: 'The radio is open and receiving frames.',
@@ -189,7 +192,7 @@ export const samplerMachine = sampler.createMachine({
       initial: 'opening',
       on: {
         'radio.lost': deviceLostTransition(({ event }) => (event as { readonly reason: string }).reason),
-        'plan.told': [{ guard: 'hasNoPlan', target: 'idle', actions: 'reset' }, { actions: 'adoptPlan' }],
+        'plan.updated': [{ guard: 'hasNoPlan', target: 'idle', actions: 'reset' }, { actions: 'adoptPlan' }],
       },
       states: {
         opening: {
@@ -201,7 +204,7 @@ export const samplerMachine = sampler.createMachine({
           description: 'Measures consecutive windows.',
           initial: 'armed',
           on: {
-            'plan.told': [
+            'plan.updated': [
               { guard: 'hasNoPlan', target: '#sampler.idle', actions: 'reset' },
               { guard: 'isNewPlan', target: 'measuring', actions: 'adoptPlan' },
             ],
@@ -262,7 +265,7 @@ export const samplerMachine = sampler.createMachine({
       after: { retryDelay: 'attached' },
       on: {
         'operator.reopen': 'attached',
-        'plan.told': [{ guard: 'hasNoPlan', target: 'idle', actions: 'reset' }, { actions: 'adoptPlan' }],
+        'plan.updated': [{ guard: 'hasNoPlan', target: 'idle', actions: 'reset' }, { actions: 'adoptPlan' }],
       },
     },
   },

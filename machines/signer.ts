@@ -25,18 +25,18 @@ export type SignerTask =
     };
 export type SignerRequest = {
   /** The request ID, which is repeated in the reply. */
-  readonly call: number;
+  readonly requestId: number;
   /** The ID of the actor that sent the request. */
-  readonly by: string;
+  readonly replyTo: string;
   readonly task: SignerTask;
 };
 
-export type SignerContext = { readonly waiting: readonly SignerRequest[]; readonly reason: string | null };
+export type SignerContext = { readonly queue: readonly SignerRequest[]; readonly reason: string | null };
 export type SignerEvent =
-  | { readonly type: 'work.wanted'; readonly work: SignerRequest }
+  | { readonly type: 'task.requested'; readonly request: SignerRequest }
   | { readonly type: 'operator.open' };
 
-export type SignerRequestsParams = { readonly works: readonly SignerRequest[] };
+export type SignerRequestsParams = { readonly requests: readonly SignerRequest[] };
 export type RejectRequestsParams = SignerRequestsParams & { readonly reason: string };
 
 const signer = setup({
@@ -50,27 +50,27 @@ const signer = setup({
     runTasks: action<SignerRequestsParams>(),
     rejectTasks: action<RejectRequestsParams>(),
     enqueue: assign(({ context, event }) => ({
-      waiting: [...context.waiting, narrowEvent(event, 'work.wanted').work],
+      queue: [...context.queue, narrowEvent(event, 'task.requested').request],
     })),
-    clearQueue: assign({ waiting: [] }),
+    clearQueue: assign({ queue: [] }),
     recordReason: assign((_, { reason }: { readonly reason: string }) => ({ reason })),
   },
 });
 
-const requestsOf = ({ event }: { event: { readonly work: SignerRequest } }): SignerRequestsParams => ({
-  works: [event.work],
+const requestsOf = ({ event }: { event: { readonly request: SignerRequest } }): SignerRequestsParams => ({
+  requests: [event.request],
 });
-const queuedRequests = ({ context }: { context: SignerContext }): SignerRequestsParams => ({ works: context.waiting });
+const queuedRequests = ({ context }: { context: SignerContext }): SignerRequestsParams => ({ requests: context.queue });
 const reasonOf = ({ event }: { event: { readonly error: unknown } }) => ({ reason: (event.error as Error).message });
 
 export const signerMachine = signer.createMachine({
   id: 'signer',
-  context: { waiting: [], reason: null },
+  context: { queue: [], reason: null },
   initial: 'idle',
   states: {
     idle: {
       description: 'No token has been requested yet.',
-      on: { 'work.wanted': { target: 'loadingKeyShare', actions: 'enqueue' } },
+      on: { 'task.requested': { target: 'loadingKeyShare', actions: 'enqueue' } },
     },
     loadingKeyShare: {
       description: "Loads this validator's key share and checks that it belongs to the group key.",
@@ -84,26 +84,26 @@ export const signerMachine = signer.createMachine({
             { type: 'recordReason', params: reasonOf },
             {
               type: 'rejectTasks',
-              params: ({ context, event }) => ({ works: context.waiting, ...reasonOf({ event }) }),
+              params: ({ context, event }) => ({ requests: context.queue, ...reasonOf({ event }) }),
             },
             'clearQueue',
           ],
         },
       },
-      on: { 'work.wanted': { actions: 'enqueue' } },
+      on: { 'task.requested': { actions: 'enqueue' } },
     },
     ready: {
       description: 'Generates commitments, signs and aggregates signature shares, one task at a time.',
       tags: 'ready',
-      on: { 'work.wanted': { actions: { type: 'runTasks', params: requestsOf } } },
+      on: { 'task.requested': { actions: { type: 'runTasks', params: requestsOf } } },
     },
     noKeyShare: {
       description: 'Has no usable key share. The other validators sign without this one.',
       on: {
-        'work.wanted': {
+        'task.requested': {
           actions: {
             type: 'rejectTasks',
-            params: ({ context, event }) => ({ works: [event.work], reason: context.reason ?? '' }),
+            params: ({ context, event }) => ({ requests: [event.request], reason: context.reason ?? '' }),
           },
         },
         'operator.open': 'loadingKeyShare',

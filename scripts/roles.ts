@@ -22,9 +22,9 @@ const leader: Role = {
     'rotating the configuration': 'beacon.broadcasting',
   },
   arrows: {
-    'started → discovering the leader': 'election, unconfigured: membership.known → starting',
+    'started → discovering the leader': 'election, unconfigured: membership.updated → starting',
     'discovering the leader → leading': 'election, claiming: claim done → leading',
-    'leading → broadcasting beacons': 'beacon, standby: head.won → broadcasting',
+    'leading → broadcasting beacons': 'beacon, standby: leadership.won → broadcasting',
     'broadcasting beacons → advancing epochs': 'epoch, counter.ticking: epoch.began [isLaterEpoch] → counter.ticking',
     'advancing epochs → rotating the configuration': 'beacon, broadcasting: config.rotated',
     'rotating the configuration → broadcasting beacons': 'beacon, broadcasting: beacon.sent',
@@ -49,17 +49,17 @@ const validator: Role = {
   },
   arrows: {
     'started → electing': 'election, starting.polling: poll done [isColdStart] → electing',
-    'electing → following the leader': 'election, electing: head.heard [isNewerLeader] → following',
-    'following the leader → beacon received': 'epoch, calibration.idle: beacon.heard → calibration.measuring',
-    'beacon received → in sync': 'epoch, clock.unsynchronized: time.answered [isNewerBeacon] → clock.synchronized',
-    'in sync → accepting neighbouring epochs': 'epoch, counter.waiting: time.answered → counter.ticking',
+    'electing → following the leader': 'election, electing: leader.seen [isNewerLeader] → following',
+    'following the leader → beacon received': 'epoch, calibration.idle: beacon.unconfirmed → calibration.measuring',
+    'beacon received → in sync': 'epoch, clock.unsynchronized: timeReply.received [isNewerBeacon] → clock.synchronized',
+    'in sync → accepting neighbouring epochs': 'epoch, counter.waiting: timeReply.received → counter.ticking',
     'following the leader → leader timed out':
       'election, following.heartbeat.monitoring: after electionTimeout → checking',
     'leader timed out → re-electing': 'election, checking: poll done → electing',
     're-electing → in sync': 'epoch, clock.synchronized: beacon.accepted [isNewerBeacon] → clock.synchronized',
     'beacons lost → in holdover': 'resync, synchronized: time.lost → progressing',
     'in holdover → holdover expired': 'resync, progressing: time.lost [isHoldoverExpired] → resyncing',
-    'holdover expired → requesting the time': 'epoch, calibration.idle: time.sought → calibration.measuring',
+    'holdover expired → requesting the time': 'epoch, calibration.idle: resync.requested → calibration.measuring',
   },
 };
 
@@ -76,7 +76,8 @@ const device: Role = {
   },
   arrows: {
     'started → waiting for beacons': 'membership, verifying: verification done → confirmed',
-    'waiting for beacons → in sync': 'epoch, clock.unsynchronized: time.answered [isNewerBeacon] → clock.synchronized',
+    'waiting for beacons → in sync':
+      'epoch, clock.unsynchronized: timeReply.received [isNewerBeacon] → clock.synchronized',
     'in sync → running': 'resync, listening: time.known → synchronized',
     'waiting for beacons → beacons lost': 'epoch, clock.synchronized: after beaconTimeout → clock.progressing',
     'beacons lost → in holdover': 'resync, synchronized: time.lost → progressing',

@@ -230,13 +230,13 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
     const member = authorizeDevice(world, context.epoch, request);
     const { epoch, deviceMac, nonce } = request.payload;
     assertAgreementAllowed(world, request.payload);
-    const { bits, worth } = confirmAgreedBits(world, request.payload);
+    const { bits, entropy } = confirmAgreedBits(world, request.payload);
     deriveAndCount(world, { epoch, mac: deviceMac, nonce: fromHex(nonce), features: { ...bits, channel: 'sampler' } });
     // Up to version 0.5, a device gives these keys to its applications without another request.
     if (!request.payload.prefetch) keyring.of(world).ofEpoch(epoch).markInUse(deviceMac);
     world.metrics.count('keys_agreed_total');
     const reply = buildKeyReply(world, requireOwnKeys(world, { epoch, deviceMac }), member);
-    world.self.send({ type: 'device.agreed', epoch, worth });
+    world.self.send({ type: 'device.agreed', epoch, entropy });
     return reply;
   },
 });

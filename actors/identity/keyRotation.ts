@@ -7,7 +7,7 @@ import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { hears } from '../../runtime/core/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
-import { agreementFact, type ClockFact, clockFact, featuresFact, resyncFact } from '../facts.ts';
+import { type ClockFact, clockFact, featuresFact, resyncFact } from '../facts.ts';
 import { recordWindows } from '../radio/links.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { agreeDeviceKeys, deriveDeviceKeys } from './deviceKeys.ts';
@@ -28,7 +28,7 @@ const createClockEventMapper = (isValidator: boolean) => {
     const key = `${epoch} ${home} ${synchronized}`;
     if (key === last) return undefined;
     last = key;
-    return { type: 'clock.told', epoch, home, isSynchronized: synchronized } as const;
+    return { type: 'clock.updated', epoch, home, isSynchronized: synchronized } as const;
   };
 };
 
@@ -46,7 +46,7 @@ export const keyRotation = defineNodeActor({
     reportCorruptEntries(world);
     const { hardware, parameters } = world.config;
     const startsAgreements = world.identity.role === 'device' && hardware !== undefined;
-    return { retryMs: parameters.beaconIntervalMs, epochsKept: keyRetentionEpochs(parameters), startsAgreements };
+    return { retryMs: parameters.beaconIntervalMs, retentionEpochs: keyRetentionEpochs(parameters), startsAgreements };
   },
 
   effects: (world) => {
@@ -93,8 +93,6 @@ export const keyRotation = defineNodeActor({
       }),
     ];
   },
-
-  states: (state) => [state(agreementFact, ({ context: { channel, reason, worth } }) => ({ channel, reason, worth }))],
 
   answers: (world) => (world.identity.role === 'validator' ? keyHandlers(world) : {}),
 });

@@ -169,5 +169,5 @@ export const confirmAgreedBits = (world: NodeActorWorld, request: ConfirmRequest
   history.spend(sketch.windows);
   history.revealOnce(sketch.windows, sketch.usable);
   const estimate = history.requireFresh(end.config, sketch.usable);
-  return { bits, worth: summariseEntropy(estimate, sketch.windows.length, bits.count) };
+  return { bits, entropy: summariseEntropy(estimate, sketch.windows.length, bits.count) };
 };

@@ -58,13 +58,13 @@ const samplerEffects = (world: NodeActorWorld, sampling: Sampling): EffectsOf<ty
     },
     estimate: async (window) => {
       const estimate = sampling.estimate(window);
-      metrics.count('sampler_windows_total', { outcome: estimate.trouble ?? 'measured' });
+      metrics.count('sampler_windows_total', { outcome: estimate.fault ?? 'measured' });
       if (estimate.snrDb !== null) metrics.gauge('sampler_snr_db', estimate.snrDb);
       return estimate;
     },
-    reportFault: ({ trouble, reason }) => {
-      metrics.count('sampler_troubles_total', { trouble });
-      log.warn('radio_trouble', { trouble, reason });
+    reportFault: ({ fault, reason }) => {
+      metrics.count('sampler_troubles_total', { trouble: fault });
+      log.warn('radio_trouble', { trouble: fault, reason });
     },
   };
 };
@@ -83,7 +83,7 @@ const createPlanEventMapper = ({ facts }: NodeActorWorld) => {
     const version = isTimeKnown ? (facts.get(configFact)?.version ?? null) : null;
     if (version === lastVersion) return undefined;
     lastVersion = version;
-    return { type: 'plan.told', version } as const;
+    return { type: 'plan.updated', version } as const;
   };
 };
 
@@ -188,7 +188,7 @@ export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMa
       ...(hardware?.source.startsWith('sim:') && { simulated: true as const }),
       retryMs: parameters.beaconIntervalMs,
       retryMaxMs: parameters.epochDurationMs,
-      openMs: openTimeoutMs,
+      openTimeoutMs,
     }),
     effects: (world) => samplerEffects(world, sharedSampling(world, open)),
     hears: (world) => {

@@ -100,9 +100,9 @@ export class Sampling {
     }
     this.#collection = collection;
     const lateMs = this.#now() - endMs;
-    const result = (trouble: Capture['trouble'], reason: string | null): Capture => ({
+    const result = (fault: Capture['fault'], reason: string | null): Capture => ({
       frames: collection.received,
-      trouble,
+      fault,
       reason,
     });
     // After such a delay, the frames may belong to another window.
@@ -115,7 +115,7 @@ export class Sampling {
   estimate({ epoch, window }: MeasurementWindow): Estimate {
     const groups = this.#collection?.complete() ?? [];
     const { receiver } = this;
-    const { measured, snrDb, trouble, reason } = estimateChannel(groups, { epoch, window }, receiver.chains);
+    const { measured, snrDb, fault, reason } = estimateChannel(groups, { epoch, window }, receiver.chains);
     receiver.chains = Math.max(receiver.chains, ...Object.values(measured).map(({ receivers }) => receivers));
     const estimate = {
       epoch,
@@ -123,7 +123,7 @@ export class Sampling {
       peers: Object.keys(measured).length,
       frames: groups.reduce((sum, { frames }) => sum + frames.length, 0),
       snrDb,
-      trouble,
+      fault,
       reason,
     };
     measurementsByEstimate.set(estimate, measured);

@@ -102,7 +102,7 @@ interface ChannelEstimate {
   readonly measured: Measurements;
   /** SNR of the best node, or null if the radio does not report it. */
   readonly snrDb: number | null;
-  readonly trouble: EstimateFault | null;
+  readonly fault: EstimateFault | null;
   readonly reason: string | null;
 }
 
@@ -120,12 +120,12 @@ export const estimateChannel = (
   const usableLinks = all.filter(([, { snrDb }]) => snrDb === undefined || snrDb >= snrMinDb);
   const best = Math.max(...all.map(([, { snrDb }]) => snrDb ?? Number.NEGATIVE_INFINITY));
   const snrDb = Number.isFinite(best) ? best : null;
-  if (antenna !== undefined) return { measured: {}, snrDb, trouble: 'antennaLost', reason: antenna };
-  if (usableLinks.length > 0) return { measured: Object.fromEntries(usableLinks), snrDb, trouble: null, reason: null };
+  if (antenna !== undefined) return { measured: {}, snrDb, fault: 'antennaLost', reason: antenna };
+  if (usableLinks.length > 0) return { measured: Object.fromEntries(usableLinks), snrDb, fault: null, reason: null };
   return {
     measured: {},
     snrDb,
-    trouble: 'lowSnr',
+    fault: 'lowSnr',
     reason: `the best SNR is ${best.toFixed(1)} dB, but at least ${snrMinDb} dB is required`,
   };
 };

@@ -42,14 +42,15 @@ const parseDatagram = (
   if (equalBytes(message.clusterHead, world.identity.mac)) return undefined;
   const { epoch = 0, term = 0 } = world.facts.get(clockFact) ?? {};
   const refusal = checkBeacon(world, { message, member }, { record: { epoch, term, seq: 0 } });
-  return refusal ?? { head: member.name, beacon: message, atMs };
+  return refusal ?? { leader: member.name, beacon: message, atMs };
 };
 
 /** Builds the fact for other actors, or returns undefined before the first beacon. */
 const udpBeaconFactOf = (context: UdpContext, isProved: boolean) => {
   if (context.last === null) return undefined;
   const { baseMs, spreadMs } = estimateClockOffset(context);
-  return { ...context.last, isProved, baseMs, spreadMs };
+  const { leader, beacon, atMs } = context.last;
+  return { head: leader, beacon, atMs, isProved, baseMs, spreadMs };
 };
 
 export const air = defineNodeActor({
@@ -65,15 +66,15 @@ export const air = defineNodeActor({
       lastBusBeaconMs.set(world, world.clock.elapsed());
       const refusals = createBurstLog(world.log, world.clock, rejectionLogBurstMs);
       const onDatagram = (datagram: Uint8Array, atMs: number) => {
-        const caught = parseDatagram(world, datagram, atMs);
-        if (caught === undefined) return;
-        if ('refused' in caught) {
-          const reason = caught.refused;
+        const received = parseDatagram(world, datagram, atMs);
+        if (received === undefined) return;
+        if ('refused' in received) {
+          const reason = received.refused;
           world.metrics.count('messages_refused_total', { topic, reason });
           refusals.warn('message_refused', { topic, reason });
         } else {
           world.metrics.count('air_beacons_total', { way: 'caught' });
-          send({ type: 'beacon.caught', caught });
+          send({ type: 'beacon.received', received });
         }
       };
       const stop = world.air?.hear((datagram) => {
@@ -95,7 +96,7 @@ export const air = defineNodeActor({
       return undefined;
     },
   }),
-  hears: () => [hears(ownBeaconFact, (beacon) => ({ type: 'beacon.own', beacon }))],
+  hears: () => [hears(ownBeaconFact, (beacon) => ({ type: 'beacon.sent', beacon }))],
   states: (state) => [
     state(udpBeaconFact, (snapshot) => udpBeaconFactOf(snapshot.context, snapshot.hasTag('verified'))),
   ],

@@ -42,7 +42,9 @@ export const beacon = defineNodeActor({
   }),
 
   hears: () => [
-    hears(leaderFact, (leader) => (leader?.self ? { type: 'head.won', term: leader.term } : { type: 'head.lost' })),
+    hears(leaderFact, (leader) =>
+      leader?.self ? { type: 'leadership.won', term: leader.term } : { type: 'leadership.lost' },
+    ),
   ],
   // Returning undefined keeps the previous incarnation's fact, so that the sequence numbers continue from there.
   states: (state) => [state(ownBeaconFact, ({ context }) => context.last ?? undefined)],

@@ -162,9 +162,9 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
       lastSent = { term, atMs: nowMs };
       bus.say('election.coordinator', signed({ type: 'coordinator', clusterHead: identity.mac, term }));
     },
-    sendCandidacy: ({ term, rivals }: ElectionParams) => {
-      log.info('election_started', { term, rivals: rivals.length });
-      for (const rival of rivals) bus.tell(rival, 'election.election', candidacy('election', term));
+    sendCandidacy: ({ term, higherPriorityPeers }: ElectionParams) => {
+      log.info('election_started', { term, rivals: higherPriorityPeers.length });
+      for (const peer of higherPriorityPeers) bus.tell(peer, 'election.election', candidacy('election', term));
     },
     replyToCandidate: ({ name, term }: PeerParams) => bus.tell(name, 'election.answer', candidacy('answer', term)),
     countSplitBrain: ({ name, term }: PeerParams) => {
@@ -249,9 +249,9 @@ const pollLeaderAndTerms = async (world: NodeActorWorld, known: number): Promise
     followedTerm >= term &&
     (headSilentMs ?? Number.POSITIVE_INFINITY) < 2 * config.parameters.heartbeatIntervalMs;
   return {
-    headAlive: replies.some((reply) => reply !== undefined && hasLiveLeader(reply)),
-    nobodyHadHead: replies.every((reply) => reply !== undefined && !reply.hadHead),
-    isAlone: replies.length > 0 && allReplies.every((answer) => answer === undefined),
+    isLeaderAlive: replies.some((reply) => reply !== undefined && hasLiveLeader(reply)),
+    isColdStart: replies.every((reply) => reply !== undefined && !reply.hadHead),
+    isIsolated: replies.length > 0 && allReplies.every((answer) => answer === undefined),
     term,
   };
 };
@@ -270,8 +270,8 @@ const electionReceivers = (world: NodeActorWorld): ReceiversOf<typeof electionMa
 
   const outranksSelf = ({ member, message }: VerifiedMessage<ElectionMessage | ElectionAnswer>) =>
     hasHigherPriority({ mac: member.mac, uptimeS: message.uptimeS, rttMs: message.rttMs }, ownPriority(world), order);
-  const leaderEvent = (name: string, term: number, announced: boolean) =>
-    ({ type: 'head.heard', name, term, atMs: clock.elapsed(), announced }) as const;
+  const leaderEvent = (name: string, term: number, isAnnouncement: boolean) =>
+    ({ type: 'leader.seen', name, term, atMs: clock.elapsed(), isAnnouncement }) as const;
 
   const openClaim = <T extends ClaimTopic>(message: BusMessage<T>) => {
     const opened = verifyBusMessage(world, message);
@@ -288,7 +288,7 @@ const electionReceivers = (world: NodeActorWorld): ReceiversOf<typeof electionMa
       if (isReplayed(name, term, seq)) return refuse('replayed');
       lastHeartbeats.set(name, { term, seq });
       if (term >= context.term) return leaderEvent(name, term, false);
-      return isLeader(context, identity.name) ? { type: 'rival.heard', name, term } : refuse('stale_term');
+      return isLeader(context, identity.name) ? { type: 'staleLeader.seen', name, term } : refuse('stale_term');
     },
     'election.coordinator': (message, { context }) => {
       const opened = openClaim(message);
@@ -304,7 +304,7 @@ const electionReceivers = (world: NodeActorWorld): ReceiversOf<typeof electionMa
       // A candidate for an old term has not seen this leader yet. The next heartbeat informs it.
       if (term <= context.term && isLeader(context, identity.name)) return refuse('stale_term');
       if (!mayClaimAfter(world, term)) return refuse('implausible_term');
-      return { type: 'peer.stands', name: opened.member.name, term, stronger: outranksSelf(opened) };
+      return { type: 'candidacy.received', name: opened.member.name, term, hasHigherPriority: outranksSelf(opened) };
     },
     'election.answer': (message, { context }) => {
       const opened = verifyBusMessage(world, message);
@@ -314,7 +314,7 @@ const electionReceivers = (world: NodeActorWorld): ReceiversOf<typeof electionMa
       if (role !== 'validator') return refuse('not_a_validator');
       if (term !== nextTerm(context)) return refuse('unasked');
       if (!outranksSelf(opened)) return refuse('weaker');
-      return { type: 'peer.answered', name, term };
+      return { type: 'candidacy.answered', name, term };
     },
   };
 };
@@ -322,7 +322,7 @@ const electionReceivers = (world: NodeActorWorld): ReceiversOf<typeof electionMa
 type ClaimTopic = 'election.heartbeat' | 'election.coordinator' | 'election.election';
 type TermClaim = Heartbeat | CoordinatorMessage | ElectionMessage;
 
-const isLeader = ({ head }: ElectionContext, self: string): boolean => head?.name === self;
+const isLeader = ({ leader }: ElectionContext, self: string): boolean => leader?.name === self;
 
 // ── Definition ──────────────────────────────────────────────────────────────
 
@@ -344,22 +344,25 @@ export const election = defineNodeActor({
   receives: electionReceivers,
   hears: (world) => [
     hears(membersFact, (members) =>
-      members === null ? undefined : { type: 'membership.known', rivals: higherPriorityCandidates(world, members) },
+      members === null
+        ? undefined
+        : { type: 'membership.updated', higherPriorityPeers: higherPriorityCandidates(world, members) },
     ),
-    hears(clockFact, ({ synchronized }) => ({ type: 'epoch.synchronized', synchronized })),
+    hears(clockFact, ({ synchronized }) => ({ type: 'clock.updated', synchronized })),
   ],
   states: (state) => [
     state(leaderFact, (snapshot): LeaderFact | null => {
-      const { head } = snapshot.context;
-      return head === null ? null : { ...head, self: snapshot.hasTag('leading') };
+      const { leader } = snapshot.context;
+      return leader === null ? null : { ...leader, self: snapshot.hasTag('leading') };
     }),
   ],
   answers: ({ clock }): AnswersOf<typeof electionMachine> => ({
     'election.get': ({ value, context }, _request, { stateMs }): ElectionReply => {
-      const { head, term, hadHead, heardAtMs, self } = context;
+      const { leader, term, hadLeader, leaderSeenAtMs, self } = context;
       const state: string = typeof value === 'string' ? value : (Object.keys(value)[0] ?? '');
-      const headSilentMs = head === null ? null : head.name === self ? 0 : Math.round(clock.elapsed() - heardAtMs);
-      return { clusterHead: head?.name ?? null, term, state, sinceMs: stateMs, hadHead, headSilentMs };
+      const silentMs = isLeader(context, self) ? 0 : Math.round(clock.elapsed() - leaderSeenAtMs);
+      const headSilentMs = leader === null ? null : silentMs;
+      return { clusterHead: leader?.name ?? null, term, state, sinceMs: stateMs, hadHead: hadLeader, headSilentMs };
     },
   }),
   operable: ['operator.stepDown'],

@@ -98,7 +98,7 @@ const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => 
       if (config !== null) recordConfig(world, config, epochRecord.of(world).epoch);
     },
     fetchConfig: (input, signal, send) => {
-      corruptionLog.warn('config_refused', { reason: 'not_sound', head: input.head ?? '' });
+      corruptionLog.warn('config_refused', { reason: 'not_sound', head: input.leader ?? '' });
       void fetchConfig(world, input, signal).then((config) => {
         if (config !== undefined && !signal.aborted) send({ type: 'config.fetched', config });
       });
@@ -131,14 +131,14 @@ const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => 
       signal.addEventListener('abort', () => timer !== undefined && clock.cancel(timer), { once: true });
       begin(0);
     },
-    requestTime: ({ head, epoch }, _signal, send) => {
-      if (head === null || head === identity.name) return;
+    requestTime: ({ leader, epoch }, _signal, send) => {
+      if (leader === null || leader === identity.name) return;
       const nonce = random.bytes(nonceBytes);
       const timestampMs = Math.floor(clock.now());
       const request = { type: 'sync_request', from: identity.mac, epoch, nonce, timestampMs } as const;
       const bytes = signMessage(request, identity.cluster, identity.sign);
-      send({ type: 'time.asked', asked: { nonce, sentAtMs: clock.elapsed() } });
-      bus.tell(head, 'resync.request', bytes);
+      send({ type: 'timeRequest.sent', pendingRequest: { nonce, sentAtMs: clock.elapsed() } });
+      bus.tell(leader, 'resync.request', bytes);
     },
   };
 };
@@ -146,14 +146,14 @@ const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => 
 /** Requests the configuration in the leader's last beacon. Returns undefined unless a valid one arrives. */
 const fetchConfig = async (
   world: NodeActorWorld,
-  { head, configId }: FetchInput,
+  { leader, configId }: FetchInput,
   signal: AbortSignal,
 ): Promise<FeatureConfig | undefined> => {
   const { bus, config, facts, identity } = world;
-  if (head === null || configId === null || head === identity.name) return undefined;
+  if (leader === null || configId === null || leader === identity.name) return undefined;
   try {
     const options = { timeoutMs: config.parameters.answerTimeoutMs, signal };
-    const found = featureConfigFromJson(await askVerb(bus, head, 'config.get', {}, options));
+    const found = featureConfigFromJson(await askVerb(bus, leader, 'config.get', {}, options));
     const isValid = isValidConfig(world, found, facts.get(clockFact)?.epoch ?? 0);
     return isValid && equalBytes(found.configId, configId) ? found : undefined;
   } catch {
@@ -191,9 +191,9 @@ export const checkBeacon = (
 
 /** Builds the fields of a beacon event. */
 const beaconFields = (world: NodeActorWorld, { message, member }: SignedBeacon) => ({
-  head: member.name,
+  leader: member.name,
   beacon: message,
-  isConfigSound: isValidConfig(world, message.featureConfig, message.epoch),
+  isConfigValid: isValidConfig(world, message.featureConfig, message.epoch),
 });
 
 const epochReceivers = (world: NodeActorWorld) => {
@@ -208,12 +208,13 @@ const epochReceivers = (world: NodeActorWorld) => {
     const refusal = checkBeacon(world, opened, snapshot.context);
     if (refusal !== undefined) return refusal;
     if (!isNewer(snapshot.context.record, message.term, message.beaconSeq)) return refuse('replayed');
-    if (!snapshot.hasTag('synchronized')) return { type: 'beacon.heard', head: member.name } as const;
+    if (!snapshot.hasTag('synchronized')) return { type: 'beacon.unconfirmed', leader: member.name } as const;
     const lateMs = clusterNow(world) - message.timestampMs;
     if (Math.abs(lateMs) <= parameters.beaconFreshnessMs)
       return { type: 'beacon.accepted', ...beaconFields(world, opened) } as const;
     // A new leader with a different time means that one of the clocks is wrong, so request the time with a nonce.
-    if (message.term > snapshot.context.record.term) return { type: 'beacon.heard', head: member.name } as const;
+    if (message.term > snapshot.context.record.term)
+      return { type: 'beacon.unconfirmed', leader: member.name } as const;
     return refuse('not_fresh');
   };
 
@@ -221,20 +222,20 @@ const epochReceivers = (world: NodeActorWorld) => {
     const arrivedMs = clock.elapsed();
     const opened = verifyBusMessage(world, bus);
     if ('refused' in opened) return opened;
-    const { asked } = context;
-    if (asked === null) return refuse('unasked');
+    const { pendingRequest } = context;
+    if (pendingRequest === null) return refuse('unasked');
     const { nonce, receiveTimeMs, beacon } = opened.message;
-    if (!equalBytes(nonce, asked.nonce)) return refuse('wrong_nonce');
+    if (!equalBytes(nonce, pendingRequest.nonce)) return refuse('wrong_nonce');
     // The timeout does not run while the machine is suspended, and a round trip that spans a suspend is meaningless.
-    if (arrivedMs - asked.sentAtMs > parameters.answerTimeoutMs) return refuse('too_late');
+    if (arrivedMs - pendingRequest.sentAtMs > parameters.answerTimeoutMs) return refuse('too_late');
     if (opened.member.role !== 'validator') return refuse('not_a_validator');
     const signedBeacon = verifySigner(world, beacon);
     if ('refused' in signedBeacon) return signedBeacon;
     const refusal = checkBeacon(world, signedBeacon, context);
     if (refusal !== undefined) return refusal;
     if (Math.abs(receiveTimeMs - beacon.timestampMs) > parameters.beaconTimeoutMs) return refuse('not_fresh');
-    const sample = computeClockSample(asked.sentAtMs, arrivedMs, receiveTimeMs);
-    return { type: 'time.answered', ...beaconFields(world, signedBeacon), sample } as const;
+    const sample = computeClockSample(pendingRequest.sentAtMs, arrivedMs, receiveTimeMs);
+    return { type: 'timeReply.received', ...beaconFields(world, signedBeacon), sample } as const;
   };
 
   const onRequest = (bus: BusMessage<'resync.request'>, snapshot: Context) => {
@@ -246,7 +247,7 @@ const epochReceivers = (world: NodeActorWorld) => {
     const from = opened.member.name;
     const refusal = checkNonceReplay(world, { topic: 'resync', from, nonce });
     if (refusal !== undefined) return refusal;
-    return { type: 'time.requested', from, nonce, timestampMs, receivedMs } as const;
+    return { type: 'timeRequest.received', from, nonce, timestampMs, receivedMs } as const;
   };
 
   return {
@@ -260,13 +261,16 @@ const epochReceivers = (world: NodeActorWorld) => {
  * Accepts a UDP beacon if its arrival time is consistent with the previous one, or if it agrees with a synchronised
  * clock. If a synchronised clock disagrees, the beacon is ignored until the clock loses synchronisation.
  */
-const onUdpBeacon = (world: NodeActorWorld, { head, beacon, isProved, baseMs, spreadMs, atMs }: UdpBeaconFact) => {
+const onUdpBeacon = (
+  world: NodeActorWorld,
+  { head: leader, beacon, isProved, baseMs, spreadMs, atMs }: UdpBeaconFact,
+) => {
   const isSynchronized = world.facts.get(clockFact)?.synchronized === true;
   const lateMs = clusterNow(world) - beacon.timestampMs;
   if (isSynchronized && Math.abs(lateMs) > world.config.parameters.beaconFreshnessMs) return undefined;
-  const signedBeacon = { head, beacon, isConfigSound: isValidConfig(world, beacon.featureConfig, beacon.epoch) };
+  const signedBeacon = { leader, beacon, isConfigValid: isValidConfig(world, beacon.featureConfig, beacon.epoch) };
   if (!isProved) return { type: 'beacon.accepted', ...signedBeacon } as const;
-  return { type: 'beacon.paired', ...signedBeacon, sample: { baseMs, rttMs: spreadMs + halfMs, atMs } } as const;
+  return { type: 'udpBeacon.verified', ...signedBeacon, sample: { baseMs, rttMs: spreadMs + halfMs, atMs } } as const;
 };
 
 /** Computes a clock sample, assuming that the leader read its clock half a round trip before its reply arrived. */
@@ -297,7 +301,7 @@ const epochReply = (world: NodeActorWorld, snapshot: Context): EpochReply => {
     epochDurationMs: world.config.parameters.epochDurationMs,
     synchronized: snapshot.hasTag('synchronized'),
     toleratedEpochs: toleratedEpochs(context),
-    clusterHead: context.head,
+    clusterHead: context.leader,
     term,
     configVersion: context.config?.version ?? null,
     offsetMs: roundToMicroseconds(context.baseMs + world.clock.elapsed() - world.clock.now()),
@@ -308,18 +312,21 @@ const epochReply = (world: NodeActorWorld, snapshot: Context): EpochReply => {
 // ── Definition ──────────────────────────────────────────────────────────────
 
 /** Recovers the cluster time and the feature configuration from this actor's previous incarnation. */
-const previousClock = ({ clock, facts }: NodeActorWorld): Pick<EpochInput, 'baseMs' | 'before'> => {
+const previousClock = ({ clock, facts }: NodeActorWorld): Pick<EpochInput, 'baseMs' | 'previous'> => {
   const last = facts.get(clockFact);
-  if (last === undefined || last.head === null) return { baseMs: clock.now() - clock.elapsed(), before: null };
-  const aloneSince = last.epoch - (facts.get(holdoverEpochsFact) ?? 0);
-  return { baseMs: last.baseMs, before: { head: last.head, aloneSince, config: facts.get(configFact) ?? null } };
+  if (last === undefined || last.head === null) return { baseMs: clock.now() - clock.elapsed(), previous: null };
+  const holdoverStartEpoch = last.epoch - (facts.get(holdoverEpochsFact) ?? 0);
+  return {
+    baseMs: last.baseMs,
+    previous: { leader: last.head, holdoverStartEpoch, config: facts.get(configFact) ?? null },
+  };
 };
 
 /** Chooses the validator to ask for the time in a forced resync: the last leader first, then the others in turn. */
 const validatorToAsk = ({ facts, identity }: NodeActorWorld, attempt: number): string | undefined => {
   const others = (facts.get(membersFact)?.validators ?? []).map(({ name }) => name).filter((n) => n !== identity.name);
-  const head = facts.get(clockFact)?.head;
-  const ordered = [...others.filter((name) => name === head), ...others.filter((name) => name !== head)];
+  const leader = facts.get(clockFact)?.head;
+  const ordered = [...others.filter((name) => name === leader), ...others.filter((name) => name !== leader)];
   return ordered[(attempt - 1) % ordered.length];
 };
 
@@ -340,23 +347,23 @@ export const epoch = defineNodeActor({
   hears: (world) => [
     hears(udpBeaconFact, (udpBeacon) => onUdpBeacon(world, udpBeacon)),
     hears(ownBeaconFact, (beacon) => ({
-      type: 'beacon.own',
-      head: world.identity.name,
+      type: 'beacon.sent',
+      leader: world.identity.name,
       beacon,
-      isConfigSound: true,
+      isConfigValid: true,
     })),
-    hears(leaderFact, (head) => (head?.self ? { type: 'office.taken', atMs: world.clock.elapsed() } : undefined)),
+    hears(leaderFact, (leader) => (leader?.self ? { type: 'leadership.won', atMs: world.clock.elapsed() } : undefined)),
     hears(timeRequestFact, (attempt) => {
-      const head = attempt === 0 ? undefined : validatorToAsk(world, attempt);
-      return head === undefined ? undefined : { type: 'time.sought', head };
+      const leader = attempt === 0 ? undefined : validatorToAsk(world, attempt);
+      return leader === undefined ? undefined : { type: 'resync.requested', leader };
     }),
   ],
   states: (state) => [
     state(clockFact, (snapshot) => {
-      const { baseMs, head, record, samples } = snapshot.context;
+      const { baseMs, leader, record, samples } = snapshot.context;
       const { epoch, term } = record;
       const rttMs = samples.length === 0 ? 0 : Math.min(...samples.map((sample) => sample.rttMs));
-      return { baseMs, epoch, term, head, synchronized: snapshot.hasTag('synchronized'), rttMs };
+      return { baseMs, epoch, term, head: leader, synchronized: snapshot.hasTag('synchronized'), rttMs };
     }),
     state(configFact, ({ context }) => context.config),
     state(holdoverEpochsFact, ({ context }) => holdoverEpochs(context)),

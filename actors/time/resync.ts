@@ -36,6 +36,6 @@ export const resync = defineNodeActor({
   ],
   states: (state) => [
     state(resyncFact, (snapshot) => snapshot.hasTag('forced')),
-    state(timeRequestFact, ({ context }) => context.questions),
+    state(timeRequestFact, ({ context }) => context.timeRequests),
   ],
 });

@@ -28,10 +28,10 @@ const largeClusterFanout = 3;
  * Number of rounds for which an update is spread. It reaches all validators even if a third of the messages are lost.
  */
 const updateRounds = 10;
-/** Number of keep-alive digests that a validator sends per `silenceMs` while nothing changes. */
+/** Number of keep-alive digests that a validator sends per `peerTimeoutMs` while nothing changes. */
 const keepAlivesPerTimeout = 4;
 /**
- * `silenceMs` as a fraction of an epoch. It is below 1, so that a validator is isolated before its confirmation
+ * `peerTimeoutMs` as a fraction of an epoch. It is below 1, so that a validator is isolated before its confirmation
  * expires.
  */
 const silenceFraction = 0.75;
@@ -76,8 +76,8 @@ const sample = <T>({ random }: NodeActorWorld, all: readonly T[], count: number)
 };
 
 const timingOf = ({ epochDurationMs }: Parameters) => ({
-  silenceMs: silenceFraction * epochDurationMs,
-  patienceMs: epochDurationMs,
+  peerTimeoutMs: silenceFraction * epochDurationMs,
+  confirmationTimeoutMs: epochDurationMs,
 });
 
 /**
@@ -88,7 +88,7 @@ const createRoundFilter = (world: NodeActorWorld): ((tick: number) => boolean) =
   const { parameters } = world.config;
   const keepAliveRounds = Math.max(
     1,
-    Math.round(timingOf(parameters).silenceMs / keepAlivesPerTimeout / parameters.gossipIntervalMs),
+    Math.round(timingOf(parameters).peerTimeoutMs / keepAlivesPerTimeout / parameters.gossipIntervalMs),
   );
   let version = -1;
   let spreadUntil = 0;
@@ -199,23 +199,23 @@ const warnOfEpochGap = (
 const gossipReceivers = (world: NodeActorWorld) => {
   const open = createGossipVerifier(world);
   const bursts = createBurstLog(world.log, world.clock, epochGapLogBurstMs);
-  const compare = (type: 'digest.heard' | 'known.heard') => (bus: BusMessage<DigestTopic>) => {
+  const compare = (type: 'digest.received' | 'digestReply.received') => (bus: BusMessage<DigestTopic>) => {
     const opened = open.digest(bus);
     if ('refused' in opened) return opened;
     warnOfEpochGap(world, bursts, opened);
     const { epoch, setHash } = opened.message;
-    const agrees = equalBytes(revocations.of(world).known.hash(epoch), setHash);
-    return { type, from: opened.member.name, epoch, agrees } satisfies GossipEvent;
+    const isMatch = equalBytes(revocations.of(world).known.hash(epoch), setHash);
+    return { type, from: opened.member.name, epoch, isMatch } satisfies GossipEvent;
   };
   const onEntries = (bus: BusMessage<EntriesTopic>) => {
     const opened = open.entries(bus);
     if ('refused' in opened) return opened;
     warnOfEpochGap(world, bursts, opened);
-    return { type: 'revocations.heard', revocations: opened.message.revocations } as const;
+    return { type: 'revocations.received', revocations: opened.message.revocations } as const;
   };
   return {
-    'gossip.digest': compare('digest.heard'),
-    'gossip.known': compare('known.heard'),
+    'gossip.digest': compare('digest.received'),
+    'gossip.known': compare('digestReply.received'),
     'gossip.entries': onEntries,
     'gossip.revoked': onEntries,
   };
@@ -241,7 +241,11 @@ export const gossip = defineNodeActor({
         epoch = now.epoch;
         const sinceMs = clock.elapsed() - beganMs;
         beganMs += sinceMs;
-        return { type: 'epoch.began', epoch, hasSlept: sinceMs > suspendEpochs * config.parameters.epochDurationMs };
+        return {
+          type: 'epoch.began',
+          epoch,
+          wasSuspended: sinceMs > suspendEpochs * config.parameters.epochDurationMs,
+        };
       }),
     ];
   },

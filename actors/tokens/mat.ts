@@ -297,9 +297,9 @@ export const mat = defineNodeActor({
   effects: (world) => {
     const pending = getPendingRequests(world);
     return {
-      deliverToken: ({ call, token }) => pending.deliver(call, token),
-      rejectTokens: ({ calls, reason }) => pending.reject(calls, reason),
-      settleSignerTask: ({ call, outcome }) => pending.settle(call, outcome as SignerResult),
+      deliverToken: ({ requestId, token }) => pending.deliver(requestId, token),
+      rejectTokens: ({ requestIds, reason }) => pending.reject(requestIds, reason),
+      settleSignerTask: ({ requestId, outcome }) => pending.settle(requestId, outcome as SignerResult),
       updateGroupKeys: () => updateGroupKeys(world),
       collectCommitments: (_input, signal) => collectCommitments(world, signal),
       runSigningRound: (round) =>

@@ -83,8 +83,8 @@ const signerEffects = (world: NodeActorWorld): EffectsOf<typeof signerMachine> =
       return { message, signers };
     }
   };
-  const reply = ({ by, call }: SignerRequest, outcome: SignerResult): void =>
-    void world.actor(by).send({ type: 'work.done', call, outcome });
+  const reply = ({ replyTo, requestId }: SignerRequest, outcome: SignerResult): void =>
+    void world.actor(replyTo).send({ type: 'signer.replied', requestId, outcome });
   return {
     loadKeyShare: async () => {
       const share = await parseGroupShare(world.identity.groupShare() ?? new Uint8Array());
@@ -92,11 +92,11 @@ const signerEffects = (world: NodeActorWorld): EffectsOf<typeof signerMachine> =
       signingShare = new SigningShare(await createThresholdSigner(share), (length) => world.random.bytes(length));
       return null;
     },
-    runTasks: ({ works }) => {
-      for (const work of works) reply(work, outcomeOf(work));
+    runTasks: ({ requests }) => {
+      for (const request of requests) reply(request, outcomeOf(request));
     },
-    rejectTasks: ({ works, reason }) => {
-      for (const work of works) reply(work, { message: reason, signers: [] });
+    rejectTasks: ({ requests, reason }) => {
+      for (const request of requests) reply(request, { message: reason, signers: [] });
     },
   };
 };

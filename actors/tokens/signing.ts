@@ -90,20 +90,20 @@ class PendingRequests {
    * @throws SignerError, DeadlineError
    */
   runTask(task: SignerTask): Promise<unknown> {
-    const call = ++this.#lastCallId;
-    const work = { call, by: this.#world.self.id, task };
-    const done = new Promise<unknown>((resolve, reject) => this.#tasks.set(call, { resolve, reject }));
-    const sent = this.#world.actor(signer).send({ type: 'work.wanted', work });
+    const requestId = ++this.#lastCallId;
+    const request = { requestId, replyTo: this.#world.self.id, task };
+    const done = new Promise<unknown>((resolve, reject) => this.#tasks.set(requestId, { resolve, reject }));
+    const sent = this.#world.actor(signer).send({ type: 'task.requested', request });
     void Promise.resolve(sent).then(
-      (isDelivered) => isDelivered || this.settle(call, { message: 'the signer is not running', signers: [] }),
+      (isDelivered) => isDelivered || this.settle(requestId, { message: 'the signer is not running', signers: [] }),
     );
     const resultWithTimeout = deadline(this.#world.clock, taskTimeoutMs, () => done, { what: 'the signer' });
-    return resultWithTimeout.finally(() => this.#tasks.delete(call));
+    return resultWithTimeout.finally(() => this.#tasks.delete(requestId));
   }
 
   /** Completes a task with the signer's result. */
-  settle(call: number, outcome: SignerResult): void {
-    const pendingTask = this.#tasks.get(call);
+  settle(requestId: number, outcome: SignerResult): void {
+    const pendingTask = this.#tasks.get(requestId);
     if ('value' in outcome) pendingTask?.resolve(outcome.value);
     else pendingTask?.reject(new SignerError(outcome.message, outcome.signers));
   }
@@ -113,32 +113,34 @@ class PendingRequests {
    * @throws MAT_NOT_SIGNED, DeadlineError
    */
   async token(request: TokenRequest, caller: TokenCaller): Promise<Uint8Array> {
-    const call = ++this.#lastCallId;
-    const signed = new Promise<Uint8Array>((resolve, reject) => this.#tokens.set(call, { resolve, reject, request }));
+    const requestId = ++this.#lastCallId;
+    const signed = new Promise<Uint8Array>((resolve, reject) =>
+      this.#tokens.set(requestId, { resolve, reject, request }),
+    );
     const { clock, self } = this.#world;
     const timeoutMs = Math.min(caller.timeoutMs ?? tokenTimeoutMs, tokenTimeoutMs);
-    self.send({ type: 'token.wanted', call, timeoutMs });
+    self.send({ type: 'token.requested', requestId, timeoutMs });
     try {
       return await deadline(clock, timeoutMs, () => signed, { what: 'the validators' });
     } catch (error) {
-      if (error instanceof DeadlineError) self.send({ type: 'token.abandoned', call });
+      if (error instanceof DeadlineError) self.send({ type: 'token.abandoned', requestId });
       throw error;
     } finally {
-      this.#tokens.delete(call);
+      this.#tokens.delete(requestId);
     }
   }
 
-  requestOf(call: number): TokenRequest | undefined {
-    return this.#tokens.get(call)?.request;
+  requestOf(requestId: number): TokenRequest | undefined {
+    return this.#tokens.get(requestId)?.request;
   }
 
-  deliver(call: number, token: Uint8Array): void {
-    this.#tokens.get(call)?.resolve(token);
+  deliver(requestId: number, token: Uint8Array): void {
+    this.#tokens.get(requestId)?.resolve(token);
   }
 
-  reject(calls: readonly number[], reason: string): void {
+  reject(requestIds: readonly number[], reason: string): void {
     const error = new IsochronError('MAT_NOT_SIGNED', 503, `the token was not signed: ${reason}`);
-    for (const call of calls) this.#tokens.get(call)?.reject(error);
+    for (const requestId of requestIds) this.#tokens.get(requestId)?.reject(error);
   }
 }
 
@@ -163,13 +165,13 @@ const signerTimeoutMs = 1_500;
 const commitmentsTimeoutMs = 3_000;
 
 export class SigningRoundError extends Error implements RoundFailure {
-  readonly silent: readonly string[];
-  readonly cheated: readonly string[];
+  readonly unresponsive: readonly string[];
+  readonly faulty: readonly string[];
 
-  constructor(message: string, { silent = [], cheated = [] }: Partial<RoundFailure> = {}) {
+  constructor(message: string, { unresponsive = [], faulty = [] }: Partial<RoundFailure> = {}) {
     super(message);
-    this.silent = silent;
-    this.cheated = cheated;
+    this.unresponsive = unresponsive;
+    this.faulty = faulty;
   }
 }
 
@@ -207,26 +209,29 @@ export const collectCommitments = async (world: NodeActorWorld, signal: AbortSig
     );
     return groupKey === own ? commitments.map(commitmentOf).filter(({ index }) => index <= share.validators) : [];
   };
-  const stock: Record<string, readonly Commitment[]> = {};
+  const commitmentPool: Record<string, readonly Commitment[]> = {};
   const isEnough = deferred<void>();
   const asked = (facts.get(membersFact)?.validators ?? []).map(async ({ name }) => {
     const received = await ask(name).catch(() => []);
     if (received.length === 0) return;
-    stock[name] = received;
-    if (Object.keys(stock).length === share.threshold) isEnough.resolve();
+    commitmentPool[name] = received;
+    if (Object.keys(commitmentPool).length === share.threshold) isEnough.resolve();
   });
   // A hung validator must not delay the queued tokens.
   await Promise.race([Promise.all(asked), isEnough.promise.then(() => delay(clock, stragglerWaitMs, signal))]);
-  return { ...stock };
+  return { ...commitmentPool };
 };
 
 /**
  * Round two: returns the signed token.
  * @throws SigningRoundError listing the validators that did not reply or sent invalid shares
  */
-export const runSigningRound = async (world: NodeActorWorld, { call, signers }: SigningRound): Promise<SignedToken> => {
+export const runSigningRound = async (
+  world: NodeActorWorld,
+  { requestId, signers }: SigningRound,
+): Promise<SignedToken> => {
   const startedMs = world.clock.elapsed();
-  const asked = getPendingRequests(world).requestOf(call);
+  const asked = getPendingRequests(world).requestOf(requestId);
   const members = world.facts.get(membersFact);
   if (asked === undefined || !members) throw new SigningRoundError('the token request timed out');
   const chosenSigners = [...signers].sort((a, b) => a.commitment.index - b.commitment.index);
@@ -246,12 +251,10 @@ export const runSigningRound = async (world: NodeActorWorld, { call, signers }: 
     return { token: withSignature(signature as Uint8Array), tookMs: world.clock.elapsed() - startedMs };
   } catch (error) {
     const indices = error instanceof SignerError ? error.signers : [];
-    const cheated = chosenSigners
-      .filter(({ commitment }) => indices.includes(commitment.index))
-      .map(({ name }) => name);
+    const faulty = chosenSigners.filter(({ commitment }) => indices.includes(commitment.index)).map(({ name }) => name);
     const message = errorText(error);
-    for (const name of cheated) reportExclusion(world, 'cheated', name, message);
-    throw new SigningRoundError(message, { cheated });
+    for (const name of faulty) reportExclusion(world, 'cheated', name, message);
+    throw new SigningRoundError(message, { faulty });
   }
 };
 
@@ -270,10 +273,10 @@ const collectShares = async (
     return { index: commitment.index, part: fromHex(part) };
   };
   const settled = await Promise.allSettled(chosenSigners.map(ask));
-  const silent = chosenSigners.filter((_, at) => settled[at]?.status === 'rejected').map(({ name }) => name);
+  const unresponsive = chosenSigners.filter((_, at) => settled[at]?.status === 'rejected').map(({ name }) => name);
   for (const [at, one] of settled.entries())
     if (one.status === 'rejected') reportExclusion(world, 'silent', chosenSigners[at]?.name ?? '', String(one.reason));
-  if (silent.length > 0) throw new SigningRoundError('a validator did not sign', { silent });
+  if (unresponsive.length > 0) throw new SigningRoundError('a validator did not sign', { unresponsive });
   return settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
 };
 

@@ -91,7 +91,7 @@ const gossip: TourStep = {
     await scene.run(['mat', 'revoke', token]);
     const informed = new Set<string>();
     const firstRevocation: DescribeTransition = ({ id, event }) =>
-      event?.type === 'revocations.heard' && !informed.has(id) ? event.type : undefined;
+      event?.type === 'revocations.received' && !informed.has(id) ? event.type : undefined;
     while (informed.size < tourValidators.length - 1) {
       const what = 'the revocation reaching every validator';
       const { id } = await actors.expect(what, (one) => firstRevocation(one) !== undefined, firstRevocation);

@@ -19,7 +19,7 @@ const equal: Readonly<Record<string, readonly string[]>> = {
   ],
   // An `always` transition returns immediately if the node was ever synchronised, or still lacks the configuration.
   epoch: [
-    'counter.ticking.on.beacon.paired#0 leads to waiting',
+    'counter.ticking.on.udpBeacon.verified#0 leads to waiting',
     'configuration.fetching.after.refetchInterval#0 leads to current',
   ],
   // With an empty queue, selectingSigners moves to idle anyway.

@@ -10,8 +10,8 @@ import { drive } from '../support/runtime/machine.ts';
 const afterTwoBeacons = (change: Partial<BeaconFields>, atMs: number) => {
   const machine = drive(airMachine, labParameters);
   const second = beaconOf({ beaconSeq: 7, timestampMs: startMs + 1_000, ...change });
-  machine.send({ type: 'beacon.caught', caught: { head: 'validator-3', beacon: beaconOf(), atMs: 0 } });
-  machine.send({ type: 'beacon.caught', caught: { head: 'validator-3', beacon: second, atMs } });
+  machine.send({ type: 'beacon.received', received: { leader: 'validator-3', beacon: beaconOf(), atMs: 0 } });
+  machine.send({ type: 'beacon.received', received: { leader: 'validator-3', beacon: second, atMs } });
   return machine;
 };
 

@@ -150,7 +150,7 @@ describe('erasure', () => {
   test('removes keys from memory and disk exactly when they expire, and does not accept them again', () => {
     const { node, ring, received, remaining } = withKeys();
     const { effects, snapshot } = load(node);
-    expect(snapshot.context.epochsKept).toBe(1);
+    expect(snapshot.context.retentionEpochs).toBe(1);
     effects.deleteExpiredKeys({ before: 10 });
     expect(remaining()).toEqual({ inMemory: 3, onDisk: 2 });
     effects.deleteExpiredKeys({ before: 11 });

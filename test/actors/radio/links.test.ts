@@ -57,11 +57,11 @@ test('a device and its home validator derive the same keys from their measured c
   expect(own?.featureKey).toEqual(theirs?.featureKey);
   expect(await statusOf(cluster, 'device-1')).toMatchObject({
     value: { active: 'agreed' },
-    context: { channel: 'sampler', agreed: 1, reason: null },
+    context: { channel: 'sampler', agreements: 1, reason: null },
   });
   const { context } = await statusOf(cluster, 'validator-2');
-  expect(context).toMatchObject({ channel: 'sampler', agreed: 1, worth: { usedWindows: 4, secretBits: 0 } });
-  expect(context.worth?.freshBits).toBeGreaterThan(0.5);
+  expect(context).toMatchObject({ channel: 'sampler', agreements: 1, entropy: { usedWindows: 4, secretBits: 0 } });
+  expect(context.entropy?.freshBits).toBeGreaterThan(0.5);
 
   // A restarted device has lost the bits, but must not replace the keys that applications are using.
   cluster.crash('device-1');
@@ -117,7 +117,7 @@ test('a device without a usable channel keeps its link keys, and its status says
   };
   for (const [device, expected] of Object.entries(reasons)) {
     const { context } = await statusOf(cluster, device);
-    expect(context, device).toMatchObject({ channel: 'test', agreed: 0, devices: 1 });
+    expect(context, device).toMatchObject({ channel: 'test', agreements: 0, devices: 1 });
     expect(expected, device).toContain(context.reason);
   }
   const { reply, own, theirs } = await keysOf(cluster);

@@ -9,8 +9,12 @@ import { drive } from '../../support/runtime/machine.ts';
 const timing = { beaconIntervalMs: 1_000, beaconTimeoutMs: 3_000 };
 const caught = (beaconSeq: number, timestampMs: number, atMs: number, term = termOf(1, 2)) =>
   ({
-    type: 'beacon.caught',
-    caught: { head: 'validator-2', beacon: { term, beaconSeq, timestampMs } as Beacon, atMs } satisfies ReceivedBeacon,
+    type: 'beacon.received',
+    received: {
+      leader: 'validator-2',
+      beacon: { term, beaconSeq, timestampMs } as Beacon,
+      atMs,
+    } satisfies ReceivedBeacon,
   }) as const;
 
 // ── Statechart ──

@@ -8,16 +8,16 @@ import { drive } from '../../support/runtime/machine.ts';
 
 test('a node that is not the leader sends no beacons', () => {
   const machine = drive(beaconMachine, undefined);
-  machine.send({ type: 'head.lost' });
+  machine.send({ type: 'leadership.lost' });
   expect(machine.state()).toBe('standby');
   expect(machine.effects()).toEqual([]);
 });
 
 test('the leader broadcasts in its term, and restarts the broadcast in a new term', () => {
   const machine = drive(beaconMachine, undefined);
-  machine.send({ type: 'head.won', term: 258 });
-  machine.send({ type: 'head.won', term: 258 });
-  machine.send({ type: 'head.won', term: 514 });
+  machine.send({ type: 'leadership.won', term: 258 });
+  machine.send({ type: 'leadership.won', term: 258 });
+  machine.send({ type: 'leadership.won', term: 514 });
   expect(machine.calls).toEqual([
     { effect: 'broadcastBeacons', params: { term: 258 } },
     { effect: 'broadcastBeacons', params: { term: 514 } },
@@ -26,9 +26,9 @@ test('the leader broadcasts in its term, and restarts the broadcast in a new ter
 
 test('a node that loses leadership stops broadcasting', () => {
   const machine = drive(beaconMachine, undefined);
-  machine.send({ type: 'head.won', term: 258 });
+  machine.send({ type: 'leadership.won', term: 258 });
   machine.send({ type: 'beacon.sent', beacon: { beaconSeq: 1 } as Beacon });
-  machine.send({ type: 'head.lost' });
+  machine.send({ type: 'leadership.lost' });
   expect(machine.state()).toBe('standby');
   expect(machine.context()).toMatchObject({ term: 258, sent: 1, last: { beaconSeq: 1 } });
 });

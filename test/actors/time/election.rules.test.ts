@@ -15,8 +15,8 @@ import { firstSnapshot, macOf, signAs, startMs, TestNode } from '../../support/c
 import { settled } from '../../support/cluster/tokens.ts';
 
 const { signal } = new AbortController();
-const following = { term: termOf(2, 3), head: { name: 'validator-3', term: termOf(2, 3) } };
-const leading = { term: termOf(2, 2), head: { name: 'validator-2', term: termOf(2, 2) } };
+const following = { term: termOf(2, 3), leader: { name: 'validator-3', term: termOf(2, 3) } };
+const leading = { term: termOf(2, 2), leader: { name: 'validator-2', term: termOf(2, 2) } };
 
 type Kind = 'heartbeat' | 'coordinator' | 'election' | 'answer';
 const messageOf = (type: Kind, from: string, term: number, seq = 1, signer = from): Uint8Array => {
@@ -34,16 +34,16 @@ test.each<Kind>(['heartbeat', 'coordinator', 'election'])('%s needs a signed, pl
 });
 
 test.each<[Kind, string, number, number, string]>([
-  ['heartbeat', 'validator-3', 2, 3, 'head.heard'],
+  ['heartbeat', 'validator-3', 2, 3, 'leader.seen'],
   ['heartbeat', 'validator-1', 2, 1, 'stale_term'],
-  ['coordinator', 'validator-1', 3, 1, 'head.heard'],
+  ['coordinator', 'validator-1', 3, 1, 'leader.seen'],
   ['coordinator', 'validator-3', 2, 3, 'replayed'],
   ['coordinator', 'validator-1', 2, 1, 'stale_term'],
-  ['election', 'validator-1', 2, 1, 'peer.stands'],
+  ['election', 'validator-1', 2, 1, 'candidacy.received'],
   // The node has credit for 181 rounds, of which two are reserved.
-  ['election', 'validator-1', 179, 1, 'peer.stands'],
+  ['election', 'validator-1', 179, 1, 'candidacy.received'],
   ['election', 'validator-1', 180, 1, 'implausible_term'],
-  ['answer', 'validator-3', 3, 2, 'peer.answered'],
+  ['answer', 'validator-3', 3, 2, 'candidacy.answered'],
   ['answer', 'validator-3', 2, 2, 'unasked'],
   ['answer', 'validator-3', 4, 2, 'unasked'],
   ['answer', 'validator-1', 3, 2, 'weaker'],
@@ -53,10 +53,10 @@ test.each<[Kind, string, number, number, string]>([
 });
 
 test.each<[Kind, number, string]>([
-  ['heartbeat', 2, 'rival.heard'],
-  ['heartbeat', 3, 'head.heard'],
+  ['heartbeat', 2, 'staleLeader.seen'],
+  ['heartbeat', 3, 'leader.seen'],
   ['election', 2, 'stale_term'],
-  ['election', 3, 'peer.stands'],
+  ['election', 3, 'candidacy.received'],
 ])('on the leader, %s of a lower rank for round %i results in %s', (kind, round, result) => {
   expect(receive(leading, kind, 'validator-1', termOf(round, 1))).toBe(result);
 });
@@ -64,9 +64,9 @@ test.each<[Kind, number, string]>([
 test.each([
   [3, 4, 'replayed'],
   [3, 5, 'replayed'],
-  [3, 6, 'head.heard'],
+  [3, 6, 'leader.seen'],
   [2, 9, 'replayed'],
-  [4, 1, 'head.heard'],
+  [4, 1, 'leader.seen'],
 ])('after heartbeat 5 of round 3, round %i and number %i result in %s', (round, seq, result) => {
   const actor = new TestNode().load(election, { context: following });
   actor.receive('validator-3', 'election.heartbeat', messageOf('heartbeat', 'validator-3', termOf(3, 3), 5));
@@ -95,19 +95,19 @@ test('a term that cannot be stored is not claimed', async () => {
 
 test('a validator defers only to validators with a higher priority', () => {
   expect(new TestNode().load(election).eventForFact(membersFact, new Members(firstSnapshot))).toMatchObject({
-    rivals: ['validator-3'],
+    higherPriorityPeers: ['validator-3'],
   });
 });
 
 test.each<[string, Partial<ElectionReply>, Partial<PollResult>]>([
-  ['a recent heartbeat', { headSilentMs: 799 }, { headAlive: true, isAlone: false }],
-  ['two missed heartbeats', { headSilentMs: 800 }, { headAlive: false }],
-  ['no leader', { clusterHead: null }, { headAlive: false }],
-  ['the polling validator as leader', { clusterHead: 'validator-2' }, { headAlive: false }],
-  ['an older term', { term: termOf(1, 3) }, { headAlive: false, term: following.term }],
-  ['a later term', { term: termOf(7, 3) }, { headAlive: true, term: termOf(7, 3) }],
+  ['a recent heartbeat', { headSilentMs: 799 }, { isLeaderAlive: true, isIsolated: false }],
+  ['two missed heartbeats', { headSilentMs: 800 }, { isLeaderAlive: false }],
+  ['no leader', { clusterHead: null }, { isLeaderAlive: false }],
+  ['the polling validator as leader', { clusterHead: 'validator-2' }, { isLeaderAlive: false }],
+  ['an older term', { term: termOf(1, 3) }, { isLeaderAlive: false, term: following.term }],
+  ['a later term', { term: termOf(7, 3) }, { isLeaderAlive: true, term: termOf(7, 3) }],
   ['an implausible term', { term: termOf(180, 3) }, { term: following.term }],
-  ['a cold start while another validator is silent', { hadHead: false }, { nobodyHadHead: false }],
+  ['a cold start while another validator is silent', { hadHead: false }, { isColdStart: false }],
 ])('a poll evaluates a reply that reports %s', async (_, change, result) => {
   const node = new TestNode();
   const reply = {
@@ -128,7 +128,7 @@ test.each([false, true])('a poll detects a cold start unless a validator has had
   node.connect('validator-1').answer('election.get', () => reply);
   node.connect('validator-3').answer('election.get', () => ({ ...reply, hadHead }));
   expect(await settled(node, node.load(election).effects.pollValidators(following, signal))).toMatchObject({
-    nobodyHadHead: !hadHead,
+    isColdStart: !hadHead,
   });
 });
 
@@ -158,9 +158,9 @@ test.each([
 test('a poll without replies reports isolation, unless there is no other validator', async () => {
   const node = new TestNode();
   const poll = () => settled(node, node.load(election).effects.pollValidators(following, signal));
-  expect(await poll()).toMatchObject({ isAlone: true });
+  expect(await poll()).toMatchObject({ isIsolated: true });
   node.setMembers({ members: [memberNamed(firstSnapshot, 'validator-2')] });
-  expect(await poll()).toMatchObject({ isAlone: false });
+  expect(await poll()).toMatchObject({ isIsolated: false });
 });
 
 test.each<[ElectionFactor, object]>([

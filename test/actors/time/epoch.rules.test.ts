@@ -16,7 +16,7 @@ const nonce = filled(16, 1);
 const load = (node = new TestNode(), context: Partial<EpochContext> = {}) =>
   node.load(epoch, {
     value: { clock: 'synchronized' },
-    context: { record, asked: { nonce, sentAtMs: 0 }, ...context },
+    context: { record, pendingRequest: { nonce, sentAtMs: 0 }, ...context },
   });
 
 test.each<[string, Partial<BeaconFields>, string]>([
@@ -37,7 +37,7 @@ test.each<[string, Partial<BeaconFields>, string]>([
   ['an older timestamp', { timestampMs: startMs - 1_001 }, 'not_fresh'],
   ['the latest fresh timestamp', { timestampMs: startMs + 1_000 }, 'beacon.accepted'],
   ['a later timestamp', { timestampMs: startMs + 1_001 }, 'not_fresh'],
-  ['a later term and a different time', { term: termOf(3, 3), timestampMs: startMs + 1_001 }, 'beacon.heard'],
+  ['a later term and a different time', { term: termOf(3, 3), timestampMs: startMs + 1_001 }, 'beacon.unconfirmed'],
 ])('a beacon with %s is validated', (_, change, result) => {
   expect(load().receive('validator-3', 'beacon.beacon', beaconOf(change).bytes)).toBe(result);
 });
@@ -56,14 +56,14 @@ test('a restarted node remembers its last beacon, and does not trust a new one w
     expect(actor.snapshot.context.record).toEqual(record);
     expect(knownTerm(restarted.world)).toBe(record.term);
     expect(actor.receive('validator-3', 'beacon.beacon', beaconOf({ beaconSeq: 5 }).bytes)).toBe('replayed');
-    expect(actor.receive('validator-3', 'beacon.beacon', beaconOf().bytes)).toBe('beacon.heard');
+    expect(actor.receive('validator-3', 'beacon.beacon', beaconOf().bytes)).toBe('beacon.unconfirmed');
   }
 });
 
 test('restarting the actor does not extend a holdover', () => {
   const node = new TestNode();
   node.facts.state(holdoverEpochsFact, 4);
-  expect(node.load(epoch).snapshot.context.aloneSince).toBe(6);
+  expect(node.load(epoch).snapshot.context.holdoverStartEpoch).toBe(6);
 });
 
 const replyOf = (change: object = {}, from = 'validator-1') =>
@@ -83,7 +83,7 @@ test.each([
   ['a forged beacon', { beacon: beaconOf({ clusterHead: macOf('validator-3') }, 'validator-1') }, 'bad_signature'],
   ['the beacon of a device', { beacon: beaconOf({}, 'device-1') }, 'not_a_validator'],
   ['a beacon of an earlier term', { beacon: beaconOf({ term: termOf(1, 3) }) }, 'stale_term'],
-  ['the oldest acceptable beacon', { receiveTimeMs: startMs + 3_000 }, 'time.answered'],
+  ['the oldest acceptable beacon', { receiveTimeMs: startMs + 3_000 }, 'timeReply.received'],
   ['an older beacon', { receiveTimeMs: startMs + 3_001 }, 'not_fresh'],
   ['a beacon from the future', { receiveTimeMs: startMs - 3_001 }, 'not_fresh'],
 ])('a time reply with %s is validated', (_, change, result) => {
@@ -92,10 +92,10 @@ test.each([
 
 test('a time reply must be requested, come from a validator and arrive in time', () => {
   const node = new TestNode();
-  expect(load(node, { asked: null }).receive('validator-1', 'resync.reply', replyOf())).toBe('unasked');
+  expect(load(node, { pendingRequest: null }).receive('validator-1', 'resync.reply', replyOf())).toBe('unasked');
   expect(load(node).receive('device-1', 'resync.reply', replyOf({}, 'device-1'))).toBe('not_a_validator');
   node.clock.advanceSync(labParameters.answerTimeoutMs);
-  expect(load(node).receive('validator-1', 'resync.reply', replyOf())).toBe('time.answered');
+  expect(load(node).receive('validator-1', 'resync.reply', replyOf())).toBe('timeReply.received');
   node.clock.advanceSync(1);
   expect(load(node).receive('validator-1', 'resync.reply', replyOf())).toBe('too_late');
 });
@@ -111,7 +111,7 @@ test('a time request is served once, and only while the validator is synchronise
   });
   expect(node.load(epoch).receive('device-1', 'resync.request', request)).toBe('not_synchronized');
   expect(load(node).receive('device-2', 'resync.request', request)).toBe('wrong_sender');
-  expect(load(node).receive('device-1', 'resync.request', request)).toBe('time.requested');
+  expect(load(node).receive('device-1', 'resync.request', request)).toBe('timeRequest.received');
   expect(load(node).receive('device-1', 'resync.request', request)).toBe('replayed_nonce');
 });
 
@@ -119,7 +119,7 @@ test.each([
   { synchronized: true, offsetMs: 1_000, isProved: false, event: 'beacon.accepted' },
   { synchronized: true, offsetMs: 1_001, isProved: true, event: undefined },
   { synchronized: true, offsetMs: -1_001, isProved: true, event: undefined },
-  { synchronized: false, offsetMs: 1_001, isProved: true, event: 'beacon.paired' },
+  { synchronized: false, offsetMs: 1_001, isProved: true, event: 'udpBeacon.verified' },
 ])(
   'a UDP beacon $offsetMs ms from now causes $event (synchronised: $synchronized)',
   ({ synchronized, offsetMs, isProved, event }) => {
@@ -149,7 +149,7 @@ test('every time request has a new nonce', () => {
   const { effects } = load();
   const events: unknown[] = [];
   for (let i = 0; i < 2; i++)
-    effects.requestTime({ head: 'validator-3', epoch: 10 }, new AbortController().signal, (event) =>
+    effects.requestTime({ leader: 'validator-3', epoch: 10 }, new AbortController().signal, (event) =>
       events.push(event),
     );
   expect(events[0]).not.toEqual(events[1]);
@@ -173,7 +173,7 @@ test.each([
     .connect('validator-3')
     .answer('config.get', () => featureConfigToJson({ ...beaconOf().featureConfig, ...change }));
   load(node).effects.fetchConfig(
-    { head: 'validator-3', configId: filled(16, id) },
+    { leader: 'validator-3', configId: filled(16, id) },
     new AbortController().signal,
     (event) => node.events.push(event),
   );

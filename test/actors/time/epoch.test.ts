@@ -19,7 +19,7 @@ const timing = {
   answerTimeoutMs: 300,
   calibrationIntervalMs: 2_000,
 };
-const input = { timing, record: { epoch: 0, term: 0, seq: 0 }, baseMs: 1_000_000, before: null };
+const input = { timing, record: { epoch: 0, term: 0, seq: 0 }, baseMs: 1_000_000, previous: null };
 
 /** Feeds a node one time reply per sample, and returns its context after each. */
 const answered = (...samples: readonly (readonly [baseMs: number, rttMs: number, atMs: number])[]) => {
@@ -27,9 +27,15 @@ const answered = (...samples: readonly (readonly [baseMs: number, rttMs: number,
   const head = 'validator-2';
   // The statechart reads only these fields. The effects have already verified the rest.
   const beacon = { epoch: 3, term: 258, beaconSeq: 1, featureConfig: { configId: new Uint8Array(16) } } as Beacon;
-  machine.send({ type: 'beacon.heard', head });
+  machine.send({ type: 'beacon.unconfirmed', leader: head });
   return samples.map(([baseMs, rttMs, atMs]) => {
-    machine.send({ type: 'time.answered', head, beacon, isConfigSound: true, sample: { baseMs, rttMs, atMs } });
+    machine.send({
+      type: 'timeReply.received',
+      leader: head,
+      beacon,
+      isConfigValid: true,
+      sample: { baseMs, rttMs, atMs },
+    });
     machine.send({ type: 'operator.calibrate' });
     return machine.context() as unknown as EpochContext;
   });

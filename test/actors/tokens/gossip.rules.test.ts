@@ -30,10 +30,10 @@ const gossipOf = (type: 'gossip' | 'gossip_digest', from: string, signer = from)
 const isRevoked = ({ world }: TestNode, matId = revocation.matId): boolean => revocations.of(world).known.has(matId);
 
 describe.each([
-  ['gossip.digest', 'gossip_digest', 'digest.heard'],
-  ['gossip.known', 'gossip_digest', 'known.heard'],
-  ['gossip.entries', 'gossip', 'revocations.heard'],
-  ['gossip.revoked', 'gossip', 'revocations.heard'],
+  ['gossip.digest', 'gossip_digest', 'digest.received'],
+  ['gossip.known', 'gossip_digest', 'digestReply.received'],
+  ['gossip.entries', 'gossip', 'revocations.received'],
+  ['gossip.revoked', 'gossip', 'revocations.received'],
 ] as const)('after a valid %s', (topic, type, event) => {
   const valid = gossipOf(type, 'validator-1');
   const prepare = () => {
@@ -67,9 +67,9 @@ test('a received revocation changes the digest and survives a restart', () => {
   const node = new TestNode();
   const { effects, eventFor } = node.load(gossip);
   const emptyDigest = gossipOf('gossip_digest', 'validator-1');
-  expect(eventFor('validator-1', 'gossip.digest', emptyDigest)).toMatchObject({ agrees: true });
+  expect(eventFor('validator-1', 'gossip.digest', emptyDigest)).toMatchObject({ isMatch: true });
   effects.mergeRevocations({ revocations: [revocation] });
-  expect(eventFor('validator-1', 'gossip.digest', emptyDigest)).toMatchObject({ agrees: false });
+  expect(eventFor('validator-1', 'gossip.digest', emptyDigest)).toMatchObject({ isMatch: false });
   expect(isRevoked(node.restart())).toBe(true);
 });
 
@@ -187,11 +187,11 @@ test('only a sole validator skips the confirmation of its revocations', () => {
 test.each([
   [7_500, false],
   [7_501, true],
-])('an epoch that lasts %i ms indicates a suspend: %s', (durationMs, hasSlept) => {
+])('an epoch that lasts %i ms indicates a suspend: %s', (durationMs, wasSuspended) => {
   const node = new TestNode();
   const { eventForFact } = node.load(gossip);
   node.clock.advanceSync(durationMs);
-  expect(eventForFact(clockFact, node.facts.get(clockFact)!)).toMatchObject({ hasSlept });
+  expect(eventForFact(clockFact, node.facts.get(clockFact)!)).toMatchObject({ wasSuspended });
 });
 
 test('the digest depends on the ID and the epoch of a revocation', () => {

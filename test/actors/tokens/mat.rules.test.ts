@@ -198,7 +198,7 @@ describe('co-signing', () => {
     const { effects } = node.load(signer);
     await effects.loadKeyShare(undefined, new AbortController().signal);
     const run = (task: SignerTask): SignerResult => {
-      effects.runTasks({ works: [{ call: 1, by: 'mat', task }] });
+      effects.runTasks({ requests: [{ requestId: 1, replyTo: 'mat', task }] });
       return (node.events.pop() as { outcome: SignerResult }).outcome;
     };
     const [own] = (run({ type: 'prepare', count: 1 }) as { value: [Commitment] }).value;
@@ -240,10 +240,10 @@ describe('coordinating', () => {
     }
     const pending = getPendingRequests(node.world);
     void pending.token(claim, { from: 'device-1' });
-    const round = runSigningRound(node.world, { call: 1, signers });
+    const round = runSigningRound(node.world, { requestId: 1, signers });
     await node.clock.settle();
     expect(requests).toMatchObject([{ proof: claim.proof }, { proof: claim.proof }]);
     pending.settle(2, { message: 'invalid share', signers: [3] });
-    await expect(round).rejects.toMatchObject({ cheated: ['validator-3'], silent: [] });
+    await expect(round).rejects.toMatchObject({ faulty: ['validator-3'], unresponsive: [] });
   });
 });

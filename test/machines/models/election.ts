@@ -41,15 +41,15 @@ const holdDownFactors = [1, 2, 8, 32];
 // ── Events ──
 
 /** Messages from a leader with a later term (heartbeat or announcement), the current leader, and an older leader. */
-const leaderMessages = ({ term, head, heardAtMs }: ElectionContext): ElectionEvent[] => {
-  const heard = (name: string, of: number, announced = false): ElectionEvent => ({
-    type: 'head.heard',
+const leaderMessages = ({ term, leader, leaderSeenAtMs }: ElectionContext): ElectionEvent[] => {
+  const heard = (name: string, of: number, isAnnouncement = false): ElectionEvent => ({
+    type: 'leader.seen',
     name,
     term: of,
-    atMs: heardAtMs + 1,
-    announced,
+    atMs: leaderSeenAtMs + 1,
+    isAnnouncement,
   });
-  const known = others.find((other) => rankOf(term) === other.rank && head?.name !== self);
+  const known = others.find((other) => rankOf(term) === other.rank && leader?.name !== self);
   const round = roundOf(term);
   return [
     ...others.flatMap((other) => [
@@ -57,31 +57,33 @@ const leaderMessages = ({ term, head, heardAtMs }: ElectionContext): ElectionEve
       heard(other.name, termOf(round + 1, other.rank), true),
     ]),
     ...(known === undefined ? [] : [heard(known.name, term)]),
-    ...(round === 0 ? [] : [false, true].map((announced) => heard(higherPeer, termOf(round - 1, 2), announced))),
+    ...(round === 0
+      ? []
+      : [false, true].map((isAnnouncement) => heard(higherPeer, termOf(round - 1, 2), isAnnouncement))),
   ];
 };
 
-/** Candidates for the next round and the one after it. The effects compute `stronger` from MAC, uptime or latency. */
+/** Candidates for the next round and the one after it. The effects compute `hasHigherPriority` from MAC, uptime or latency. */
 const candidates = ({ term }: ElectionContext): ElectionEvent[] => {
   const round = roundOf(term);
   return others.flatMap(({ name, rank: of }) =>
     [1, 2].map((further): ElectionEvent => {
       const candidacy = termOf(round + further, of);
-      return { type: 'peer.stands', name, term: candidacy, stronger: name === higherPeer };
+      return { type: 'candidacy.received', name, term: candidacy, hasHigherPriority: name === higherPeer };
     }),
   );
 };
 
-const emptyPoll: PollResult = { headAlive: false, nobodyHadHead: false, isAlone: false, term: 0 };
+const emptyPoll: PollResult = { isLeaderAlive: false, isColdStart: false, isIsolated: false, term: 0 };
 const polls = ({ term }: ElectionContext): PollResult[] => {
   const later = termOf(roundOf(term) + 1, 2);
   return [
     emptyPoll,
-    { ...emptyPoll, nobodyHadHead: true },
-    { ...emptyPoll, nobodyHadHead: true, term: later },
-    { ...emptyPoll, headAlive: true, term: later },
+    { ...emptyPoll, isColdStart: true },
+    { ...emptyPoll, isColdStart: true, term: later },
+    { ...emptyPoll, isLeaderAlive: true, term: later },
     { ...emptyPoll, term: later },
-    { ...emptyPoll, isAlone: true },
+    { ...emptyPoll, isIsolated: true },
   ];
 };
 
@@ -104,7 +106,7 @@ type ElectionStep = Step<ElectionContext>;
 const waits = (step: ElectionStep, delay: string): boolean => step.waits.some((wait) => wait.delay === delay);
 const termsPassedTo = ({ acts }: ElectionStep, effect: string): readonly number[] =>
   acts.filter((act) => act.effect === effect).map(({ params }) => (params as { term: number }).term);
-const receivedTerm = ({ event }: ElectionStep): number => (event.type === 'head.heard' ? event.term : Number.NaN);
+const receivedTerm = ({ event }: ElectionStep): number => (event.type === 'leader.seen' ? event.term : Number.NaN);
 const enters = ({ before, after }: ElectionStep, state: string): boolean => isIn(after, state) && !isIn(before, state);
 const passiveStates = ['unconfigured', 'starting', 'abstaining'];
 const same = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
@@ -113,14 +115,14 @@ export const election = model<typeof electionMachine>({
   machine: electionMachine,
   inputs: [input],
   events: (context) => [
-    { type: 'membership.known', rivals: [] },
-    { type: 'membership.known', rivals: [higherPeer] },
-    { type: 'epoch.synchronized', synchronized: true },
-    { type: 'epoch.synchronized', synchronized: false },
+    { type: 'membership.updated', higherPriorityPeers: [] },
+    { type: 'membership.updated', higherPriorityPeers: [higherPeer] },
+    { type: 'clock.updated', synchronized: true },
+    { type: 'clock.updated', synchronized: false },
     ...leaderMessages(context),
-    { type: 'rival.heard', name: higherPeer, term: termOf(Math.max(roundOf(context.term) - 1, 0), 2) },
+    { type: 'staleLeader.seen', name: higherPeer, term: termOf(Math.max(roundOf(context.term) - 1, 0), 2) },
     ...candidates(context),
-    { type: 'peer.answered', name: higherPeer, term: nextTerm(context) },
+    { type: 'candidacy.answered', name: higherPeer, term: nextTerm(context) },
     { type: 'term.seen', term: context.term },
     { type: 'term.seen', term: termOf(roundOf(context.term) + 1, 2) },
     { type: 'epoch.ahead' },
@@ -130,13 +132,13 @@ export const election = model<typeof electionMachine>({
     pollValidators: { done: polls(context), failed: [new Error('no answer')] },
     storeClaim: { done: [undefined], failed: [new Error('the disk is full')] },
   }),
-  equivalenceClass: ({ head, hadHead, synchronized, rivals, term, flaps }) =>
+  equivalenceClass: ({ leader, hadLeader, synchronized, higherPriorityPeers, term, flaps }) =>
     [
-      head?.name,
-      head?.term === term,
-      hadHead,
+      leader?.name,
+      leader?.term === term,
+      hadLeader,
       synchronized,
-      rivals.length,
+      higherPriorityPeers.length,
       Math.min(roundOf(term), 1),
       Math.min(flaps, 1),
     ].join(),
@@ -156,7 +158,7 @@ export const election = model<typeof electionMachine>({
       description: 'the term never decreases, and hadHead is never reset',
       holds: ({ before, after }) =>
         after.context.term >= before.context.term &&
-        (after.context.hadHead || !(before.context.hadHead || after.context.head !== null)),
+        (after.context.hadLeader || !(before.context.hadLeader || after.context.leader !== null)),
     },
     {
       description: 'leadership begins only after a later term with its own rank was persisted',
@@ -190,19 +192,21 @@ export const election = model<typeof electionMachine>({
     {
       description: 'it reports itself as the leader only while leading or claiming a later term',
       holds: ({ after }) =>
-        after.context.head?.name === self ? isIn(after, 'leading') || isIn(after, 'claiming') : !isIn(after, 'leading'),
+        after.context.leader?.name === self
+          ? isIn(after, 'leading') || isIn(after, 'claiming')
+          : !isIn(after, 'leading'),
     },
     {
       description: 'a follower follows another validator in the latest known term',
       holds: ({ after: { at, context } }) =>
-        !isIn({ at }, 'following') || (context.head?.term === context.term && context.head.name !== self),
+        !isIn({ at }, 'following') || (context.leader?.term === context.term && context.leader.name !== self),
     },
     {
       description: 'a leader with a later term is followed from any state, and its term is persisted',
       holds: (step) =>
         !(receivedTerm(step) > step.before.context.term) ||
         (isIn(step.after, 'following') &&
-          step.after.context.head?.term === receivedTerm(step) &&
+          step.after.context.leader?.term === receivedTerm(step) &&
           same(termsPassedTo(step, 'storeTerm'), [receivedTerm(step)])),
     },
     {
@@ -215,14 +219,14 @@ export const election = model<typeof electionMachine>({
       description: 'heartbeats from the current leader do not stop an election, and are followed in every other state',
       holds: (step) => {
         const { before, after } = step;
-        const { head, term } = before.context;
+        const { leader, term } = before.context;
         if (receivedTerm(step) !== term) return true;
         // A leader that was presumed dead has sent a message again.
-        if (head === null) return isIn(after, 'following');
+        if (leader === null) return isIn(after, 'following');
         if (isIn(before, 'electing') || isIn(before, 'claiming')) return same(before, after);
         return (
           isIn(after, 'following') &&
-          after.context.heardAtMs === step.event.atMs &&
+          after.context.leaderSeenAtMs === step.event.atMs &&
           termsPassedTo(step, 'storeTerm').length === 0
         );
       },
@@ -231,7 +235,7 @@ export const election = model<typeof electionMachine>({
       description: 'every heartbeat restarts the election timeout, but only a new leader restarts the hold-down',
       holds: (step) => {
         const { before, after, event } = step;
-        if (event.type !== 'head.heard' || !isIn(after, 'following')) return true;
+        if (event.type !== 'leader.seen' || !isIn(after, 'following')) return true;
         const isOlder = receivedTerm(step) < before.context.term;
         const isHead = !isIn(before, 'following') || receivedTerm(step) > before.context.term;
         const due = isOlder ? [] : isHead ? ['electionTimeout', 'holdDown'] : ['electionTimeout'];
@@ -249,9 +253,12 @@ export const election = model<typeof electionMachine>({
     {
       description: 'leadership lost without a handover counts as a flap, and only a stable period resets the count',
       holds: ({ before, event, after }) => {
-        const { flaps, rivals } = before.context;
-        const isDeposed = isIn(before, 'leading') && event.type === 'head.heard' && isIn(after, 'following');
-        if (isDeposed) return after.context.flaps === flaps + (event.announced && rivals.includes(event.name) ? 0 : 1);
+        const { flaps, higherPriorityPeers } = before.context;
+        const isDeposed = isIn(before, 'leading') && event.type === 'leader.seen' && isIn(after, 'following');
+        if (isDeposed)
+          return (
+            after.context.flaps === flaps + (event.isAnnouncement && higherPriorityPeers.includes(event.name) ? 0 : 1)
+          );
         const isStable =
           event.type.startsWith('xstate.after.stablePeriod.') ||
           (event.type.startsWith('xstate.after.holdDown.') && isIn(after, 'following'));
@@ -262,7 +269,7 @@ export const election = model<typeof electionMachine>({
       description: 'an isolated validator checks for a leader as soon as any member replies',
       holds: ({ before, event, after }) => {
         if (!isIn(before, 'isolated') || !event.type.endsWith('.actor.poll')) return true;
-        const isReached = event.type.startsWith('xstate.done.') && !(event.output as PollResult).isAlone;
+        const isReached = event.type.startsWith('xstate.done.') && !(event.output as PollResult).isIsolated;
         return isIn(after, isReached ? 'checking' : 'isolated.waitingToRetry');
       },
     },
@@ -271,7 +278,9 @@ export const election = model<typeof electionMachine>({
         'a validator that could lead replies to lower-priority candidates, and never to higher-priority ones',
       holds: ({ before, event, acts }) => {
         const isDue =
-          event.type === 'peer.stands' && !event.stronger && !passiveStates.some((state) => isIn(before, state));
+          event.type === 'candidacy.received' &&
+          !event.hasHigherPriority &&
+          !passiveStates.some((state) => isIn(before, state));
         return acts.filter(({ effect }) => effect === 'replyToCandidate').length === (isDue ? 1 : 0);
       },
     },
@@ -279,8 +288,8 @@ export const election = model<typeof electionMachine>({
       description: 'a leader announces itself to a lower-priority candidate, unless its own term has been overtaken',
       holds: (step) => {
         const { before, event, after } = step;
-        if (!isIn(before, 'leading') || event.type !== 'peer.stands') return true;
-        if (event.stronger) return isIn(after, 'leading') && step.acts.length === 0;
+        if (!isIn(before, 'leading') || event.type !== 'candidacy.received') return true;
+        if (event.hasHigherPriority) return isIn(after, 'leading') && step.acts.length === 0;
         const isPassed = roundOf(event.term) > roundOf(before.context.term) + 1;
         return isPassed
           ? isIn(after, 'claiming') && after.context.term === event.term
@@ -301,8 +310,8 @@ export const election = model<typeof electionMachine>({
       holds: ({ before, event, acts }) => {
         const isSplit =
           isIn(before, 'leading') &&
-          (event.type === 'rival.heard' ||
-            (event.type === 'head.heard' && !event.announced && event.term > before.context.term));
+          (event.type === 'staleLeader.seen' ||
+            (event.type === 'leader.seen' && !event.isAnnouncement && event.term > before.context.term));
         return acts.filter(({ effect }) => effect === 'countSplitBrain').length === (isSplit ? 1 : 0);
       },
     },
@@ -321,17 +330,18 @@ export const election = model<typeof electionMachine>({
         acts
           .filter(({ effect }) => effect === 'sendCandidacy')
           .every(({ params }) => {
-            const { term, rivals } = params as { term: number; rivals: readonly string[] };
-            const isRight = term === nextTerm(after.context) && same(rivals, after.context.rivals);
-            return isRight && isIn(after, rivals.length === 0 ? 'claiming' : 'electing');
+            const { term, higherPriorityPeers } = params as { term: number; higherPriorityPeers: readonly string[] };
+            const isRight =
+              term === nextTerm(after.context) && same(higherPriorityPeers, after.context.higherPriorityPeers);
+            return isRight && isIn(after, higherPriorityPeers.length === 0 ? 'claiming' : 'electing');
           }),
     },
     {
       description: 'it replaces a live lower-priority leader only once its clock is synchronised',
       holds: ({ before, event, acts }) => {
         if (!event.type.startsWith('xstate.after.holdDown.')) return true;
-        const { synchronized, head, rivals } = before.context;
-        const mayStand = synchronized && head !== null && !rivals.includes(head.name);
+        const { synchronized, leader, higherPriorityPeers } = before.context;
+        const mayStand = synchronized && leader !== null && !higherPriorityPeers.includes(leader.name);
         return acts.some(({ effect }) => effect === 'sendCandidacy') === mayStand;
       },
     },
@@ -350,12 +360,16 @@ export const election = model<typeof electionMachine>({
       description: 'it keeps a leader that others can still reach, and drops one that no validator can reach',
       holds: ({ before, event, after }) => {
         if (!isIn(before, 'checking') || !event.type.endsWith('.actor.poll')) return true;
-        const isAlive = event.type.startsWith('xstate.done.') && (event.output as PollResult).headAlive;
-        if (event.type.startsWith('xstate.done.') && (event.output as PollResult).isAlone && before.context.flaps > 0)
-          return isIn(after, 'isolated') && after.context.head === null;
+        const isAlive = event.type.startsWith('xstate.done.') && (event.output as PollResult).isLeaderAlive;
+        if (
+          event.type.startsWith('xstate.done.') &&
+          (event.output as PollResult).isIsolated &&
+          before.context.flaps > 0
+        )
+          return isIn(after, 'isolated') && after.context.leader === null;
         return isAlive
-          ? isIn(after, 'starting') && same(after.context.head, before.context.head)
-          : after.context.head === null && (isIn(after, 'electing') || isIn(after, 'claiming'));
+          ? isIn(after, 'starting') && same(after.context.leader, before.context.leader)
+          : after.context.leader === null && (isIn(after, 'electing') || isIn(after, 'claiming'));
       },
     },
     {
@@ -363,7 +377,7 @@ export const election = model<typeof electionMachine>({
       holds: ({ before, event, after }) => {
         if (!isIn(before, 'starting')) return true;
         if (event.type.startsWith('xstate.after.discoveryTimeout.')) return isIn(after, 'checking');
-        const mayElect = event.type === 'xstate.done.actor.poll' && (event.output as PollResult).nobodyHadHead;
+        const mayElect = event.type === 'xstate.done.actor.poll' && (event.output as PollResult).isColdStart;
         return (isIn(after, 'electing') || isIn(after, 'claiming')) === mayElect;
       },
     },
@@ -385,7 +399,7 @@ export const election = model<typeof electionMachine>({
       holds: ({ before, event, after }) =>
         !isIn(before, 'leading') ||
         event.type !== 'operator.stepDown' ||
-        (isIn(after, 'starting') && after.context.head === null),
+        (isIn(after, 'starting') && after.context.leader === null),
     },
     {
       description: 'every transient state starts a timeout on entry, and the timeout leads to the expected state',
@@ -419,17 +433,19 @@ export const election = model<typeof electionMachine>({
       description: 'a leader announces itself to a leader with an older term',
       holds: (step) =>
         !isIn(step.before, 'leading') ||
-        step.event.type !== 'rival.heard' ||
+        step.event.type !== 'staleLeader.seen' ||
         (isIn(step.after, 'leading') && termsPassedTo(step, 'broadcastCoordinator').length === 1),
     },
     {
       description: 'it stays unconfigured until the validators are known, and retains membership and clock updates',
       holds: ({ before, event, after }) => {
-        const { rivals, synchronized } = after.context;
-        if (event.type === 'membership.known') return !isIn(after, 'unconfigured') && same(rivals, event.rivals);
-        if (event.type === 'epoch.synchronized')
-          return synchronized === event.synchronized && same(before.at, after.at);
-        return same(rivals, before.context.rivals) && synchronized === before.context.synchronized;
+        const { higherPriorityPeers, synchronized } = after.context;
+        if (event.type === 'membership.updated')
+          return !isIn(after, 'unconfigured') && same(higherPriorityPeers, event.higherPriorityPeers);
+        if (event.type === 'clock.updated') return synchronized === event.synchronized && same(before.at, after.at);
+        return (
+          same(higherPriorityPeers, before.context.higherPriorityPeers) && synchronized === before.context.synchronized
+        );
       },
     },
   ],

@@ -15,7 +15,7 @@ import { type Beacon, type FeatureConfig, termOf } from '../../../protocol/messa
 import { isIn, model, type Step } from './model.ts';
 
 const self = 'validator-1';
-const heads = ['validator-2', 'validator-3'] as const;
+const leaders = ['validator-2', 'validator-3'] as const;
 const timing = {
   genesisMs: 1_000_000,
   epochDurationMs: 5_000,
@@ -46,10 +46,10 @@ const beaconsAfter = ({ record: { epoch, term, seq } }: EpochContext): Beacon[] 
 
 const verifiedBeacons = (context: EpochContext): EpochEvent[] =>
   beaconsAfter(context).flatMap((beacon): EpochEvent[] => [
-    { type: 'beacon.own', head: self, beacon, isConfigSound: true },
-    { type: 'beacon.accepted', head: heads[0], beacon, isConfigSound: true },
-    { type: 'time.answered', head: heads[1], beacon, isConfigSound: true, sample: sampleAfter(context) },
-    { type: 'beacon.paired', head: heads[0], beacon, isConfigSound: true, sample: sampleAfter(context) },
+    { type: 'beacon.sent', leader: self, beacon, isConfigValid: true },
+    { type: 'beacon.accepted', leader: leaders[0], beacon, isConfigValid: true },
+    { type: 'timeReply.received', leader: leaders[1], beacon, isConfigValid: true, sample: sampleAfter(context) },
+    { type: 'udpBeacon.verified', leader: leaders[0], beacon, isConfigValid: true, sample: sampleAfter(context) },
   ]);
 
 /** A clock that loses one millisecond per second relative to the leader's. */
@@ -61,13 +61,13 @@ const sampleAfter = ({ samples }: EpochContext): ClockSample => {
 /** A beacon whose new configuration was corrupted in transit. */
 const corruptConfig = ({ record: { epoch, term, seq } }: EpochContext): EpochEvent => ({
   type: 'beacon.accepted',
-  head: heads[0],
+  leader: leaders[0],
   beacon: beaconOf(epoch, Math.max(term, termOf(1, 2)), seq + 1, newConfig),
-  isConfigSound: false,
+  isConfigValid: false,
 });
 
 const request = {
-  type: 'time.requested',
+  type: 'timeRequest.received',
   from: 'device-1',
   nonce: new Uint8Array(16),
   timestampMs: 1,
@@ -87,8 +87,8 @@ const waitsMs: Readonly<Record<string, (context: EpochContext) => number>> = {
   beaconTimeout: () => timing.beaconTimeoutMs,
   answerTimeout: () => timing.answerTimeoutMs,
   refetchInterval: () => timing.calibrationIntervalMs,
-  calibrationInterval: ({ samples, aloneSince }) =>
-    samples.length < 4 && aloneSince === null ? timing.answerTimeoutMs : timing.calibrationIntervalMs,
+  calibrationInterval: ({ samples, holdoverStartEpoch }) =>
+    samples.length < 4 && holdoverStartEpoch === null ? timing.answerTimeoutMs : timing.calibrationIntervalMs,
 };
 
 /** Checks whether the leader uses a configuration that this node does not have. */
@@ -107,29 +107,34 @@ export const epoch = model<typeof epochMachine>({
   machine: epochMachine,
   // The stored epoch is above zero, so that a beacon can carry an earlier one.
   inputs: [
-    { timing, record: { epoch: 5, term: 0, seq: 0 }, baseMs, before: null },
+    { timing, record: { epoch: 5, term: 0, seq: 0 }, baseMs, previous: null },
     // A restarted incarnation whose predecessor knew the time.
-    { timing, record: { epoch: 5, term: 257, seq: 3 }, baseMs, before: { head: heads[0], aloneSince: 4 } },
+    {
+      timing,
+      record: { epoch: 5, term: 257, seq: 3 },
+      baseMs,
+      previous: { leader: leaders[0], holdoverStartEpoch: 4 },
+    },
   ],
   events: (context) => [
     ...verifiedBeacons(context),
-    ...heads.map((head): EpochEvent => ({ type: 'beacon.heard', head })),
-    { type: 'office.taken', atMs: 0 },
+    ...leaders.map((leader): EpochEvent => ({ type: 'beacon.unconfirmed', leader })),
+    { type: 'leadership.won', atMs: 0 },
     // A clock that is behind the node's current epoch.
-    { type: 'office.taken', atMs: -20_000 },
-    { type: 'time.asked', asked: { nonce: new Uint8Array(16), sentAtMs: 0 } },
+    { type: 'leadership.won', atMs: -20_000 },
+    { type: 'timeRequest.sent', pendingRequest: { nonce: new Uint8Array(16), sentAtMs: 0 } },
     request,
-    { type: 'epoch.began', epoch: context.record.epoch, atMs: context.rightAtMs + 5_000 },
-    { type: 'epoch.began', epoch: context.record.epoch + 1, atMs: context.rightAtMs + 5_000 },
+    { type: 'epoch.began', epoch: context.record.epoch, atMs: context.correctedAtMs + 5_000 },
+    { type: 'epoch.began', epoch: context.record.epoch + 1, atMs: context.correctedAtMs + 5_000 },
     { type: 'operator.calibrate' },
-    { type: 'time.sought', head: heads[1] },
+    { type: 'resync.requested', leader: leaders[1] },
     corruptConfig(context),
     { type: 'config.fetched', config: newConfig },
   ],
   outcomes: () => ({}),
-  equivalenceClass: ({ head, heardFrom, asked, samples, everSynchronized, record }) => {
-    const clock = [asked !== null, Math.min(samples.length, 4), everSynchronized, record.term > 0];
-    return [head, heardFrom, ...clock].join();
+  equivalenceClass: ({ leader, timeSource, pendingRequest, samples, everSynchronized, record }) => {
+    const clock = [pendingRequest !== null, Math.min(samples.length, 4), everSynchronized, record.term > 0];
+    return [leader, timeSource, ...clock].join();
   },
   unreachable: {
     'clock.unsynchronized: always [wasSynchronized] → clock.progressing':
@@ -157,8 +162,8 @@ export const epoch = model<typeof epochMachine>({
       holds: (step) => {
         const { before, event, after } = step;
         if (!proves(step)) return after.context.beacon === before.context.beacon;
-        const { beacon, head, heardFrom } = after.context;
-        return beacon === beaconIn(step) && head === event.head && heardFrom === null;
+        const { beacon, leader, timeSource } = after.context;
+        return beacon === beaconIn(step) && leader === event.leader && timeSource === null;
       },
     },
     {
@@ -171,7 +176,7 @@ export const epoch = model<typeof epochMachine>({
           return config === before.context.config && !callsTo(step, 'storeConfig').length;
         const due = isFetched
           ? event.config
-          : event.isConfigSound
+          : event.isConfigValid
             ? beaconIn(step)?.featureConfig
             : before.context.config;
         return config === due && same(callsTo(step, 'storeConfig'), [{ config }]);
@@ -185,8 +190,8 @@ export const epoch = model<typeof epochMachine>({
         const isAsking = isIn(after, 'configuration.fetching');
         const isAgain = event.type.startsWith('xstate.after.refetchInterval.');
         const begins = isAsking && (isAgain || !isIn(before, 'configuration.fetching'));
-        const { head, beacon } = after.context;
-        const due = begins ? [{ head, configId: beacon?.featureConfig.configId }] : [];
+        const { leader, beacon } = after.context;
+        const due = begins ? [{ leader, configId: beacon?.featureConfig.configId }] : [];
         return (
           isAsking === lacksConfig(after.context) &&
           same(asks, due) &&
@@ -199,8 +204,10 @@ export const epoch = model<typeof epochMachine>({
       holds: ({ before, after }) => {
         const alone = holdoverEpochs(after.context);
         if (!isIn(after, 'clock.progressing')) return alone === null;
-        const { aloneSince, record } = before.context;
-        return after.context.aloneSince === (aloneSince ?? record.epoch) && alone !== null && alone >= 0;
+        const { holdoverStartEpoch, record } = before.context;
+        return (
+          after.context.holdoverStartEpoch === (holdoverStartEpoch ?? record.epoch) && alone !== null && alone >= 0
+        );
       },
     },
     {
@@ -247,7 +254,7 @@ export const epoch = model<typeof epochMachine>({
       holds: (step) => {
         const { before, event } = step;
         const replies = callsTo(step, 'replyWithTime');
-        if (event.type !== 'time.requested' || !isSynchronized(before)) return replies.length === 0;
+        if (event.type !== 'timeRequest.received' || !isSynchronized(before)) return replies.length === 0;
         return same(replies, [{ request, beacon: before.context.beacon }]);
       },
     },
@@ -258,9 +265,9 @@ export const epoch = model<typeof epochMachine>({
         const isTicking = isIn(before, 'counter.ticking');
         const isLater = event.type === 'epoch.began' && after.context.record.epoch > before.context.record.epoch;
         const begins =
-          event.type === 'time.answered' ||
-          (event.type === 'beacon.paired' && proves(step)) ||
-          (isTicking ? event.type === 'office.taken' || isLater : after.context.everSynchronized);
+          event.type === 'timeReply.received' ||
+          (event.type === 'udpBeacon.verified' && proves(step)) ||
+          (isTicking ? event.type === 'leadership.won' || isLater : after.context.everSynchronized);
         const { baseMs: base, record } = after.context;
         const ticks = callsTo(step, 'tick') as { baseMs: number; epoch: number }[];
         const isRight = ticks.every((tick) => tick.epoch === record.epoch && tick.baseMs === base);
@@ -279,70 +286,71 @@ export const epoch = model<typeof epochMachine>({
         'the clock changes only through a time reply, a UDP beacon pair, drift correction or a step forward on election',
       holds: (step) => {
         const { before, event, after } = step;
-        const { baseMs: base, drift, rightAtMs } = before.context;
+        const { baseMs: base, drift, correctedAtMs } = before.context;
         const moved = after.context.baseMs - base;
         const isCounted = event.type === 'epoch.began' && after.context.record.epoch > before.context.record.epoch;
         if (isCounted && isIn(before, 'counter.ticking'))
-          return after.context.baseMs === base + drift * ((event.atMs as number) - rightAtMs);
+          return after.context.baseMs === base + drift * ((event.atMs as number) - correctedAtMs);
         if (moved === 0) return true;
-        if (event.type === 'time.answered') return isIn(before, 'calibration.measuring');
-        if (event.type === 'beacon.paired') return proves(step);
-        return event.type === 'office.taken' && moved > 0;
+        if (event.type === 'timeReply.received') return isIn(before, 'calibration.measuring');
+        if (event.type === 'udpBeacon.verified') return proves(step);
+        return event.type === 'leadership.won' && moved > 0;
       },
     },
     {
       description: 'the clock of a new leader is not behind its current epoch',
       holds: ({ event, after: { context } }) =>
-        event.type !== 'office.taken' ||
+        event.type !== 'leadership.won' ||
         context.baseMs + (event.atMs as number) >= epochStart(context.record.epoch, timing),
     },
     {
       description: 'a time request goes to the most recent leader, and its reply is measured once',
       holds: (step) => {
         const { before, event, after } = step;
-        const questions = callsTo(step, 'requestTime') as { head: string | null; epoch: number }[];
-        const { heardFrom, head, record } = after.context;
-        const isRight = questions.every((one) => same(one, { head: heardFrom ?? head, epoch: record.epoch }));
+        const questions = callsTo(step, 'requestTime') as { leader: string | null; epoch: number }[];
+        const { timeSource, leader, record } = after.context;
+        const isRight = questions.every((one) => same(one, { leader: timeSource ?? leader, epoch: record.epoch }));
         const enters = isIn(after, 'calibration.measuring') && !isIn(before, 'calibration.measuring');
-        const isMeasured = event.type === 'time.answered' && isIn(before, 'calibration.measuring');
+        const isMeasured = event.type === 'timeReply.received' && isIn(before, 'calibration.measuring');
         return isRight && (!enters || questions.length === 1) && (!isMeasured || after.context.samples.length > 0);
       },
     },
     {
       description: 'no time request is pending while calibration is idle',
-      holds: ({ after }) => !isIn(after, 'calibration.idle') || after.context.asked === null,
+      holds: ({ after }) => !isIn(after, 'calibration.idle') || after.context.pendingRequest === null,
     },
     {
       description: 'a beacon from a leader that was not asked triggers a time request immediately',
       holds: (step) => {
         const { before, event } = step;
-        const { heardFrom, head } = before.context;
+        const { timeSource, leader } = before.context;
         const isAsking = isIn(before, 'calibration.measuring');
         const isDue =
-          (event.type === 'beacon.heard' && (!isAsking || event.head !== (heardFrom ?? head))) ||
-          (['operator.calibrate', 'time.sought'].includes(event.type) && !isAsking) ||
-          (event.type.startsWith('xstate.after.calibrationInterval.') && (heardFrom ?? head) !== null);
+          (event.type === 'beacon.unconfirmed' && (!isAsking || event.leader !== (timeSource ?? leader))) ||
+          (['operator.calibrate', 'resync.requested'].includes(event.type) && !isAsking) ||
+          (event.type.startsWith('xstate.after.calibrationInterval.') && (timeSource ?? leader) !== null);
         return callsTo(step, 'requestTime').length === (isDue ? 1 : 0);
       },
     },
     {
       description: 'time requests go to the sender of the last beacon until a beacon is accepted',
       holds: (step) => {
-        const asked = callsTo(step, 'requestTime').length > 0;
+        const pendingRequest = callsTo(step, 'requestTime').length > 0;
         const { event, after } = step;
-        return !asked || !('head' in event) || after.context.heardFrom === event.head;
+        return !pendingRequest || !('head' in event) || after.context.timeSource === event.leader;
       },
     },
     {
       description: 'only the pending time request is recorded',
       holds: ({ before, event, after }) =>
-        event.type !== 'time.asked' ||
-        after.context.asked === (isIn(before, 'calibration.measuring') ? event.asked : before.context.asked),
+        event.type !== 'timeRequest.sent' ||
+        after.context.pendingRequest ===
+          (isIn(before, 'calibration.measuring') ? event.pendingRequest : before.context.pendingRequest),
     },
     {
       description: 'a time request ends with its reply or its timeout',
       holds: ({ before, event, after }) => {
-        const isOver = event.type === 'time.answered' || event.type.startsWith('xstate.after.answerTimeout.');
+        const isOver = event.type === 'timeReply.received' || event.type.startsWith('xstate.after.answerTimeout.');
         return !isOver || !isIn(before, 'calibration.measuring') || isIn(after, 'calibration.idle');
       },
     },
@@ -360,7 +368,8 @@ export const epoch = model<typeof epochMachine>({
         if (!proves(step)) return true;
         const isOther = after.context.record.term > before.context.record.term;
         const isMeasured =
-          event.type === 'beacon.paired' || (event.type === 'time.answered' && isIn(before, 'calibration.measuring'));
+          event.type === 'udpBeacon.verified' ||
+          (event.type === 'timeReply.received' && isIn(before, 'calibration.measuring'));
         const kept = (isOther ? 0 : before.context.samples.length) + (isMeasured ? 1 : 0);
         return after.context.samples.length === Math.min(kept, samplesMax);
       },
@@ -368,14 +377,16 @@ export const epoch = model<typeof epochMachine>({
     {
       description: 'a measured reply clears the pending request',
       holds: ({ before, event, after }) =>
-        event.type !== 'time.answered' || !isIn(before, 'calibration.measuring') || after.context.asked === null,
+        event.type !== 'timeReply.received' ||
+        !isIn(before, 'calibration.measuring') ||
+        after.context.pendingRequest === null,
     },
     {
       description: 'a new leader discards its measurements and pending request only if it steps its clock',
       holds: ({ before: { context: was }, event, after: { context: is } }) => {
-        if (event.type !== 'office.taken') return true;
-        if (is.baseMs === was.baseMs) return same([is.samples, is.asked], [was.samples, was.asked]);
-        return is.samples.length === 0 && is.asked === null;
+        if (event.type !== 'leadership.won') return true;
+        if (is.baseMs === was.baseMs) return same([is.samples, is.pendingRequest], [was.samples, was.pendingRequest]);
+        return is.samples.length === 0 && is.pendingRequest === null;
       },
     },
     {

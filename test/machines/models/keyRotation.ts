@@ -9,11 +9,11 @@ const unreachable = new Error('away');
 const staticChannel = Object.assign(new Error('nothing moves'), { code: 'STATIC_CHANNEL' });
 const inUse = Object.assign(new Error('in use'), { code: 'KEYS_IN_USE' });
 const otherConfig = Object.assign(new Error('not yet'), { code: 'CONFIG_DIFFERS' });
-const worth = summariseEntropy({ windows: 9, plainBits: 2, freshBits: 2, nearBits: 0 }, 4, 90);
+const entropy = summariseEntropy({ windows: 9, plainBits: 2, freshBits: 2, nearBits: 0 }, 4, 90);
 const havingKeys = ['ready', 'agreeing', 'agreed', 'agreementFailed', 'inUse'] as const;
 
 const told = (epoch: number, home: string | null, isSynchronized: boolean) =>
-  ({ type: 'clock.told', epoch, home, isSynchronized }) as const;
+  ({ type: 'clock.updated', epoch, home, isSynchronized }) as const;
 
 const callsTo = ({ acts }: KeyStep, effect: string): readonly unknown[] =>
   acts.filter((act) => act.effect === effect).map(({ params }) => params);
@@ -23,7 +23,7 @@ const hasAgreementFailed = ({ event }: KeyStep): boolean => /^xstate\.error\.act
 
 /** Checks for a new epoch, a new home validator, or the first synchronised clock update. */
 const needsNewKeys = ({ before, event }: KeyStep): boolean =>
-  event.type === 'clock.told' &&
+  event.type === 'clock.updated' &&
   (isIn(before, 'waiting')
     ? event.isSynchronized
     : event.epoch !== before.context.epoch || event.home !== before.context.home);
@@ -31,8 +31,8 @@ const needsNewKeys = ({ before, event }: KeyStep): boolean =>
 export const keyRotation = model<typeof keyRotationMachine>({
   machine: keyRotationMachine,
   inputs: [
-    { retryMs: 1_000, epochsKept: 1 },
-    { retryMs: 1_000, epochsKept: 1, startsAgreements: true },
+    { retryMs: 1_000, retentionEpochs: 1 },
+    { retryMs: 1_000, retentionEpochs: 1, startsAgreements: true },
   ],
   events: ({ epoch, home }) => [
     told(epoch ?? 1, home, false),
@@ -42,12 +42,12 @@ export const keyRotation = model<typeof keyRotationMachine>({
     told(epoch ?? 1, home === 'validator-1' ? 'validator-2' : 'validator-1', true),
     { type: 'resync.forced' },
     { type: 'channel.measured' },
-    { type: 'device.agreed', epoch: epoch ?? 1, worth },
-    { type: 'device.agreed', epoch: (epoch ?? 1) + 1, worth },
+    { type: 'device.agreed', epoch: epoch ?? 1, entropy },
+    { type: 'device.agreed', epoch: (epoch ?? 1) + 1, entropy },
   ],
   outcomes: () => ({
     deriveKeys: { done: [{ devices }, { devices, isAgreed: true }], failed: [unreachable] },
-    agreeKeys: { done: [worth], failed: [staticChannel, unreachable, inUse, otherConfig] },
+    agreeKeys: { done: [entropy], failed: [staticChannel, unreachable, inUse, otherConfig] },
   }),
   equivalenceClass: (context) =>
     [context.epoch === null, context.devices, context.channel, context.reason === null, context.retries].join(),
@@ -75,7 +75,7 @@ export const keyRotation = model<typeof keyRotationMachine>({
       description: 'a new epoch deletes expired keys, even if the clock is not synchronised',
       holds: (step) => {
         const { before, event } = step;
-        const isDue = event.type === 'clock.told' && (needsNewKeys(step) || isIn(before, 'waiting'));
+        const isDue = event.type === 'clock.updated' && (needsNewKeys(step) || isIn(before, 'waiting'));
         return same(callsTo(step, 'deleteExpiredKeys'), isDue ? [{ before: event.epoch - 1 }] : []);
       },
     },
@@ -135,19 +135,22 @@ export const keyRotation = model<typeof keyRotationMachine>({
       description: 'the status shows whether a measured channel is used, or why not',
       holds: (step) => {
         const { before, event, after } = step;
-        const { channel, reason, agreed } = after.context;
+        const { channel, reason, agreements } = after.context;
         if (channel === 'test' && reason === null) return false;
         const isDeclined = hasAgreementFailed(step) && !isIn(after, 'active.awaitingLeader');
         const isAgreed = isIn(after, 'active.agreed') && !isIn(before, 'active.agreed');
-        if (isAgreed !== (event.output === worth || event.output?.isAgreed === true)) return false;
+        if (isAgreed !== (event.output === entropy || event.output?.isAgreed === true)) return false;
         if (isAgreed && !(channel === 'sampler' && reason === null)) return false;
-        if (event.output === worth && after.context.worth !== worth) return false;
+        if (event.output === entropy && after.context.entropy !== entropy) return false;
         const told = callsTo(step, 'reportAgreementFailure');
         if (isDeclined) return same(told, [{ reason }]) && reason === (event.error.code ?? 'CRASH');
         const isCounted = event.type === 'device.agreed' && isIn(before, 'active');
         if (isCounted && event.epoch !== before.context.epoch)
-          return agreed === before.context.agreed && after.context.agreedEarly === before.context.agreedEarly + 1;
-        return told.length === 0 && (!isCounted || agreed === before.context.agreed + 1);
+          return (
+            agreements === before.context.agreements &&
+            after.context.earlyAgreements === before.context.earlyAgreements + 1
+          );
+        return told.length === 0 && (!isCounted || agreements === before.context.agreements + 1);
       },
     },
     {
@@ -172,7 +175,7 @@ export const keyRotation = model<typeof keyRotationMachine>({
     {
       description: 'no keys are derived before the time is known, or when neither epoch nor home has changed',
       holds: (step) =>
-        step.event.type !== 'clock.told' || needsNewKeys(step) || callsTo(step, 'deriveKeys').length === 0,
+        step.event.type !== 'clock.updated' || needsNewKeys(step) || callsTo(step, 'deriveKeys').length === 0,
     },
   ],
 });

@@ -17,9 +17,9 @@ const self = 'a';
 const capacity = 3;
 const tookMs = 130;
 const commitment = (index: number): Commitment => ({ index, hiding: new Uint8Array(), binding: new Uint8Array() });
-const stockOf = (names: string, each: number): CommitmentPool =>
+const poolOf = (names: string, each: number): CommitmentPool =>
   Object.fromEntries([...names].map((name, at) => [name, Array.from({ length: each }, () => commitment(at + 1))]));
-const failure: RoundFailure = { message: 'no signature', silent: [], cheated: [] };
+const failure: RoundFailure = { message: 'no signature', unresponsive: [], faulty: [] };
 
 type MatStep = Step<MatContext>;
 const last = (round: SigningRound | null): readonly string[] =>
@@ -27,36 +27,37 @@ const last = (round: SigningRound | null): readonly string[] =>
 const paramsOf = ({ acts }: MatStep, ...wanted: readonly string[]): readonly unknown[] =>
   acts.filter(({ effect }) => wanted.includes(effect)).map(({ params }) => params);
 const text = (value: unknown): string => JSON.stringify(value);
-const counts = (stock: CommitmentPool): string =>
-  text(Object.entries(stock).map(([name, { length }]) => [name, length]));
-const hasPrepared = ({ event }: MatStep): boolean => /^xstate\.(done|error)\.actor\.preparation$/.test(event.type);
+const counts = (commitmentPool: CommitmentPool): string =>
+  text(Object.entries(commitmentPool).map(([name, { length }]) => [name, length]));
+const hasRequestedCommitments = ({ event }: MatStep): boolean =>
+  /^xstate\.(done|error)\.actor\.preparation$/.test(event.type);
 /** An idle validator accepts every request. */
 const queueLimitFor = (timeoutMs: number): number => (timeoutMs === 100 ? 1 : capacity);
 const isNew = ({ event, before }: MatStep): boolean =>
-  event.type === 'token.wanted' && before.context.queue.length < queueLimitFor(event.timeoutMs);
+  event.type === 'token.requested' && before.context.queue.length < queueLimitFor(event.timeoutMs);
 
 export const mat = model<typeof matMachine>({
   machine: matMachine,
   inputs: [{ self, threshold: 2, capacity }],
   events: ({ queue }) => [
-    { type: 'token.wanted', call: (queue.at(-1) ?? 0) + 1, timeoutMs: 5_000 },
-    { type: 'token.wanted', call: (queue.at(-1) ?? 0) + 1, timeoutMs: 100 },
-    { type: 'token.abandoned', call: queue.at(-1) ?? 0 },
-    { type: 'work.done', call: 9, outcome: 'done' },
+    { type: 'token.requested', requestId: (queue.at(-1) ?? 0) + 1, timeoutMs: 5_000 },
+    { type: 'token.requested', requestId: (queue.at(-1) ?? 0) + 1, timeoutMs: 100 },
+    { type: 'token.abandoned', requestId: queue.at(-1) ?? 0 },
+    { type: 'signer.replied', requestId: 9, outcome: 'done' },
     { type: 'epoch.began', epoch: 8 },
   ],
   outcomes: ({ round }) => ({
     collectCommitments: {
-      done: [stockOf('abc', 2), stockOf('ba', 1), stockOf('a', 2)],
+      done: [poolOf('abc', 2), poolOf('ba', 1), poolOf('a', 2)],
       failed: [new Error('no share')],
     },
     runSigningRound: {
       done: [{ token: Uint8Array.of(1), tookMs }],
-      failed: [failure, { ...failure, silent: last(round) }, { ...failure, cheated: last(round) }],
+      failed: [failure, { ...failure, unresponsive: last(round) }, { ...failure, faulty: last(round) }],
     },
   }),
-  equivalenceClass: ({ queue, stock, cheaters, hasPrepared, round }) =>
-    text([queue.length, counts(stock), cheaters, hasPrepared, round !== null]),
+  equivalenceClass: ({ queue, commitmentPool, excludedSigners, hasRequestedCommitments, round }) =>
+    text([queue.length, counts(commitmentPool), excludedSigners, hasRequestedCommitments, round !== null]),
   tags: {},
   unreachable: { selectingSigners: 'It is left in the step that enters it.' },
   invariants: [
@@ -66,16 +67,19 @@ export const mat = model<typeof matMachine>({
       holds: (step) => {
         const { before, event, after } = step;
         const settled = paramsOf(step, 'deliverToken', 'rejectTokens').flatMap((params) => {
-          const { call, calls } = params as { readonly call?: number; readonly calls?: readonly number[] };
-          return calls ?? call ?? [];
+          const { requestId, requestIds } = params as {
+            readonly requestId?: number;
+            readonly requestIds?: readonly number[];
+          };
+          return requestIds ?? requestId ?? [];
         });
-        if (event.type === 'token.wanted' && !isNew(step)) {
-          return text(settled) === text([event.call]) && text(after.context.queue) === text(before.context.queue);
+        if (event.type === 'token.requested' && !isNew(step)) {
+          return text(settled) === text([event.requestId]) && text(after.context.queue) === text(before.context.queue);
         }
         const { queue } = before.context;
         if (event.type === 'token.abandoned')
           return text(after.context.queue) === text(queue.length > 1 ? queue.slice(0, -1) : queue);
-        const given = [...before.context.queue, ...(isNew(step) ? [event.call] : [])];
+        const given = [...before.context.queue, ...(isNew(step) ? [event.requestId] : [])];
         return text(given) === text([...settled, ...after.context.queue]);
       },
     },
@@ -101,12 +105,12 @@ export const mat = model<typeof matMachine>({
       description: 'a round signs the first queued token with a threshold of non-excluded signers, itself first',
       holds: (step) => {
         const rounds = paramsOf(step, 'runSigningRound') as readonly SigningRound[];
-        const { queue, cheaters, threshold } = step.after.context;
+        const { queue, excludedSigners, threshold } = step.after.context;
         return rounds.every(
-          ({ call, signers }) =>
-            call === queue[0] &&
+          ({ requestId, signers }) =>
+            requestId === queue[0] &&
             new Set(signers.map(({ name }) => name)).size === threshold &&
-            signers.every(({ name }) => !cheaters.includes(name)) &&
+            signers.every(({ name }) => !excludedSigners.includes(name)) &&
             (signers[0]?.name === self || !availableSigners(step.before.context).some(({ name }) => name === self)),
         );
       },
@@ -116,22 +120,22 @@ export const mat = model<typeof matMachine>({
       holds: (step) => {
         const { before, event, after } = step;
         const [round] = paramsOf(step, 'runSigningRound') as readonly SigningRound[];
-        const { silent = [], cheated = [] } = (event.error ?? {}) as Partial<RoundFailure>;
-        const isLeftOut = (name: string): boolean => [...silent, ...cheated].includes(name);
-        const isFilled = hasPrepared(step);
-        const stock = isFilled ? ((event.output ?? {}) as CommitmentPool) : before.context.stock;
-        const left = Object.entries(stock)
+        const { unresponsive = [], faulty = [] } = (event.error ?? {}) as Partial<RoundFailure>;
+        const isLeftOut = (name: string): boolean => [...unresponsive, ...faulty].includes(name);
+        const isFilled = hasRequestedCommitments(step);
+        const commitmentPool = isFilled ? ((event.output ?? {}) as CommitmentPool) : before.context.commitmentPool;
+        const left = Object.entries(commitmentPool)
           .filter(([name]) => !isLeftOut(name))
           .map(([name, { length }]) => [name, length - (round?.signers.some((one) => one.name === name) ? 1 : 0)]);
-        return counts(after.context.stock) === text(left) || event.type === 'epoch.began';
+        return counts(after.context.commitmentPool) === text(left) || event.type === 'epoch.began';
       },
     },
     {
       description: 'a signer that returned an invalid share is excluded until the next epoch',
       holds: ({ before, event, after }) => {
-        if (event.type === 'epoch.began') return after.context.cheaters.length === 0;
-        const { cheated = [] } = (event.error ?? {}) as Partial<RoundFailure>;
-        return text(after.context.cheaters) === text([...before.context.cheaters, ...cheated]);
+        if (event.type === 'epoch.began') return after.context.excludedSigners.length === 0;
+        const { faulty = [] } = (event.error ?? {}) as Partial<RoundFailure>;
+        return text(after.context.excludedSigners) === text([...before.context.excludedSigners, ...faulty]);
       },
     },
     {
@@ -143,13 +147,13 @@ export const mat = model<typeof matMachine>({
         return (
           asks === (isIn(after, 'collectingCommitments') && !isIn(before, 'collectingCommitments') ? 1 : 0) &&
           (asks === 0 || availableSigners(after.context).length < after.context.threshold) &&
-          (asks === 0 || !isSameToken || !before.context.hasPrepared)
+          (asks === 0 || !isSameToken || !before.context.hasRequestedCommitments)
         );
       },
     },
     {
       description: 'collecting commitments always ends, whatever its result',
-      holds: (step) => !hasPrepared(step) || !isIn(step.after, 'collectingCommitments'),
+      holds: (step) => !hasRequestedCommitments(step) || !isIn(step.after, 'collectingCommitments'),
     },
     {
       description: 'signer results are forwarded, and a new epoch updates the group keys',
@@ -157,7 +161,7 @@ export const mat = model<typeof matMachine>({
         const { type } = step.event;
         return (
           text(paramsOf(step, 'settleSignerTask')) ===
-            text(type === 'work.done' ? [{ call: 9, outcome: 'done' }] : []) &&
+            text(type === 'signer.replied' ? [{ requestId: 9, outcome: 'done' }] : []) &&
           paramsOf(step, 'updateGroupKeys').length === (type === 'epoch.began' ? 1 : 0)
         );
       },

@@ -28,7 +28,7 @@ export const resync = model<typeof resyncMachine>({
     { type: 'time.lost', epochs: input.maxLocalEpochs + 1 },
   ],
   outcomes: () => ({}),
-  equivalenceClass: ({ questions }) => `${Math.min(questions, 6)}`,
+  equivalenceClass: ({ timeRequests }) => `${Math.min(timeRequests, 6)}`,
   tags: { progressing: ['alone'], resyncing: ['alone', 'forced'] },
   invariants: [
     {
@@ -52,11 +52,11 @@ export const resync = model<typeof resyncMachine>({
       description: 'it requests the time immediately, then with exponential backoff, until the time is known',
       holds: (step) => {
         const { before, after, waits } = step;
-        if (!isForced(after)) return after.context.questions === 0 && waits.length === 0;
+        if (!isForced(after)) return after.context.timeRequests === 0 && waits.length === 0;
         const isAsking = !isForced(before) || isBackoff(step);
-        const asked = before.context.questions + (isAsking ? 1 : 0);
+        const asked = before.context.timeRequests + (isAsking ? 1 : 0);
         const pauses = isAsking ? [Math.min(input.backoffMaxMs, input.backoffMs * 2 ** (asked - 1))] : [];
-        return after.context.questions === asked && waits.map(({ ms }) => ms).join() === pauses.join();
+        return after.context.timeRequests === asked && waits.map(({ ms }) => ms).join() === pauses.join();
       },
     },
   ],

@@ -12,21 +12,21 @@ import {
 } from '../../../machines/sampler.ts';
 import { isIn, model, type Step } from './model.ts';
 
-const input = { retryMs: 1_000, retryMaxMs: 5_000, openMs: 10_000 };
+const input = { retryMs: 1_000, retryMaxMs: 5_000, openTimeoutMs: 10_000 };
 const window: MeasurementWindow = { epoch: 3, window: 1, startMs: 16_000, endMs: 16_200 };
-const captured = (frames: number, trouble: Capture['trouble'] = null): Capture => ({
+const captured = (frames: number, fault: Capture['fault'] = null): Capture => ({
   frames,
-  trouble,
-  reason: trouble && `told ${trouble}`,
+  fault,
+  reason: fault && `told ${fault}`,
 });
-const estimated = (trouble: Estimate['trouble'] = null): Estimate => ({
+const estimated = (fault: Estimate['fault'] = null): Estimate => ({
   epoch: 3,
   window: 1,
-  peers: trouble === null ? 2 : 0,
+  peers: fault === null ? 2 : 0,
   frames: 12,
   snrDb: 20,
-  trouble,
-  reason: trouble && `told ${trouble}`,
+  fault,
+  reason: fault && `told ${fault}`,
 });
 
 type SamplerStep = Step<SamplerContext>;
@@ -34,8 +34,8 @@ const doneOf = (step: SamplerStep, task: string): unknown =>
   step.event.type === `xstate.done.actor.${task}` ? step.event.output : undefined;
 const callsTo = ({ acts }: SamplerStep, effect: string): readonly unknown[] =>
   acts.filter((act) => act.effect === effect).map(({ params }) => params);
-const troubles = ['deviceLost', 'overrun', 'gap', 'tooFewFrames', 'lowSnr', 'antennaLost'] as const;
-const faultOf = ({ tags }: SamplerStep['after']): string | undefined => troubles.find((one) => tags.includes(one));
+const faults = ['deviceLost', 'overrun', 'gap', 'tooFewFrames', 'lowSnr', 'antennaLost'] as const;
+const faultOf = ({ tags }: SamplerStep['after']): string | undefined => faults.find((one) => tags.includes(one));
 
 const isOver = ({ event }: SamplerStep, delay: string): boolean => event.type.startsWith(`xstate.after.${delay}.`);
 const inMeasuring = (state: string): string => `attached.measuring.${state}`;
@@ -44,9 +44,9 @@ export const sampler = model<typeof samplerMachine>({
   machine: samplerMachine,
   inputs: [input],
   events: ({ version }) => [
-    { type: 'plan.told', version: null },
-    { type: 'plan.told', version: version ?? 1 },
-    { type: 'plan.told', version: (version ?? 1) + 1 },
+    { type: 'plan.updated', version: null },
+    { type: 'plan.updated', version: version ?? 1 },
+    { type: 'plan.updated', version: (version ?? 1) + 1 },
     { type: 'radio.opened' },
     { type: 'radio.lost', reason: 'unplugged' },
     { type: 'operator.reopen' },
@@ -65,12 +65,12 @@ export const sampler = model<typeof samplerMachine>({
     },
     estimate: { done: [estimated(), estimated('lowSnr'), estimated('antennaLost')], failed: [] },
   }),
-  equivalenceClass: ({ version, estimate, troubles: consecutive, silent, reason }) =>
-    [version === null, estimate === null, Math.min(consecutive, 4), silent, reason === null].join(),
+  equivalenceClass: ({ version, estimate, consecutiveFaults: consecutive, emptyWindows, reason }) =>
+    [version === null, estimate === null, Math.min(consecutive, 4), emptyWindows, reason === null].join(),
   tags: {
     attached: ['attached'],
     deviceLost: ['trouble', 'deviceLost'],
-    ...Object.fromEntries(troubles.slice(1).map((trouble) => [inMeasuring(trouble), ['trouble', trouble]])),
+    ...Object.fromEntries(faults.slice(1).map((fault) => [inMeasuring(fault), ['trouble', fault]])),
   },
   invariants: [
     {
@@ -91,8 +91,8 @@ export const sampler = model<typeof samplerMachine>({
         const estimate = doneOf(step, 'estimation') as Estimate | undefined;
         const told = capture ?? estimate;
         if (told === undefined) return true;
-        const isDead = capture?.frames === 0 && step.before.context.silent === 2;
-        if (isDead || told.trouble !== null) return faultOf(step.after) === (isDead ? 'deviceLost' : told.trouble);
+        const isDead = capture?.frames === 0 && step.before.context.emptyWindows === 2;
+        if (isDead || told.fault !== null) return faultOf(step.after) === (isDead ? 'deviceLost' : told.fault);
         return isIn(step.after, inMeasuring(capture ? 'estimating' : 'armed'));
       },
     },
@@ -102,8 +102,8 @@ export const sampler = model<typeof samplerMachine>({
         const { before, after } = step;
         const estimate = doneOf(step, 'estimation') as Estimate | undefined;
         const { context } = after;
-        if (estimate?.trouble === null)
-          return context.estimate === estimate && context.troubles === 0 && context.reason === null;
+        if (estimate?.fault === null)
+          return context.estimate === estimate && context.consecutiveFaults === 0 && context.reason === null;
         return isIn(after, 'idle') ? context.estimate === null : context.estimate === before.context.estimate;
       },
     },
@@ -113,10 +113,10 @@ export const sampler = model<typeof samplerMachine>({
         const { before, after, waits } = step;
         const [told] = callsTo(step, 'reportFault') as readonly (FaultParams | undefined)[];
         if (told === undefined) return waits.every(({ delay }) => delay !== 'retryDelay');
-        const consecutive = before.context.troubles + 1;
+        const consecutive = before.context.consecutiveFaults + 1;
         const pause = Math.min(input.retryMaxMs, input.retryMs * 2 ** (consecutive - 1));
         return (
-          told.trouble === faultOf(after) &&
+          told.fault === faultOf(after) &&
           told.reason === after.context.reason &&
           told.reason !== '' &&
           waits.map(({ delay, ms }) => `${delay} ${ms}`).join() === `retryDelay ${pause}`
@@ -126,7 +126,7 @@ export const sampler = model<typeof samplerMachine>({
     {
       description: 'a new plan abandons the current window and waits for the next one',
       holds: ({ before, event, after }) => {
-        if (event.type !== 'plan.told' || event.version === null) return true;
+        if (event.type !== 'plan.updated' || event.version === null) return true;
         if (after.context.version !== event.version) return false;
         if (!isIn(before, 'attached.measuring')) return true;
         const isNews = event.version !== before.context.version;
@@ -157,7 +157,7 @@ export const sampler = model<typeof samplerMachine>({
         const begins = isIn(after, 'attached.opening') && !isIn(before, 'attached.opening');
         const timeouts = waits.filter(({ delay }) => delay === 'openTimeout').map(({ ms }) => ms);
         return (
-          timeouts.join() === (begins ? `${input.openMs}` : '') &&
+          timeouts.join() === (begins ? `${input.openTimeoutMs}` : '') &&
           (!isOver(step, 'openTimeout') || isIn(after, 'deviceLost'))
         );
       },
@@ -177,10 +177,10 @@ export const sampler = model<typeof samplerMachine>({
     {
       description: 'consecutive empty windows are counted, and a frame or a reopened device resets the count',
       holds: (step) => {
-        const { silent } = step.before.context;
+        const { emptyWindows } = step.before.context;
         const capture = doneOf(step, 'capture') as Capture | undefined;
-        const counted = capture === undefined ? silent : capture.frames === 0 ? silent + 1 : 0;
-        return step.after.context.silent === (isIn(step.after, 'attached.measuring') ? counted : 0);
+        const counted = capture === undefined ? emptyWindows : capture.frames === 0 ? emptyWindows + 1 : 0;
+        return step.after.context.emptyWindows === (isIn(step.after, 'attached.measuring') ? counted : 0);
       },
     },
   ],
