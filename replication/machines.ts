@@ -26,7 +26,9 @@ type ScanResult = { readonly scanDurationMs: number };
 export type FolderContext = FolderInput & ScanResult & { readonly isDirty: boolean };
 type FolderEvent =
   /** The file watcher reported a change. */
-  { readonly type: 'disk.changed' } | { readonly type: 'operator.rescan' };
+  | { readonly type: 'disk.changed' }
+  /** An operator starts a full scan. */
+  | { readonly type: 'operator.rescan' };
 
 const folderSetup = setup({
   types: { input: {} as FolderInput, context: {} as FolderContext, events: {} as FolderEvent, tags: {} as 'present' },
@@ -52,6 +54,8 @@ const toUnavailable = { target: '#folder.unavailable', actions: [reportFailure] 
 
 export const folderMachine = folderSetup.createMachine({
   id: 'folder',
+  description:
+    'Detects local changes in a synced folder. It scans the paths that the file watcher reports, and periodically scans everything to find changes that the watcher missed.',
   context: ({ input }) => ({ ...input, scanDurationMs: 0, isDirty: false }),
   initial: 'available',
   on: { 'disk.changed': { actions: 'markDirty' } },
@@ -124,13 +128,17 @@ export type ReplicationContext = ReplicationInput & {
   readonly needsRound: boolean;
 };
 type ReplicationEvent =
+  /** The connection to the server was lost. */
   | { readonly type: 'connection.lost' }
   /** Another replica has published something. */
   | { readonly type: 'remote.changed' }
   /** A local change has been queued. */
   | { readonly type: 'changes.queued' }
+  /** The `folder` actor has completed a full scan. */
   | { readonly type: 'folder.scanned' }
+  /** The conflict resolver has no more work. */
   | { readonly type: 'conflicts.resolved' }
+  /** An operator starts a round, or a connection attempt while offline. */
   | { readonly type: 'operator.sync' };
 /** The result of a step: whether work remains for the next round. */
 export type StepResult = { readonly isMore: boolean };
@@ -187,6 +195,8 @@ const trackUnfinished = {
 
 export const replicationMachine = replicationSetup.createMachine({
   id: 'replication',
+  description:
+    'Syncs a replica with the server in rounds: it fetches remote changes, has conflicts resolved, writes the results to the folder and sends local changes.',
   context: ({ input }) => ({ ...input, failures: 0, needsRound: false }),
   initial: 'connecting',
   on: {

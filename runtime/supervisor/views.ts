@@ -22,8 +22,13 @@ import { type ChildDefinition, nameOf, subtreeNamesOf, type Unit } from './tree.
  */
 export const supervisorMachine = createMachine({
   id: 'supervisor',
+  description:
+    'Shows the phases of a supervisor, which starts, restarts and stops its children. This chart is only a view: a pure function makes the decisions.',
   initial: 'starting',
-  on: { 'supervisor.input': { actions: ['decide', 'act'] } },
+  on: {
+    /** A child has started or exited, a timer has fired, or a command has arrived. */
+    'supervisor.input': { actions: ['decide', 'act'] },
+  },
   states: {
     starting: {
       description: 'Starts the children in order. If one fails to start, the supervisor exits.',
