@@ -32,6 +32,7 @@ export type UdpContext = {
 export type UdpEvent =
   /** This node is the leader and has broadcast this beacon. */
   | { readonly type: 'beacon.sent'; readonly beacon: Beacon }
+  /** A datagram with a correctly signed beacon has arrived. */
   | { readonly type: 'beacon.received'; readonly received: ReceivedBeacon };
 
 /**
@@ -107,6 +108,8 @@ const udpSetup = setup({
 
 export const airMachine = udpSetup.createMachine({
   id: 'air',
+  description:
+    'Carries beacons over UDP, for nodes that cannot reach a NATS server. A single datagram could be a replay, so the time is trusted only after two beacons whose arrival times match their timestamps.',
   context: ({ input }) => ({ timing: input, last: null, clockOffsetsMs: [] }),
   invoke: { id: 'receiver', src: 'receiveDatagrams' },
   on: {

@@ -31,6 +31,8 @@ export type ConflictResolverContext = ConflictResolverInput &
     /** Whether conflicts were reported after the database was last read. */
     readonly hasNewConflicts: boolean;
   };
+/** The replica has stored concurrent versions of at least one file. */
+type ConflictResolverEvent = { readonly type: 'conflicts.found' };
 export type VersionChoice = { readonly index: number };
 export type FailureParams = { readonly error: unknown };
 
@@ -51,7 +53,7 @@ const conflictResolver = setup({
   types: {
     input: {} as ConflictResolverInput,
     context: {} as ConflictResolverContext,
-    events: {} as { readonly type: 'conflicts.found' },
+    events: {} as ConflictResolverEvent,
   },
   actors: {
     compareNextFile: task<FileConflict | null>(),
@@ -92,6 +94,8 @@ const winnerOf = ({ context }: { readonly context: ConflictResolverContext }): V
 
 export const conflictResolverMachine = conflictResolver.createMachine({
   id: 'conflictResolver',
+  description:
+    'Resolves concurrent changes in a synced folder, one file at a time. It compares the vector clocks, and then applies last-writer-wins, keeps every version (fork), or calls a custom resolver.',
   context: ({ input }) => ({
     ...input,
     path: '',
@@ -133,7 +137,7 @@ export const conflictResolverMachine = conflictResolver.createMachine({
             "Selects the configured strategy. Git's own files must keep their names, so the last writer wins.",
           always: [
             { guard: 'isInGitRepository', target: 'lastWriterWins' },
-            // Earlier releases call the resolver even for a single edit, and all replicas must reach the same result.
+            // Versions up to 0.5 call the resolver even for a single edit, and all replicas must reach the same result.
             { guard: 'usesCustomResolver', target: 'customResolver' },
             { guard: 'hasSingleEdit', target: 'lastWriterWins' },
             { guard: 'usesFork', target: 'forking' },

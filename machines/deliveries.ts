@@ -14,11 +14,15 @@ export type DeliveriesInput = {
   readonly wasDrained?: boolean;
 };
 export type DeliveriesEvent =
+  /** This validator has stored shares, or has received a delivery request. */
   | { readonly type: 'delivery.used' }
   /** A delivery that has a live actor was created or changed its state. The event is only for observers. */
   | { readonly type: 'delivery.changed'; readonly deliveryId: string; readonly status: DeliveryStatus }
+  /** An operator stops this validator from delivering shares. */
   | { readonly type: 'operator.drain' }
+  /** An operator ends the drain. */
   | { readonly type: 'operator.resume' }
+  /** An operator rotates the delivery key. */
   | { readonly type: 'operator.rotate' };
 export type FailureParams = { readonly error: unknown };
 
@@ -44,6 +48,8 @@ const deliveries = setup({
 
 export const deliveriesMachine = deliveries.createMachine({
   id: 'deliveries',
+  description:
+    "Runs a validator's share delivery service and its periodic maintenance. The service is loaded on first use, and an operator can drain it before replacing the node.",
   context: ({ input }) => input,
   initial: 'idle',
   on: { 'delivery.changed': {} },

@@ -14,9 +14,11 @@ export type DeliveryContext = {
 };
 type TimerEvent = { readonly type: `xstate.after.${string}` };
 export type ShareEvent =
+  /** The holder's client has requested the share. */
   | { readonly type: 'share.requested' }
   /** The client has proved that it can decrypt the share. */
   | { readonly type: 'share.proven' }
+  /** The client has reported a failure, sent a wrong proof or changed its key. */
   | { readonly type: 'share.rejected'; readonly reason: string }
   /** The holder was removed. */
   | { readonly type: 'delivery.cancelled'; readonly reason: string }
@@ -54,6 +56,8 @@ const failWith = (reason: string) =>
 
 export const deliveryMachine = delivery.createMachine({
   id: 'delivery',
+  description:
+    'Tracks one secret share until its holder has confirmed it. The state and its deadline are stored in a table row, so both survive a restart.',
   context: { retryCount: 0, lastError: '' },
   initial: 'PENDING',
   states: {

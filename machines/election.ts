@@ -73,9 +73,11 @@ export type PollResult = {
 };
 
 export type ElectionEvent =
+  /** A verified membership lists the validators. */
   | { readonly type: 'membership.updated'; readonly higherPriorityPeers: readonly string[] }
+  /** The cluster clock has changed. Only a synchronised validator may replace a live leader. */
   | { readonly type: 'clock.updated'; readonly synchronized: boolean }
-  /** A message from the leader. `isAnnouncement` is true for the announcement of a new leader, and false for a heartbeat. */
+  /** A heartbeat has arrived from a leader, or a new leader has announced itself (`isAnnouncement`). */
   | {
       readonly type: 'leader.seen';
       readonly name: string;
@@ -83,18 +85,22 @@ export type ElectionEvent =
       readonly atMs: number;
       readonly isAnnouncement: boolean;
     }
+  /** Another validator is still sending heartbeats in an older term (split brain). */
   | { readonly type: 'staleLeader.seen'; readonly name: string; readonly term: number }
+  /** Another validator has started an election. */
   | {
       readonly type: 'candidacy.received';
       readonly name: string;
       readonly term: number;
       readonly hasHigherPriority: boolean;
     }
+  /** A higher-priority validator has replied to this validator's candidacy. */
   | { readonly type: 'candidacy.answered'; readonly name: string; readonly term: number }
   /** Some members have seen this term, so they will not follow a leader with an older one. */
   | { readonly type: 'term.seen'; readonly term: number }
   /** This follower's epoch is ahead of the leader's, and the cluster time may be stepped forward to it. */
   | { readonly type: 'epoch.ahead' }
+  /** An operator makes the leader step down. */
   | { readonly type: 'operator.stepDown' };
 
 export type TermParams = { readonly term: number };
@@ -257,6 +263,8 @@ const pollUntil = (guard: 'isColdStart' | 'hasReachedMember', target: '#election
 
 export const electionMachine = election.createMachine({
   id: 'election',
+  description:
+    'Elects the leader (cluster head) among the validators with the bully algorithm: the live validator with the highest priority wins. Each leader has a unique term, and every validator follows the highest term that it has seen.',
   context: ({ input }) => ({
     ...input,
     higherPriorityPeers: [],

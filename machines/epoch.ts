@@ -77,22 +77,23 @@ export type EpochContext = {
 type BeaconParams = { readonly leader: string; readonly beacon: Beacon; readonly isConfigValid: boolean };
 
 export type EpochEvent =
-  /** A valid, newer beacon that contradicts this node's clock, or whose freshness cannot be checked. */
+  /** A valid, newer beacon has arrived, but it contradicts this node's clock or could be a replay. */
   | { readonly type: 'beacon.unconfirmed'; readonly leader: string }
-  /** A verified, fresh, newer beacon. */
+  /** A valid, newer beacon has arrived, and its timestamp agrees with this node's clock. */
   | ({ readonly type: 'beacon.accepted' } & BeaconParams)
   /** This node is the leader and has broadcast this beacon. */
   | ({ readonly type: 'beacon.sent' } & BeaconParams)
   /** This node has become the leader. */
   | { readonly type: 'leadership.won'; readonly atMs: number }
+  /** This node has requested the time with a fresh nonce. */
   | { readonly type: 'timeRequest.sent'; readonly pendingRequest: TimeRequest }
+  /** A validator has replied to that nonce with its time and its last beacon. */
   | ({ readonly type: 'timeReply.received'; readonly sample: ClockSample } & BeaconParams)
-  /**
-   * Two UDP beacons arrived at an interval that matches their timestamps. UDP has no request/reply to prove the time.
-   */
+  /** Two UDP beacons have arrived at an interval that matches their timestamps. */
   | ({ readonly type: 'udpBeacon.verified'; readonly sample: ClockSample } & BeaconParams)
-  /** Holdover has lasted too long, so this node must request the time from `leader`. */
+  /** Holdover has expired, so this node must request the time from a validator. */
   | { readonly type: 'resync.requested'; readonly leader: string }
+  /** Another node has requested the time from this validator. */
   | {
       readonly type: 'timeRequest.received';
       readonly from: string;
@@ -100,9 +101,11 @@ export type EpochEvent =
       readonly timestampMs: number;
       readonly receivedMs: number;
     }
+  /** The cluster clock has reached an epoch boundary. */
   | { readonly type: 'epoch.began'; readonly epoch: number; readonly atMs: number }
   /** The leader has sent the configuration that the last beacon refers to. */
   | { readonly type: 'config.fetched'; readonly config: FeatureConfig }
+  /** An operator starts a clock measurement. */
   | { readonly type: 'operator.calibrate' };
 
 type RecordParams = { readonly record: EpochRecord };
@@ -331,6 +334,8 @@ const synchronizingTransitions = {
 
 export const epochMachine = epoch.createMachine({
   id: 'epoch',
+  description:
+    "Keeps a node's cluster clock and current epoch. Four regions run in parallel: clock tracks whether the time is trusted, counter advances the epoch, calibration measures the offset from the leader, and configuration keeps the feature configuration current.",
   context: ({ input }) => initialContext(input),
   type: 'parallel',
   states: {

@@ -26,12 +26,15 @@ type RevocationComparison = {
   readonly isMatch: boolean;
 };
 export type GossipEvent =
+  /** Another validator has started an exchange by sending the digest of its revocations. */
   | ({ readonly type: 'digest.received' } & RevocationComparison)
+  /** Another validator has replied to this validator's digest with its own. */
   | ({ readonly type: 'digestReply.received' } & RevocationComparison)
+  /** Another validator has sent revocations. */
   | { readonly type: 'revocations.received'; readonly revocations: readonly Revocation[] }
   /** The membership lists no other validator. */
   | { readonly type: 'peers.none' }
-  /** `wasSuspended` is true if the machine was suspended, which invalidates an earlier confirmation. */
+  /** A new epoch has begun. If the host was suspended (`wasSuspended`), the last confirmation no longer counts. */
   | { readonly type: 'epoch.began'; readonly epoch: number; readonly wasSuspended: boolean };
 
 export type DigestReplyParams = { readonly to: string };
@@ -84,6 +87,8 @@ const pruneRevocations = {
 
 export const gossipMachine = gossip.createMachine({
   id: 'gossip',
+  description:
+    'Spreads token revocations between validators (anti-entropy). They compare digests of their lists and exchange entries if these differ. A validator rejects all tokens while it can reach its peers but has not confirmed its list.',
   context: ({ input }) => input,
   type: 'parallel',
   states: {

@@ -46,9 +46,11 @@ export type ClockUpdate = {
   readonly isSynchronized: boolean;
 };
 export type KeyRotationEvent =
+  /** The epoch, the leader or the synchronisation status has changed. */
   | ({ readonly type: 'clock.updated' } & ClockUpdate)
   /** The device's radio has finished a measurement window. */
   | { readonly type: 'channel.measured' }
+  /** A device has completed a key agreement with this validator. */
   | { readonly type: 'device.agreed'; readonly epoch: number; readonly entropy: AgreementEntropy }
   /** Holdover has lasted too long, so this node's keys are no longer valid. */
   | { readonly type: 'resync.forced' };
@@ -180,6 +182,8 @@ const recordAgreementFailure = [
 
 export const keyRotationMachine = keyRotation.createMachine({
   id: 'keyRotation',
+  description:
+    'Derives new keys and pseudonyms in every epoch, and deletes expired ones. A device with a radio first agrees with the leader on bits measured from their channel.',
   context: ({ input }) => ({ ...input, epoch: null, home: null, entropy: null, ...initialKeyStatus }),
   initial: 'waiting',
   invoke: { id: 'fleet', src: 'replicateFleet' },

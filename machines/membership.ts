@@ -9,6 +9,7 @@ import { narrowEvent } from './assertedEvent.ts';
 
 export type MembershipContext = { readonly snapshot: Snapshot | null; readonly reason: string | null };
 export type MembershipEvent =
+  /** An operator has the stored membership verified again. */
   | { readonly type: 'operator.verify' }
   /** Another machine is running under this node's name and has replaced it. */
   | { readonly type: 'name.taken'; readonly reason: string }
@@ -56,6 +57,8 @@ const rejectionActions = [
 
 export const membershipMachine = membership.createMachine({
   id: 'membership',
+  description:
+    "Holds the signed snapshot that lists the cluster's members and their keys, and replaces it when a newer one arrives.",
   context: { snapshot: null, reason: null },
   initial: 'verifying',
   invoke: { id: 'memberSync', src: 'syncWithMembers' },

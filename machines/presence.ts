@@ -25,7 +25,9 @@ export type PresenceEvent =
   | { readonly type: 'member.joined' }
   /** The membership is unknown or does not include this node. */
   | { readonly type: 'member.left' }
+  /** A verified heartbeat has arrived from another member. */
   | ({ readonly type: 'heartbeat.received' } & PresenceHeartbeatParams)
+  /** A member has become reachable, or has timed out. */
   | { readonly type: 'connected.changed'; readonly connected: readonly string[] };
 
 const presence = setup({
@@ -50,6 +52,7 @@ const setConnected = {
 
 export const presenceMachine = presence.createMachine({
   id: 'presence',
+  description: 'Detects which members are reachable, by exchanging heartbeats with them.',
   context: { connected: [] },
   initial: 'notMember',
   states: {

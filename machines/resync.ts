@@ -20,6 +20,7 @@ export type ResyncContext = ResyncInput & {
   readonly timeRequests: number;
 };
 export type ResyncEvent =
+  /** The cluster clock is synchronised with a leader. */
   | { readonly type: 'time.known' }
   /** Beacons have stopped, and `epochs` epochs have begun since then. */
   | { readonly type: 'time.lost'; readonly epochs: number };
@@ -58,6 +59,8 @@ const reportHoldover = { type: 'reportHoldover', params: holdoverParamsOf } as c
 
 export const resyncMachine = resync.createMachine({
   id: 'resync',
+  description:
+    'Limits holdover, the time for which a node works without beacons. After maxLocalEpochs epochs, the node discards its keys and requests the time with exponential backoff.',
   context: ({ input }) => ({ ...input, timeRequests: 0 }),
   initial: 'listening',
   states: {

@@ -71,10 +71,13 @@ export type SamplerContext = SamplerInput & {
 
 export type PlanUpdate = { readonly version: number | null };
 export type SamplerEvent =
+  /** The pilot plan has changed. `version` is null if the plan or the time is unknown. */
   | ({ readonly type: 'plan.updated' } & PlanUpdate)
+  /** The radio is ready to deliver frames. */
   | { readonly type: 'radio.opened' }
+  /** The radio could not be opened, or was disconnected. */
   | { readonly type: 'radio.lost'; readonly reason: string }
-  /** The radio was plugged in again. */
+  /** An operator reopens the radio without waiting for the backoff. */
   | { readonly type: 'operator.reopen' };
 
 export type FaultParams = { readonly fault: SamplerFault; readonly reason: string };
@@ -170,6 +173,8 @@ const faultState = <Fault extends SamplerFault>(fault: Fault, description: strin
 
 export const samplerMachine = sampler.createMachine({
   id: 'sampler',
+  description:
+    'Measures the radio channel to other nodes during the windows of the pilot plan, which provides bits for the keys. Each radio fault has its own state, and is retried with exponential backoff.',
   context: ({ input }) => ({
     ...input,
     version: null,

@@ -33,7 +33,9 @@ export type SignerRequest = {
 
 export type SignerContext = { readonly queue: readonly SignerRequest[]; readonly reason: string | null };
 export type SignerEvent =
+  /** The `mat` actor needs nonce commitments, a signature share or an aggregated signature. */
   | { readonly type: 'task.requested'; readonly request: SignerRequest }
+  /** An operator has the key share loaded again. */
   | { readonly type: 'operator.open' };
 
 export type SignerRequestsParams = { readonly requests: readonly SignerRequest[] };
@@ -65,6 +67,8 @@ const reasonOf = ({ event }: { event: { readonly error: unknown } }) => ({ reaso
 
 export const signerMachine = signer.createMachine({
   id: 'signer',
+  description:
+    "Holds a validator's share of the group key, and computes its part of each threshold signature (FROST). It runs only if the threshold is above one.",
   context: { queue: [], reason: null },
   initial: 'idle',
   states: {

@@ -4,14 +4,8 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
-
-/** The repository root. This file runs from either `scripts/` or `dist/scripts/`. */
-const root = ['..', '../..']
-  .map((up) => fileURLToPath(new URL(up, import.meta.url)))
-  .find((folder) => existsSync(join(folder, 'package.json')));
-if (root === undefined) throw new Error('no package.json above scripts/');
+import { repositoryRoot } from './repositoryRoot.ts';
 
 /** The package's entry points and their source files, in page order. */
 export const entryPoints = {
@@ -41,7 +35,12 @@ const sources = new Map<string, ts.SourceFile>();
 const sourceOf = (file: string): ts.SourceFile => {
   const known = sources.get(file);
   if (known !== undefined) return known;
-  const source = ts.createSourceFile(file, readFileSync(join(root, file), 'utf8'), ts.ScriptTarget.Latest, true);
+  const source = ts.createSourceFile(
+    file,
+    readFileSync(join(repositoryRoot, file), 'utf8'),
+    ts.ScriptTarget.Latest,
+    true,
+  );
   sources.set(file, source);
   return source;
 };
@@ -170,7 +169,7 @@ const membersOf = (members: readonly (ts.ClassElement | ts.TypeElement)[]): read
 
 /** Returns the examples of an entry point by function name. Each example starts with a `// ── name, name` line. */
 export const examplesOf = (entryPoint: EntryPoint): ReadonlyMap<string, string> => {
-  const file = join(root, 'examples/api', `${entryPoint.replace('isochron/', '')}.mjs`);
+  const file = join(repositoryRoot, 'examples/api', `${entryPoint.replace('isochron/', '')}.mjs`);
   const found = new Map<string, string>();
   if (!existsSync(file)) return found;
   for (const part of readFileSync(file, 'utf8')

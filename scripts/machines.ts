@@ -1,6 +1,7 @@
 /** Generates docs/machines.md from the machine definitions. */
 import { allMachines } from '../cli/allMachines.ts';
 import { flattenStates, readStatechart, type State, type Statechart } from '../visualizer/chart/statechart.ts';
+import { describeEvents } from './machineEvents.ts';
 import { rolesSection } from './roles.ts';
 
 export const charts: readonly Statechart[] = Object.entries(allMachines).map(([name, { config }]) =>
@@ -8,14 +9,18 @@ export const charts: readonly Statechart[] = Object.entries(allMachines).map(([n
 );
 
 /** Returns a table row for a state's description and tags, which the drawing omits. */
-const describe = ({ path, description = '', tags }: State): readonly string[] => {
-  const marks = tags.map((tag) => ` \`${tag}\``).join('');
-  return description === '' && marks === '' ? [] : [`| ${path} | ${description}${marks} |`];
+const stateRows = ({ path, description = '', tags }: State): readonly string[] => {
+  const tagList = tags.map((tag) => ` \`${tag}\``).join('');
+  return description === '' && tagList === '' ? [] : [`| ${path} | ${description}${tagList} |`];
 };
 
-const page = ({ name, root }: Statechart): string =>
-  [
+const chartSection = (chart: Statechart): string => {
+  const { name, root } = chart;
+  if (root.description === undefined) throw new Error(`${name}: add a description to the machine`);
+  return [
     `## ${name}`,
+    '',
+    root.description,
     '',
     '<picture>',
     `  <source media="(prefers-color-scheme: dark)" srcset="machines/${name}-dark.svg">`,
@@ -24,12 +29,17 @@ const page = ({ name, root }: Statechart): string =>
     '',
     '| State | Description |',
     '|---|---|',
-    ...flattenStates(root).slice(1).flatMap(describe),
+    ...flattenStates(root).slice(1).flatMap(stateRows),
+    '',
+    '| Event | Meaning |',
+    '|---|---|',
+    ...[...describeEvents(chart)].map(([type, description]) => `| \`${type}\` | ${description} |`),
     '',
   ].join('\n');
+};
 
 /** Returns a machine's row in the summary table. */
-const size = ({ name, root }: Statechart): string => {
+const summaryRow = ({ name, root }: Statechart): string => {
   const states = flattenStates(root);
   return `| [${name}](#${name.toLowerCase()}) | ${states.length - 1} | ${states.flatMap(({ transitions }) => transitions).length} |`;
 };
@@ -43,14 +53,15 @@ export const machinesPage = (): string => {
     '',
     'The main path runs from top to bottom, and paler lines lead back. Text inside a state lists its internal transitions, and `↻` marks a transition that re-enters the state.',
     'Transitions that several states share are written as `event → state`. `any state` means every state in the enclosing frame.',
+    'The event tables omit timers and the results of invoked tasks.',
     '',
     'For machines with rarely occurring events, model-based tests cover every state and transition,',
     'and check the invariants at each step.',
     '',
     '| Machine | States | Transitions |',
     '|---|---|---|',
-    ...charts.map(size),
+    ...charts.map(summaryRow),
     '',
   ];
-  return [intro.join('\n'), ...charts.map(page), rolesSection()].join('\n');
+  return [intro.join('\n'), ...charts.map(chartSection), rolesSection()].join('\n');
 };
