@@ -1,45 +1,121 @@
-/** Statechart of the beacon sender. While this node is the leader, it broadcasts the cluster time in signed beacons. */
+/**
+ * Statechart of the beacon sender. While this node is the leader, it broadcasts the cluster time in signed beacons.
+ *
+ * The effects are synchronous actions that report back with an event. Unlike invoked tasks, they take a beacon from the
+ * clock to the bus without yielding, and start no child actor in each interval.
+ */
 import { assign, setup } from 'xstate';
 import type { Beacon } from '../protocol/messages.ts';
-import { activity } from '../runtime/core/placeholder.ts';
+import { configVersionAt } from '../protocol/time/featureConfig.ts';
+import { action } from '../runtime/core/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
+import { epochAt } from './epoch.ts';
 
-export type BeaconContext = {
-  readonly term: number;
-  readonly sent: number;
-  readonly last: Beacon | null;
-  /** Version of the newest feature configuration that this node created as leader, or 0 if there is none. */
-  readonly configVersion: number;
+interface BeaconTiming {
+  readonly genesisMs: number;
+  readonly epochDurationMs: number;
+  readonly beaconIntervalMs: number;
+  readonly configRotationEpochs: number;
+}
+
+export type BeaconInput = {
+  readonly timing: BeaconTiming;
+  /** The last beacon that this node has sent. A restarted actor continues its numbering. */
+  readonly lastBeacon: Beacon | null;
 };
+
+export type BeaconContext = BeaconInput & {
+  readonly term: number;
+  /** The epoch that the beacons announce. */
+  readonly epoch: number;
+  /** Version of this node's newest feature configuration, or 0 if there is none. */
+  readonly configVersion: number;
+  /** Cluster time of the current beacon. */
+  readonly timestampMs: number;
+  /** Monotonic time at which the next beacon is due, or null before the first beacon of a term. */
+  readonly nextBeaconAtMs: number | null;
+};
+
 export type BeaconEvent =
+  /** This node has become the leader for `term`. */
   | { readonly type: 'leadership.won'; readonly term: number }
+  /** This node is no longer the leader. */
   | { readonly type: 'leadership.lost' }
-  | { readonly type: 'beacon.sent'; readonly beacon: Beacon }
-  /** The feature configuration was rotated for this epoch. The next beacon carries the new one. */
-  | { readonly type: 'config.rotated'; readonly version: number };
-type BroadcastInput = { readonly term: number };
+  /** Provides the cluster time, and the highest epoch and configuration version that this node has accepted. */
+  | {
+      readonly type: 'clock.read';
+      readonly timestampMs: number;
+      readonly acceptedEpoch: number;
+      readonly configVersion: number;
+    }
+  /** A new feature configuration was created. The next beacon carries it. */
+  | { readonly type: 'config.rotated'; readonly version: number }
+  /** A beacon was signed and broadcast at the monotonic time `atMs`. */
+  | { readonly type: 'beacon.sent'; readonly beacon: Beacon; readonly atMs: number };
+
+export type BeaconParams = Pick<Beacon, 'term' | 'beaconSeq' | 'timestampMs' | 'epoch'>;
+export type ConfigRotationParams = { readonly version: number; readonly epoch: number };
+
+/** Epochs never decrease, so a leader whose clock is behind announces the highest epoch that it has accepted. */
+const epochToAnnounce = ({ timing }: BeaconContext, event: BeaconEvent): number => {
+  const { timestampMs, acceptedEpoch } = narrowEvent(event, 'clock.read');
+  return Math.max(epochAt(timestampMs, timing), acceptedEpoch);
+};
 
 const beacon = setup({
   types: {
+    input: {} as BeaconInput,
     context: {} as BeaconContext,
     events: {} as BeaconEvent,
     tags: {} as 'broadcasting',
   },
-  actors: { broadcastBeacons: activity<BroadcastInput>() },
   actions: {
-    adoptTerm: assign(({ event }) => ({ term: narrowEvent(event, 'leadership.won').term, sent: 0 })),
-    countBeacon: assign(({ context, event }) => ({
-      sent: context.sent + 1,
-      last: narrowEvent(event, 'beacon.sent').beacon,
-    })),
+    readClock: action(),
+    rotateConfig: action<ConfigRotationParams>(),
+    sendBeacon: action<BeaconParams>(),
+
+    adoptTerm: assign(({ event }) => ({ term: narrowEvent(event, 'leadership.won').term, nextBeaconAtMs: null })),
+    recordReading: assign(({ event }) => {
+      const { timestampMs, configVersion } = narrowEvent(event, 'clock.read');
+      return { timestampMs, configVersion };
+    }),
+    advanceEpoch: assign(({ context, event }) => ({ epoch: epochToAnnounce(context, event) })),
     recordConfigVersion: assign(({ event }) => ({ configVersion: narrowEvent(event, 'config.rotated').version })),
+    recordBeacon: assign(({ event }) => ({ lastBeacon: narrowEvent(event, 'beacon.sent').beacon })),
+    /** Counts from the time when this beacon was due, so that delays do not add up. Missed beacons are skipped. */
+    scheduleNext: assign(({ context: { nextBeaconAtMs, timing }, event }) => {
+      const { atMs } = narrowEvent(event, 'beacon.sent');
+      const dueAtMs = nextBeaconAtMs ?? atMs;
+      const missedBeacons = Math.max(0, Math.floor((atMs - dueAtMs) / timing.beaconIntervalMs));
+      return { nextBeaconAtMs: dueAtMs + (missedBeacons + 1) * timing.beaconIntervalMs };
+    }),
   },
-  guards: { isDifferentTerm: ({ context, event }) => narrowEvent(event, 'leadership.won').term !== context.term },
+  guards: {
+    isDifferentTerm: ({ context, event }) => narrowEvent(event, 'leadership.won').term !== context.term,
+    isNewEpoch: ({ context, event }) => epochToAnnounce(context, event) > context.epoch,
+    /** The version can also be too high, after `configRotationEpochs` was increased. */
+    isRotationDue: ({ context }) => context.configVersion !== configVersionAt(context.epoch, context.timing),
+  },
+  delays: {
+    beaconInterval: ({ context, event }) => (context.nextBeaconAtMs ?? 0) - narrowEvent(event, 'beacon.sent').atMs,
+  },
+});
+
+const nextBeacon = ({ context }: { context: BeaconContext }): BeaconParams => {
+  const { term, epoch, timestampMs, lastBeacon } = context;
+  return { term, epoch, timestampMs, beaconSeq: lastBeacon?.term === term ? lastBeacon.beaconSeq + 1 : 1 };
+};
+
+const nextConfig = ({ context: { epoch, timing } }: { context: BeaconContext }): ConfigRotationParams => ({
+  version: configVersionAt(epoch, timing),
+  epoch,
 });
 
 export const beaconMachine = beacon.createMachine({
   id: 'beacon',
-  context: { term: 0, sent: 0, last: null, configVersion: 0 },
+  description:
+    'Broadcasts the cluster time while this node is the leader. Before each beacon, it checks whether a new epoch has begun and whether the feature configuration is due for rotation.',
+  context: ({ input }) => ({ term: 0, epoch: 0, configVersion: 0, timestampMs: 0, nextBeaconAtMs: null, ...input }),
   initial: 'standby',
   states: {
     standby: {
@@ -47,15 +123,47 @@ export const beaconMachine = beacon.createMachine({
       on: { 'leadership.won': { target: 'broadcasting', actions: 'adoptTerm' } },
     },
     broadcasting: {
-      description:
-        'Broadcasts a signed beacon immediately and then every beaconInterval. Beacons are numbered per term.',
+      description: 'Broadcasts a beacon immediately and then every beaconIntervalMs.',
       tags: 'broadcasting',
-      invoke: { id: 'broadcast', src: 'broadcastBeacons', input: ({ context }) => ({ term: context.term }) },
       on: {
-        'beacon.sent': { actions: 'countBeacon' },
-        'config.rotated': { actions: 'recordConfigVersion' },
         'leadership.lost': 'standby',
-        'leadership.won': { guard: 'isDifferentTerm', target: 'broadcasting', reenter: true, actions: 'adoptTerm' },
+        'leadership.won': { guard: 'isDifferentTerm', target: 'broadcasting', actions: 'adoptTerm' },
+      },
+      initial: 'readingClock',
+      states: {
+        readingClock: {
+          description: 'Reads the cluster time for the next beacon.',
+          entry: 'readClock',
+          on: {
+            'clock.read': [
+              { guard: 'isNewEpoch', target: 'advancingEpoch', actions: 'recordReading' },
+              { target: 'checkingConfig', actions: 'recordReading' },
+            ],
+          },
+        },
+        advancingEpoch: {
+          description: 'An epoch boundary has passed, so the beacons announce the new epoch from now on.',
+          entry: 'advanceEpoch',
+          always: 'checkingConfig',
+        },
+        checkingConfig: {
+          description: 'Checks the version of the feature configuration, which changes every configRotationEpochs.',
+          always: [{ guard: 'isRotationDue', target: 'rotatingConfig' }, { target: 'sending' }],
+        },
+        rotatingConfig: {
+          description: 'Creates and stores a feature configuration with new subcarriers.',
+          entry: { type: 'rotateConfig', params: nextConfig },
+          on: { 'config.rotated': { target: 'sending', actions: 'recordConfigVersion' } },
+        },
+        sending: {
+          description: 'Signs and broadcasts the beacon. Beacons are numbered from 1 in each term.',
+          entry: { type: 'sendBeacon', params: nextBeacon },
+          on: { 'beacon.sent': { target: 'waiting', actions: ['recordBeacon', 'scheduleNext'] } },
+        },
+        waiting: {
+          description: 'Waits until the next beacon is due.',
+          after: { beaconInterval: 'readingClock' },
+        },
       },
     },
   },

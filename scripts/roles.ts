@@ -18,16 +18,19 @@ const leader: Role = {
     'discovering the leader': 'election.starting',
     leading: 'election.leading',
     'broadcasting beacons': 'beacon.broadcasting',
-    'advancing epochs': 'epoch.counter.ticking',
-    'rotating the configuration': 'beacon.broadcasting',
+    'advancing epochs': 'beacon.broadcasting.advancingEpoch',
+    'rotating the configuration': 'beacon.broadcasting.rotatingConfig',
   },
   arrows: {
     'started → discovering the leader': 'election, unconfigured: membership.updated → starting',
     'discovering the leader → leading': 'election, claiming: claim done → leading',
     'leading → broadcasting beacons': 'beacon, standby: leadership.won → broadcasting',
-    'broadcasting beacons → advancing epochs': 'epoch, counter.ticking: epoch.began [isLaterEpoch] → counter.ticking',
-    'advancing epochs → rotating the configuration': 'beacon, broadcasting: config.rotated',
-    'rotating the configuration → broadcasting beacons': 'beacon, broadcasting: beacon.sent',
+    'broadcasting beacons → advancing epochs':
+      'beacon, broadcasting.readingClock: clock.read [isNewEpoch] → broadcasting.advancingEpoch',
+    'advancing epochs → rotating the configuration':
+      'beacon, broadcasting.checkingConfig: always [isRotationDue] → broadcasting.rotatingConfig',
+    'rotating the configuration → broadcasting beacons':
+      'beacon, broadcasting.rotatingConfig: config.rotated → broadcasting.sending',
   },
 };
 

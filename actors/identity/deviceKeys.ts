@@ -33,7 +33,7 @@ import { AgreementError } from '../../protocol/radio/quantise.ts';
 import { configVersionAt } from '../../protocol/time/featureConfig.ts';
 import { configFact, membersFact } from '../facts.ts';
 import { type ChannelName, links, testChannel } from '../radio/links.ts';
-import { NotConfiguredError } from '../time/epoch.ts';
+import { NotConfiguredError } from '../time/featureConfig.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { linkSecret } from './fleet.ts';
 import { unsealOwnKeys } from './keyring.ts';

@@ -12,7 +12,7 @@ import { quantiseVector } from '../../protocol/radio/quantise.ts';
 import { delay } from '../../timing/waiting.ts';
 import { configFact } from '../facts.ts';
 import { type ChannelName, testChannel } from '../radio/links.ts';
-import { NotConfiguredError } from '../time/epoch.ts';
+import { NotConfiguredError } from '../time/featureConfig.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { devicesPerShard } from './epochKeys.ts';

@@ -24,7 +24,7 @@ import { AgreementError } from '../../protocol/radio/quantise.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { configFact } from '../facts.ts';
 import { requireDevice } from '../identity/fleet.ts';
-import { NotConfiguredError } from '../time/epoch.ts';
+import { NotConfiguredError } from '../time/featureConfig.ts';
 import type { NodeActorWorld } from '../world.ts';
 
 export type ChannelName = (typeof channelSources)[number];

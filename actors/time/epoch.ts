@@ -35,7 +35,6 @@ import {
   toleratedEpochs,
 } from '../../machines/epoch.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
-import { IsochronError } from '../../protocol/errors.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import type { Beacon, FeatureConfig } from '../../protocol/messages.ts';
 import { featureConfigFromJson, featureConfigToJson } from '../../protocol/time/featureConfig.ts';
@@ -62,7 +61,7 @@ import {
 import { checkNonceReplay, verifyBusMessage, verifySigner } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { isValidConfig, recordConfig } from './beacon.ts';
+import { isValidConfig, NotConfiguredError, recordConfig } from './featureConfig.ts';
 import { checkClaimedTerm, recordTerm } from './terms.ts';
 
 const recordKey = 'epoch.record';
@@ -281,13 +280,6 @@ const computeClockSample = (sentAtMs: number, arrivedMs: number, receiveTimeMs: 
 });
 
 // ── Request handlers ──
-
-/** This node has not accepted a feature configuration yet. */
-export class NotConfiguredError extends IsochronError {
-  constructor() {
-    super('NOT_CONFIGURED', 503, 'no feature configuration has been accepted yet');
-  }
-}
 
 const microsecondsPerMs = 1000;
 const roundToMicroseconds = (ms: number): number => Math.round(ms * microsecondsPerMs) / microsecondsPerMs;

@@ -38,7 +38,7 @@ import { createVirtualWorld } from '../../runtime/world/libraryWorld.ts';
 import { MemoStore } from '../../runtime/world/memory.ts';
 import { SimulatedCluster } from '../../simulation/cluster.ts';
 import { models } from '../machines/models/all.ts';
-import { statesOf } from '../machines/models/parts.ts';
+import { isTransient, statesOf } from '../machines/models/parts.ts';
 import { momentOf, walk } from '../machines/models/walk.ts';
 import { beaconWith, damaged } from '../support/cluster/beacons.ts';
 import { envelopeOf, systemKey } from '../support/cluster/membership.ts';
@@ -208,7 +208,9 @@ beforeAll(async () => {
 describe.each(domain)('%s', (name) => {
   test('nodes with the production effects reach every state', () => {
     const reached = [...(seen.get(name)?.states ?? [])];
-    const inner = statesOf(definitions[name]?.machine as never).filter(({ part }) => part.type === 'atomic');
+    const inner = statesOf(definitions[name]?.machine as never).filter(
+      ({ part }) => part.type === 'atomic' && !isTransient(part),
+    );
     expect(inner.map(({ name: state }) => state).filter((state) => !reached.includes(state))).toEqual([]);
   });
 });

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { AnyStateNode } from 'xstate';
 import { allMachines } from '../../cli/allMachines.ts';
+import { isTransient } from '../machines/models/parts.ts';
 import { type CrashPoint, crashAt, findCrashPoints, pointText } from '../support/cluster/crashes/crashes.ts';
 import { situations } from '../support/cluster/crashes/situations.ts';
 
@@ -12,9 +13,6 @@ const leavesOf = (node: AnyStateNode): readonly AnyStateNode[] => {
   const children = Object.values(node.states);
   return children.length === 0 ? [node] : children.flatMap(leavesOf);
 };
-
-/** An actor leaves a transient state in the step in which it enters it, so no crash can find it there. */
-const isTransient = ({ always = [] }: AnyStateNode): boolean => always.some(({ guard }) => guard === undefined);
 
 const allStates = Object.entries(allMachines)
   .filter(([actor]) => !otherMachines.includes(actor))

@@ -2,17 +2,16 @@
 
 import { expect, test } from 'vitest';
 import { ownBeaconFact } from '../../../actors/facts.ts';
-import { beacon, recordConfig } from '../../../actors/time/beacon.ts';
-import type { BeaconEvent } from '../../../machines/beacon.ts';
+import { beacon } from '../../../actors/time/beacon.ts';
+import { recordConfig } from '../../../actors/time/featureConfig.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { type Beacon, termOf } from '../../../protocol/messages.ts';
 import { beaconOf, filled, TestNode } from '../../support/cluster/testNode.ts';
 
-const nextBeacon = (node: TestNode, term = termOf(2, 3)): Beacon => {
-  node
-    .load(beacon)
-    .effects.broadcastBeacons({ term }, new AbortController().signal, (event) => node.events.push(event));
-  return (node.events.at(-1) as Extract<BeaconEvent, { type: 'beacon.sent' }>).beacon;
+const nextBeacon = (node: TestNode, term = termOf(2, 3)): Beacon | null => {
+  const { actor } = node.start(beacon);
+  actor.send({ type: 'leadership.won', term });
+  return actor.getSnapshot().context.lastBeacon;
 };
 
 test.each([
@@ -27,7 +26,7 @@ test.each([
 test('a leader whose clock is behind announces the highest epoch that it has accepted', () => {
   const node = new TestNode('validator-3');
   node.setClock({ epoch: 12 });
-  expect(nextBeacon(node).epoch).toBe(12);
+  expect(nextBeacon(node)!.epoch).toBe(12);
 });
 
 test('the highest configuration survives a restart, and is rotated when it is due', () => {
@@ -40,7 +39,7 @@ test('the highest configuration survives a restart, and is rotated when it is du
     { ...current, configId: filled(16, 0) },
   ])
     recordConfig(node.world, config, 10);
-  expect(toHex(nextBeacon(node.restart()).featureConfig.configId)).toBe(toHex(current.configId));
+  expect(toHex(nextBeacon(node.restart())!.featureConfig.configId)).toBe(toHex(current.configId));
   node.setClock({ epoch: 20 });
-  expect(nextBeacon(node).featureConfig.version).toBe(3);
+  expect(nextBeacon(node)!.featureConfig.version).toBe(3);
 });

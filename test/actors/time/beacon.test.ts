@@ -1,37 +1,8 @@
 import { expect, test } from 'vitest';
 import { clockFact } from '../../../actors/facts.ts';
-import { beaconMachine } from '../../../machines/beacon.ts';
 import type { Beacon } from '../../../protocol/messages.ts';
 import { decodeMessage } from '../../../protocol/wire.ts';
 import { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { drive } from '../../support/runtime/machine.ts';
-
-test('a node that is not the leader sends no beacons', () => {
-  const machine = drive(beaconMachine, undefined);
-  machine.send({ type: 'leadership.lost' });
-  expect(machine.state()).toBe('standby');
-  expect(machine.effects()).toEqual([]);
-});
-
-test('the leader broadcasts in its term, and restarts the broadcast in a new term', () => {
-  const machine = drive(beaconMachine, undefined);
-  machine.send({ type: 'leadership.won', term: 258 });
-  machine.send({ type: 'leadership.won', term: 258 });
-  machine.send({ type: 'leadership.won', term: 514 });
-  expect(machine.calls).toEqual([
-    { effect: 'broadcastBeacons', params: { term: 258 } },
-    { effect: 'broadcastBeacons', params: { term: 514 } },
-  ]);
-});
-
-test('a node that loses leadership stops broadcasting', () => {
-  const machine = drive(beaconMachine, undefined);
-  machine.send({ type: 'leadership.won', term: 258 });
-  machine.send({ type: 'beacon.sent', beacon: { beaconSeq: 1 } as Beacon });
-  machine.send({ type: 'leadership.lost' });
-  expect(machine.state()).toBe('standby');
-  expect(machine.context()).toMatchObject({ term: 258, sent: 1, last: { beaconSeq: 1 } });
-});
 
 test('a restarted beacon actor continues with the next sequence number of its term', async () => {
   const cluster = await SimulatedCluster.create({ seed: 1, preset: 'lab' });

@@ -3,6 +3,7 @@
  * statecharts are covered by the tests of their actors.
  */
 
+import { beacon } from './beacon.ts';
 import { conflictResolver } from './conflictResolver.ts';
 import { deliveries } from './deliveries.ts';
 import { delivery } from './delivery.ts';
@@ -17,6 +18,7 @@ import { resync } from './resync.ts';
 import { sampler } from './sampler.ts';
 
 export const models: Readonly<Record<string, AnyModel>> = {
+  beacon,
   conflictResolver,
   deliveries,
   delivery,

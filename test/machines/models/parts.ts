@@ -17,6 +17,9 @@ export const statesOf = (machine: AnyStateMachine): readonly Part<AnyStateNode>[
     .slice(1)
     .map((node) => ({ name: pathOf(node), part: node }));
 
+/** An actor leaves a transient state in the step in which it enters it, so no snapshot shows it. */
+export const isTransient = ({ always = [] }: AnyStateNode): boolean => always.some(({ guard }) => guard === undefined);
+
 const afterPrefix = 'xstate.after.';
 
 /** Returns the delay name in an event such as `xstate.after.timeout.door.open`, or undefined for other events. */

@@ -3,7 +3,15 @@
  * check one condition at its exact boundary. In a simulated cluster, other rules often mask a missing one.
  */
 
-import { type AnyStateMachine, type ContextFrom, initialTransition, type SnapshotFrom, type StateValue } from 'xstate';
+import {
+  type AnyEventObject,
+  type AnyStateMachine,
+  type ContextFrom,
+  createActor,
+  initialTransition,
+  type SnapshotFrom,
+  type StateValue,
+} from 'xstate';
 import { type ClockFact, clockFact, configFact, membersFact, revocationsStaleFact } from '../../../actors/facts.ts';
 import { createNodeIdentity, type NodeActorWorld, type NodeIdentity, type NodeWorld } from '../../../actors/world.ts';
 import type { Bus, BusMessage, BusRequest } from '../../../bus/bus.ts';
@@ -28,6 +36,7 @@ import {
   anyDefinition,
   type EffectsOf,
   factsPublishedBy,
+  placeholdersOf,
   type Refusal,
 } from '../../../runtime/core/define.ts';
 import { type Fact, FactBoard } from '../../../runtime/core/facts.ts';
@@ -195,9 +204,30 @@ export class TestNode {
     });
   }
 
+  /** Like `load`, but also runs the statechart with its real actions. It provides no tasks, and its timers never fire. */
+  start<M extends AnyStateMachine>(definition: ActorDefinition<M>) {
+    const send = (event: AnyEventObject): boolean => {
+      actor.send(event);
+      return true;
+    };
+    const world = { ...this.world, self: { id: this.world.self.id, send } } as unknown as ActorWorld;
+    const handlers = this.load(definition, {}, world);
+    const effects = handlers.effects as unknown as Record<string, (params: unknown) => void>;
+    const machine: AnyStateMachine = definition.machine;
+    const actions = Object.fromEntries(
+      placeholdersOf(machine).actions.map((name) => [name, (_: unknown, params: unknown) => effects[name]!(params)]),
+    );
+    const clock = { setTimeout: () => ({}), clearTimeout: () => {} };
+    const actor = createActor(machine.provide({ actions }), { input: definition.input?.(world), clock }).start();
+    return { ...handlers, actor };
+  }
+
   /** Creates an actor's handlers. They see its initial state with the given changes. */
-  load<M extends AnyStateMachine>(definition: ActorDefinition<M>, state: ActorState<M> = {}) {
-    const world = this.world as unknown as ActorWorld;
+  load<M extends AnyStateMachine>(
+    definition: ActorDefinition<M>,
+    state: ActorState<M> = {},
+    world = this.world as unknown as ActorWorld,
+  ) {
     const machine: AnyStateMachine = definition.machine;
     const [initial] = initialTransition(machine, definition.input?.(world));
     const snapshot: SnapshotFrom<M> = machine.resolveState({

@@ -1,0 +1,88 @@
+/** A node's newest feature configuration: how it is created, validated and stored. */
+import type { ConfigRotationParams } from '../../machines/beacon.ts';
+import { compareBytes } from '../../protocol/bytes.ts';
+import { IsochronError } from '../../protocol/errors.ts';
+import type { FeatureConfig } from '../../protocol/messages.ts';
+import { configVersionAt, isFeatureConfigIntact, makeFeatureConfig } from '../../protocol/time/featureConfig.ts';
+import { decodeFeatureConfig, encodeFeatureConfig } from '../../protocol/wire.ts';
+import { memo } from '../../runtime/world/memory.ts';
+import { tryStore } from '../tryStore.ts';
+import type { NodeActorWorld } from '../world.ts';
+
+/** This node has not accepted a feature configuration yet. */
+export class NotConfiguredError extends IsochronError {
+  constructor() {
+    super('NOT_CONFIGURED', 503, 'no feature configuration has been accepted yet');
+  }
+}
+
+const configIdBytes = 16;
+const seedBytes = 8;
+/** The pattern is long enough to detect in noise, and short enough for a beacon to fit in one datagram. */
+const trainingPatternBytes = 32;
+const configKey = 'config.current';
+
+/** Creates and records a configuration with a new ID and new subcarriers. It keeps the training pattern. */
+export const createConfig = (world: NodeActorWorld, { version, epoch }: ConfigRotationParams): void => {
+  const { random, config } = world;
+  const featureConfig = makeFeatureConfig(config.parameters, {
+    version,
+    configId: random.bytes(configIdBytes),
+    seed: random.bytes(seedBytes),
+    trainingPattern: highestConfig.of(world)?.pilotPlan.trainingPattern ?? random.bytes(trainingPatternBytes),
+  });
+  recordConfig(world, featureConfig, epoch);
+};
+
+/** Reads the stored configuration. A corrupt one is logged and ignored. */
+const loadConfig = ({ store, log }: Pick<NodeActorWorld, 'store' | 'log'>): FeatureConfig | undefined => {
+  const storedBytes = store.get(configKey);
+  if (!(storedBytes instanceof Uint8Array)) return undefined;
+  try {
+    const config = decodeFeatureConfig(storedBytes);
+    if (isFeatureConfigIntact(config)) return config;
+  } catch (error) {
+    if (!(error instanceof IsochronError)) throw error;
+  }
+  log.warn('config_damaged', { key: configKey });
+  return undefined;
+};
+
+/**
+ * The highest configuration, by version and then ID, that this node has accepted. It is persisted so that a new leader
+ * continues from it, and cached so that a full disk does not bring back an older one.
+ */
+export const highestConfig = memo('config.highest', loadConfig);
+
+const isHigher = (candidate: FeatureConfig, current: FeatureConfig): boolean =>
+  (candidate.version - current.version || compareBytes(candidate.configId, current.configId)) > 0;
+
+/** Checks whether rotation can have reached the configuration's version by the given epoch. */
+const isVersionReachable = (
+  { config }: Pick<NodeActorWorld, 'config'>,
+  { version }: FeatureConfig,
+  epoch: number,
+): boolean => version <= configVersionAt(epoch, config.parameters);
+
+/**
+ * Records a configuration if it is higher than the previous one. It also replaces a previous configuration whose
+ * version is too high for this epoch, which happens after `configRotationEpochs` is increased.
+ */
+export const recordConfig = (world: NodeActorWorld, config: FeatureConfig, epoch: number): void => {
+  const previousConfig = highestConfig.of(world);
+  if (
+    previousConfig !== undefined &&
+    isVersionReachable(world, previousConfig, epoch) &&
+    !isHigher(config, previousConfig)
+  )
+    return;
+  highestConfig.set(world, config);
+  tryStore(world, () => world.store.put(configKey, encodeFeatureConfig(config)));
+};
+
+/**
+ * Checks whether a configuration may be used in an epoch. Its digest must match, and rotation must have been able to
+ * reach its version. Otherwise one leader with an inflated version could stop all rotation.
+ */
+export const isValidConfig = (world: NodeActorWorld, config: FeatureConfig, epoch: number): boolean =>
+  isVersionReachable(world, config, epoch) && isFeatureConfigIntact(config);
