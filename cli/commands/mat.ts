@@ -134,13 +134,16 @@ const revoke: Action = async (context, args) => {
   const isDevice = nodes.some(({ name, role }) => name === subject && role === 'device');
   const target: Omit<VerbRequest<'mat.revoke'>, 'by'> = isDevice ? { device: subject } : parseRevocationTarget(subject);
   const request = { ...target, by: callerName() };
-  const { revoked, already, matIds } = await askVerb(bus, validator, 'mat.revoke', request, timeout);
+  const { revoked, already, matIds, cutoffs } = await askVerb(bus, validator, 'mat.revoke', request, timeout);
   // Validators on an earlier version omit `already`, and use `revoked: false` to mean that the token was already
   // revoked.
   const notRevoked = already === false ? unknownTokenText : 'was already revoked';
   const state = revoked ? 'is revoked' : notRevoked;
-  context.output.result({ ...target, revoked, matIds }, () =>
-    target.matId === undefined ? formatTokenStates(subject, matIds ?? [], state) : `${target.matId} ${state}`,
+  const listedIds = target.matId === undefined ? (matIds ?? []) : [target.matId];
+  context.output.result({ ...target, revoked, matIds, cutoffs }, () =>
+    listedIds.length > 0
+      ? listedIds.map((matId) => `${matId} ${state}`).join('\n')
+      : noListedTokensText(subject, cutoffs),
   );
   return exitCodes.ok;
 };
@@ -148,8 +151,11 @@ const revoke: Action = async (context, args) => {
 const unknownTokenText =
   'is not a currently valid token (it may have expired); its id was added to the revocation list anyway';
 
-const formatTokenStates = (subject: string, matIds: readonly string[], state: string): string =>
-  matIds.length === 0 ? `${subject} has no valid token` : matIds.map((matId) => `${matId} ${state}`).join('\n');
+/** A cutoff also revokes the tokens whose records were lost, for example because their issuer has restarted. */
+const noListedTokensText = (subject: string, cutoffs = 0): string =>
+  cutoffs > 0
+    ? `all tokens issued to ${subject} so far are revoked; the validators have no IDs to list`
+    : `${subject} has no valid token`;
 
 /**
  * Parses what to revoke: one token or token id, or all tokens of a pseudonym or MAC.

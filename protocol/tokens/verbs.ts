@@ -159,6 +159,12 @@ export const tokenVerbs = {
           'When `revoked` is false, indicates whether the token had already been revoked. Absent in replies from older versions.',
         ),
       matIds: z.array(hex(16)).optional().describe('IDs of the tokens issued to the device or pseudonym.'),
+      cutoffs: z
+        .int()
+        .optional()
+        .describe(
+          'Number of pseudonyms whose earlier tokens are all revoked, even those missing from `matIds`. Absent up to version 0.5.',
+        ),
     }),
     askedBy: ['validator', ...operatorRoles],
     answeredBy: ['validator'],

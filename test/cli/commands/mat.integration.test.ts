@@ -61,6 +61,11 @@ describe('isochron mat', () => {
     });
   });
 
+  it('reports a revocation even if no validator can list a token', async () => {
+    const { stdout } = await cli.call('mat', 'revoke', 'ab'.repeat(12));
+    expect(stdout).toContain(`all tokens issued to ${'ab'.repeat(12)} so far are revoked`);
+  });
+
   it('explains invalid arguments', async () => {
     expect(await cli.call('mat', 'verify', 'AAAA')).toMatchObject({ code: 1, stdout: 'malformed\n' });
     expect((await cli.call('mat', 'grant', 'nobody')).code).toBe(2);
