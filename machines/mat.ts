@@ -1,10 +1,12 @@
 /**
- * Statechart of the coordinator that signs admission tokens (`mat`) with FROST threshold signatures (RFC 9591). Tokens
- * are signed one at a time, each by `threshold` validators.
+ * Statechart of the admission token service (`mat`), which issues, revokes and rotates tokens.
  *
- * Nonce commitments are collected in advance, so signing a token takes one round. A signer that does not reply is
- * excluded until it provides new commitments. A signer that returns an invalid signature share is excluded until the
- * next epoch. With a threshold of one, this machine stays in `idle`, because each validator signs on its own.
+ * With a threshold of one, this validator signs on its own. Otherwise it coordinates FROST threshold signatures (RFC
+ * 9591), one token at a time. Nonce commitments are collected in advance, so a token takes one round. A signer that does
+ * not reply is excluded until it provides new commitments. A signer that returns an invalid signature share is excluded
+ * until the next epoch.
+ *
+ * Revocation has no state of its own, because it must neither wait for a signing round nor interrupt one.
  *
  * The queue sheds load: it refuses a request that could not be signed before its caller's timeout, and drops one whose
  * timeout has passed.
@@ -34,7 +36,16 @@ export type MatInput = {
   /** Maximum number of queued tokens. Further requests are rejected, and the device tries another validator. */
   readonly capacity: number;
 };
+/** Numbers of tokens. `verified` and `rejected` count the two results of a verification. */
+export type TokenCounts = Readonly<Record<'issued' | 'verified' | 'rejected' | 'revoked', number>>;
+export const zeroTokenCounts: TokenCounts = { issued: 0, verified: 0, rejected: 0, revoked: 0 };
+
 export type MatContext = MatInput & {
+  /** The totals since this actor started. */
+  readonly tokens: TokenCounts;
+  readonly epoch: number;
+  /** Whether an epoch has begun since the last rotation. */
+  readonly isRotationDue: boolean;
   /** Request IDs of the queued tokens. The first one is being signed. */
   readonly queue: readonly number[];
   /** Moving average of the time that one token takes. */
@@ -49,18 +60,50 @@ export type MatContext = MatInput & {
    */
   readonly round: SigningRound | null;
 };
+
+/** The facts that determine whether a revocation covers all the tokens that it should. */
+export type RevocationCoverage = {
+  readonly scope: 'token' | 'pseudonym' | 'device';
+  /** The validators that did not list their tokens. */
+  readonly unreachable: readonly string[];
+  /** Whether any validator may run version 0.5 or earlier, which rejects tokens only by their ID. */
+  readonly hasOlderValidator: boolean;
+};
+
 export type MatEvent =
-  | { readonly type: 'token.requested'; readonly requestId: number; readonly timeoutMs: number }
+  /** A device has proved its keys, or an operator grants a token. `threshold` validators must sign it. */
+  | {
+      readonly type: 'token.requested';
+      readonly requestId: number;
+      readonly threshold: number;
+      readonly timeoutMs: number;
+    }
   /** The caller's timeout has passed. */
   | { readonly type: 'token.abandoned'; readonly requestId: number }
-  /** The signer actor has completed a task, or the task has failed. */
+  /** The `signer` actor has completed a task, or the task has failed. */
   | { readonly type: 'signer.replied'; readonly requestId: number; readonly outcome: unknown }
+  /** A caller revokes one token, or all tokens of a device or pseudonym. */
+  | {
+      readonly type: 'revocation.requested';
+      readonly requestId: number;
+      readonly newEntries: number;
+      readonly freeEntries: number;
+    }
+  /** The revocation is on disk and was broadcast. It may be incomplete if a validator did not list its tokens. */
+  | ({ readonly type: 'revocation.stored'; readonly requestId: number } & RevocationCoverage)
+  /** Lists the validators that have recently restarted, and may therefore have lost the IDs of valid tokens. */
+  | { readonly type: 'uptimes.checked'; readonly requestId: number; readonly restarted: readonly string[] }
+  /** Reports how many tokens were issued, verified, rejected and revoked since the last report. */
+  | ({ readonly type: 'tokens.counted' } & TokenCounts)
+  /** A new epoch has begun, or this validator has just learned the epoch. */
   | { readonly type: 'epoch.began'; readonly epoch: number };
 
 export type SignedToken = { readonly token: Uint8Array; readonly tookMs: number };
 export type DeliverParams = { readonly requestId: number; readonly token: Uint8Array };
 export type RejectTokensParams = { readonly requestIds: readonly number[]; readonly reason: string };
 export type SettleParams = { readonly requestId: number; readonly outcome: unknown };
+type RequestParams = { readonly requestId: number };
+export type IncompleteParams = RequestParams & { readonly validators: readonly string[]; readonly reason: string };
 type ExcludeParams = Pick<RoundFailure, 'unresponsive' | 'faulty'>;
 
 /** The assumed time per token until it has been measured. */
@@ -74,7 +117,10 @@ const timeoutFractionMax = 0.8;
 export const availableSigners = ({ self, commitmentPool, excludedSigners }: MatContext): readonly ChosenSigner[] =>
   Object.entries(commitmentPool)
     .filter(([name]) => !excludedSigners.includes(name))
-    .sort(([a, some], [b, others]) => Number(b === self) - Number(a === self) || others.length - some.length)
+    .sort(
+      ([nameA, commitmentsA], [nameB, commitmentsB]) =>
+        Number(nameB === self) - Number(nameA === self) || commitmentsB.length - commitmentsA.length,
+    )
     .flatMap(([name, [commitment]]) => (commitment === undefined ? [] : [{ name, commitment }]));
 
 const withoutValidators = (commitmentPool: CommitmentPool, names: readonly string[]): CommitmentPool =>
@@ -102,8 +148,28 @@ const mat = setup({
     deliverToken: action<DeliverParams>(),
     rejectTokens: action<RejectTokensParams>(),
     settleSignerTask: action<SettleParams>(),
+    signAlone: action<RequestParams>(),
+    storeRevocation: action<RequestParams>(),
+    refuseRevocation: action<RequestParams>(),
+    checkUptimes: action<RequestParams>(),
+    confirmRevocation: action<RequestParams>(),
+    reportIncomplete: action<IncompleteParams>(),
     updateGroupKeys: action(),
+    dropExpiredTokens: action(),
 
+    addCounts: assign(({ context: { tokens }, event }) => {
+      const { issued, verified, rejected, revoked } = narrowEvent(event, 'tokens.counted');
+      return {
+        tokens: {
+          issued: tokens.issued + issued,
+          verified: tokens.verified + verified,
+          rejected: tokens.rejected + rejected,
+          revoked: tokens.revoked + revoked,
+        },
+      };
+    }),
+    scheduleRotation: assign(({ event }) => ({ epoch: narrowEvent(event, 'epoch.began').epoch, isRotationDue: true })),
+    finishRotation: assign({ isRotationDue: false }),
     enqueue: assign(({ context, event }) => ({
       queue: [...context.queue, narrowEvent(event, 'token.requested').requestId],
     })),
@@ -111,7 +177,7 @@ const mat = setup({
     /** The first token stays in the queue, because its signing round is already running. */
     dropAbandoned: assign(({ context, event }) => ({
       queue: context.queue.filter(
-        (requestId, at) => at === 0 || requestId !== narrowEvent(event, 'token.abandoned').requestId,
+        (requestId, position) => position === 0 || requestId !== narrowEvent(event, 'token.abandoned').requestId,
       ),
     })),
     recordDuration: assign(({ context }, { tookMs }: Pick<SignedToken, 'tookMs'>) => ({
@@ -141,6 +207,23 @@ const mat = setup({
     readmitSigners: assign({ excludedSigners: [] }),
   },
   guards: {
+    /** The threshold comes with the request, because the key share can be replaced while this actor is running. */
+    isThresholdOne: ({ event }) => narrowEvent(event, 'token.requested').threshold === 1,
+    isRotationDue: ({ context }) => context.isRotationDue,
+    isListFull: ({ event }) => {
+      const { newEntries, freeEntries } = narrowEvent(event, 'revocation.requested');
+      return newEntries > freeEntries;
+    },
+    /**
+     * An unreachable validator may know another pseudonym of the device. It may also know token IDs, which matter only
+     * to older validators.
+     */
+    lacksValidatorReply: ({ event }) => {
+      const { scope, unreachable, hasOlderValidator } = narrowEvent(event, 'revocation.stored');
+      return unreachable.length > 0 && (scope === 'device' || hasOlderValidator);
+    },
+    hasOlderValidator: ({ event }) => narrowEvent(event, 'revocation.stored').hasOlderValidator,
+    hasRecentRestart: ({ event }) => narrowEvent(event, 'uptimes.checked').restarted.length > 0,
     isQueueEmpty: ({ context }) => context.queue.length === 0,
     hasEnoughSigners: ({ context }) => availableSigners(context).length >= context.threshold,
     hasRequestedCommitments: ({ context }) => context.hasRequestedCommitments,
@@ -158,6 +241,8 @@ const mat = setup({
 });
 
 const failureOf = ({ event }: { event: { readonly error: unknown } }): RoundFailure => event.error as RoundFailure;
+const requestParams = ({ event }: { event: RequestParams }): RequestParams => ({ requestId: event.requestId });
+const confirmRevocation = { type: 'confirmRevocation', params: requestParams } as const;
 const refuseToken = {
   type: 'rejectTokens',
   params: ({ event }: { event: { readonly requestId: number } }) => ({
@@ -168,8 +253,13 @@ const refuseToken = {
 
 export const matMachine = mat.createMachine({
   id: 'mat',
+  description:
+    'Issues, revokes and rotates admission tokens (MATs), and counts the results of verifications. A validator signs alone if the threshold is one, and otherwise coordinates a threshold signature. Revocations are handled immediately in every state.',
   context: ({ input }) => ({
+    tokens: zeroTokenCounts,
+    epoch: 0,
     ...input,
+    isRotationDue: false,
     queue: [],
     signingMs: initialSigningMs,
     commitmentPool: {},
@@ -191,17 +281,73 @@ export const matMachine = mat.createMachine({
         params: ({ event }) => ({ requestId: event.requestId, outcome: event.outcome }),
       },
     },
-    'epoch.began': { actions: ['readmitSigners', 'updateGroupKeys'] },
+    'revocation.requested': [
+      { guard: 'isListFull', actions: { type: 'refuseRevocation', params: requestParams } },
+      { actions: { type: 'storeRevocation', params: requestParams } },
+    ],
+    'revocation.stored': [
+      {
+        guard: 'lacksValidatorReply',
+        actions: {
+          type: 'reportIncomplete',
+          params: ({ event }) => ({
+            requestId: event.requestId,
+            validators: event.unreachable,
+            reason: 'did not reply',
+          }),
+        },
+      },
+      { guard: 'hasOlderValidator', actions: { type: 'checkUptimes', params: requestParams } },
+      { actions: confirmRevocation },
+    ],
+    'uptimes.checked': [
+      {
+        guard: 'hasRecentRestart',
+        actions: {
+          type: 'reportIncomplete',
+          params: ({ event }) => ({
+            requestId: event.requestId,
+            validators: event.restarted,
+            reason: 'may have restarted and not all validators are upgraded',
+          }),
+        },
+      },
+      { actions: confirmRevocation },
+    ],
+    'tokens.counted': { actions: 'addCounts' },
+    // The group keys decide which tokens are valid, so they do not wait for the rotation.
+    'epoch.began': { actions: ['scheduleRotation', 'updateGroupKeys'] },
   },
   states: {
     idle: {
       description: 'No token is waiting to be signed.',
-      on: { 'token.requested': { target: 'selectingSigners', actions: 'enqueue' } },
+      always: { guard: 'isRotationDue', target: 'rotating' },
+      on: {
+        'token.requested': [
+          { guard: 'isThresholdOne', target: 'signingAlone' },
+          { target: 'selectingSigners', actions: 'enqueue' },
+        ],
+      },
+    },
+    signingAlone: {
+      description: 'Signs and delivers the token without other validators. This is fast enough to need no queue.',
+      entry: {
+        type: 'signAlone',
+        params: ({ event }) => ({ requestId: narrowEvent(event, 'token.requested').requestId }),
+      },
+      always: 'idle',
+    },
+    rotating: {
+      description: 'After an epoch boundary, drops the records of expired tokens and readmits excluded signers.',
+      entry: ['dropExpiredTokens', 'readmitSigners'],
+      exit: 'finishRotation',
+      always: [{ guard: 'isQueueEmpty', target: 'idle' }, { target: 'selectingSigners' }],
     },
     selectingSigners: {
       description: 'Takes the next token from the queue and chooses its signers.',
       always: [
         { guard: 'isQueueEmpty', target: 'idle' },
+        { guard: 'isRotationDue', target: 'rotating' },
         { guard: 'hasEnoughSigners', target: 'signing', actions: 'selectSigners' },
         {
           guard: 'wasRefusedBySigners',

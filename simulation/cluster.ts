@@ -6,7 +6,7 @@ import { clockFact } from '../actors/facts.ts';
 import { ledgerChildren } from '../actors/ledger/ledger.ts';
 import { createNode, type NodeOptions } from '../actors/node.ts';
 import { sampler } from '../actors/radio/sampler.ts';
-import { verifyToken } from '../actors/tokens/mat.ts';
+import { verifyToken } from '../actors/tokens/verify.ts';
 import { createNodeIdentity, type NodeWorld } from '../actors/world.ts';
 import type { Bus } from '../bus/bus.ts';
 import { type InTransit, MemoryAir, type MemoryBus, MemoryHub } from '../bus/memory.ts';

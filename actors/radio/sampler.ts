@@ -13,21 +13,13 @@ import type { CaptureRequest, HardwareCapture, HardwareStatus } from '../../prot
 import { type ActorDefinition, type AnswersOf, type EffectsOf, hears } from '../../runtime/core/define.ts';
 import { delay } from '../../timing/waiting.ts';
 import { clockFact, configFact, featuresFact, holdoverEpochsFact, membersFact, resyncFact } from '../facts.ts';
+import { perIncarnation } from '../perIncarnation.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { measurementsOf, type OpenRadio, Sampling } from './sampling.ts';
 import { FrameCollection, snrOfFrames } from './window.ts';
 
 /** A device that takes longer than this to open is considered hung. Even a remote server replies within a second. */
 const openTimeoutMs = 10_000;
-
-const samplingByWorld = new WeakMap<NodeActorWorld, Sampling>();
-
-/** The effects and the request handlers of one incarnation share this state. */
-const sharedSampling = (world: NodeActorWorld, open: OpenRadio): Sampling => {
-  const known = samplingByWorld.get(world) ?? new Sampling(world, open);
-  samplingByWorld.set(world, known);
-  return known;
-};
 
 /** Recognises errors from the device or the operating system. Any other error is a bug and terminates the actor. */
 const isDeviceError = (error: unknown): error is Error =>
@@ -179,8 +171,9 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<
 // ── Definition ───────────────────────────────────────────────────────────────
 
 /** @param open opens a real (not simulated) radio */
-export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMachine> =>
-  defineNodeActor({
+export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMachine> => {
+  const getSampling = perIncarnation((world) => new Sampling(world, open));
+  return defineNodeActor({
     name: 'sampler',
     module: import.meta.url,
     machine: samplerMachine,
@@ -190,15 +183,16 @@ export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMa
       retryMaxMs: parameters.epochDurationMs,
       openTimeoutMs,
     }),
-    effects: (world) => samplerEffects(world, sharedSampling(world, open)),
+    effects: (world) => samplerEffects(world, getSampling(world)),
     hears: (world) => {
       const onChange = createPlanEventMapper(world);
       return [hears(configFact, onChange), hears(clockFact, onChange), hears(resyncFact, onChange)];
     },
     states: (state) => [state(featuresFact, ({ context }) => measurementsOf(context.estimate))],
-    answers: (world) => hardwareHandlers(world, sharedSampling(world, open)),
+    answers: (world) => hardwareHandlers(world, getSampling(world)),
     operable: ['operator.reopen'],
   });
+};
 
 // The capture parsers are loaded on demand, because a simulated radio does not need them.
 export const sampler = defineSampler(async (...args) => (await import('../../hardware/open.ts')).openCsi(...args));

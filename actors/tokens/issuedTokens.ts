@@ -53,7 +53,6 @@ const isRetained = (token: IssuedToken, now: TokenTime): boolean =>
 class IssuedTokens {
   readonly #entries = new Map<string, TokenEntry>();
   #last: number;
-  #lastPrunedEpoch = -1;
   /** The sequence number up to which each validator's tokens have been fetched. */
   readonly readUpTo = new Map<string, number>();
   /** The validators whose latest reply came from a version after 0.5. */
@@ -73,7 +72,6 @@ class IssuedTokens {
 
   /** Adds a token, or fills in the device of a known token. */
   add(token: IssuedToken, now: TokenTime): void {
-    this.#prune(now);
     const known = this.#entries.get(token.matId)?.token;
     if (known !== undefined && (known.device !== undefined || token.device === undefined)) return;
     if (!isRetained(token, now) || (known === undefined && this.#entries.size >= tokensMax)) return;
@@ -88,9 +86,7 @@ class IssuedTokens {
     return [...this.#entries.values()].filter(({ token }) => isValid(token, now));
   }
 
-  #prune(now: TokenTime): void {
-    if (now.epoch === this.#lastPrunedEpoch) return;
-    this.#lastPrunedEpoch = now.epoch;
+  dropExpired(now: TokenTime): void {
     for (const [matId, { token }] of this.#entries) if (!isRetained(token, now)) this.#entries.delete(matId);
   }
 }
@@ -136,6 +132,10 @@ export const recordToken = (world: TokenWorld, token: IssuedToken): IssuedToken 
   const tokenWithDevice = device === undefined ? token : { ...token, device };
   issuedTokens.of(world).add(tokenWithDevice, currentTokenTime(world));
   return tokenWithDevice;
+};
+
+export const dropExpiredTokens = (world: TokenWorld): void => {
+  if (currentEpoch(world) !== undefined) issuedTokens.of(world).dropExpired(currentTokenTime(world));
 };
 
 export const validTokens = (world: TokenWorld): readonly IssuedToken[] =>

@@ -1,26 +1,31 @@
 /**
- * Revokes tokens and broadcasts the revocations.
+ * The revocation effects of `machines/mat.ts`: finds the affected tokens, and stores and broadcasts their revocations.
  *
  * The record of a token is lost if its issuer stops or restarts. Revoking a device therefore also adds a cutoff for each
  * of its pseudonyms, which covers the tokens that no validator can list. The pseudonyms survive, because keys are stored
  * and copied to all validators. An unreachable validator may still have handed out keys that no other has received, so
- * the result is then reported as incomplete.
+ * the statechart then reports the result as incomplete.
  */
 import type { BusRequest } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
+import type { MatEvent, matMachine, RevocationCoverage } from '../../machines/mat.ts';
 import { fromHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { gossipEntriesMax, type Revocation } from '../../protocol/messages.ts';
 import { cutoffId, hasClusterPrefix, revocationsMax } from '../../protocol/tokens/mats.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
+import type { EffectsOf } from '../../runtime/core/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { clusterNow, currentEpoch, NotSynchronizedError } from '../facts.ts';
 import { keyring } from '../identity/keyring.ts';
+import { perIncarnation } from '../perIncarnation.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { hasRecentIndex, nameOf, otherValidators, pollValidators, validTokens } from './issuedTokens.ts';
 import { macOfDevice, peerTimeoutMs } from './keys.ts';
+import { PendingRequests } from './pendingRequests.ts';
 import { revocations } from './revocations.ts';
+import { countTokens } from './tokenCounts.ts';
 
 /** Checks whether any validator knows a valid token with this ID. */
 const isValidToken = async (world: NodeActorWorld, matId: string): Promise<boolean> => {
@@ -32,6 +37,41 @@ const isValidToken = async (world: NodeActorWorld, matId: string): Promise<boole
   return isKnown();
 };
 
+interface RevocationRequest {
+  /** The token ID, device or pseudonym that the caller specified. */
+  readonly subject: string;
+  readonly matIds: readonly string[];
+  readonly cutoffIds: readonly string[];
+  readonly coverage: RevocationCoverage;
+}
+
+/** This is longer than all requests of a revocation together, so it runs out only if the actor is paused. */
+const revocationTimeoutMs = 30_000;
+
+const pendingRevocations = perIncarnation(
+  (world) => new PendingRequests<RevocationRequest, void>(world, 'the revocation'),
+);
+
+const countUnrevoked = (world: NodeActorWorld, ids: readonly string[]): number =>
+  ids.filter((id) => !revocations.of(world).known.has(id)).length;
+
+/**
+ * Passes a revocation to the statechart, and returns whether any of its tokens was not already revoked.
+ * @throws NotSynchronizedError, REVOCATIONS_FULL, StoreError, or REVOCATION_INCOMPLETE after revoking what is known
+ */
+const submitRevocation = async (world: NodeActorWorld, revocation: RevocationRequest): Promise<boolean> => {
+  const newTokens = countUnrevoked(world, revocation.matIds);
+  const newEntries = newTokens + countUnrevoked(world, revocation.cutoffIds);
+  // Gossip can fill the list beyond the limit.
+  const freeEntries = Math.max(0, revocationsMax - revocations.of(world).known.size);
+  await pendingRevocations(world).submit(revocation, {
+    timeoutMs: revocationTimeoutMs,
+    start: (requestId) =>
+      world.self.send({ type: 'revocation.requested', requestId, newEntries, freeEntries } satisfies MatEvent),
+  });
+  return newTokens > 0;
+};
+
 /** Revokes a token by ID, or all tokens of a device or pseudonym. Each known token is written to the audit log. */
 export const revokeTokens = async (
   world: NodeActorWorld,
@@ -39,19 +79,27 @@ export const revokeTokens = async (
 ): Promise<VerbReply<'mat.revoke'>> => {
   const { matId, device, devicePseudonym } = request.payload;
   audit(world.log, request, { matId, device, devicePseudonym });
-  if (matId === undefined) return revokeOwner(world, request);
-  if (!revokeAll(world, [matId])) return { revoked: false, already: true };
-  const revoked = await isValidToken(world, matId);
-  return revoked ? { revoked } : { revoked, already: false };
+  if (matId !== undefined) return revokeById(world, matId);
+  const revocation = await findOwnerTokens(world, request.payload);
+  const { matIds, cutoffIds } = revocation;
+  for (const id of matIds) audit(world.log, request, { matId: id, device, devicePseudonym });
+  return { revoked: await submitRevocation(world, revocation), matIds: [...matIds], cutoffs: cutoffIds.length };
 };
 
-/** @throws REVOCATION_INCOMPLETE after revoking everything that is known */
-const revokeOwner = async (
+const revokeById = async (world: NodeActorWorld, matId: string): Promise<VerbReply<'mat.revoke'>> => {
+  // Every version enforces a revocation by ID, so the other validators need not be polled first.
+  const coverage = { scope: 'token', unreachable: [], hasOlderValidator: false } as const;
+  const isNew = await submitRevocation(world, { subject: matId, matIds: [matId], cutoffIds: [], coverage });
+  if (!isNew) return { revoked: false, already: true };
+  return (await isValidToken(world, matId)) ? { revoked: true } : { revoked: false, already: false };
+};
+
+/** Collects the tokens and pseudonyms of a device, or the tokens of one pseudonym, from all validators. */
+const findOwnerTokens = async (
   world: NodeActorWorld,
-  request: BusRequest<VerbRequest<'mat.revoke'>>,
-): Promise<VerbReply<'mat.revoke'>> => {
-  const { device, devicePseudonym } = request.payload;
-  const beforeMs = clusterNow(world);
+  { device, devicePseudonym }: VerbRequest<'mat.revoke'>,
+): Promise<RevocationRequest> => {
+  const cutoffMs = clusterNow(world);
   const mac = device && macOfDevice(world, device);
   const name = device && nameOf(world, device);
   const poll = await pollValidators(world, mac);
@@ -59,20 +107,45 @@ const revokeOwner = async (
   if (devicePseudonym !== undefined) pseudonyms.add(devicePseudonym);
   const tokens = validTokens(world);
   for (const token of tokens) if (name !== undefined && token.device === name) pseudonyms.add(token.devicePseudonym);
-  const matIds = tokens.filter((token) => pseudonyms.has(token.devicePseudonym)).map(({ matId }) => matId);
-  for (const matId of matIds) audit(world.log, request, { matId, device, devicePseudonym });
-  const revoked = matIds.some((matId) => !revocations.of(world).known.has(matId));
-  revokeAll(world, [...matIds, ...[...pseudonyms].map((pseudonym) => cutoffId(fromHex(pseudonym), beforeMs))]);
-
-  const incomplete = (validators: readonly string[], reason: string): IsochronError => {
-    const message = `the known tokens of ${device ?? devicePseudonym} are revoked, but others may still be valid, because ${validators.join(', ')} ${reason}; repeat the command later, or wait ${world.config.parameters.matTtlMs / 1_000} s for them to expire`;
-    return new IsochronError('REVOCATION_INCOMPLETE', 409, message, { details: { validators, matIds } });
+  const { unreachable, hasOlderValidator } = poll;
+  return {
+    subject: device ?? devicePseudonym ?? '',
+    matIds: tokens.filter((token) => pseudonyms.has(token.devicePseudonym)).map(({ matId }) => matId),
+    cutoffIds: [...pseudonyms].map((pseudonym) => cutoffId(fromHex(pseudonym), cutoffMs)),
+    coverage: { scope: device === undefined ? 'pseudonym' : 'device', unreachable, hasOlderValidator },
   };
-  const needsAllReplies = device !== undefined || poll.hasOlderValidator;
-  if (needsAllReplies && poll.unreachable.length > 0) throw incomplete(poll.unreachable, 'did not reply');
-  const restarted = poll.hasOlderValidator ? await findRecentlyStarted(world) : [];
-  if (restarted.length > 0) throw incomplete(restarted, 'may have restarted and not all validators are upgraded');
-  return { revoked, matIds };
+};
+
+export const revocationEffects = (world: NodeActorWorld) => {
+  const requests = pendingRevocations(world);
+  const send = (event: MatEvent): void => void world.self.send(event);
+  return {
+    storeRevocation: ({ requestId }) => {
+      const pending = requests.get(requestId);
+      if (pending === undefined) return;
+      try {
+        storeAndBroadcast(world, pending.request);
+        send({ type: 'revocation.stored', requestId, ...pending.request.coverage });
+      } catch (error) {
+        pending.reject(error);
+      }
+    },
+    refuseRevocation: ({ requestId }) => {
+      const message = `the limit of ${revocationsMax} revocations has been reached; retry after older revocations expire`;
+      const details = { limit: revocationsMax };
+      requests.get(requestId)?.reject(new IsochronError('REVOCATIONS_FULL', 507, message, { details }));
+    },
+    checkUptimes: async ({ requestId }) =>
+      send({ type: 'uptimes.checked', requestId, restarted: await findRecentlyStarted(world) }),
+    confirmRevocation: ({ requestId }) => requests.get(requestId)?.resolve(),
+    reportIncomplete: ({ requestId, validators, reason }) => {
+      const pending = requests.get(requestId);
+      if (pending === undefined) return;
+      const { subject, matIds } = pending.request;
+      const message = `the known tokens of ${subject} are revoked, but others may still be valid, because ${validators.join(', ')} ${reason}; repeat the command later, or wait ${world.config.parameters.matTtlMs / 1_000} s for them to expire`;
+      pending.reject(new IsochronError('REVOCATION_INCOMPLETE', 409, message, { details: { validators, matIds } }));
+    },
+  } satisfies Partial<EffectsOf<typeof matMachine>>;
 };
 
 /**
@@ -98,26 +171,18 @@ const findRecentlyStarted = async (world: NodeActorWorld): Promise<readonly stri
   });
 };
 
-/**
- * Revokes tokens, and returns whether any of them was not already revoked. A token ID does not reveal its epoch, so the
- * revocation is retained for the latest epoch that could currently be accepted.
- * @throws NotSynchronizedError, REVOCATIONS_FULL, StoreError
- */
-const revokeAll = (world: NodeActorWorld, matIds: readonly string[]): boolean => {
+/** @throws NotSynchronizedError, StoreError */
+const storeAndBroadcast = (world: NodeActorWorld, { matIds, cutoffIds }: RevocationRequest): void => {
   const epoch = currentEpoch(world);
   if (epoch === undefined) throw new NotSynchronizedError();
-  const stored = revocations.of(world);
-  const fresh = matIds.filter((matId) => !stored.known.has(matId));
-  if (fresh.length > 0 && stored.known.size + fresh.length > revocationsMax) {
-    const message = `the limit of ${revocationsMax} revocations has been reached; retry after older revocations expire`;
-    throw new IsochronError('REVOCATIONS_FULL', 507, message, { details: { limit: revocationsMax } });
-  }
-  const until = epoch + world.config.parameters.epochTolerance;
-  const revoked = matIds.map((matId) => ({ matId: fromHex(matId), epoch: until }));
-  stored.merge(revoked, epoch);
-  stored.save();
-  for (const bytes of encodeRevocationMessages(world, revoked, epoch)) world.bus.say('gossip.revoked', bytes);
-  return fresh.length > 0;
+  // A token ID does not reveal its epoch, so assume the latest epoch that is currently accepted.
+  const latestEpoch = epoch + world.config.parameters.epochTolerance;
+  const entries = [...matIds, ...cutoffIds].map((id) => ({ matId: fromHex(id), epoch: latestEpoch }));
+  countTokens(world, 'revoked', countUnrevoked(world, matIds));
+  const revocationList = revocations.of(world);
+  revocationList.merge(entries, epoch);
+  revocationList.save();
+  for (const bytes of encodeRevocationMessages(world, entries, epoch)) world.bus.say('gossip.revoked', bytes);
 };
 
 /** Returns the fields that every gossip message has in common. */

@@ -1,13 +1,12 @@
 /**
  * Threshold signing of a token with FROST (RFC 9591 §5). The validator that received the request is the coordinator. It
  * collects commitments in advance, has each chosen validator check and sign the token, and aggregates the signature
- * shares. Pending requests are kept out of the statechart's context, which is public.
+ * shares.
  */
 
 import type { BusRequest } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
 import type { ChosenSigner, CommitmentPool, RoundFailure, SignedToken, SigningRound } from '../../machines/mat.ts';
-import type { SignerTask } from '../../machines/signer.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { Members } from '../../protocol/membership/types.ts';
@@ -17,10 +16,12 @@ import { decodeMat, generateMatId } from '../../protocol/tokens/mats.ts';
 import type { CommitmentJson, MatReply, SignRequest } from '../../protocol/tokens/verbs.ts';
 import { encodeUnsigned, signedBytes } from '../../protocol/wire.ts';
 import { deferred } from '../../timing/promises.ts';
-import { DeadlineError, deadline, delay } from '../../timing/waiting.ts';
+import { delay } from '../../timing/waiting.ts';
 import { assertEpochTolerated, clusterNow, membersFact } from '../facts.ts';
+import { perIncarnation } from '../perIncarnation.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { type SignerResult, signer } from './signer.ts';
+import { PendingRequests } from './pendingRequests.ts';
+import { runSignerTask, SignerError } from './signerTasks.ts';
 
 /** This validator has no share of the group key. */
 export class NoShareError extends IsochronError {
@@ -51,107 +52,9 @@ export interface TokenRequest {
 
 export type TokenCaller = Pick<BusRequest, 'from' | 'timeoutMs'>;
 
-interface PendingReply<T> {
-  readonly resolve: (value: T) => void;
-  readonly reject: (error: Error) => void;
-}
-
-/**
- * Timeout for a signer task. Loading the key share and preparing commitments can take a second on a slow, busy machine.
- */
-const taskTimeoutMs = 5_000;
-/** Maximum wait for a token. It is shorter than the longest request timeout, so that the reply can give the reason. */
-const tokenTimeoutMs = 30_000;
-
-/**
- * The signer failed, for example because it was restarted. `signers` lists those whose signature shares were invalid.
- */
-class SignerError extends IsochronError {
-  readonly signers: readonly number[];
-
-  constructor(message: string, signers: readonly number[]) {
-    super('SIGNER_FAILED', 503, message);
-    this.signers = signers;
-  }
-}
-
-class PendingRequests {
-  readonly #world: NodeActorWorld;
-  readonly #tasks = new Map<number, PendingReply<unknown>>();
-  readonly #tokens = new Map<number, PendingReply<Uint8Array> & { readonly request: TokenRequest }>();
-  #lastCallId = 0;
-
-  constructor(world: NodeActorWorld) {
-    this.#world = world;
-  }
-
-  /**
-   * Sends a task to the signer and waits for the result.
-   * @throws SignerError, DeadlineError
-   */
-  runTask(task: SignerTask): Promise<unknown> {
-    const requestId = ++this.#lastCallId;
-    const request = { requestId, replyTo: this.#world.self.id, task };
-    const done = new Promise<unknown>((resolve, reject) => this.#tasks.set(requestId, { resolve, reject }));
-    const sent = this.#world.actor(signer).send({ type: 'task.requested', request });
-    void Promise.resolve(sent).then(
-      (isDelivered) => isDelivered || this.settle(requestId, { message: 'the signer is not running', signers: [] }),
-    );
-    const resultWithTimeout = deadline(this.#world.clock, taskTimeoutMs, () => done, { what: 'the signer' });
-    return resultWithTimeout.finally(() => this.#tasks.delete(requestId));
-  }
-
-  /** Completes a task with the signer's result. */
-  settle(requestId: number, outcome: SignerResult): void {
-    const pendingTask = this.#tasks.get(requestId);
-    if ('value' in outcome) pendingTask?.resolve(outcome.value);
-    else pendingTask?.reject(new SignerError(outcome.message, outcome.signers));
-  }
-
-  /**
-   * Queues a token for threshold signing and waits for it.
-   * @throws MAT_NOT_SIGNED, DeadlineError
-   */
-  async token(request: TokenRequest, caller: TokenCaller): Promise<Uint8Array> {
-    const requestId = ++this.#lastCallId;
-    const signed = new Promise<Uint8Array>((resolve, reject) =>
-      this.#tokens.set(requestId, { resolve, reject, request }),
-    );
-    const { clock, self } = this.#world;
-    const timeoutMs = Math.min(caller.timeoutMs ?? tokenTimeoutMs, tokenTimeoutMs);
-    self.send({ type: 'token.requested', requestId, timeoutMs });
-    try {
-      return await deadline(clock, timeoutMs, () => signed, { what: 'the validators' });
-    } catch (error) {
-      if (error instanceof DeadlineError) self.send({ type: 'token.abandoned', requestId });
-      throw error;
-    } finally {
-      this.#tokens.delete(requestId);
-    }
-  }
-
-  requestOf(requestId: number): TokenRequest | undefined {
-    return this.#tokens.get(requestId)?.request;
-  }
-
-  deliver(requestId: number, token: Uint8Array): void {
-    this.#tokens.get(requestId)?.resolve(token);
-  }
-
-  reject(requestIds: readonly number[], reason: string): void {
-    const error = new IsochronError('MAT_NOT_SIGNED', 503, `the token was not signed: ${reason}`);
-    for (const requestId of requestIds) this.#tokens.get(requestId)?.reject(error);
-  }
-}
-
-const pendingByWorld = new WeakMap<NodeActorWorld, PendingRequests>();
-
-/** Returns the pending requests of an incarnation, which its effects and request handlers share. */
-export const getPendingRequests = (world: NodeActorWorld): PendingRequests => {
-  const known = pendingByWorld.get(world) ?? new PendingRequests(world);
-  pendingByWorld.set(world, known);
-  return known;
-};
+export const pendingTokens = perIncarnation(
+  (world) => new PendingRequests<TokenRequest, Uint8Array>(world, 'the validators'),
+);
 
 // ── The two rounds ───────────────────────────────────────────────────────────
 
@@ -195,7 +98,7 @@ export const collectCommitments = async (world: NodeActorWorld, signal: AbortSig
   const own = toHex(share.groupKey);
   const ask = async (name: string): Promise<readonly Commitment[]> => {
     if (name === identity.name)
-      return (await getPendingRequests(world).runTask({
+      return (await runSignerTask(world, {
         type: 'prepare',
         count: commitmentsPerRequest,
       })) as Commitment[];
@@ -231,7 +134,7 @@ export const runSigningRound = async (
   { requestId, signers }: SigningRound,
 ): Promise<SignedToken> => {
   const startedMs = world.clock.elapsed();
-  const asked = getPendingRequests(world).requestOf(requestId);
+  const asked = pendingTokens(world).get(requestId)?.request;
   const members = world.facts.get(membersFact);
   if (asked === undefined || !members) throw new SigningRoundError('the token request timed out');
   const chosenSigners = [...signers].sort((a, b) => a.commitment.index - b.commitment.index);
@@ -247,7 +150,7 @@ export const runSigningRound = async (
   };
   const parts = await collectShares(world, chosenSigners, request, signed);
   try {
-    const signature = await getPendingRequests(world).runTask({ type: 'join', commitments, message: signed, parts });
+    const signature = await runSignerTask(world, { type: 'join', commitments, message: signed, parts });
     return { token: withSignature(signature as Uint8Array), tookMs: world.clock.elapsed() - startedMs };
   } catch (error) {
     const indices = error instanceof SignerError ? error.signers : [];
@@ -268,7 +171,7 @@ const collectShares = async (
   const commitments = chosenSigners.map(({ commitment }) => commitment);
   const ask = async ({ name, commitment }: ChosenSigner): Promise<SignatureShare> => {
     if (name === identity.name)
-      return (await getPendingRequests(world).runTask({ type: 'sign', commitments, message })) as SignatureShare;
+      return (await runSignerTask(world, { type: 'sign', commitments, message })) as SignatureShare;
     const { part } = await askVerb(bus, name, 'signer.sign', request, { timeoutMs: signerTimeoutMs });
     return { index: commitment.index, part: fromHex(part) };
   };

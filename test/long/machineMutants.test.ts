@@ -4,10 +4,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import { models } from '../machines/models/all.ts';
-import { gaps, violatedInvariants, wrongTags } from '../machines/models/check.ts';
-import type { AnyModel } from '../machines/models/model.ts';
-import { type Mutant, mutantsOf } from '../machines/models/mutants.ts';
-import { type Walk, walk } from '../machines/models/walk.ts';
+import { isDetected, mutantsOf } from '../machines/models/mutants.ts';
 
 /** The equivalent mutants, which behave like the original machine. */
 const equal: Readonly<Record<string, readonly string[]>> = {
@@ -23,21 +20,7 @@ const equal: Readonly<Record<string, readonly string[]>> = {
     'configuration.fetching.after.refetchInterval#0 leads to current',
   ],
   // With an empty queue, selectingSigners moves to idle anyway.
-  mat: ['selectingSigners.always#2 has no target', 'selectingSigners.always#2 leads to selectingSigners'],
-};
-
-const isDetected = (name: string, model: AnyModel, { machine }: Mutant): boolean => {
-  const mutated = { ...model, machine };
-  let walked: Walk;
-  try {
-    walked = walk(mutated);
-  } catch {
-    // The mutant has an invalid context or an infinite transition loop, so it counts as detected.
-    return true;
-  }
-  return [violatedInvariants(name, mutated, walked), wrongTags(mutated, walked), gaps(name, mutated, walked)].some(
-    (found) => found.length > 0,
-  );
+  mat: ['selectingSigners.always#3 has no target', 'selectingSigners.always#3 leads to selectingSigners'],
 };
 
 describe.each(Object.entries(models))('%s', (name, model) => {

@@ -125,8 +125,8 @@ test.each([
   [15, false],
 ])('in epoch %i, a revocation requested in epoch 10 is still stored: %s', async (now, isStored) => {
   const node = new TestNode();
-  const { request, effects } = node.load(gossip);
-  await request('operator', 'mat.revoke', { matId: toHex(revocation.matId) });
+  const { effects } = node.load(gossip);
+  await node.start(mat).request('operator', 'mat.revoke', { matId: toHex(revocation.matId) });
   effects.pruneRevocations({ epoch: now });
   expect([isRevoked(node), isRevoked(node.restart())]).toEqual([isStored, isStored]);
 });
@@ -135,7 +135,7 @@ test('a revocation is acknowledged and broadcast only once it is stored', async 
   const node = new TestNode();
   const broadcasts: unknown[] = [];
   node.connect('validator-1').hear('gossip.revoked', (message) => void broadcasts.push(message));
-  const revoke = () => node.load(gossip).request('operator', 'mat.revoke', { matId: toHex(revocation.matId) });
+  const revoke = () => node.start(mat).request('operator', 'mat.revoke', { matId: toHex(revocation.matId) });
   node.store.resize(0);
   await expect(revoke()).rejects.toMatchObject({ code: 'STORE_FULL' });
   expect(broadcasts).toHaveLength(0);
@@ -163,7 +163,7 @@ test.each([{ device: 'device-1' }, { device: toHex(macOf('device-1')) }, { devic
     recordIssued(node.world, tokenOf(1, 1, 9));
     const listing = { tokens: [tokenOf(2, 1, 11), tokenOf(3, 2, 10)], last: 2, more: false, pseudonyms: [] };
     for (const name of ['validator-1', 'validator-3']) node.connect(name).answer('mat.list', () => listing);
-    await node.load(gossip).request('operator', 'mat.revoke', target);
+    await node.start(mat).request('operator', 'mat.revoke', target);
     expect([1, 2, 3].map((id) => isRevoked(node, filled(16, id)))).toEqual([true, true, false]);
   },
 );
@@ -226,7 +226,7 @@ test.each([
   for (const name of ['validator-1', 'validator-3'])
     node.connect(name).answer('mat.list', () => ({ tokens: [], last: 0, more: false, pseudonyms: [] }));
   const devicePseudonym = '01'.repeat(12);
-  await node.load(mat).request('operator', 'mat.grant', { devicePseudonym, epoch: 10 });
+  await node.start(mat).request('operator', 'mat.grant', { devicePseudonym, epoch: 10 });
   await node.clock.advanceTo(startMs + ageMs);
-  expect(await node.load(gossip).request('operator', 'mat.revoke', { devicePseudonym })).toMatchObject({ revoked });
+  expect(await node.start(mat).request('operator', 'mat.revoke', { devicePseudonym })).toMatchObject({ revoked });
 });

@@ -147,7 +147,7 @@ describe('issued tokens', () => {
     for (const { token } of tokens) expect(await verdict(cluster, first, token)).toBe('revoked');
     expect(await verdict(cluster, first, granted.token)).toBe('ok');
     const { devicePseudonym, matId } = granted.mat;
-    expect(await by({ devicePseudonym })).toEqual({ revoked: true, matIds: [matId] });
+    expect(await by({ devicePseudonym })).toEqual({ revoked: true, matIds: [matId], cutoffs: 1 });
     expect(lines.flatMap((line) => line?.matId ?? []).toSorted()).toEqual([...ids, matId].toSorted());
     await expect(by({ devicePseudonym, matId })).rejects.toMatchObject({ code: 'BAD_REQUEST' });
   });

@@ -5,7 +5,7 @@
 import { copyFileSync, readFileSync, renameSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { acceptedGroupKeys, updateGroupKeys } from '../../../actors/tokens/mat.ts';
+import { acceptedGroupKeys, updateGroupKeys } from '../../../actors/tokens/groupKeys.ts';
 import { directoryChecks } from '../../../cli/doctor/directory.ts';
 import {
   clusterPaths,

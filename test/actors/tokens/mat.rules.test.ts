@@ -3,18 +3,21 @@
 import { describe, expect, test } from 'vitest';
 import { clockFact, membersFact, revocationsStaleFact } from '../../../actors/facts.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
-import { gossip } from '../../../actors/tokens/gossip.ts';
-import { mat, updateGroupKeys, verifyToken } from '../../../actors/tokens/mat.ts';
+import { updateGroupKeys } from '../../../actors/tokens/groupKeys.ts';
+import { validTokens } from '../../../actors/tokens/issuedTokens.ts';
+import { mat } from '../../../actors/tokens/mat.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
 import { type SignerResult, signer } from '../../../actors/tokens/signer.ts';
+import { settleSignerTask } from '../../../actors/tokens/signerTasks.ts';
 import {
   collectCommitments,
   commitmentToJson,
-  getPendingRequests,
   newToken,
+  pendingTokens,
   runSigningRound,
   validateSignRequest,
 } from '../../../actors/tokens/signing.ts';
+import { verifyToken } from '../../../actors/tokens/verify.ts';
 import type { SignerTask } from '../../../machines/signer.ts';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { createSigner } from '../../../protocol/crypto.ts';
@@ -132,7 +135,7 @@ describe('verification', () => {
     const node = new TestNode();
     node.connect('validator-3').answer('mat.verify', () => ({ valid: true, reason: 'ok' }));
     updateGroupKeys(node.world);
-    await node.load(gossip).request('operator', 'mat.revoke', { matId: toHex(fields.matId) });
+    await node.start(mat).request('operator', 'mat.revoke', { matId: toHex(fields.matId) });
     expect(await node.load(mat).request('device-1', 'mat.verify', { token: toBase64(tokenOf()) })).toEqual({
       valid: false,
       reason: 'revoked',
@@ -142,7 +145,7 @@ describe('verification', () => {
 
 describe('issuing', () => {
   test('succeeds with a valid proof', async () => {
-    const reply = await createValidator().load(mat).request('device-1', 'mat.issue', claim);
+    const reply = await createValidator().start(mat).request('device-1', 'mat.issue', claim);
     expect(reply.mat).toMatchObject({
       epoch: 10,
       ttlMs: 5_000,
@@ -158,7 +161,47 @@ describe('issuing', () => {
     ['UNKNOWN_PSEUDONYM', { ...claim, epoch: 11 }],
     ['EPOCH_NOT_TOLERATED', claimOf(keysOf(12))],
   ])('fails with %s', async (code, request) => {
-    await expect(createValidator().load(mat).request('device-1', 'mat.issue', request)).rejects.toMatchObject({ code });
+    await expect(createValidator().start(mat).request('device-1', 'mat.issue', request)).rejects.toMatchObject({
+      code,
+    });
+  });
+});
+
+describe('the statechart', () => {
+  test('counts the tokens that were issued, verified, rejected and revoked', async () => {
+    const node = new TestNode();
+    const { actor, request } = node.start(mat);
+    const reply = await request('operator', 'mat.grant', claim);
+    const verify = () => request('device-1', 'mat.verify', { token: reply.token });
+    await verify();
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await request('operator', 'mat.revoke', { matId: reply.mat.matId });
+      await verify();
+      await node.clock.advance(100);
+    }
+    expect(actor.getSnapshot().context.tokens).toEqual({ issued: 1, verified: 1, rejected: 2, revoked: 1 });
+  });
+
+  test.each([
+    [5_000, 1],
+    [5_001, 0],
+  ])('rotates %i ms after issuing a token, and retains %i records', async (ageMs, records) => {
+    const node = new TestNode();
+    const { actor, request } = node.start(mat);
+    await request('operator', 'mat.grant', claim);
+    node.setClock({ baseMs: startMs + ageMs - node.clock.elapsed() });
+    actor.send({ type: 'epoch.began', epoch: 11 });
+    // Setting the clock back reveals any record that has expired but was not dropped.
+    node.setClock({});
+    expect(validTokens(node.world)).toHaveLength(records);
+  });
+
+  test('never sees a request ID of an earlier incarnation again', () => {
+    const { world } = new TestNode();
+    const requestIds = new Set<number>();
+    for (const incarnation of [{ ...world }, { ...world }])
+      void pendingTokens(incarnation).submit(claim, { timeoutMs: 5_000, start: (id) => requestIds.add(id) });
+    expect(requestIds.size).toBe(2);
   });
 });
 
@@ -238,12 +281,11 @@ describe('coordinating', () => {
         return { part: '00'.repeat(32) };
       });
     }
-    const pending = getPendingRequests(node.world);
-    void pending.token(claim, { from: 'device-1' });
+    void pendingTokens(node.world).submit(claim, { timeoutMs: 5_000, start: () => {} });
     const round = runSigningRound(node.world, { requestId: 1, signers });
     await node.clock.settle();
     expect(requests).toMatchObject([{ proof: claim.proof }, { proof: claim.proof }]);
-    pending.settle(2, { message: 'invalid share', signers: [3] });
+    settleSignerTask(node.world, 2, { message: 'invalid share', signers: [3] });
     await expect(round).rejects.toMatchObject({ faulty: ['validator-3'], unresponsive: [] });
   });
 });

@@ -2,7 +2,8 @@
 import { expect, test } from 'vitest';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
 import { gossip } from '../../../actors/tokens/gossip.ts';
-import { mat, verifyToken } from '../../../actors/tokens/mat.ts';
+import { mat } from '../../../actors/tokens/mat.ts';
+import { verifyToken } from '../../../actors/tokens/verify.ts';
 import { fromBase64, toHex } from '../../../protocol/bytes.ts';
 import { cutoffId, Revocations } from '../../../protocol/tokens/mats.ts';
 import type { MatReply } from '../../../protocol/tokens/verbs.ts';
@@ -14,8 +15,8 @@ import { ask, running, settled, verdict } from '../../support/cluster/tokens.ts'
 const peers = ['validator-1', 'validator-3'];
 const emptyList = { tokens: [], last: 0, more: false };
 const grant = (node: TestNode, devicePseudonym: string) =>
-  node.load(mat).request('operator', 'mat.grant', { devicePseudonym, epoch: 10 });
-const revoke = (node: TestNode) => node.load(gossip).request('operator', 'mat.revoke', { device: 'device-1' });
+  node.start(mat).request('operator', 'mat.grant', { devicePseudonym, epoch: 10 });
+const revoke = (node: TestNode) => node.start(mat).request('operator', 'mat.revoke', { device: 'device-1' });
 const verify = (node: TestNode, { token }: MatReply) => verifyToken(node.world, fromBase64(token));
 
 test('tokens from before a restart are revoked, but later tokens and those of other devices are not', async () => {
@@ -33,7 +34,7 @@ test('tokens from before a restart are revoked, but later tokens and those of ot
   const node = before.restart();
   node.load(keyRotation);
   for (const name of peers) node.connect(name).answer('mat.list', () => ({ ...emptyList, pseudonyms: [knownToPeers] }));
-  await revoke(node);
+  expect(await revoke(node)).toMatchObject({ matIds: [], cutoffs: 2 });
   tokens.push(await grant(node, pseudonym));
   for (const verifier of [node, node.restart()])
     expect(tokens.map((token) => verify(verifier, token))).toEqual(['revoked', 'revoked', 'ok', 'ok']);
@@ -89,7 +90,7 @@ test.each([
   const stopAnswering = node.connect('validator-3').answer('mat.list', () => list);
   await request('operator', 'mat.list', { fresh: true });
   stopAnswering();
-  const reply = request('operator', 'mat.revoke', { devicePseudonym: '01'.repeat(12) });
+  const reply = node.start(mat).request('operator', 'mat.revoke', { devicePseudonym: '01'.repeat(12) });
   expect(await reply.catch((error: unknown) => error)).toMatchObject(expected);
 });
 

@@ -2,10 +2,12 @@
  * Model of the token signing statechart: requests arrive faster than they are signed, signers may lack commitments, and
  * some signers do not reply or return invalid shares.
  */
+import { isDeepStrictEqual } from 'node:util';
 import {
   availableSigners,
   type CommitmentPool,
   type MatContext,
+  type MatEvent,
   matMachine,
   type RoundFailure,
   type SigningRound,
@@ -17,15 +19,17 @@ const self = 'a';
 const capacity = 3;
 const tookMs = 130;
 const commitment = (index: number): Commitment => ({ index, hiding: new Uint8Array(), binding: new Uint8Array() });
-const poolOf = (names: string, each: number): CommitmentPool =>
-  Object.fromEntries([...names].map((name, at) => [name, Array.from({ length: each }, () => commitment(at + 1))]));
+const poolOf = (names: string, count: number): CommitmentPool =>
+  Object.fromEntries(
+    [...names].map((name, index) => [name, Array.from({ length: count }, () => commitment(index + 1))]),
+  );
 const failure: RoundFailure = { message: 'no signature', unresponsive: [], faulty: [] };
 
 type MatStep = Step<MatContext>;
-const last = (round: SigningRound | null): readonly string[] =>
+const lastSigner = (round: SigningRound | null): readonly string[] =>
   (round?.signers ?? []).slice(-1).map(({ name }) => name);
-const paramsOf = ({ acts }: MatStep, ...wanted: readonly string[]): readonly unknown[] =>
-  acts.filter(({ effect }) => wanted.includes(effect)).map(({ params }) => params);
+const paramsOf = ({ acts }: MatStep, ...effects: readonly string[]): readonly unknown[] =>
+  acts.filter(({ effect }) => effects.includes(effect)).map(({ params }) => params);
 const text = (value: unknown): string => JSON.stringify(value);
 const counts = (commitmentPool: CommitmentPool): string =>
   text(Object.entries(commitmentPool).map(([name, { length }]) => [name, length]));
@@ -34,15 +38,42 @@ const hasRequestedCommitments = ({ event }: MatStep): boolean =>
 /** An idle validator accepts every request. */
 const queueLimitFor = (timeoutMs: number): number => (timeoutMs === 100 ? 1 : capacity);
 const isNew = ({ event, before }: MatStep): boolean =>
-  event.type === 'token.requested' && before.context.queue.length < queueLimitFor(event.timeoutMs);
+  event.type === 'token.requested' &&
+  event.threshold > 1 &&
+  before.context.queue.length < queueLimitFor(event.timeoutMs);
+
+const requestId = 7;
+const storedRevocation = { type: 'revocation.stored', requestId, unreachable: [], hasOlderValidator: false } as const;
+/** The events that are decided without the queue, each with the only effect that it must have. */
+const immediateEffects = new Map<MatEvent, string>([
+  [{ type: 'revocation.requested', requestId, newEntries: 2, freeEntries: 2 }, 'storeRevocation'],
+  [{ type: 'revocation.requested', requestId, newEntries: 3, freeEntries: 2 }, 'refuseRevocation'],
+  [{ ...storedRevocation, scope: 'device' }, 'confirmRevocation'],
+  [{ ...storedRevocation, scope: 'device', unreachable: ['b'] }, 'reportIncomplete'],
+  [{ ...storedRevocation, scope: 'pseudonym', unreachable: ['b'] }, 'confirmRevocation'],
+  [{ ...storedRevocation, scope: 'pseudonym', unreachable: ['b'], hasOlderValidator: true }, 'reportIncomplete'],
+  [{ ...storedRevocation, scope: 'device', hasOlderValidator: true }, 'checkUptimes'],
+  [{ type: 'uptimes.checked', requestId, restarted: [] }, 'confirmRevocation'],
+  [{ type: 'uptimes.checked', requestId, restarted: ['b'] }, 'reportIncomplete'],
+]);
+const tokenCounts = { issued: 1, verified: 2, rejected: 3, revoked: 4 };
+const idleEvents: readonly MatEvent[] = [
+  { type: 'token.requested', requestId, threshold: 1, timeoutMs: 100 },
+  { type: 'tokens.counted', ...tokenCounts },
+];
+const hasRotated = (step: MatStep): boolean => paramsOf(step, 'dropExpiredTokens').length === 1;
+const transient = 'It is left in the step that enters it.';
 
 export const mat = model<typeof matMachine>({
   machine: matMachine,
   inputs: [{ self, threshold: 2, capacity }],
-  events: ({ queue }) => [
-    { type: 'token.requested', requestId: (queue.at(-1) ?? 0) + 1, timeoutMs: 5_000 },
-    { type: 'token.requested', requestId: (queue.at(-1) ?? 0) + 1, timeoutMs: 100 },
-    { type: 'token.abandoned', requestId: queue.at(-1) ?? 0 },
+  events: ({ queue, excludedSigners, isRotationDue }) => [
+    // These conditions keep the walk short. Revocations are still tried in every state of the chart.
+    ...(queue.length <= 1 && excludedSigners.length === 0 && !isRotationDue ? immediateEffects.keys() : []),
+    ...(queue.length === 0 ? idleEvents : []),
+    { type: 'token.requested', requestId: (queue.index(-1) ?? 0) + 1, threshold: 2, timeoutMs: 5_000 },
+    { type: 'token.requested', requestId: (queue.index(-1) ?? 0) + 1, threshold: 2, timeoutMs: 100 },
+    { type: 'token.abandoned', requestId: queue.index(-1) ?? 0 },
     { type: 'signer.replied', requestId: 9, outcome: 'done' },
     { type: 'epoch.began', epoch: 8 },
   ],
@@ -53,20 +84,51 @@ export const mat = model<typeof matMachine>({
     },
     runSigningRound: {
       done: [{ token: Uint8Array.of(1), tookMs }],
-      failed: [failure, { ...failure, unresponsive: last(round) }, { ...failure, faulty: last(round) }],
+      failed: [failure, { ...failure, unresponsive: lastSigner(round) }, { ...failure, faulty: lastSigner(round) }],
     },
   }),
-  equivalenceClass: ({ queue, commitmentPool, excludedSigners, hasRequestedCommitments, round }) =>
-    text([queue.length, counts(commitmentPool), excludedSigners, hasRequestedCommitments, round !== null]),
+  equivalenceClass: ({ queue, commitmentPool, excludedSigners, hasRequestedCommitments, round, isRotationDue }) =>
+    isRotationDue
+      ? text([queue.length, excludedSigners.length])
+      : text([queue.length, counts(commitmentPool), excludedSigners, hasRequestedCommitments, round !== null]),
   tags: {},
-  unreachable: { selectingSigners: 'It is left in the step that enters it.' },
+  unreachable: { selectingSigners: transient, signingAlone: transient, rotating: transient },
   invariants: [
+    {
+      description:
+        'a revocation is stored if it fits, is confirmed only if it is complete, and does not affect signing',
+      holds: ({ before, event, after, acts }) => {
+        const expectedEffect = immediateEffects.get(event as MatEvent);
+        if (expectedEffect === undefined) return true;
+        return acts.map(({ effect }) => effect).join() === expectedEffect && isDeepStrictEqual(before, after);
+      },
+    },
+    {
+      description: 'it signs alone exactly when the threshold is one',
+      holds: (step) => text(paramsOf(step, 'signAlone')) === text(step.event.threshold === 1 ? [{ requestId }] : []),
+    },
+    {
+      description: 'it records the token counts',
+      holds: ({ event, after }) =>
+        event.type !== 'tokens.counted' || isDeepStrictEqual(after.context.tokens, tokenCounts),
+    },
+    {
+      description: 'it rotates once per epoch, as soon as no task is running',
+      holds: (step) => {
+        const { before, event, after } = step;
+        const isDue = before.context.isRotationDue || event.type === 'epoch.began';
+        const isBetweenTasks = isIn(before, 'idle') || event.type.startsWith('xstate.');
+        return (
+          hasRotated(step) === (isDue && isBetweenTasks) && after.context.isRotationDue === (isDue && !isBetweenTasks)
+        );
+      },
+    },
     {
       description:
         'each token is queued, delivered or rejected once and in order, and a full queue rejects immediately',
       holds: (step) => {
         const { before, event, after } = step;
-        const settled = paramsOf(step, 'deliverToken', 'rejectTokens').flatMap((params) => {
+        const settled = paramsOf(step, 'deliverToken', 'rejectTokens', 'signAlone').flatMap((params) => {
           const { requestId, requestIds } = params as {
             readonly requestId?: number;
             readonly requestIds?: readonly number[];
@@ -79,8 +141,8 @@ export const mat = model<typeof matMachine>({
         const { queue } = before.context;
         if (event.type === 'token.abandoned')
           return text(after.context.queue) === text(queue.length > 1 ? queue.slice(0, -1) : queue);
-        const given = [...before.context.queue, ...(isNew(step) ? [event.requestId] : [])];
-        return text(given) === text([...settled, ...after.context.queue]);
+        const accepted = [...before.context.queue, ...(isNew(step) ? [event.requestId] : [])];
+        return text(accepted) === text([...settled, ...after.context.queue]);
       },
     },
     {
@@ -124,16 +186,20 @@ export const mat = model<typeof matMachine>({
         const isLeftOut = (name: string): boolean => [...unresponsive, ...faulty].includes(name);
         const isFilled = hasRequestedCommitments(step);
         const commitmentPool = isFilled ? ((event.output ?? {}) as CommitmentPool) : before.context.commitmentPool;
-        const left = Object.entries(commitmentPool)
+        const remaining = Object.entries(commitmentPool)
           .filter(([name]) => !isLeftOut(name))
-          .map(([name, { length }]) => [name, length - (round?.signers.some((one) => one.name === name) ? 1 : 0)]);
-        return counts(after.context.commitmentPool) === text(left) || event.type === 'epoch.began';
+          .map(([name, { length }]) => [
+            name,
+            length - (round?.signers.some((signer) => signer.name === name) ? 1 : 0),
+          ]);
+        return counts(after.context.commitmentPool) === text(remaining) || event.type === 'epoch.began';
       },
     },
     {
       description: 'a signer that returned an invalid share is excluded until the next epoch',
-      holds: ({ before, event, after }) => {
-        if (event.type === 'epoch.began') return after.context.excludedSigners.length === 0;
+      holds: (step) => {
+        const { before, event, after } = step;
+        if (hasRotated(step)) return after.context.excludedSigners.length === 0;
         const { faulty = [] } = (event.error ?? {}) as Partial<RoundFailure>;
         return text(after.context.excludedSigners) === text([...before.context.excludedSigners, ...faulty]);
       },
@@ -142,12 +208,12 @@ export const mat = model<typeof matMachine>({
       description: 'commitments are requested when too few validators can sign, once per token',
       holds: (step) => {
         const { before, after } = step;
-        const asks = paramsOf(step, 'collectCommitments').length;
+        const requests = paramsOf(step, 'collectCommitments').length;
         const isSameToken = before.context.queue[0] === after.context.queue[0];
         return (
-          asks === (isIn(after, 'collectingCommitments') && !isIn(before, 'collectingCommitments') ? 1 : 0) &&
-          (asks === 0 || availableSigners(after.context).length < after.context.threshold) &&
-          (asks === 0 || !isSameToken || !before.context.hasRequestedCommitments)
+          requests === (isIn(after, 'collectingCommitments') && !isIn(before, 'collectingCommitments') ? 1 : 0) &&
+          (requests === 0 || availableSigners(after.context).length < after.context.threshold) &&
+          (requests === 0 || !isSameToken || !before.context.hasRequestedCommitments)
         );
       },
     },

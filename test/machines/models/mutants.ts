@@ -5,6 +5,9 @@
  */
 import { type AnyStateMachine, createMachine } from 'xstate';
 import { placeholderKind } from '../../../runtime/core/placeholder.ts';
+import { gaps, violatedInvariants, wrongTags } from './check.ts';
+import type { AnyModel } from './model.ts';
+import { type Walk, walk } from './walk.ts';
 
 export interface Mutant {
   /** A description of the mutation. */
@@ -153,4 +156,26 @@ export const mutantsOf = (machine: AnyStateMachine): readonly Mutant[] => {
     return { name, machine: createMachine(config as never, machine.implementations as never) };
   });
   return [...drawn, ...partMutants(machine)];
+};
+
+/** Returns one mutant per guard, in which that guard gives the opposite answer. */
+export const invertedGuards = (machine: AnyStateMachine): readonly Mutant[] =>
+  Object.entries((machine.implementations as unknown as Parts).guards).map(([name, guard]) => {
+    const inverted = (...args: unknown[]): boolean => !(guard as (...args: unknown[]) => boolean)(...args);
+    return { name, machine: machine.provide({ guards: { [name]: inverted } }) };
+  });
+
+/** Checks whether a mutant fails the model-based tests of its statechart. */
+export const isDetected = (name: string, model: AnyModel, { machine }: Mutant): boolean => {
+  const mutated = { ...model, machine };
+  let walked: Walk;
+  try {
+    walked = walk(mutated);
+  } catch {
+    // The mutant has an invalid context or an infinite transition loop, so it counts as detected.
+    return true;
+  }
+  return [violatedInvariants(name, mutated, walked), wrongTags(mutated, walked), gaps(name, mutated, walked)].some(
+    (found) => found.length > 0,
+  );
 };

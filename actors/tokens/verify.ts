@@ -1,0 +1,70 @@
+/** Verifies admission tokens against the accepted group keys, the epoch and the revocations. */
+import type { BusRequest } from '../../bus/bus.ts';
+import { askVerb } from '../../bus/requester.ts';
+import { fromBase64 } from '../../protocol/bytes.ts';
+import { decodeMat, type MatReason, validateMat } from '../../protocol/tokens/mats.ts';
+import type { VerbRequest } from '../../protocol/verbs.ts';
+import { acceptedEpochs, clusterNow, currentEpoch, membersFact, revocationsStaleFact } from '../facts.ts';
+import type { NodeActorWorld } from '../world.ts';
+import { acceptedGroupKeys, askPeersUntilEpoch } from './groupKeys.ts';
+import { revocations } from './revocations.ts';
+
+type VerifyWorld = Pick<NodeActorWorld, 'clock' | 'config' | 'facts' | 'identity' | 'memory' | 'store'>;
+
+/** Returns `ok` if a token is currently valid, or else the reason why it is not. */
+export const verifyToken = (world: VerifyWorld, token: Uint8Array): MatReason => {
+  const members = world.facts.get(membersFact);
+  if (!members) return 'stale_view';
+  const { keys, threshold } = acceptedGroupKeys(world);
+  return validateMat(decodeMat(token), {
+    clusterId: world.identity.cluster,
+    genesisMs: world.config.genesisMs,
+    members,
+    groupKeys: keys,
+    threshold,
+    nowMs: clusterNow(world),
+    toleratedEpochs: acceptedEpochs(world),
+    region: world.config.parameters.matRegion,
+    isRevoked: (mat) => revocations.of(world).known.covers(mat),
+    isStale: world.facts.get(revocationsStaleFact) ?? true,
+  });
+};
+
+/** Maximum length of a token in base64. Longer input is not decoded. */
+const tokenCharsMax = 4_096;
+
+export const decodeTokenBase64 = (base64: string): Uint8Array => {
+  try {
+    return fromBase64(base64.length > tokenCharsMax ? '' : base64);
+  } catch {
+    return new Uint8Array();
+  }
+};
+
+/** Asks whether another validator accepts a token, during the period in which this one may lack the signing key. */
+const isAcceptedByOthers = async (world: NodeActorWorld, { from, payload }: BusRequest<VerbRequest<'mat.verify'>>) => {
+  const { bus, config, facts, identity } = world;
+  const members = facts.get(membersFact);
+  // Requests from validators are not forwarded, because a validator asks only if it lacks the key too.
+  if ((currentEpoch(world) ?? 0) > askPeersUntilEpoch.of(world) || members?.byName(from)?.role === 'validator')
+    return false;
+  const others = members?.validators.filter(({ name }) => name !== identity.name) ?? [];
+  const requests = others.map(async ({ name }) => {
+    const { valid } = await askVerb(bus, name, 'mat.verify', payload, { timeoutMs: config.parameters.answerTimeoutMs });
+    return valid || Promise.reject(new Error('not valid'));
+  });
+  return Promise.any(requests).catch(() => false);
+};
+
+/** Verifies a token, and consults the other validators if this one may lack the key that signed it. */
+export const verifyWithPeers = async (
+  world: NodeActorWorld,
+  token: Uint8Array,
+  request: BusRequest<VerbRequest<'mat.verify'>>,
+): Promise<MatReason> => {
+  const localResult = verifyToken(world, token);
+  if (localResult !== 'bad_signature' || !(await isAcceptedByOthers(world, request))) return localResult;
+  // The validator that accepted the token may not have received its revocation yet.
+  const mat = decodeMat(token);
+  return mat !== undefined && revocations.of(world).known.covers(mat) ? 'revoked' : 'ok';
+};
