@@ -24,7 +24,7 @@ export interface ReceivedBeacon {
 
 export type UdpContext = {
   readonly timing: UdpTiming;
-  readonly last: ReceivedBeacon | null;
+  readonly lastReceived: ReceivedBeacon | null;
   /** Clock offset (cluster time − monotonic time) implied by each beacon of the series, ignoring delay. Newest last. */
   readonly clockOffsetsMs: readonly number[];
 };
@@ -46,22 +46,23 @@ const jitterTolerance = 0.25;
 const roundingCorrectionMs = 0.5;
 
 /** Returns the clock offset (cluster time − monotonic time) implied by a beacon, ignoring its delay. */
-const clockOffsetOf = ({ beacon, atMs }: ReceivedBeacon): number => beacon.timestampMs + roundingCorrectionMs - atMs;
+const impliedClockOffset = ({ beacon, atMs }: ReceivedBeacon): number =>
+  beacon.timestampMs + roundingCorrectionMs - atMs;
 
 /** Checks that the beacon is newer than the previous one, because a datagram can arrive twice. */
-const isNewerBeacon = ({ last }: UdpContext, { beacon }: ReceivedBeacon): boolean =>
-  last === null ||
-  beacon.term > last.beacon.term ||
-  (beacon.term === last.beacon.term && beacon.beaconSeq > last.beacon.beaconSeq);
+const isNewerBeacon = ({ lastReceived }: UdpContext, { beacon }: ReceivedBeacon): boolean =>
+  lastReceived === null ||
+  beacon.term > lastReceived.beacon.term ||
+  (beacon.term === lastReceived.beacon.term && beacon.beaconSeq > lastReceived.beacon.beaconSeq);
 
 /** Checks that the beacon arrived about one interval or more after the previous one, matching their timestamps. */
-const matchesTiming = ({ last, timing }: UdpContext, received: ReceivedBeacon): boolean => {
-  if (last === null || last.beacon.term !== received.beacon.term) return false;
+const matchesTiming = ({ lastReceived, timing }: UdpContext, received: ReceivedBeacon): boolean => {
+  if (lastReceived === null || lastReceived.beacon.term !== received.beacon.term) return false;
   const jitterMs = timing.beaconIntervalMs * jitterTolerance;
-  const timestampGapMs = received.beacon.timestampMs - last.beacon.timestampMs;
+  const timestampGapMs = received.beacon.timestampMs - lastReceived.beacon.timestampMs;
   return (
     timestampGapMs >= timing.beaconIntervalMs - jitterMs &&
-    Math.abs(clockOffsetOf(received) - clockOffsetOf(last)) <= jitterMs
+    Math.abs(impliedClockOffset(received) - impliedClockOffset(lastReceived)) <= jitterMs
   );
 };
 
@@ -76,7 +77,7 @@ export const estimateClockOffset = ({
   return { baseMs, spreadMs: baseMs - Math.min(...clockOffsetsMs) };
 };
 
-const receivedBeaconOf = (event: UdpEvent): ReceivedBeacon => narrowEvent(event, 'beacon.received').received;
+const receivedBeacon = (event: UdpEvent): ReceivedBeacon => narrowEvent(event, 'beacon.received').received;
 
 const udpSetup = setup({
   types: {
@@ -89,19 +90,19 @@ const udpSetup = setup({
   actions: {
     sendDatagram: action<{ readonly beacon: Beacon }>(),
     startSeries: assign(({ event }) => ({
-      last: receivedBeaconOf(event),
-      clockOffsetsMs: [clockOffsetOf(receivedBeaconOf(event))],
+      lastReceived: receivedBeacon(event),
+      clockOffsetsMs: [impliedClockOffset(receivedBeacon(event))],
     })),
     continueSeries: assign(({ context, event }) => ({
-      last: receivedBeaconOf(event),
-      clockOffsetsMs: [...context.clockOffsetsMs, clockOffsetOf(receivedBeaconOf(event))].slice(-clockOffsetsMax),
+      lastReceived: receivedBeacon(event),
+      clockOffsetsMs: [...context.clockOffsetsMs, impliedClockOffset(receivedBeacon(event))].slice(-clockOffsetsMax),
     })),
-    clearSeries: assign({ last: null, clockOffsetsMs: [] }),
+    clearSeries: assign({ lastReceived: null, clockOffsetsMs: [] }),
   },
   guards: {
     matchesTiming: ({ context, event }) =>
-      isNewerBeacon(context, receivedBeaconOf(event)) && matchesTiming(context, receivedBeaconOf(event)),
-    isNewerBeacon: ({ context, event }) => isNewerBeacon(context, receivedBeaconOf(event)),
+      isNewerBeacon(context, receivedBeacon(event)) && matchesTiming(context, receivedBeacon(event)),
+    isNewerBeacon: ({ context, event }) => isNewerBeacon(context, receivedBeacon(event)),
   },
   delays: { beaconTimeout: ({ context }) => context.timing.beaconTimeoutMs },
 });
@@ -110,7 +111,7 @@ export const airMachine = udpSetup.createMachine({
   id: 'air',
   description:
     'Carries beacons over UDP, for nodes that cannot reach a NATS server. A single datagram could be a replay, so the time is trusted only after two beacons whose arrival times match their timestamps.',
-  context: ({ input }) => ({ timing: input, last: null, clockOffsetsMs: [] }),
+  context: ({ input }) => ({ timing: input, lastReceived: null, clockOffsetsMs: [] }),
   invoke: { id: 'receiver', src: 'receiveDatagrams' },
   on: {
     'beacon.sent': { actions: { type: 'sendDatagram', params: ({ event }) => ({ beacon: event.beacon }) } },

@@ -36,12 +36,12 @@ type ConflictResolverEvent = { readonly type: 'conflicts.found' };
 export type VersionChoice = { readonly index: number };
 export type FailureParams = { readonly error: unknown };
 
-const concurrentVersionsOf = ({ versions }: FileConflict): readonly FileVersion[] =>
+const concurrentVersions = ({ versions }: FileConflict): readonly FileVersion[] =>
   versions.filter(({ isSuperseded }) => !isSuperseded);
 
 /** Deleting or emptying a file applies only to the version that the user saw, so a concurrent edit wins. */
-const latestEditOf = (conflict: FileConflict): FileVersion | undefined => {
-  const concurrent = concurrentVersionsOf(conflict);
+const findLatestEdit = (conflict: FileConflict): FileVersion | undefined => {
+  const concurrent = concurrentVersions(conflict);
   return (
     concurrent.find(({ content }) => content === 'present') ??
     concurrent.find(({ content }) => content === 'empty') ??
@@ -69,7 +69,7 @@ const conflictResolver = setup({
     markNewConflicts: assign({ hasNewConflicts: true }),
     clearNewConflicts: assign({ hasNewConflicts: false }),
     recordConflict: assign((_, conflict: FileConflict | null) => ({ ...conflict, winner: null })),
-    chooseLatestEdit: assign(({ context }) => ({ winner: latestEditOf(context) ?? null })),
+    chooseLatestEdit: assign(({ context }) => ({ winner: findLatestEdit(context) ?? null })),
     chooseNewest: assign(({ context }) => ({ winner: context.versions[0] ?? null })),
     acceptChoice: assign(({ context }, { index }: VersionChoice) => ({ winner: context.versions[index] ?? null })),
   },
@@ -79,16 +79,19 @@ const conflictResolver = setup({
     isInGitRepository: ({ context }) => context.isInGitRepository,
     usesCustomResolver: ({ context }) => context.strategy === 'custom',
     usesFork: ({ context }) => context.strategy === 'fork',
-    hasSingleEdit: ({ context }) => concurrentVersionsOf(context).length === 1,
+    hasSingleEdit: ({ context }) => concurrentVersions(context).length === 1,
     isValidChoice: ({ context }, { index }: VersionChoice) => context.versions[index] !== undefined,
   },
   delays: { retryDelay: 1_000 },
 });
 
-const failureOf = ({ event }: { readonly event: FailureParams }): FailureParams => ({ error: event.error });
-const toFailed = { target: '#conflictResolver.failed', actions: { type: 'reportFailure', params: failureOf } } as const;
+const failureParams = ({ event }: { readonly event: FailureParams }): FailureParams => ({ error: event.error });
+const toFailed = {
+  target: '#conflictResolver.failed',
+  actions: { type: 'reportFailure', params: failureParams },
+} as const;
 
-const winnerOf = ({ context }: { readonly context: ConflictResolverContext }): VersionChoice => ({
+const winnerInput = ({ context }: { readonly context: ConflictResolverContext }): VersionChoice => ({
   index: context.winner?.index ?? 0,
 });
 
@@ -150,7 +153,7 @@ export const conflictResolverMachine = conflictResolver.createMachine({
           invoke: {
             id: 'keepWinner',
             src: 'keepWinner',
-            input: winnerOf,
+            input: winnerInput,
             onDone: 'comparingClocks',
             onError: toFailed,
           },
@@ -174,7 +177,7 @@ export const conflictResolverMachine = conflictResolver.createMachine({
             ],
             onError: {
               target: 'publishingWinner',
-              actions: [{ type: 'reportResolverFailure', params: failureOf }, 'chooseNewest'],
+              actions: [{ type: 'reportResolverFailure', params: failureParams }, 'chooseNewest'],
             },
           },
         },
@@ -183,7 +186,7 @@ export const conflictResolverMachine = conflictResolver.createMachine({
           invoke: {
             id: 'publishWinner',
             src: 'publishWinner',
-            input: winnerOf,
+            input: winnerInput,
             onDone: 'comparingClocks',
             onError: toFailed,
           },

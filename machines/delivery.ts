@@ -110,12 +110,12 @@ const transitionCache = new Map<string, DeliveryState>();
 const reasonPlaceholder = '<reason>';
 
 const computeTransition = (value: DeliveryStatus, retryCount: number, event: ShareEvent): DeliveryState => {
-  const [after] = transition(
+  const [nextSnapshot] = transition(
     deliveryMachine,
     deliveryMachine.resolveState({ value, context: { retryCount, lastError: '' } }),
     'reason' in event ? { ...event, reason: reasonPlaceholder } : event,
   );
-  return { value: after.value, context: after.context };
+  return { value: nextSnapshot.value, context: nextSnapshot.context };
 };
 
 /** Applies an event to a stored delivery. The state is unchanged if it does not handle the event. */
@@ -124,10 +124,11 @@ export const applyDeliveryEvent = (
   context: DeliveryContext,
   event: ShareEvent,
 ): DeliveryState => {
-  const key = `${value} ${context.retryCount} ${event.type}`;
-  const next = transitionCache.get(key) ?? computeTransition(value, context.retryCount, event);
-  transitionCache.set(key, next);
-  const { retryCount, lastError: newError } = next.context;
-  const lastError = newError === reasonPlaceholder && 'reason' in event ? event.reason : newError || context.lastError;
-  return { value: next.value, context: { retryCount, lastError } };
+  const cacheKey = `${value} ${context.retryCount} ${event.type}`;
+  const nextState = transitionCache.get(cacheKey) ?? computeTransition(value, context.retryCount, event);
+  transitionCache.set(cacheKey, nextState);
+  const { retryCount, lastError: newError } = nextState.context;
+  const usesEventReason = newError === reasonPlaceholder && 'reason' in event;
+  const lastError = usesEventReason ? event.reason : newError || context.lastError;
+  return { value: nextState.value, context: { retryCount, lastError } };
 };

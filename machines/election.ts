@@ -1,5 +1,5 @@
 /**
- * Statechart of leader election: the bully algorithm with fencing terms. Event and field names call the leader `leader`.
+ * Statechart of leader election: the bully algorithm with fencing terms. The wire protocol calls the leader `head`.
  *
  * Terms. A term is round · 256 + rank. A validator persists a term before it sends any message that uses it, so two
  * validators never claim the same term, even during a network partition. In every state, a validator that receives a
@@ -120,10 +120,10 @@ const stableFactor = 32;
  */
 const isolationFactor = 4;
 
-const peerOf = ({ event }: { event: PeerParams }): PeerParams => ({ name: event.name, term: event.term });
-const pollOf = ({ event }: { event: { readonly output: PollResult } }): PollResult => event.output;
+const peerParams = ({ event }: { event: PeerParams }): PeerParams => ({ name: event.name, term: event.term });
+const pollResult = ({ event }: { event: { readonly output: PollResult } }): PollResult => event.output;
 const currentTerm = ({ context }: { context: ElectionContext }): TermParams => ({ term: context.term });
-const candidacyOf = ({ context }: { context: ElectionContext }): ElectionParams => ({
+const candidacyParams = ({ context }: { context: ElectionContext }): ElectionParams => ({
   term: nextTerm(context),
   higherPriorityPeers: context.higherPriorityPeers,
 });
@@ -231,17 +231,20 @@ const updateTerm = {
   type: 'updateTerm',
   params: ({ event }: { event: { readonly output: PollResult } }) => ({ term: event.output.term }),
 } as const;
-const replyToCandidate = { type: 'replyToCandidate', params: peerOf } as const;
+const replyToCandidate = { type: 'replyToCandidate', params: peerParams } as const;
 const followLeader = ['followLeader', { type: 'storeTerm', params: currentTerm }] as const;
 const announceLeadership = { type: 'broadcastCoordinator', params: currentTerm } as const;
-const countSplitBrain = { type: 'countSplitBrain', params: peerOf } as const;
+const countSplitBrain = { type: 'countSplitBrain', params: peerParams } as const;
 const adoptSeenTerm = {
   type: 'updateTerm',
   params: ({ event }: { event: TermParams }): TermParams => ({ term: event.term }),
 } as const;
 
 /** Builds the child states that poll the other validators repeatedly, and leave for `target` once `guard` passes. */
-const pollUntil = (guard: 'isColdStart' | 'hasReachedMember', target: '#election.electing' | '#election.checking') =>
+const pollingStates = (
+  guard: 'isColdStart' | 'hasReachedMember',
+  target: '#election.electing' | '#election.checking',
+) =>
   ({
     initial: 'polling',
     states: {
@@ -251,7 +254,7 @@ const pollUntil = (guard: 'isColdStart' | 'hasReachedMember', target: '#election
           src: 'pollValidators',
           input: currentTerm,
           onDone: [
-            { guard: { type: guard, params: pollOf }, target, actions: updateTerm },
+            { guard: { type: guard, params: pollResult }, target, actions: updateTerm },
             { target: 'waitingToRetry', actions: updateTerm },
           ],
           onError: 'waitingToRetry',
@@ -297,7 +300,7 @@ export const electionMachine = election.createMachine({
       tags: 'seeking',
       after: { discoveryTimeout: 'checking' },
       on: { 'candidacy.received': {} },
-      ...pollUntil('isColdStart', '#election.electing'),
+      ...pollingStates('isColdStart', '#election.electing'),
     },
     following: {
       description:
@@ -353,12 +356,12 @@ export const electionMachine = election.createMachine({
         input: currentTerm,
         onDone: [
           {
-            guard: { type: 'isLeaderAlive', params: pollOf },
+            guard: { type: 'isLeaderAlive', params: pollResult },
             target: 'starting',
             actions: updateTerm,
           },
           {
-            guard: { type: 'isFlappingAndIsolated', params: pollOf },
+            guard: { type: 'isFlappingAndIsolated', params: pollResult },
             target: 'isolated',
             actions: ['clearLeader', updateTerm],
           },
@@ -371,12 +374,12 @@ export const electionMachine = election.createMachine({
       description: 'Recently lost leadership and cannot reach any member. Waits to reconnect before electing itself.',
       tags: 'seeking',
       after: { isolationTimeout: 'electing' },
-      ...pollUntil('hasReachedMember', '#election.checking'),
+      ...pollingStates('hasReachedMember', '#election.checking'),
     },
     electing: {
       description: 'Announces its candidacy and waits for a reply from any higher-priority validator.',
       tags: 'seeking',
-      entry: { type: 'sendCandidacy', params: candidacyOf },
+      entry: { type: 'sendCandidacy', params: candidacyParams },
       always: { guard: 'hasHighestPriority', target: 'claiming' },
       after: { answerTimeout: 'claiming' },
       on: {

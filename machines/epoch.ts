@@ -51,6 +51,7 @@ type TimeRequest = { readonly nonce: Uint8Array; readonly sentAtMs: number };
 export type EpochContext = {
   readonly timing: EpochTiming;
   readonly record: EpochRecord;
+  /** The clock offset: cluster time − monotonic time. */
   readonly baseMs: number;
   /** The most recent measurements, newest last. */
   readonly samples: readonly ClockSample[];
@@ -65,7 +66,7 @@ export type EpochContext = {
   /** The current feature configuration. It comes from the last beacon that carried an intact one. */
   readonly config: FeatureConfig | null;
   readonly leader: string | null;
-  /** The leader whose beacon caused this node to request the time. */
+  /** The validator from which to request the time instead of `leader`, such as the sender of an unconfirmed beacon. */
   readonly timeSource: string | null;
   readonly pendingRequest: TimeRequest | null;
   readonly everSynchronized: boolean;
@@ -187,8 +188,8 @@ const roundingErrorMs = 0.5;
  * is the NTP clock filter (RFC 5905 §10).
  */
 const bestSample = (samples: readonly ClockSample[], nowMs: number): ClockSample | undefined => {
-  const error = ({ rttMs, atMs }: ClockSample) => rttMs / 2 + (nowMs - atMs) * driftMax;
-  return samples.toSorted((a, b) => error(a) - error(b))[0];
+  const errorMs = ({ rttMs, atMs }: ClockSample) => rttMs / 2 + (nowMs - atMs) * driftMax;
+  return samples.toSorted((a, b) => errorMs(a) - errorMs(b))[0];
 };
 
 /**
@@ -196,7 +197,8 @@ const bestSample = (samples: readonly ClockSample[], nowMs: number): ClockSample
  * when the measurement error is large compared with crystal drift, using the weight that a Kalman filter would.
  */
 const estimateDrift = (samples: readonly ClockSample[]): number => {
-  const [first, last] = [samples[0], samples.at(-1)];
+  const first = samples[0];
+  const last = samples.at(-1);
   if (first === undefined || last === undefined || last.atMs <= first.atMs) return 0;
   const spanMs = last.atMs - first.atMs;
   const likelyErrorMs = (first.rttMs + last.rttMs) / 4 + roundingErrorMs;
@@ -242,10 +244,18 @@ const epoch = setup({
     applyMeasurement: assign(({ context, event }) => {
       const { sample } = narrowEvent(event, 'timeReply.received', 'udpBeacon.verified');
       const samples = [...context.samples, sample].slice(-samplesMax);
-      const best = bestSample(samples, sample.atMs) ?? sample;
-      const baseMs = Math.abs(best.baseMs - context.baseMs) > correctionMinMs ? best.baseMs : context.baseMs;
+      const chosenSample = bestSample(samples, sample.atMs) ?? sample;
+      const baseMs =
+        Math.abs(chosenSample.baseMs - context.baseMs) > correctionMinMs ? chosenSample.baseMs : context.baseMs;
       const skewMs = context.baseMs - sample.baseMs;
-      return { samples, skewMs, pendingRequest: null, baseMs, correctedAtMs: best.atMs, drift: estimateDrift(samples) };
+      return {
+        samples,
+        skewMs,
+        pendingRequest: null,
+        baseMs,
+        correctedAtMs: chosenSample.atMs,
+        drift: estimateDrift(samples),
+      };
     }),
     /**
      * Moves a new leader's clock forward if it is behind the current epoch. Epochs never decrease, and other nodes

@@ -78,7 +78,7 @@ const sendRevocations = {
 const stayReachable = { target: 'reachable', reenter: true } as const;
 const confirmOnMatch = { guard: 'digestMatches', target: 'confirmed' } as const;
 const reconfirmOnMatch = { ...confirmOnMatch, reenter: true } as const;
-/** The `confirmationTimeout` timer does not run while the machine is suspended, so the confirmation may be stale. */
+/** The `confirmationTimeout` timer does not run while the host is suspended, so the confirmation may be stale. */
 const unconfirmAfterSuspend = { guard: 'wasSuspended', target: 'unconfirmed' } as const;
 const pruneRevocations = {
   type: 'pruneRevocations',

@@ -25,6 +25,7 @@ export type KeyRotationContext = KeyRotationInput & {
   readonly epoch: number | null;
   /** The validator with which a device derives its keys. It is null on a validator, and while there is no leader. */
   readonly home: string | null;
+  /** Number of devices that have keys for this epoch. */
   readonly devices: number;
   /** Source of the channel bits. With `test` the bits are public, and only the link secret protects the keys. */
   readonly channel: 'test' | 'sampler';
@@ -91,12 +92,12 @@ const keysInput = ({ context }: { context: KeyRotationContext }): KeysInput => (
   home: context.home,
 });
 
-const codeOf = (error: unknown): string => {
+const errorCode = (error: unknown): string => {
   const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined;
   return typeof code === 'string' ? code : 'CRASH';
 };
-const failureReasonOf = ({ event }: { event: { readonly error: unknown } }): NoChannelParams => ({
-  reason: codeOf(event.error),
+const failureReason = ({ event }: { event: { readonly error: unknown } }): NoChannelParams => ({
+  reason: errorCode(event.error),
 });
 
 const keyRotation = setup({
@@ -162,8 +163,8 @@ const deleteExpiredKeys = {
   }),
 } as const;
 
-const derivedKeysOf = ({ event }: { event: { readonly output: DerivedKeys } }): DerivedKeys => event.output;
-const countDevices = { type: 'countDevices', params: derivedKeysOf } as const;
+const derivedKeys = ({ event }: { event: { readonly output: DerivedKeys } }): DerivedKeys => event.output;
+const countDevices = { type: 'countDevices', params: derivedKeys } as const;
 const reportRotation = {
   type: 'reportRotation',
   params: ({ context }: { context: KeyRotationContext }): RotationParams => ({
@@ -176,8 +177,8 @@ const countAgreement = {
   params: ({ event }: { event: { readonly output: AgreementEntropy } }): AgreementParams => ({ entropy: event.output }),
 } as const;
 const recordAgreementFailure = [
-  { type: 'recordReason', params: failureReasonOf },
-  { type: 'reportAgreementFailure', params: failureReasonOf },
+  { type: 'recordReason', params: failureReason },
+  { type: 'reportAgreementFailure', params: failureReason },
 ] as const;
 
 export const keyRotationMachine = keyRotation.createMachine({
@@ -224,7 +225,7 @@ export const keyRotationMachine = keyRotation.createMachine({
             },
             onError: [
               {
-                guard: { type: 'canRetrySoon', params: failureReasonOf },
+                guard: { type: 'canRetrySoon', params: failureReason },
                 target: 'awaitingLeader',
                 actions: 'countRetry',
               },
@@ -245,7 +246,7 @@ export const keyRotationMachine = keyRotation.createMachine({
             input: keysInput,
             onDone: [
               {
-                guard: { type: 'isAlreadyAgreed', params: derivedKeysOf },
+                guard: { type: 'isAlreadyAgreed', params: derivedKeys },
                 target: 'agreed',
                 actions: [countDevices, 'adoptAgreement', reportRotation],
               },
@@ -272,7 +273,7 @@ export const keyRotationMachine = keyRotation.createMachine({
             onDone: { target: 'agreed', actions: countAgreement },
             onError: [
               {
-                guard: { type: 'areKeysInUse', params: failureReasonOf },
+                guard: { type: 'areKeysInUse', params: failureReason },
                 target: 'inUse',
                 actions: recordAgreementFailure,
               },

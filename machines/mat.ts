@@ -240,7 +240,7 @@ const mat = setup({
   },
 });
 
-const failureOf = ({ event }: { event: { readonly error: unknown } }): RoundFailure => event.error as RoundFailure;
+const roundFailure = ({ event }: { event: { readonly error: unknown } }): RoundFailure => event.error as RoundFailure;
 const requestParams = ({ event }: { event: RequestParams }): RequestParams => ({ requestId: event.requestId });
 const confirmRevocation = { type: 'confirmRevocation', params: requestParams } as const;
 const refuseToken = {
@@ -411,9 +411,9 @@ export const matMachine = mat.createMachine({
         },
         onError: [
           {
-            guard: { type: 'hasFaultySigners', params: failureOf },
+            guard: { type: 'hasFaultySigners', params: roundFailure },
             target: 'selectingSigners',
-            actions: { type: 'excludeSigners', params: failureOf },
+            actions: { type: 'excludeSigners', params: roundFailure },
           },
           {
             target: 'selectingSigners',
@@ -422,7 +422,7 @@ export const matMachine = mat.createMachine({
                 type: 'rejectTokens',
                 params: ({ context, event }) => ({
                   requestIds: [currentRequestId({ context })],
-                  reason: failureOf({ event }).message,
+                  reason: roundFailure({ event }).message,
                 }),
               },
               'dequeue',

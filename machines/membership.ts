@@ -42,17 +42,17 @@ const membership = setup({
   },
 });
 
-const reasonOf = ({ event }: { event: { readonly error: unknown } }): RejectionParams => ({
+const rejectionReason = ({ event }: { event: { readonly error: unknown } }): RejectionParams => ({
   reason: (event.error as MembershipError).message,
 });
 
-const removalReasonOf = ({ event }: { event: SnapshotParams }): RejectionParams => ({
+const removalReason = ({ event }: { event: SnapshotParams }): RejectionParams => ({
   reason: `members: snapshot ${event.snapshot.seq} does not list this node`,
 });
 
 const rejectionActions = [
-  { type: 'rejectSnapshot', params: reasonOf },
-  { type: 'reportRejection', params: reasonOf },
+  { type: 'rejectSnapshot', params: rejectionReason },
+  { type: 'reportRejection', params: rejectionReason },
 ] as const;
 
 export const membershipMachine = membership.createMachine({
@@ -79,8 +79,8 @@ export const membershipMachine = membership.createMachine({
       {
         target: '.unconfigured',
         actions: [
-          { type: 'rejectSnapshot', params: removalReasonOf },
-          { type: 'reportRejection', params: removalReasonOf },
+          { type: 'rejectSnapshot', params: removalReason },
+          { type: 'reportRejection', params: removalReason },
         ],
       },
     ],

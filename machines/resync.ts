@@ -7,12 +7,13 @@
  */
 import { assign, setup } from 'xstate';
 import { action } from '../runtime/core/placeholder.ts';
+import { backoffMs } from '../timing/backoff.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 export type ResyncInput = {
   readonly maxLocalEpochs: number;
   /** Delay between the first two time requests. It doubles after each further request. */
-  readonly backoffMs: number;
+  readonly backoffMinMs: number;
   readonly backoffMaxMs: number;
 };
 export type ResyncContext = ResyncInput & {
@@ -44,18 +45,18 @@ const resync = setup({
     isHoldoverExpired: ({ context, event }) => narrowEvent(event, 'time.lost').epochs > context.maxLocalEpochs,
   },
   delays: {
-    backoff: ({ context: { backoffMs, backoffMaxMs, timeRequests } }) =>
-      Math.min(backoffMaxMs, backoffMs * 2 ** (timeRequests - 1)),
+    backoff: ({ context: { backoffMinMs, backoffMaxMs, timeRequests } }) =>
+      backoffMs(timeRequests - 1, { minMs: backoffMinMs, maxMs: backoffMaxMs }),
   },
 });
 
-const holdoverParamsOf = ({ event }: { event: HoldoverParams }): HoldoverParams => ({ epochs: event.epochs });
+const holdoverParams = ({ event }: { event: HoldoverParams }): HoldoverParams => ({ epochs: event.epochs });
 const forceResync = {
   guard: 'isHoldoverExpired',
   target: 'resyncing',
-  actions: { type: 'reportResync', params: holdoverParamsOf },
+  actions: { type: 'reportResync', params: holdoverParams },
 } as const;
-const reportHoldover = { type: 'reportHoldover', params: holdoverParamsOf } as const;
+const reportHoldover = { type: 'reportHoldover', params: holdoverParams } as const;
 
 export const resyncMachine = resync.createMachine({
   id: 'resync',

@@ -7,6 +7,7 @@
  */
 import { assign, setup } from 'xstate';
 import { action, activity, task } from '../runtime/core/placeholder.ts';
+import { backoffMs } from '../timing/backoff.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 export type SamplerInput = {
@@ -130,14 +131,15 @@ const sampler = setup({
   },
   delays: {
     openTimeout: ({ context }) => context.openTimeoutMs,
-    retryDelay: ({ context }) => Math.min(context.retryMaxMs, context.retryMs * 2 ** (context.consecutiveFaults - 1)),
+    retryDelay: ({ context }) =>
+      backoffMs(context.consecutiveFaults - 1, { minMs: context.retryMs, maxMs: context.retryMaxMs }),
   },
 });
 
 type TaskDone<Output> = { event: { readonly output: Output } };
-const outputOf = <Output>({ event }: TaskDone<Output>): Output => event.output;
+const taskOutput = <Output>({ event }: TaskDone<Output>): Output => event.output;
 
-const countEmptyWindow = { type: 'countEmptyWindow', params: outputOf<Pick<Capture, 'frames'>> } as const;
+const countEmptyWindow = { type: 'countEmptyWindow', params: taskOutput<Pick<Capture, 'frames'>> } as const;
 
 const faultActions = <Fault extends SamplerFault>(fault: Fault) => {
   const params = ({ event }: TaskDone<FaultResult>): FaultParams => ({ fault, reason: event.output.reason ?? '' });
@@ -150,14 +152,14 @@ const faultActions = <Fault extends SamplerFault>(fault: Fault) => {
 /** Builds the transition for a fault in one window. */
 const faultTransition = <Guard extends string, Fault extends SamplerFault>(guard: Guard, fault: Fault) =>
   ({
-    guard: { type: guard, params: outputOf<FaultResult> },
+    guard: { type: guard, params: taskOutput<FaultResult> },
     target: fault,
     actions: [countEmptyWindow, ...faultActions(fault)],
   }) as const;
 
 /** Builds the transition for a device that was disconnected or has stopped sending. */
-const deviceLostTransition = (reasonOf: (args: { event: unknown }) => string) => {
-  const params = (args: { event: unknown }): FaultParams => ({ fault: 'deviceLost', reason: reasonOf(args) });
+const deviceLostTransition = (getReason: (args: { event: unknown }) => string) => {
+  const params = (args: { event: unknown }): FaultParams => ({ fault: 'deviceLost', reason: getReason(args) });
   return {
     target: '#sampler.deviceLost',
     actions: [
@@ -220,7 +222,7 @@ export const samplerMachine = sampler.createMachine({
               invoke: {
                 id: 'window',
                 src: 'awaitWindow',
-                onDone: { target: 'capturing', actions: { type: 'setWindow', params: outputOf<MeasurementWindow> } },
+                onDone: { target: 'capturing', actions: { type: 'setWindow', params: taskOutput<MeasurementWindow> } },
               },
             },
             capturing: {
@@ -231,7 +233,7 @@ export const samplerMachine = sampler.createMachine({
                 input: ({ context }) => context.window as MeasurementWindow,
                 onDone: [
                   {
-                    guard: { type: 'isDeviceSilent', params: outputOf<Capture> },
+                    guard: { type: 'isDeviceSilent', params: taskOutput<Capture> },
                     ...deviceLostTransition(() => `no frames in ${emptyWindowsMax} windows`),
                   },
                   faultTransition('isOverrun', 'overrun'),
@@ -250,7 +252,7 @@ export const samplerMachine = sampler.createMachine({
                 onDone: [
                   faultTransition('isLowSnr', 'lowSnr'),
                   faultTransition('isAntennaLost', 'antennaLost'),
-                  { target: 'armed', actions: { type: 'recordEstimate', params: outputOf<Estimate> } },
+                  { target: 'armed', actions: { type: 'recordEstimate', params: taskOutput<Estimate> } },
                 ],
               },
             },

@@ -59,11 +59,13 @@ const signer = setup({
   },
 });
 
-const requestsOf = ({ event }: { event: { readonly request: SignerRequest } }): SignerRequestsParams => ({
+const incomingRequests = ({ event }: { event: { readonly request: SignerRequest } }): SignerRequestsParams => ({
   requests: [event.request],
 });
 const queuedRequests = ({ context }: { context: SignerContext }): SignerRequestsParams => ({ requests: context.queue });
-const reasonOf = ({ event }: { event: { readonly error: unknown } }) => ({ reason: (event.error as Error).message });
+const failureReason = ({ event }: { event: { readonly error: unknown } }) => ({
+  reason: (event.error as Error).message,
+});
 
 export const signerMachine = signer.createMachine({
   id: 'signer',
@@ -85,10 +87,10 @@ export const signerMachine = signer.createMachine({
         onError: {
           target: 'noKeyShare',
           actions: [
-            { type: 'recordReason', params: reasonOf },
+            { type: 'recordReason', params: failureReason },
             {
               type: 'rejectTasks',
-              params: ({ context, event }) => ({ requests: context.queue, ...reasonOf({ event }) }),
+              params: ({ context, event }) => ({ requests: context.queue, ...failureReason({ event }) }),
             },
             'clearQueue',
           ],
@@ -99,7 +101,7 @@ export const signerMachine = signer.createMachine({
     ready: {
       description: 'Generates commitments, signs and aggregates signature shares, one task at a time.',
       tags: 'ready',
-      on: { 'task.requested': { actions: { type: 'runTasks', params: requestsOf } } },
+      on: { 'task.requested': { actions: { type: 'runTasks', params: incomingRequests } } },
     },
     noKeyShare: {
       description: 'Has no usable key share. The other validators sign without this one.',

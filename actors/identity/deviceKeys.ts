@@ -50,7 +50,7 @@ export class KeysDifferError extends IsochronError {
   }
 }
 
-const homeValidatorOf = ({ facts }: NodeActorWorld, home: string | null): Member => {
+const requireHomeValidator = ({ facts }: NodeActorWorld, home: string | null): Member => {
   const validator = home === null ? undefined : facts.get(membersFact)?.byName(home);
   if (validator === undefined)
     throw new IsochronError(
@@ -66,7 +66,7 @@ const homeValidatorOf = ({ facts }: NodeActorWorld, home: string | null): Member
  * they were lost in a restart.
  */
 const findChannelBits = (world: NodeActorWorld, context: KeyContext, { channel, nonce }: KeyMaterialReply) =>
-  channel === testChannel.name ? testChannel.bitsFor(context) : links.of(world).bitsOf(nonce);
+  channel === testChannel.name ? testChannel.bitsFor(context) : links.of(world).findAgreedBits(nonce);
 
 /**
  * Derives the same keys as the home validator and compares them, if this node has the channel bits.
@@ -89,8 +89,8 @@ const verifyKeys = (world: NodeActorWorld, home: Member, epoch: number, reply: K
   const { deriveKeys = deriveFeatureKeys } = world;
   const keys = deriveKeys(linkSecret(world, home), bits, context);
   if (toHex(keys.digest) !== reply.digest) throw new KeysDifferError(home.name, 'digest');
-  const sealed = unsealOwnKeys(world, reply.sealed);
-  if (!equalBytes(sealed.featureKey, keys.featureKey) || !equalBytes(sealed.sessionKey, keys.sessionKey))
+  const validatorKeys = unsealOwnKeys(world, reply.sealed);
+  if (!equalBytes(validatorKeys.featureKey, keys.featureKey) || !equalBytes(validatorKeys.sessionKey, keys.sessionKey))
     throw new KeysDifferError(home.name, 'sealed');
 };
 
@@ -106,7 +106,7 @@ export const deriveDeviceKeys = async (
   { epoch, home }: KeysInput,
   signal: AbortSignal,
 ): Promise<ChannelName> => {
-  const validator = homeValidatorOf(world, home);
+  const validator = requireHomeValidator(world, home);
   const { bus, config, identity, random } = world;
   const nonce = toHex(random.bytes(nonceBytes));
   const request = { deviceMac: toHex(identity.mac), epoch, nonce, prefetch: true } as const;
@@ -151,10 +151,10 @@ export const agreeDeviceKeys = async (
   input: KeysInput,
   signal: AbortSignal,
 ): Promise<AgreementEntropy> => {
-  const home = homeValidatorOf(world, input.home);
-  const measured = links.of(world);
-  const end = buildAgreementInput(world, home, input.epoch);
-  const { nonce, deviceMac, planDigest } = end.terms;
+  const home = requireHomeValidator(world, input.home);
+  const radioLinks = links.of(world);
+  const party = buildAgreementInput(world, home, input.epoch);
+  const { nonce, deviceMac, planDigest } = party.terms;
   const terms = {
     deviceMac: toHex(deviceMac),
     epoch: input.epoch,
@@ -164,23 +164,23 @@ export const agreeDeviceKeys = async (
   } as const;
   const options = { timeoutMs: world.config.parameters.answerTimeoutMs, signal };
 
-  const offer = offerPlaces(end);
+  const offer = offerPlaces(party);
   const request = { ...terms, ...agreementToJson(offer) };
   const answer = answerFromJson(await askVerb(world.bus, home.name, 'keys.agree', request, options));
-  const { sketch, bits } = sketchBits(end, offer, answer, (length) => world.random.bytes(length));
-  const estimate = measured.of(home.mac).requireFresh(end.config, answer.usable);
+  const { sketch, bits } = sketchBits(party, offer, answer, (length) => world.random.bytes(length));
+  const estimate = radioLinks.of(home.mac).requireFresh(party.config, answer.usable);
 
-  measured.of(home.mac).spend(answer.windows);
-  measured.cacheBits(terms.nonce, bits);
+  radioLinks.of(home.mac).spend(answer.windows);
+  radioLinks.cacheBits(terms.nonce, bits);
   try {
-    const confirmed = await askVerb(
+    const confirmation = await askVerb(
       world.bus,
       home.name,
       'keys.confirm',
       { ...terms, ...agreementToJson(sketch) },
       options,
     );
-    adoptKeys(world, home, input.epoch, confirmed);
+    adoptKeys(world, home, input.epoch, confirmation);
     return summariseEntropy(estimate, answer.windows.length, bits.count);
   } catch (error) {
     // The home validator may have derived the keys even though its reply was lost.

@@ -33,7 +33,7 @@ const macBytes = 6;
 const keyBytes = 32;
 /** Size of a record: MAC and secret in `fleet.<shard>`, or time and public key in `fleetKeys.<shard>`. */
 const recordBytes = 38;
-const prefix = 'fleet.';
+const secretsPrefix = 'fleet.';
 const keysPrefix = 'fleetKeys.';
 
 interface Fleet {
@@ -43,49 +43,51 @@ interface Fleet {
   /** The index of each record, keyed by MAC in hex. */
   readonly slots: Map<string, number>;
   /** Store entries that could not be read. */
-  readonly damaged: readonly string[];
+  readonly corruptEntries: string[];
   /** Cached buckets. Every change to the fleet clears the cache. */
-  parts?: FleetBuckets | undefined;
+  buckets?: FleetBuckets | undefined;
 }
 
-const rowOf = (shard: Uint8Array | undefined, position: number): Uint8Array =>
+/** Returns the index of a record's shard, and its position in that shard. */
+const locateSlot = (slot: number) => ({ index: Math.floor(slot / devicesPerShard), position: slot % devicesPerShard });
+
+const recordAt = (shard: Uint8Array | undefined, position: number): Uint8Array =>
   shard?.subarray(position * recordBytes, (position + 1) * recordBytes) ?? new Uint8Array();
 
-const macOf = (row: Uint8Array): Uint8Array => row.subarray(0, macBytes);
+const recordMac = (record: Uint8Array): Uint8Array => record.subarray(0, macBytes);
 
-const macsOf = (shard: Uint8Array): readonly string[] =>
-  Array.from({ length: shard.length / recordBytes }, (_, position) => toHex(macOf(rowOf(shard, position))));
+const listMacs = (shard: Uint8Array): readonly string[] =>
+  Array.from({ length: shard.length / recordBytes }, (_, position) => toHex(recordMac(recordAt(shard, position))));
 
 const fleet = memo('fleet', ({ store }: Pick<NodeActorWorld, 'store'>): Fleet => {
-  const found = { shards: [], keys: [], slots: new Map<string, number>(), damaged: [] as string[] } as Fleet & {
-    damaged: string[];
-  };
-  for (const key of store.keys(prefix)) {
-    const index = Number(key.slice(prefix.length));
-    const stored = store.get(key);
-    const isIntact = stored instanceof Uint8Array && stored.length % recordBytes === 0;
-    if (!isIntact) found.damaged.push(key);
+  const loadedFleet: Fleet = { shards: [], keys: [], slots: new Map(), corruptEntries: [] };
+  for (const key of store.keys(secretsPrefix)) {
+    const index = Number(key.slice(secretsPrefix.length));
+    const storedValue = store.get(key);
+    const isIntact = storedValue instanceof Uint8Array && storedValue.length % recordBytes === 0;
+    if (!isIntact) loadedFleet.corruptEntries.push(key);
     // A store may return a Buffer, and `slice` of a Buffer does not copy.
-    const shard = isIntact ? new Uint8Array(stored) : new Uint8Array();
-    found.shards[index] = shard;
-    found.keys[index] = publicKeysForShard(shard, store.get(`${keysPrefix}${index}`));
-    for (const [position, mac] of macsOf(shard).entries()) found.slots.set(mac, index * devicesPerShard + position);
+    const shard = isIntact ? new Uint8Array(storedValue) : new Uint8Array();
+    loadedFleet.shards[index] = shard;
+    loadedFleet.keys[index] = publicKeysForShard(shard, store.get(`${keysPrefix}${index}`));
+    for (const [position, mac] of listMacs(shard).entries())
+      loadedFleet.slots.set(mac, index * devicesPerShard + position);
   }
-  return found;
+  return loadedFleet;
 });
 
 /**
  * Returns the public keys of a shard, or zeros (unknown) if they do not match it. A mismatch occurs after a rollback,
  * because version 0.1 updates the shard but not its keys entry.
  */
-const publicKeysForShard = (shard: Uint8Array, stored: StoreValue | undefined): Uint8Array => {
-  const { of, keys } = (stored ?? {}) as { readonly of?: StoreValue; readonly keys?: StoreValue };
-  const matches = of === crcOf(shard) && keys instanceof Uint8Array && keys.length === shard.length;
+const publicKeysForShard = (shard: Uint8Array, storedValue: StoreValue | undefined): Uint8Array => {
+  const { of: shardCrc, keys } = (storedValue ?? {}) as { readonly of?: StoreValue; readonly keys?: StoreValue };
+  const matches = shardCrc === crcOf(shard) && keys instanceof Uint8Array && keys.length === shard.length;
   return matches ? new Uint8Array(keys) : new Uint8Array(shard.length);
 };
 
 /** Lists corrupt fleet entries. Their devices are unknown until another validator or an operator enrols them again. */
-export const corruptFleetEntries = (world: StoreWorld): readonly string[] => fleet.of(world).damaged;
+export const corruptFleetEntries = (world: StoreWorld): readonly string[] => fleet.of(world).corruptEntries;
 
 /** Returns the MACs of all enrolled devices in hex. */
 export const enrolledMacs = (world: StoreWorld): Iterable<string> => fleet.of(world).slots.keys();
@@ -93,20 +95,21 @@ export const enrolledMacs = (world: StoreWorld): Iterable<string> => fleet.of(wo
 export const findEnrolled = (world: StoreWorld, mac: string): EnrolledDevice | undefined => {
   const { slots: slotIndex } = fleet.of(world);
   const slot = slotIndex.get(mac);
-  return slot === undefined ? undefined : enrolledAt(world, slot);
+  return slot === undefined ? undefined : readDevice(world, slot);
 };
 
-const enrolledAt = (world: StoreWorld, slot: number): EnrolledDevice => {
+const readDevice = (world: StoreWorld, slot: number): EnrolledDevice => {
   const { shards, keys } = fleet.of(world);
-  const [index, position] = [Math.floor(slot / devicesPerShard), slot % devicesPerShard];
-  const [row, keyRow] = [rowOf(shards[index], position), rowOf(keys[index], position)];
-  const kexKey = keyRow.subarray(macBytes);
-  const isKnown = kexKey.some((byte) => byte !== 0);
+  const { index, position } = locateSlot(slot);
+  const record = recordAt(shards[index], position);
+  const keyRecord = recordAt(keys[index], position);
+  const kexKey = keyRecord.subarray(macBytes);
+  const hasPublicKey = kexKey.some((byte) => byte !== 0);
   return {
-    mac: macOf(row),
-    linkSecret: row.subarray(macBytes),
-    ...(isKnown ? { kexKey } : {}),
-    enrolledAtMs: Buffer.from(keyRow.buffer, keyRow.byteOffset, macBytes).readUIntBE(0, macBytes),
+    mac: recordMac(record),
+    linkSecret: record.subarray(macBytes),
+    ...(hasPublicKey ? { kexKey } : {}),
+    enrolledAtMs: Buffer.from(keyRecord.buffer, keyRecord.byteOffset, macBytes).readUIntBE(0, macBytes),
   };
 };
 
@@ -115,45 +118,52 @@ const enrolledAt = (world: StoreWorld, slot: number): EnrolledDevice => {
  * @throws StoreError
  */
 export const enrol = (world: StoreWorld, devices: readonly EnrolledDevice[]): void => {
-  const known = fleet.of(world);
-  const { shards, keys, slots: slotIndex } = known;
-  const changed = new Map<number, { readonly shard: Uint8Array; readonly keys: Uint8Array }>();
-  const next = new Map<string, number>();
-  let end =
+  const currentFleet = fleet.of(world);
+  const { shards, keys, slots: slotIndex } = currentFleet;
+  const changedShards = new Map<number, { readonly shard: Uint8Array; readonly keys: Uint8Array }>();
+  const newSlots = new Map<string, number>();
+  let nextFreeSlot =
     shards.length === 0 ? 0 : (shards.length - 1) * devicesPerShard + (shards.at(-1)?.length ?? 0) / recordBytes;
   for (const device of devices) {
-    const name = toHex(device.mac);
-    const slot = slotIndex.get(name) ?? next.get(name) ?? end++;
-    const [index, position] = [Math.floor(slot / devicesPerShard), slot % devicesPerShard];
-    const before = changed.get(index) ?? { shard: shards[index]?.slice(), keys: keys[index]?.slice() };
-    const after = { shard: ensureCapacity(before.shard, position), keys: ensureCapacity(before.keys, position) };
-    writeDeviceRecord(after, position, device);
-    changed.set(index, after);
-    next.set(name, slot);
+    const macHex = toHex(device.mac);
+    const slot = slotIndex.get(macHex) ?? newSlots.get(macHex) ?? nextFreeSlot++;
+    const { index, position } = locateSlot(slot);
+    const oldShard = changedShards.get(index) ?? { shard: shards[index]?.slice(), keys: keys[index]?.slice() };
+    const newShard = { shard: ensureCapacity(oldShard.shard, position), keys: ensureCapacity(oldShard.keys, position) };
+    writeDeviceRecord(newShard, position, device);
+    changedShards.set(index, newShard);
+    newSlots.set(macHex, slot);
   }
   world.store.putAll(
     Object.fromEntries(
-      [...changed].flatMap(([index, { shard, keys }]): [string, StoreValue][] => [
-        [`${prefix}${index}`, shard],
+      [...changedShards].flatMap(([index, { shard, keys }]): [string, StoreValue][] => [
+        [`${secretsPrefix}${index}`, shard],
         [`${keysPrefix}${index}`, { of: crcOf(shard), keys }],
       ]),
     ),
   );
-  for (const [index, { shard, keys: others }] of changed) [shards[index], keys[index]] = [shard, others];
-  for (const [name, slot] of next) slotIndex.set(name, slot);
-  known.parts = undefined;
+  for (const [index, { shard, keys: publicKeys }] of changedShards) {
+    shards[index] = shard;
+    keys[index] = publicKeys;
+  }
+  for (const [macHex, slot] of newSlots) slotIndex.set(macHex, slot);
+  currentFleet.buckets = undefined;
 };
 
 const writeDeviceRecord = (
-  to: { readonly shard: Uint8Array; readonly keys: Uint8Array },
+  target: { readonly shard: Uint8Array; readonly keys: Uint8Array },
   position: number,
   { mac, linkSecret, kexKey = new Uint8Array(keyBytes), enrolledAtMs = 0 }: EnrolledDevice,
 ): void => {
-  const at = position * recordBytes;
-  to.shard.set(mac, at);
-  to.shard.set(linkSecret, at + macBytes);
-  Buffer.from(to.keys.buffer, to.keys.byteOffset + at, macBytes).writeUIntBE(Math.floor(enrolledAtMs), 0, macBytes);
-  to.keys.set(kexKey, at + macBytes);
+  const offset = position * recordBytes;
+  target.shard.set(mac, offset);
+  target.shard.set(linkSecret, offset + macBytes);
+  Buffer.from(target.keys.buffer, target.keys.byteOffset + offset, macBytes).writeUIntBE(
+    Math.floor(enrolledAtMs),
+    0,
+    macBytes,
+  );
+  target.keys.set(kexKey, offset + macBytes);
 };
 
 const ensureCapacity = (shard: Uint8Array = new Uint8Array(), position: number): Uint8Array => {
@@ -175,21 +185,21 @@ interface FleetBuckets {
   readonly slots: readonly number[][];
 }
 
-const bucketsOf = (world: StoreWorld): FleetBuckets => {
-  const known = fleet.of(world);
-  const parts = known.parts ?? computeBuckets(known);
-  known.parts = parts;
-  return parts;
+const getBuckets = (world: StoreWorld): FleetBuckets => {
+  const currentFleet = fleet.of(world);
+  const buckets = currentFleet.buckets ?? computeBuckets(currentFleet);
+  currentFleet.buckets = buckets;
+  return buckets;
 };
 
-const computeBuckets = ({ keys, slots: all, shards }: Fleet): FleetBuckets => {
+const computeBuckets = ({ keys, slots: slotsByMac, shards }: Fleet): FleetBuckets => {
   const sums = new Uint32Array(bucketCount);
   const slotIndex = Array.from({ length: bucketCount }, (): number[] => []);
-  for (const slot of all.values()) {
-    const [index, position] = [Math.floor(slot / devicesPerShard), slot % devicesPerShard];
-    const mac = macOf(rowOf(shards[index], position));
+  for (const slot of slotsByMac.values()) {
+    const { index, position } = locateSlot(slot);
+    const mac = recordMac(recordAt(shards[index], position));
     const bucket = crcOf(mac) % bucketCount;
-    sums[bucket] = (sums[bucket] ?? 0) + crcOf(mac, rowOf(keys[index], position).subarray(macBytes));
+    sums[bucket] = (sums[bucket] ?? 0) + crcOf(mac, recordAt(keys[index], position).subarray(macBytes));
     slotIndex[bucket]?.push(slot);
   }
   return { sums, slots: slotIndex };
@@ -198,7 +208,7 @@ const computeBuckets = ({ keys, slots: all, shards }: Fleet): FleetBuckets => {
 /** Returns a 4-byte checksum per bucket, or no bytes if no device is enrolled. */
 export const bucketChecksums = (world: StoreWorld): Uint8Array => {
   if (fleet.of(world).slots.size === 0) return new Uint8Array();
-  return new Uint8Array(bucketsOf(world).sums.buffer.slice(0));
+  return new Uint8Array(getBuckets(world).sums.buffer.slice(0));
 };
 
 /** Number of devices sent in one reply (130 KB of JSON). */
@@ -206,24 +216,24 @@ const devicesPerReply = 1_024;
 
 /**
  * Returns the next batch of devices from buckets whose checksums differ from another validator's. The scan starts at
- * bucket `from`, and `next` is the bucket at which to continue.
+ * `firstBucket`, and `next` is the bucket at which to continue.
  */
 export const differingBuckets = (
   world: StoreWorld,
-  theirs: Uint8Array,
-  from: number,
+  peerChecksums: Uint8Array,
+  firstBucket: number,
 ): { readonly devices: readonly EnrolledDevice[]; readonly next: number | null } => {
-  const own = bucketChecksums(world);
-  const sumAt = (sums: Uint8Array, bucket: number): string => toHex(sums.subarray(4 * bucket, 4 * bucket + 4));
+  const ownChecksums = bucketChecksums(world);
+  const checksumAt = (sums: Uint8Array, bucket: number): string => toHex(sums.subarray(4 * bucket, 4 * bucket + 4));
   const devices: EnrolledDevice[] = [];
-  for (let bucket = from; bucket < bucketCount && own.length > 0; bucket++) {
+  for (let bucket = firstBucket; bucket < bucketCount && ownChecksums.length > 0; bucket++) {
     if (devices.length >= devicesPerReply) return { devices, next: bucket };
-    if (sumAt(own, bucket) === sumAt(theirs, bucket)) continue;
-    for (const slot of bucketsOf(world).slots[bucket] ?? []) devices.push(enrolledAt(world, slot));
+    if (checksumAt(ownChecksums, bucket) === checksumAt(peerChecksums, bucket)) continue;
+    for (const slot of getBuckets(world).slots[bucket] ?? []) devices.push(readDevice(world, slot));
   }
   return { devices, next: null };
 };
 
 /** Returns all enrolled devices in storage order. */
 export const enrolledDevices = (world: StoreWorld): readonly EnrolledDevice[] =>
-  [...fleet.of(world).slots.values()].map((slot) => enrolledAt(world, slot));
+  [...fleet.of(world).slots.values()].map((slot) => readDevice(world, slot));

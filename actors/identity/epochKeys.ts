@@ -11,7 +11,7 @@ export interface KeyMaterial extends Pick<FeatureKeys, 'featureKey' | 'sessionKe
   readonly validatorMac: Uint8Array;
   /** 16 bytes. */
   readonly nonce: Uint8Array;
-  /** The derivation counter Ci. */
+  /** How often keys were derived before for this device and epoch (Ci in docs/wire.md). */
   readonly counter: number;
   /** 12 bytes. */
   readonly pseudonym: Uint8Array;
@@ -34,17 +34,17 @@ const headerBytes = 10;
 /** Byte offsets of the fields in a record. */
 const offsets = {
   mac: 0,
-  times: 6,
+  derivations: 6,
   channel: 10,
   nonce: 11,
   pseudonym: 27,
-  plan: 39,
-  key: 71,
-  session: 103,
+  planDigest: 39,
+  featureKey: 71,
+  sessionKey: 103,
   digest: 135,
 };
 const recordBytes = 167;
-/** Maximum number of superseded keys retained per device. An older device adds two with each restart. */
+/** Maximum number of superseded keys retained per device. Up to version 0.5, a device adds two per restart. */
 const supersededKeysMax = 8;
 /** Initial capacity of a shard in records. It is small because most clusters have few devices. */
 const initialCapacity = 8;
@@ -61,8 +61,8 @@ class Shard {
   }
 
   record(position: number): Uint8Array {
-    const begin = headerBytes + position * recordBytes;
-    return this.bytes.subarray(begin, begin + recordBytes);
+    const offset = headerBytes + position * recordBytes;
+    return this.bytes.subarray(offset, offset + recordBytes);
   }
 
   /** Appends a zeroed record and returns its position. */
@@ -70,15 +70,15 @@ class Shard {
     const length = headerBytes + this.count * recordBytes;
     if (length === this.bytes.length) {
       const capacity = Math.min(Math.max(initialCapacity, 2 * this.count), devicesPerShard);
-      const grown = new Uint8Array(headerBytes + capacity * recordBytes);
-      grown.set(this.bytes);
-      this.bytes = grown;
+      const largerBytes = new Uint8Array(headerBytes + capacity * recordBytes);
+      largerBytes.set(this.bytes);
+      this.bytes = largerBytes;
     }
     return this.count++;
   }
 
   /** Returns the bytes to store, without the unused capacity. */
-  stored(): Uint8Array {
+  toStoredBytes(): Uint8Array {
     return this.bytes.subarray(0, headerBytes + this.count * recordBytes);
   }
 }
@@ -87,20 +87,20 @@ class Shard {
  * Converts bytes to hex with few allocations. It runs for up to 100,000 devices in a row, and `toHex` would allocate
  * twenty strings for each.
  */
-const hexOf = ({ buffer, byteOffset, length }: Uint8Array): string =>
+const toHexFast = ({ buffer, byteOffset, length }: Uint8Array): string =>
   Buffer.from(buffer, byteOffset, length).toString('hex');
 
-const u32At = (bytes: Uint8Array, offset: number): number =>
+const readU32 = (bytes: Uint8Array, offset: number): number =>
   new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(offset);
 
 /** Returns the epoch of a stored shard, or undefined if the value is malformed. */
-export const epochOfShard = (stored: unknown): number | undefined => {
+export const epochOfShard = (storedShard: unknown): number | undefined => {
   const isShard =
-    stored instanceof Uint8Array &&
-    stored.length >= headerBytes &&
-    (stored.length - headerBytes) % recordBytes === 0 &&
-    stored.length <= headerBytes + devicesPerShard * recordBytes;
-  return isShard ? u32At(stored, 0) : undefined;
+    storedShard instanceof Uint8Array &&
+    storedShard.length >= headerBytes &&
+    (storedShard.length - headerBytes) % recordBytes === 0 &&
+    storedShard.length <= headerBytes + devicesPerShard * recordBytes;
+  return isShard ? readU32(storedShard, 0) : undefined;
 };
 
 export class EpochKeys {
@@ -114,29 +114,30 @@ export class EpochKeys {
   /** Record indexes of the keys that an application may have received. */
   readonly #inUse = new Set<number>();
   /** The MACs of the devices whose nodes have fetched their keys, and so are past their first key agreement. */
-  readonly prefetched = new Set<string>();
+  readonly prefetchedMacs = new Set<string>();
 
   constructor(epoch: number) {
     this.epoch = epoch;
   }
 
-  adopt(index: number, stored: Uint8Array): void {
-    while (this.shards.length <= index) this.shards.push(new Shard(stored.slice(0, headerBytes)));
+  /** Loads a shard from the store. */
+  loadShard(index: number, storedShard: Uint8Array): void {
+    while (this.shards.length <= index) this.shards.push(new Shard(storedShard.slice(0, headerBytes)));
     // A store may return a Buffer, and `slice` of a Buffer does not copy.
-    const shard = new Shard(new Uint8Array(stored));
+    const shard = new Shard(new Uint8Array(storedShard));
     this.shards[index] = shard;
     for (let position = 0; position < shard.count; position++) {
       const record = shard.record(position);
       const slot = index * devicesPerShard + position;
-      this.#index(hexOf(record.subarray(offsets.mac, offsets.times)), slot);
+      this.#indexRecord(toHexFast(record.subarray(offsets.mac, offsets.derivations)), slot);
       // Storing each use would cost a disk sync per request, so all keys from before a restart count as used.
       this.#inUse.add(slot);
       if (record[offsets.channel] !== 0)
-        this.#byPseudonym.set(hexOf(record.subarray(offsets.pseudonym, offsets.plan)), slot);
+        this.#byPseudonym.set(toHexFast(record.subarray(offsets.pseudonym, offsets.planDigest)), slot);
     }
   }
 
-  /** Returns how often keys were derived for a device in this epoch, which is the counter Ci of its next keys. */
+  /** Returns how often keys were derived for a device in this epoch, which is the counter of its next keys. */
   derivationCount(mac: string): number {
     return this.#derivationsAt(this.#byMac.get(mac));
   }
@@ -162,16 +163,16 @@ export class EpochKeys {
     return slot !== undefined && this.shards[Math.floor(slot / devicesPerShard)]?.isChanged === false;
   }
 
-  ofDevice(mac: string): KeyMaterial | undefined {
+  findByDevice(mac: string): KeyMaterial | undefined {
     return this.#read(this.#byMac.get(mac));
   }
 
-  ofPseudonym(pseudonym: string): KeyMaterial | undefined {
+  findByPseudonym(pseudonym: string): KeyMaterial | undefined {
     return this.#read(this.#byPseudonym.get(pseudonym));
   }
 
   /** Returns a device's superseded and current keys. */
-  allOfDevice(mac: string): readonly KeyMaterial[] {
+  listByDevice(mac: string): readonly KeyMaterial[] {
     return this.#slotsOf(mac).flatMap((slot) => this.#read(slot) ?? []);
   }
 
@@ -185,23 +186,23 @@ export class EpochKeys {
     const record = shard?.record(slot % devicesPerShard);
     if (shard === undefined || record === undefined) return;
     if (record[offsets.channel] !== 0)
-      this.#byPseudonym.delete(hexOf(record.subarray(offsets.pseudonym, offsets.plan)));
+      this.#byPseudonym.delete(toHexFast(record.subarray(offsets.pseudonym, offsets.planDigest)));
     record.set(keys.deviceMac, offsets.mac);
-    record.set(u32Bytes(keys.counter + 1), offsets.times);
+    record.set(u32Bytes(keys.counter + 1), offsets.derivations);
     record[offsets.channel] = channels.indexOf(keys.channel) + 1;
     record.set(keys.nonce, offsets.nonce);
     record.set(keys.pseudonym, offsets.pseudonym);
-    record.set(keys.planDigest, offsets.plan);
-    record.set(keys.featureKey, offsets.key);
-    record.set(keys.sessionKey, offsets.session);
+    record.set(keys.planDigest, offsets.planDigest);
+    record.set(keys.featureKey, offsets.featureKey);
+    record.set(keys.sessionKey, offsets.sessionKey);
     record.set(keys.digest, offsets.digest);
     shard.isChanged = true;
     this.#inUse.delete(slot);
-    this.#index(mac, slot);
-    this.#byPseudonym.set(hexOf(keys.pseudonym), slot);
+    this.#indexRecord(mac, slot);
+    this.#byPseudonym.set(toHexFast(keys.pseudonym), slot);
   }
 
-  /** Erases the keys but keeps their counters, so that no Ci is reused. */
+  /** Erases the keys but keeps their counters, so that no counter is reused. */
   erase(): void {
     this.#byPseudonym.clear();
     this.#inUse.clear();
@@ -213,16 +214,16 @@ export class EpochKeys {
 
   #derivationsAt(slot: number | undefined): number {
     const record = this.#record(slot);
-    return record === undefined ? 0 : u32At(record, offsets.times);
+    return record === undefined ? 0 : readU32(record, offsets.derivations);
   }
 
   #slotsOf(mac: string): readonly number[] {
-    const current = this.#byMac.get(mac);
-    return current === undefined ? [] : [...(this.#superseded.get(mac) ?? []), current];
+    const currentSlot = this.#byMac.get(mac);
+    return currentSlot === undefined ? [] : [...(this.#superseded.get(mac) ?? []), currentSlot];
   }
 
   /** Adds a record to those of its device. Shards are loaded in any order, so the counter decides which is current. */
-  #index(mac: string, slot: number): void {
+  #indexRecord(mac: string, slot: number): void {
     if (!this.#byMac.has(mac)) {
       this.#byMac.set(mac, slot);
       return;
@@ -236,14 +237,14 @@ export class EpochKeys {
   /** Returns the index of a device's erased record, or of its oldest record if it has reached the limit. */
   #reusableSlot(mac: string): number | undefined {
     if (!this.has(mac)) return this.#byMac.get(mac);
-    const superseded = this.#superseded.get(mac) ?? [];
-    return superseded.length < supersededKeysMax ? undefined : superseded[0];
+    const supersededSlots = this.#superseded.get(mac) ?? [];
+    return supersededSlots.length < supersededKeysMax ? undefined : supersededSlots[0];
   }
 
   #allocateSlot(validatorMac: Uint8Array): number {
-    const last = this.shards.at(-1);
-    const isFull = last === undefined || last.count === devicesPerShard;
-    const shard = isFull ? new Shard(concatBytes(u32Bytes(this.epoch), validatorMac)) : last;
+    const lastShard = this.shards.at(-1);
+    const isFull = lastShard === undefined || lastShard.count === devicesPerShard;
+    const shard = isFull ? new Shard(concatBytes(u32Bytes(this.epoch), validatorMac)) : lastShard;
     if (isFull) this.shards.push(shard);
     return (this.shards.length - 1) * devicesPerShard + shard.append();
   }
@@ -262,15 +263,15 @@ export class EpochKeys {
     if (record === undefined || channel === undefined || shard === undefined) return undefined;
     return {
       epoch: this.epoch,
-      deviceMac: record.subarray(offsets.mac, offsets.times),
+      deviceMac: record.subarray(offsets.mac, offsets.derivations),
       validatorMac: shard.bytes.slice(4, headerBytes),
-      counter: u32At(record, offsets.times) - 1,
+      counter: readU32(record, offsets.derivations) - 1,
       channel,
       nonce: record.subarray(offsets.nonce, offsets.pseudonym),
-      pseudonym: record.subarray(offsets.pseudonym, offsets.plan),
-      planDigest: record.subarray(offsets.plan, offsets.key),
-      featureKey: record.subarray(offsets.key, offsets.session),
-      sessionKey: record.subarray(offsets.session, offsets.digest),
+      pseudonym: record.subarray(offsets.pseudonym, offsets.planDigest),
+      planDigest: record.subarray(offsets.planDigest, offsets.featureKey),
+      featureKey: record.subarray(offsets.featureKey, offsets.sessionKey),
+      sessionKey: record.subarray(offsets.sessionKey, offsets.digest),
       digest: record.subarray(offsets.digest),
     };
   }

@@ -32,9 +32,9 @@ export class UnknownDeviceError extends IsochronError {
 export const requireDevice = (world: DeviceWorld, mac: string): EnrolledDevice => {
   const member = world.facts.get(membersFact)?.byMac(mac);
   if (member?.role === 'device') return { mac: member.mac, linkSecret: linkSecret(world, member) };
-  const enrolled = findEnrolled(world, mac);
-  if (enrolled === undefined) throw new UnknownDeviceError(mac);
-  return enrolled;
+  const enrolledDevice = findEnrolled(world, mac);
+  if (enrolledDevice === undefined) throw new UnknownDeviceError(mac);
+  return enrolledDevice;
 };
 
 /** Yields the MAC, in hex, of every device for which this validator derives keys. */
@@ -54,11 +54,11 @@ export const linkSecret = (
   world: Pick<NodeActorWorld, 'memory'> & { readonly identity: Pick<NodeIdentity, 'agree'> },
   { name, kexKey }: Member,
 ): Uint8Array => {
-  const known = linkSecretCache.of(world);
-  const link = known.get(name);
+  const cachedLinks = linkSecretCache.of(world);
+  const link = cachedLinks.get(name);
   if (link !== undefined && equalBytes(link.kexKey, kexKey)) return link.secret;
   const secret = world.identity.agree(kexKey);
-  known.set(name, { kexKey, secret });
+  cachedLinks.set(name, { kexKey, secret });
   return secret;
 };
 
@@ -75,13 +75,13 @@ export const toEnrolledDevice = (
     throw new IsochronError('DEVICE_IS_MEMBER', 409, message, { details: { deviceMac, name } });
   }
   try {
-    const before = findEnrolled(world, deviceMac)?.enrolledAtMs ?? 0;
+    const previousEnrolmentMs = findEnrolled(world, deviceMac)?.enrolledAtMs ?? 0;
     return {
       mac: fromHex(deviceMac),
       linkSecret: identity.agree(fromHex(kexKey)),
       kexKey: fromHex(kexKey),
       // The time must be later than the previous enrolment, even if that validator's clock was ahead.
-      enrolledAtMs: Math.max(clusterNow(world), before + 1),
+      enrolledAtMs: Math.max(clusterNow(world), previousEnrolmentMs + 1),
     };
   } catch (cause) {
     if (!(cause instanceof KeyAgreementError)) throw cause;
@@ -115,8 +115,8 @@ const recentEpochsMax = 5;
 const recentEpochsMin = 3;
 const elapsedTimes = memo('keys.lately', (): readonly number[] => []);
 
-const quantile = (values: readonly number[], part: number): number | undefined =>
-  values.toSorted((a, b) => a - b)[Math.floor(values.length * part)];
+const quantile = (values: readonly number[], fraction: number): number | undefined =>
+  values.toSorted((a, b) => a - b)[Math.floor(values.length * fraction)];
 
 /** The reason why devices are getting their keys late, or undefined if they are not. */
 const lateReason = memo('keys.late', (): string | undefined => undefined);
@@ -145,12 +145,12 @@ export const capacityProblem = (fleet: VerbReply<'keys.fleet'>): string | undefi
 
 /** Timings of the key derivation at the start of an epoch. */
 interface RotationTimings {
-  readonly made: number;
+  readonly derivedCount: number;
   readonly tookMs: number;
   /** Derivation time per device in ms, measured over small batches. */
-  readonly batches: readonly number[];
+  readonly batchTimes: readonly number[];
   /** Storage time per device in ms, measured per commit. */
-  readonly commits: readonly number[];
+  readonly commitTimes: readonly number[];
 }
 
 /**
@@ -161,14 +161,14 @@ export const recordRotationTime = (
   world: CapacityWorld & Pick<NodeActorWorld, 'log'>,
   rotation: RotationTimings,
 ): void => {
-  const { commits, made, batches: batchTimes, tookMs } = rotation;
-  if (made >= measuredDevicesMin) {
-    const msPerDeviceMeasured = (quantile(batchTimes, 0.25) ?? 0) + (quantile(commits, 0.25) ?? 0);
+  const { commitTimes, derivedCount, batchTimes, tookMs } = rotation;
+  if (derivedCount >= measuredDevicesMin) {
+    const msPerDeviceMeasured = (quantile(batchTimes, 0.25) ?? 0) + (quantile(commitTimes, 0.25) ?? 0);
     derivationTimes.set(
       world,
       [...derivationTimes.of(world), Math.max(msPerDeviceMin, msPerDeviceMeasured)].slice(-timingsMax),
     );
-    elapsedTimes.set(world, [...elapsedTimes.of(world), tookMs / made].slice(-recentEpochsMax));
+    elapsedTimes.set(world, [...elapsedTimes.of(world), tookMs / derivedCount].slice(-recentEpochsMax));
   }
   const fleet = estimateFleetCapacity(world);
   const problem = capacityProblem(fleet) ?? busyProblem(fleet, elapsedTimes.of(world));

@@ -26,18 +26,22 @@ import { type KeyMaterial, keyring } from './keyring.ts';
 import { assertAgreementAllowed, assertChannelAllowed, awaitAgreement, needsNewKeys } from './keyUse.ts';
 import { announceKeys, fetchCurrentKeys, fetchKeysByPseudonym } from './peerKeys.ts';
 import { handleFleetComparison, type KeyVerb } from './sharedFleet.ts';
-import { isDerivedFrom, type KeySpec, makeKeys, parseChannelBits } from './validatorKeys.ts';
+import { deriveAndReplaceKeys, isDerivedFrom, type KeySpec, parseChannelBits } from './validatorKeys.ts';
 
 /**
  * Authorises a request and returns the member that sent it.
  * @throws EpochNotToleratedError
  */
-const authorize = (world: NodeActorWorld, now: number | null, { from, payload }: BusRequest<GetRequest>): Member => {
+const authorize = (
+  world: NodeActorWorld,
+  ownEpoch: number | null,
+  { from, payload }: BusRequest<GetRequest>,
+): Member => {
   const { deviceMac, epoch } = payload;
   const member = world.facts.get(membersFact)?.byName(from);
   const isOwner = member?.role === 'device' && (deviceMac === undefined || toHex(member.mac) === deviceMac);
   if (member?.role !== 'validator' && !isOwner) throw accessDeniedError(from, deviceMac ?? 'any device');
-  if (now === null) throw new NotSynchronizedError();
+  if (ownEpoch === null) throw new NotSynchronizedError();
   if (epoch !== undefined) assertEpochTolerated(world, epoch);
   return member;
 };
@@ -45,8 +49,8 @@ const authorize = (world: NodeActorWorld, now: number | null, { from, payload }:
 /**
  * Authorises a key agreement. Only the device itself may agree on channel bits, because only it has measured the link.
  */
-const authorizeDevice = (world: NodeActorWorld, now: number | null, request: BusRequest<KeyRequest>): Member => {
-  const member = authorize(world, now, request);
+const authorizeDevice = (world: NodeActorWorld, ownEpoch: number | null, request: BusRequest<KeyRequest>): Member => {
+  const member = authorize(world, ownEpoch, request);
   if (member.role !== 'device') throw accessDeniedError(request.from, request.payload.deviceMac);
   return member;
 };
@@ -63,15 +67,15 @@ const checkNonce = (
 ): void => {
   const { deviceMac, nonce } = payload;
   if (nonce === undefined) return;
-  const ring = keyring.of(world);
-  const hasMadeKeys = ring.epochs().some((known) => {
-    const made = ring.derivedFor(known, deviceMac);
-    return made !== undefined && toHex(made.nonce) === nonce;
+  const nodeKeyring = keyring.of(world);
+  const isStoredNonce = nodeKeyring.epochs().some((epoch) => {
+    const existingKeys = nodeKeyring.derivedFor(epoch, deviceMac);
+    return existingKeys !== undefined && toHex(existingKeys.nonce) === nonce;
   });
   const rejection = checkNonceReplay(world, { topic: 'keys', from: deviceMac, nonce: fromHex(nonce) });
-  if (!hasMadeKeys && rejection === undefined) return;
+  if (!isStoredNonce && rejection === undefined) return;
   const details = { deviceMac };
-  if (!hasMadeKeys && rejection?.refused === 'too_many_nonces') {
+  if (!isStoredNonce && rejection?.refused === 'too_many_nonces') {
     const message = 'too many nonces in one epoch; omit the nonce, or wait for the next epoch';
     throw new IsochronError('TOO_MANY_NONCES', 429, message, { details });
   }
@@ -82,14 +86,18 @@ const checkNonce = (
 };
 
 const deriveAndCount = (world: NodeActorWorld, spec: KeySpec): void => {
-  makeKeys(world, spec);
+  deriveAndReplaceKeys(world, spec);
   world.metrics.count('keys_made_total');
 };
 
-/** Persists new keys before they are sent, so that no counter Ci is reused. Stored keys need no space on the disk. */
+/**
+ * Persists new keys before they are sent, so that no derivation counter is reused. Keys that are already stored are
+ * served without a write, even if the disk is full.
+ */
 const ensureStored = (world: NodeActorWorld, { deviceMac, epoch, validatorMac }: KeyMaterial): void => {
-  const ring = keyring.of(world);
-  if (equalBytes(validatorMac, world.identity.mac) && !ring.ofEpoch(epoch).isStored(toHex(deviceMac))) ring.save();
+  const nodeKeyring = keyring.of(world);
+  if (equalBytes(validatorMac, world.identity.mac) && !nodeKeyring.ofEpoch(epoch).isStored(toHex(deviceMac)))
+    nodeKeyring.save();
 };
 
 /** Returns the current keys that this validator has derived for a device. */
@@ -138,18 +146,18 @@ const serveCurrentKeys = async (
 ): Promise<KeyMaterialReply> => {
   const { payload } = request;
   const bits = parseChannelBits(world, payload);
-  const fetched = await fetchCurrentKeys(world, verb, request);
-  if (fetched !== undefined) {
-    const { keys, measurement } = fetched;
+  const peerReply = await fetchCurrentKeys(world, verb, request);
+  if (peerReply !== undefined) {
+    const { keys, measurement } = peerReply;
     assertChannelAllowed(world, keys);
     return { ...buildKeyReply(world, keys, member), ...measurementField(payload, { ...keys, measurement }) };
   }
   await awaitAgreement(world, request, member);
-  // The machine may have been suspended for several epochs while it was waiting.
+  // The host may have been suspended for several epochs while it was waiting.
   assertEpochTolerated(world, payload.epoch);
   if (verb === 'keys.derive') deriveIfNeeded(world, request, bits);
   const keys = requireOwnKeys(world, payload);
-  if (payload.prefetch) keyring.of(world).ofEpoch(keys.epoch).prefetched.add(payload.deviceMac);
+  if (payload.prefetch) keyring.of(world).ofEpoch(keys.epoch).prefetchedMacs.add(payload.deviceMac);
   else await handOut(world, keys);
   const reply = buildKeyReply(world, keys, member);
   if (bits === undefined) return reply;
@@ -158,13 +166,13 @@ const serveCurrentKeys = async (
 
 /** Returns the epochs whose keys have not expired. With an `epochTolerance` of 0, keys outlast their epoch's tokens. */
 const validKeyEpochs = (world: NodeActorWorld): readonly number[] => {
-  const now = currentEpoch(world);
-  if (now === undefined) throw new NotSynchronizedError();
-  const first = now - keyRetentionEpochs(world.config.parameters);
+  const ownEpoch = currentEpoch(world);
+  if (ownEpoch === undefined) throw new NotSynchronizedError();
+  const oldestEpoch = ownEpoch - keyRetentionEpochs(world.config.parameters);
   return keyring
     .of(world)
     .epochs()
-    .filter((epoch) => epoch >= first);
+    .filter((epoch) => epoch >= oldestEpoch);
 };
 
 /** Replies with the keys of a pseudonym, whichever validator derived them. A device finds only its own keys. */
@@ -176,11 +184,13 @@ const serveKeysOfPseudonym = async (
 ): Promise<KeyMaterialReply> => {
   const { epoch, own } = request;
   const deviceMac = member.role === 'device' ? toHex(member.mac) : request.deviceMac;
-  const known = keyring.of(world).findIn(epoch === undefined ? validKeyEpochs(world) : [epoch], pseudonym);
-  if (known !== undefined) ensureStored(world, known);
-  const keys = own
-    ? known
-    : (known ?? (await fetchKeysByPseudonym(world, { epoch, deviceMac, devicePseudonym: pseudonym })));
+  const localKeys = keyring.of(world).findIn(epoch === undefined ? validKeyEpochs(world) : [epoch], pseudonym);
+  if (localKeys !== undefined) ensureStored(world, localKeys);
+  // Validators set `own` in their requests to each other, so that a request is forwarded at most once.
+  const mustFetch = localKeys === undefined && !own;
+  const keys = mustFetch
+    ? await fetchKeysByPseudonym(world, { epoch, deviceMac, devicePseudonym: pseudonym })
+    : localKeys;
   if (keys === undefined || (deviceMac !== undefined && toHex(keys.deviceMac) !== deviceMac)) {
     const message = `no reachable validator has valid keys with the pseudonym ${pseudonym}`;
     const details = { pseudonym, ...(epoch !== undefined && { epoch }), ...(deviceMac !== undefined && { deviceMac }) };

@@ -22,12 +22,12 @@ const logBurstMs = 60_000;
 
 /** Maps clock updates to events. Only a change of epoch, leader or synchronisation matters, not a clock correction. */
 const createClockEventMapper = (isValidator: boolean) => {
-  let last = '';
+  let lastKey = '';
   return ({ epoch, head, synchronized }: ClockFact) => {
     const home = isValidator ? null : head;
     const key = `${epoch} ${home} ${synchronized}`;
-    if (key === last) return undefined;
-    last = key;
+    if (key === lastKey) return undefined;
+    lastKey = key;
     return { type: 'clock.updated', epoch, home, isSynchronized: synchronized } as const;
   };
 };
@@ -51,15 +51,15 @@ export const keyRotation = defineNodeActor({
 
   effects: (world) => {
     const { clock, identity, log, metrics } = world;
-    const ring = keyring.of(world);
-    const burst = createBurstLog(log, clock, logBurstMs);
+    const nodeKeyring = keyring.of(world);
+    const failureLog = createBurstLog(log, clock, logBurstMs);
     return {
       deleteExpiredKeys: ({ before }) => {
-        ring.deleteBefore(before);
+        nodeKeyring.deleteBefore(before);
         persistKeys(world);
       },
       clearKeys: () => {
-        ring.clear();
+        nodeKeyring.clear();
         persistKeys(world);
       },
       deriveKeys: async (input, signal) => {
@@ -76,7 +76,7 @@ export const keyRotation = defineNodeActor({
       reportFailure: ({ error }) => {
         const reason = error instanceof IsochronError ? error.code : 'CRASH';
         metrics.count('keys_failed_total', { code: reason });
-        burst.warn('keys_not_derived', { reason, error: errorText(error) });
+        failureLog.warn('keys_not_derived', { reason, error: errorText(error) });
       },
     };
   },
@@ -87,8 +87,8 @@ export const keyRotation = defineNodeActor({
       hears(resyncFact, (isForced) => (isForced ? { type: 'resync.forced' } : undefined)),
       hears(clockFact, createClockEventMapper(isValidator)),
       // The device initiates a key agreement. A validator only records its windows.
-      hears(featuresFact, (measured) => {
-        recordWindows(world, measured);
+      hears(featuresFact, (measurements) => {
+        recordWindows(world, measurements);
         return isValidator ? undefined : { type: 'channel.measured' };
       }),
     ];

@@ -11,7 +11,7 @@ import type { BusRequest } from '../../bus/bus.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { type DeriveRequest, hasMeasurement, type KeyRequest } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
-import { delay } from '../../timing/waiting.ts';
+import { pollUntil } from '../../timing/waiting.ts';
 import { clockFact, clusterNow, keyValidityOf } from '../facts.ts';
 import { links } from '../radio/links.ts';
 import type { NodeActorWorld } from '../world.ts';
@@ -33,9 +33,9 @@ export const assertChannelAllowed = (
 };
 
 const isInUse = (world: NodeActorWorld, { deviceMac, epoch }: KeyRequest): boolean => {
-  const ring = keyring.of(world);
-  const keys = ring.derivedFor(epoch, deviceMac);
-  return keys !== undefined && isChannelAllowed(world, keys.channel) && ring.ofEpoch(epoch).isInUse(deviceMac);
+  const nodeKeyring = keyring.of(world);
+  const keys = nodeKeyring.derivedFor(epoch, deviceMac);
+  return keys !== undefined && isChannelAllowed(world, keys.channel) && nodeKeyring.ofEpoch(epoch).isInUse(deviceMac);
 };
 
 /** Checks whether a request replaces these keys even if they are in use. */
@@ -44,9 +44,9 @@ export const replacesKeysInUse = ({ channel, features }: DeriveRequest, keys: Ke
 
 /** Checks whether a `keys.derive` request creates or replaces keys. */
 export const needsNewKeys = (world: NodeActorWorld, request: DeriveRequest): boolean => {
-  const known = keyring.of(world).derivedFor(request.epoch, request.deviceMac);
-  if (known === undefined || replacesKeysInUse(request, known)) return true;
-  return hasMeasurement(request) && known.channel !== 'request' && !isInUse(world, request);
+  const existingKeys = keyring.of(world).derivedFor(request.epoch, request.deviceMac);
+  if (existingKeys === undefined || replacesKeysInUse(request, existingKeys)) return true;
+  return hasMeasurement(request) && existingKeys.channel !== 'request' && !isInUse(world, request);
 };
 
 /**
@@ -68,12 +68,13 @@ const epochLeadMs = 500;
 
 const isAgreementExpected = (world: NodeActorWorld, request: KeyRequest): boolean => {
   const { deviceMac, epoch } = request;
-  const now = world.facts.get(clockFact);
-  if (now?.head !== world.identity.name || !links.of(world).isMeasured(deviceMac, epoch)) return false;
-  if (epoch < now.epoch || keyValidityOf(world, epoch).validFromMs > clusterNow(world) + epochLeadMs) return false;
+  const clusterClock = world.facts.get(clockFact);
+  if (clusterClock?.head !== world.identity.name || !links.of(world).isMeasured(deviceMac, epoch)) return false;
+  if (epoch < clusterClock.epoch || keyValidityOf(world, epoch).validFromMs > clusterNow(world) + epochLeadMs)
+    return false;
   const epochKeys = keyring.of(world).ofEpoch(epoch);
-  const channel = epochKeys.ofDevice(deviceMac)?.channel ?? 'test';
-  return channel === 'test' && !epochKeys.prefetched.has(deviceMac) && !isInUse(world, request);
+  const channel = epochKeys.findByDevice(deviceMac)?.channel ?? 'test';
+  return channel === 'test' && !epochKeys.prefetchedMacs.has(deviceMac) && !isInUse(world, request);
 };
 
 /**
@@ -88,7 +89,8 @@ export const awaitAgreement = async (
   // Up to version 0.5, a device's node sends such a request, and starts its agreement only after the reply.
   const isOlderNode = sender.role === 'device' && any === undefined && payload.nonce !== undefined;
   if (payload.prefetch || isOlderNode || hasMeasurement(payload)) return;
-  const { clock } = world;
-  const endMs = clock.elapsed() + agreementWaitMs;
-  while (clock.elapsed() < endMs && isAgreementExpected(world, payload)) await delay(clock, agreementPollMs);
+  await pollUntil(world.clock, () => !isAgreementExpected(world, payload), {
+    intervalMs: agreementPollMs,
+    timeoutMs: agreementWaitMs,
+  });
 };

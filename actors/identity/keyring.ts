@@ -23,21 +23,21 @@ export type { KeyMaterial };
  * Shards are stored as `keys.<slot>.<shard>`. A new epoch takes the first free slot, so that old keys are overwritten
  * rather than merely deleted.
  */
-const prefix = 'keys.';
+const storePrefix = 'keys.';
 
 /** Returns the epochs for which a store holds keys. */
 export const storedEpochs = (store: Store): readonly number[] => {
-  const epochs = store.keys(prefix).map((key) => epochOfShard(store.get(key)));
+  const epochs = store.keys(storePrefix).map((key) => epochOfShard(store.get(key)));
   return [...new Set(epochs.filter((epoch) => epoch !== undefined))];
 };
 
 export class Keyring {
   readonly #store: Store;
   /** Keys derived by other nodes, by epoch and then by pseudonym in hex. */
-  readonly #received = new Map<number, Map<string, KeyMaterial>>();
+  readonly #receivedKeys = new Map<number, Map<string, KeyMaterial>>();
   /** The same keys by epoch and then by the device's MAC in hex, in order of arrival. */
   readonly #receivedByDevice = new Map<number, Map<string, readonly KeyMaterial[]>>();
-  readonly #derived = new Map<number, EpochKeys>();
+  readonly #derivedKeys = new Map<number, EpochKeys>();
   /** The storage slot of each epoch. */
   readonly #slots = new Map<number, number>();
   /** Store entries that the next `save` deletes. */
@@ -53,12 +53,12 @@ export class Keyring {
   put(material: KeyMaterial): void {
     const { epoch, pseudonym } = material;
     if (epoch < this.#firstEpoch) return;
-    const known = this.#received.get(epoch) ?? new Map<string, KeyMaterial>();
-    this.#received.set(epoch, known.set(toHex(pseudonym), material));
+    const byPseudonym = this.#receivedKeys.get(epoch) ?? new Map<string, KeyMaterial>();
+    this.#receivedKeys.set(epoch, byPseudonym.set(toHex(pseudonym), material));
     const mac = toHex(material.deviceMac);
     const byDevice = this.#receivedByDevice.get(epoch) ?? new Map<string, readonly KeyMaterial[]>();
-    const others = byDevice.get(mac)?.filter((keys) => !equalBytes(keys.pseudonym, pseudonym)) ?? [];
-    this.#receivedByDevice.set(epoch, byDevice.set(mac, [...others, material]));
+    const otherKeys = byDevice.get(mac)?.filter((keys) => !equalBytes(keys.pseudonym, pseudonym)) ?? [];
+    this.#receivedByDevice.set(epoch, byDevice.set(mac, [...otherKeys, material]));
   }
 
   /** Finds keys by their pseudonym in any of the given epochs. */
@@ -67,8 +67,10 @@ export class Keyring {
   }
 
   find(epoch: number, pseudonym: Uint8Array | string): KeyMaterial | undefined {
-    const name = typeof pseudonym === 'string' ? pseudonym : toHex(pseudonym);
-    return this.#derived.get(epoch)?.ofPseudonym(name) ?? this.#received.get(epoch)?.get(name);
+    const pseudonymHex = typeof pseudonym === 'string' ? pseudonym : toHex(pseudonym);
+    return (
+      this.#derivedKeys.get(epoch)?.findByPseudonym(pseudonymHex) ?? this.#receivedKeys.get(epoch)?.get(pseudonymHex)
+    );
   }
 
   /**
@@ -76,10 +78,10 @@ export class Keyring {
    * @param mac in hex
    */
   receivedFor(epoch: number, mac: string, validatorMac?: Uint8Array): KeyMaterial | undefined {
-    const known = this.#receivedByDevice.get(epoch)?.get(mac) ?? [];
-    const validator = validatorMac ?? known.at(-1)?.validatorMac;
+    const deviceKeys = this.#receivedByDevice.get(epoch)?.get(mac) ?? [];
+    const validator = validatorMac ?? deviceKeys.at(-1)?.validatorMac;
     // A lookup by pseudonym can fetch replaced keys after their successors, so the counter decides.
-    return known
+    return deviceKeys
       .filter((keys) => validator !== undefined && equalBytes(keys.validatorMac, validator))
       .sort((a, b) => a.counter - b.counter)
       .at(-1);
@@ -87,19 +89,19 @@ export class Keyring {
 
   /** Returns every pseudonym of a device that this node knows. The MAC and the pseudonyms are in hex. */
   pseudonymsOf(mac: string): readonly string[] {
-    const derived = [...this.#derived.values()].flatMap((keys) => keys.allOfDevice(mac));
-    const received = [...this.#receivedByDevice.values()].flatMap((byDevice) => byDevice.get(mac) ?? []);
-    return [...derived, ...received].map(({ pseudonym }) => toHex(pseudonym));
+    const derivedKeys = [...this.#derivedKeys.values()].flatMap((keys) => keys.listByDevice(mac));
+    const receivedKeys = [...this.#receivedByDevice.values()].flatMap((byDevice) => byDevice.get(mac) ?? []);
+    return [...derivedKeys, ...receivedKeys].map(({ pseudonym }) => toHex(pseudonym));
   }
 
   /** Returns the keys that this validator derives for an epoch. `save` persists them. */
   ofEpoch(epoch: number): EpochKeys {
-    const known = this.#derived.get(epoch);
-    if (known !== undefined) return known;
+    const existingKeys = this.#derivedKeys.get(epoch);
+    if (existingKeys !== undefined) return existingKeys;
     let slot = 0;
     while (!this.#claimSlot(epoch, slot)) slot++;
     const keys = new EpochKeys(epoch);
-    this.#derived.set(epoch, keys);
+    this.#derivedKeys.set(epoch, keys);
     return keys;
   }
 
@@ -108,41 +110,41 @@ export class Keyring {
    * @param mac in hex
    */
   derivedFor(epoch: number, mac: string): KeyMaterial | undefined {
-    return this.#derived.get(epoch)?.ofDevice(mac);
+    return this.#derivedKeys.get(epoch)?.findByDevice(mac);
   }
 
   epochs(): readonly number[] {
-    return [...new Set([...this.#derived.keys(), ...this.#received.keys()])];
+    return [...new Set([...this.#derivedKeys.keys(), ...this.#receivedKeys.keys()])];
   }
 
   /** Deletes the keys of epochs before `epoch`. The next `save` deletes them from disk. */
   deleteBefore(epoch: number): void {
     this.#firstEpoch = epoch;
-    for (const known of this.#received.keys()) {
-      if (known >= epoch) continue;
-      this.#received.delete(known);
-      this.#receivedByDevice.delete(known);
+    for (const keyEpoch of this.#receivedKeys.keys()) {
+      if (keyEpoch >= epoch) continue;
+      this.#receivedKeys.delete(keyEpoch);
+      this.#receivedByDevice.delete(keyEpoch);
     }
-    for (const [known, { shards }] of this.#derived) {
-      if (known >= epoch) continue;
-      for (const index of shards.keys()) this.#pendingDeletes.add(this.#keyOf(known, index));
-      this.#slots.delete(known);
-      this.#derived.delete(known);
+    for (const [keyEpoch, { shards }] of this.#derivedKeys) {
+      if (keyEpoch >= epoch) continue;
+      for (const index of shards.keys()) this.#pendingDeletes.add(this.#storeKey(keyEpoch, index));
+      this.#slots.delete(keyEpoch);
+      this.#derivedKeys.delete(keyEpoch);
     }
   }
 
-  /** Erases all keys but keeps their counters, so that no Ci is reused. The next `save` erases them on disk. */
+  /** Erases all keys but keeps their counters, so that none is reused. The next `save` erases them on disk. */
   clear(): void {
-    this.#received.clear();
+    this.#receivedKeys.clear();
     this.#receivedByDevice.clear();
-    for (const keys of this.#derived.values()) keys.erase();
+    for (const keys of this.#derivedKeys.values()) keys.erase();
   }
 
   /** Whether `save` has anything to write. */
   get isChanged(): boolean {
     return (
       this.#pendingDeletes.size > 0 ||
-      [...this.#derived.values()].some(({ shards }) => shards.some((one) => one.isChanged))
+      [...this.#derivedKeys.values()].some(({ shards }) => shards.some((shard) => shard.isChanged))
     );
   }
 
@@ -154,27 +156,28 @@ export class Keyring {
     if (this.#pendingDeletes.size > 0)
       this.#store.putAll(Object.fromEntries([...this.#pendingDeletes].map((key) => [key, null])));
     this.#pendingDeletes.clear();
-    const changed = [...this.#derived.values()].flatMap(({ epoch, shards }) =>
-      shards.flatMap((shard, index) => (shard.isChanged ? [{ shard, key: this.#keyOf(epoch, index) }] : [])),
+    const changedShards = [...this.#derivedKeys.values()].flatMap(({ epoch, shards }) =>
+      shards.flatMap((shard, index) => (shard.isChanged ? [{ shard, key: this.#storeKey(epoch, index) }] : [])),
     );
-    if (changed.length === 0) return;
-    this.#store.putAll(Object.fromEntries(changed.map(({ key, shard }) => [key, shard.stored()])));
-    for (const { shard } of changed) shard.isChanged = false;
+    if (changedShards.length === 0) return;
+    this.#store.putAll(Object.fromEntries(changedShards.map(({ key, shard }) => [key, shard.toStoredBytes()])));
+    for (const { shard } of changedShards) shard.isChanged = false;
   }
 
   /** Loads the keys stored by an earlier process. Returns the corrupt entries, whose keys are treated as missing. */
   load(): readonly string[] {
-    if (this.#derived.size > 0) return [];
-    const damaged: string[] = [];
-    for (const key of this.#store.keys(prefix)) {
-      const stored = this.#store.get(key);
-      const epoch = epochOfShard(stored);
-      const [slot = 0, index = 0] = key.slice(prefix.length).split('.').map(Number);
-      if (epoch !== undefined && this.#claimSlot(epoch, slot)) this.ofEpoch(epoch).adopt(index, stored as Uint8Array);
-      else if (stored !== null) damaged.push(key);
+    if (this.#derivedKeys.size > 0) return [];
+    const corruptEntries: string[] = [];
+    for (const key of this.#store.keys(storePrefix)) {
+      const storedShard = this.#store.get(key);
+      const epoch = epochOfShard(storedShard);
+      const [slot = 0, index = 0] = key.slice(storePrefix.length).split('.').map(Number);
+      if (epoch !== undefined && this.#claimSlot(epoch, slot))
+        this.ofEpoch(epoch).loadShard(index, storedShard as Uint8Array);
+      else if (storedShard !== null) corruptEntries.push(key);
     }
-    for (const key of damaged) this.#pendingDeletes.add(key);
-    return damaged;
+    for (const key of corruptEntries) this.#pendingDeletes.add(key);
+    return corruptEntries;
   }
 
   /** Assigns a storage slot to an epoch. Returns false if that conflicts with an existing assignment. */
@@ -184,8 +187,8 @@ export class Keyring {
     return this.#slots.get(epoch) === slot;
   }
 
-  #keyOf(epoch: number, index: number): string {
-    return `${prefix}${this.#slots.get(epoch)}.${index}`;
+  #storeKey(epoch: number, index: number): string {
+    return `${storePrefix}${this.#slots.get(epoch)}.${index}`;
   }
 }
 

@@ -51,8 +51,8 @@ export const fetchCurrentKeys = async (
   verb: KeyVerb,
   request: BusRequest<DeriveRequest>,
 ): Promise<FetchedKeys | undefined> => {
-  const fromLeader = request.any && (await askLeader(world, verb, request.payload));
-  if (fromLeader !== undefined) return fromLeader;
+  const leaderKeys = request.any && (await askLeader(world, verb, request.payload));
+  if (leaderKeys !== undefined) return leaderKeys;
   const reply = await forwardKeyRequest(world, verb, request);
   return reply && cacheKeys(world, reply);
 };
@@ -64,24 +64,24 @@ const askLeader = async (
   request: DeriveRequest,
 ): Promise<FetchedKeys | undefined> => {
   const { bus, facts, identity } = world;
-  let cached: KeyMaterial | undefined;
+  let cachedKeys: KeyMaterial | undefined;
   for (const timeoutMs of leaderTimeoutsMs) {
     const leader = facts.get(clockFact)?.head ?? identity.name;
     if (leader === identity.name) return undefined;
     const leaderMac = facts.get(membersFact)?.byName(leader)?.mac;
-    cached = keyring.of(world).receivedFor(request.epoch, request.deviceMac, leaderMac);
-    const isCacheEnough = cached !== undefined && !hasMeasurement(request);
+    cachedKeys = keyring.of(world).receivedFor(request.epoch, request.deviceMac, leaderMac);
+    const isCacheEnough = cachedKeys !== undefined && !hasMeasurement(request);
     try {
       const options = { timeoutMs: isCacheEnough ? briefTimeoutMs : timeoutMs };
       return cacheKeys(world, await askVerb(bus, leader, verb, request, options));
     } catch (error) {
-      // An older version rejects a device that is enrolled only with other validators.
+      // Up to version 0.2, the leader rejects a device that is enrolled only with other validators.
       if (error instanceof IsochronError && !isRetryable(error) && error.code !== 'DEVICE_UNKNOWN') throw error;
       const mayBeBusy = error instanceof AskTimeoutError && facts.get(clockFact)?.synchronized === true;
       if (isCacheEnough || !mayBeBusy) break;
     }
   }
-  return cached === undefined || replacesKeysInUse(request, cached) ? undefined : { keys: cached };
+  return cachedKeys === undefined || replacesKeysInUse(request, cachedKeys) ? undefined : { keys: cachedKeys };
 };
 
 /**
@@ -93,10 +93,10 @@ export const fetchKeysByPseudonym = async (
   lookup: KeyLookup,
 ): Promise<KeyMaterial | undefined> => {
   const leader = world.facts.get(clockFact)?.head;
-  const fromLeader = fetchKeysFromPeers(world, lookup, (name) => name === leader);
-  const prompt = await Promise.race([fromLeader, delay(world.clock, briefTimeoutMs).then(() => undefined)]);
+  const leaderKeys = fetchKeysFromPeers(world, lookup, (name) => name === leader);
+  const earlyReply = await Promise.race([leaderKeys, delay(world.clock, briefTimeoutMs).then(() => undefined)]);
   // A slow leader is not asked twice, but its reply still counts.
-  return prompt ?? (await fetchKeysFromPeers(world, lookup, (name) => name !== leader)) ?? fromLeader;
+  return earlyReply ?? (await fetchKeysFromPeers(world, lookup, (name) => name !== leader)) ?? leaderKeys;
 };
 
 /**
@@ -105,6 +105,6 @@ export const fetchKeysByPseudonym = async (
  */
 export const announceKeys = async ({ bus, facts }: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
   const request = { deviceMac: toHex(keys.deviceMac), epoch: keys.epoch, pseudonym: toHex(keys.pseudonym) };
-  const others = facts.get(membersFact)?.validators.filter(({ mac }) => !equalBytes(mac, keys.validatorMac)) ?? [];
-  await Promise.allSettled(others.map(({ name }) => bus.ask(name, 'keys.get', request, { timeoutMs: briefTimeoutMs })));
+  const peers = facts.get(membersFact)?.validators.filter(({ mac }) => !equalBytes(mac, keys.validatorMac)) ?? [];
+  await Promise.allSettled(peers.map(({ name }) => bus.ask(name, 'keys.get', request, { timeoutMs: briefTimeoutMs })));
 };

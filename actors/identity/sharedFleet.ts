@@ -44,7 +44,7 @@ interface FleetProgress {
   /** Whether any other validator has replied since this node started. */
   hasCompared: boolean;
 }
-const progress = memo('fleet.shared', (): FleetProgress => ({ isCurrent: false, hasCompared: false }));
+const fleetProgress = memo('fleet.shared', (): FleetProgress => ({ isCurrent: false, hasCompared: false }));
 
 /** Returns the other validators, with the leader first. */
 const otherValidators = ({ facts, identity }: NodeActorWorld): readonly string[] => {
@@ -74,9 +74,9 @@ export const replicateFleet = async (world: NodeActorWorld, signal: AbortSignal)
   await renewSecrets(world, signal);
   const nextComparisonMs = new Map<string, number>();
   let isComparing = false;
-  const check = async (): Promise<void> => {
+  const compareIfDue = async (): Promise<void> => {
     if (bus.status().type !== 'connected') {
-      progress.of(world).isCurrent = false;
+      fleetProgress.of(world).isCurrent = false;
       nextComparisonMs.clear();
     }
     if (isComparing || bus.status().type !== 'connected' || !world.facts.get(membersFact)) return;
@@ -85,20 +85,20 @@ export const replicateFleet = async (world: NodeActorWorld, signal: AbortSignal)
       if (signal.aborted || clock.elapsed() < (nextComparisonMs.get(name) ?? 0)) continue;
       nextComparisonMs.set(name, clock.elapsed() + (await compareWith(world, name, signal)));
     }
-    progress.of(world).isCurrent = !signal.aborted;
+    fleetProgress.of(world).isCurrent = !signal.aborted;
     isComparing = false;
   };
-  void check();
-  every(clock, checkIntervalMs, () => void check(), signal);
+  void compareIfDue();
+  every(clock, checkIntervalMs, () => void compareIfDue(), signal);
 };
 
 /** @returns the delay until the next comparison, in ms */
 const compareWith = async (world: NodeActorWorld, name: string, signal: AbortSignal): Promise<number> => {
   try {
-    const { differed, taken } = await pullDevicesFrom(world, name, signal);
-    progress.of(world).hasCompared = true;
-    if (taken > 0) world.log.info('fleet_learned', { from: name, devices: taken });
-    return differed > 0 && taken === 0 ? stalledRetryMs : compareEveryMs;
+    const { differing, merged } = await pullDevicesFrom(world, name, signal);
+    fleetProgress.of(world).hasCompared = true;
+    if (merged > 0) world.log.info('fleet_learned', { from: name, devices: merged });
+    return differing > 0 && merged === 0 ? stalledRetryMs : compareEveryMs;
   } catch (error) {
     if (signal.aborted) return compareEveryMs;
     if (!(error instanceof IsochronError)) throw error;
@@ -109,7 +109,7 @@ const compareWith = async (world: NodeActorWorld, name: string, signal: AbortSig
 
 const pullDevicesFrom = async (world: NodeActorWorld, name: string, signal: AbortSignal) => {
   const sums = toBase64(bucketChecksums(world));
-  const count = { differed: 0, taken: 0 };
+  const counts = { differing: 0, merged: 0 };
   for (let from: number | null = 0; from !== null && !signal.aborted; ) {
     const options = { timeoutMs: compareTimeoutMs, signal };
     const { devices, next }: VerbReply<'keys.enrolled'> = await askVerb(
@@ -119,22 +119,22 @@ const pullDevicesFrom = async (world: NodeActorWorld, name: string, signal: Abor
       { sums, from },
       options,
     );
-    count.differed += devices.length;
-    for (let at = 0; at < devices.length; at += devicesPerYield) {
-      count.taken += mergeDevices(world, devices.slice(at, at + devicesPerYield));
+    counts.differing += devices.length;
+    for (let offset = 0; offset < devices.length; offset += devicesPerYield) {
+      counts.merged += mergeDevices(world, devices.slice(offset, offset + devicesPerYield));
       await sleepUnlessAborted(world.clock, 0, signal);
     }
     from = next;
   }
-  return count;
+  return counts;
 };
 
 type RemoteDevice = VerbReply<'keys.enrolled'>['devices'][number];
 
 /** Enrols the devices that are unknown here or have a newer key, and returns how many there were. */
-const mergeDevices = (world: NodeActorWorld, remote: readonly RemoteDevice[]): number => {
-  const newer = remote.filter((device) => isNewer(findEnrolled(world, device.deviceMac), device));
-  const devices = newer.map(({ deviceMac, kexKey, enrolledAtMs }): EnrolledDevice => {
+const mergeDevices = (world: NodeActorWorld, remoteDevices: readonly RemoteDevice[]): number => {
+  const newerDevices = remoteDevices.filter((device) => isNewer(findEnrolled(world, device.deviceMac), device));
+  const devices = newerDevices.map(({ deviceMac, kexKey, enrolledAtMs }): EnrolledDevice => {
     const key = fromHex(kexKey);
     return { mac: fromHex(deviceMac), linkSecret: world.identity.agree(key), kexKey: key, enrolledAtMs };
   });
@@ -145,11 +145,11 @@ const mergeDevices = (world: NodeActorWorld, remote: readonly RemoteDevice[]): n
  * Returns true if the remote record should replace the local one. All validators break ties on the enrolment time in
  * the same way. A key without an enrolment time never replaces a known key.
  */
-const isNewer = (known: EnrolledDevice | undefined, { enrolledAtMs, kexKey }: RemoteDevice): boolean => {
-  if (known?.kexKey === undefined) return true;
-  const { enrolledAtMs: knownAtMs = 0 } = known;
-  if (enrolledAtMs !== knownAtMs) return enrolledAtMs > knownAtMs;
-  return enrolledAtMs > 0 && compareBytes(fromHex(kexKey), known.kexKey) > 0;
+const isNewer = (localDevice: EnrolledDevice | undefined, { enrolledAtMs, kexKey }: RemoteDevice): boolean => {
+  if (localDevice?.kexKey === undefined) return true;
+  const { enrolledAtMs: localEnrolledAtMs = 0 } = localDevice;
+  if (enrolledAtMs !== localEnrolledAtMs) return enrolledAtMs > localEnrolledAtMs;
+  return enrolledAtMs > 0 && compareBytes(fromHex(kexKey), localDevice.kexKey) > 0;
 };
 
 /** Replies to another validator's comparison with the devices that it may lack. */
@@ -158,10 +158,10 @@ export const handleFleetComparison = (
   { sums, from }: VerbRequest<'keys.enrolled'>,
 ): VerbReply<'keys.enrolled'> => {
   const { devices, next } = differingBuckets(world, fromBase64(sums), from);
-  const remote = devices.flatMap(({ mac, kexKey, enrolledAtMs = 0 }) =>
+  const remoteDevices = devices.flatMap(({ mac, kexKey, enrolledAtMs = 0 }) =>
     kexKey === undefined ? [] : [{ deviceMac: toHex(mac), kexKey: toHex(kexKey), enrolledAtMs }],
   );
-  return { devices: remote, next };
+  return { devices: remoteDevices, next };
 };
 
 /**
@@ -170,14 +170,16 @@ export const handleFleetComparison = (
  */
 const renewSecrets = async (world: NodeActorWorld, signal: AbortSignal): Promise<void> => {
   const { clock, identity } = world;
-  const known = enrolledDevices(world).find(({ kexKey }) => kexKey !== undefined);
-  const hasKeyChanged = known?.kexKey !== undefined && !equalBytes(identity.agree(known.kexKey), known.linkSecret);
-  const outdated = enrolledDevices(world).filter(({ kexKey }) => hasKeyChanged === (kexKey !== undefined));
-  for (let at = 0; at < outdated.length && !signal.aborted; at += devicesPerYield) {
-    const renewed = outdated
-      .slice(at, at + devicesPerYield)
+  const localDevice = enrolledDevices(world).find(({ kexKey }) => kexKey !== undefined);
+  const hasKeyChanged =
+    localDevice?.kexKey !== undefined && !equalBytes(identity.agree(localDevice.kexKey), localDevice.linkSecret);
+  // After a key change, every secret with a known public key is outdated. Otherwise only missing public keys need work.
+  const outdatedDevices = enrolledDevices(world).filter(({ kexKey }) => hasKeyChanged === (kexKey !== undefined));
+  for (let offset = 0; offset < outdatedDevices.length && !signal.aborted; offset += devicesPerYield) {
+    const renewedDevices = outdatedDevices
+      .slice(offset, offset + devicesPerYield)
       .flatMap((device) => recomputeLinkSecret(identity, device) ?? []);
-    tryStore(world, () => enrol(world, renewed));
+    tryStore(world, () => enrol(world, renewedDevices));
     await sleepUnlessAborted(clock, 0, signal);
   }
 };
@@ -214,7 +216,7 @@ export const forwardKeyRequest = async (
   { payload }: BusRequest<DeriveRequest>,
 ): Promise<KeyMaterialReply | undefined> => {
   const { deviceMac, own } = payload;
-  const { hasCompared, isCurrent } = progress.of(world);
+  const { hasCompared, isCurrent } = fleetProgress.of(world);
   const isMember = world.facts.get(membersFact)?.byMac(deviceMac) !== undefined;
   const isKnown = isMember || findEnrolled(world, deviceMac) !== undefined;
   if (isMember || (isKnown && (isCurrent || own))) return undefined;

@@ -46,41 +46,42 @@ const devicesPerCommit = 4 * devicesPerShard;
  * @returns the number of devices that have keys
  */
 export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: AbortSignal): Promise<number> => {
-  const ring = keyring.of(world);
+  const nodeKeyring = keyring.of(world);
   const nonce = world.random.bytes(nonceBytes);
   let devices = 0;
-  let made = 0;
+  let derivedCount = 0;
   const startedMs = world.clock.elapsed();
   const batchTimes: number[] = [];
-  const commits: number[] = [];
-  let sinceMs = startedMs;
+  const commitTimes: number[] = [];
+  let lapStartMs = startedMs;
   /** Returns the time per device since the previous call, in ms. */
-  const lap = (devices: number): number => {
-    const [fromMs, nowMs] = [sinceMs, world.clock.elapsed()];
-    sinceMs = nowMs;
-    return (nowMs - fromMs) / devices;
+  const measureLap = (devices: number): number => {
+    const previousStartMs = lapStartMs;
+    lapStartMs = world.clock.elapsed();
+    return (lapStartMs - previousStartMs) / devices;
   };
   try {
     for (const mac of allDeviceMacs(world)) {
       devices++;
-      if (ring.ofEpoch(epoch).has(mac)) continue;
-      makeKeys(world, { epoch, mac, nonce });
-      made++;
-      if (made % devicesPerBatch !== 0) continue;
-      batchTimes.push(lap(devicesPerBatch));
-      if (made % devicesPerCommit === 0) {
+      if (nodeKeyring.ofEpoch(epoch).has(mac)) continue;
+      deriveAndReplaceKeys(world, { epoch, mac, nonce });
+      derivedCount++;
+      if (derivedCount % devicesPerBatch !== 0) continue;
+      batchTimes.push(measureLap(devicesPerBatch));
+      if (derivedCount % devicesPerCommit === 0) {
         persistKeys(world);
-        commits.push(lap(devicesPerCommit));
+        commitTimes.push(measureLap(devicesPerCommit));
       }
-      if (made % devicesPerYield === 0) await delay(world.clock, 0, signal);
-      lap(1);
+      if (derivedCount % devicesPerYield === 0) await delay(world.clock, 0, signal);
+      // Restart the lap, so that the time spent yielding is not counted.
+      measureLap(1);
     }
     persistKeys(world);
   } finally {
     // Record the timings even if the next epoch has interrupted this rotation.
-    recordRotationTime(world, { made, tookMs: world.clock.elapsed() - startedMs, batches: batchTimes, commits });
+    recordRotationTime(world, { derivedCount, tookMs: world.clock.elapsed() - startedMs, batchTimes, commitTimes });
   }
-  world.metrics.count('keys_made_total', {}, made);
+  world.metrics.count('keys_made_total', {}, derivedCount);
   return devices;
 };
 
@@ -88,7 +89,10 @@ export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: A
  * Replaces a device's keys without storing them.
  * @throws UnknownDeviceError, NotConfiguredError, KeyEngineError
  */
-export const makeKeys = (world: DeviceWorld & Pick<NodeActorWorld, 'random' | 'deriveKeys'>, spec: KeySpec): void => {
+export const deriveAndReplaceKeys = (
+  world: DeviceWorld & Pick<NodeActorWorld, 'random' | 'deriveKeys'>,
+  spec: KeySpec,
+): void => {
   const { deriveKeys = deriveFeatureKeys } = world;
   const { epoch, mac, nonce = world.random.bytes(nonceBytes), features } = spec;
   const config = world.facts.get(configFact);
@@ -106,19 +110,19 @@ export const makeKeys = (world: DeviceWorld & Pick<NodeActorWorld, 'random' | 'd
   };
   const channel = features?.channel ?? testChannel.name;
   const keys = deriveKeys(device.linkSecret, features ?? testChannel.bitsFor(context), context);
-  const made: KeyMaterial = {
+  const material: KeyMaterial = {
     ...context,
     ...keys,
     channel,
     pseudonym: pseudonymOf(keys.featureKey, epoch, context.counter),
   };
-  epochKeys.put(mac, made);
+  epochKeys.put(mac, material);
 };
 
 /** Persists changed keys. If the disk is full, a later call retries. */
 export const persistKeys = (world: Pick<NodeActorWorld, 'store' | 'memory' | 'log' | 'metrics'>): void => {
-  const ring = keyring.of(world);
-  if (ring.isChanged) tryStore(world, () => ring.save());
+  const nodeKeyring = keyring.of(world);
+  if (nodeKeyring.isChanged) tryStore(world, () => nodeKeyring.save());
 };
 
 /** Checks whether this validator derived keys from the given bits. The bits are not stored, so it derives them again. */

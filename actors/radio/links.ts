@@ -61,7 +61,7 @@ class Links {
   /** Link histories, keyed by the peer's MAC in hex. */
   readonly #histories = new Map<string, LinkHistory>();
   /** Agreed bits, keyed by nonce in hex. */
-  readonly #agreed = new Map<string, FeatureBits>();
+  readonly #agreedBits = new Map<string, FeatureBits>();
   readonly #role: 'device' | 'validator';
 
   constructor(role: 'device' | 'validator') {
@@ -69,9 +69,9 @@ class Links {
   }
 
   of(mac: Uint8Array | string): LinkHistory {
-    const name = typeof mac === 'string' ? mac : toHex(mac);
-    const history = this.#histories.get(name) ?? new LinkHistory(this.#role);
-    this.#histories.set(name, history);
+    const macHex = typeof mac === 'string' ? mac : toHex(mac);
+    const history = this.#histories.get(macHex) ?? new LinkHistory(this.#role);
+    this.#histories.set(macHex, history);
     return history;
   }
 
@@ -81,13 +81,13 @@ class Links {
   }
 
   cacheBits(nonce: string, bits: FeatureBits): void {
-    this.#agreed.set(nonce, bits);
-    const [oldest] = this.#agreed.keys();
-    if (this.#agreed.size > cachedAgreementsMax && oldest !== undefined) this.#agreed.delete(oldest);
+    this.#agreedBits.set(nonce, bits);
+    const [oldestNonce] = this.#agreedBits.keys();
+    if (this.#agreedBits.size > cachedAgreementsMax && oldestNonce !== undefined) this.#agreedBits.delete(oldestNonce);
   }
 
-  bitsOf(nonce: string): FeatureBits | undefined {
-    return this.#agreed.get(nonce);
+  findAgreedBits(nonce: string): FeatureBits | undefined {
+    return this.#agreedBits.get(nonce);
   }
 }
 
@@ -99,11 +99,11 @@ export const links = memo(
 /** Adds the windows that the sampler has measured. */
 export const recordWindows = (
   world: Pick<NodeActorWorld, 'memory' | 'identity' | 'facts'>,
-  measured: Readonly<Record<string, MeasuredWindow>>,
+  measurements: Readonly<Record<string, MeasuredWindow>>,
 ): void => {
   const config = world.facts.get(configFact);
   if (config === undefined || config === null) return;
-  for (const [mac, window] of Object.entries(measured)) links.of(world).of(mac).add(window, config.sampleCount);
+  for (const [mac, window] of Object.entries(measurements)) links.of(world).of(mac).add(window, config.sampleCount);
 };
 
 // ── The validator's side of a key agreement: two requests from a device ──
@@ -147,9 +147,9 @@ export const handleAgree = (world: NodeActorWorld, request: AgreeRequest) => {
  * Recovers the agreed bits. The windows are consumed even if the bits are wrong, because otherwise an attacker could
  * try every combination.
  */
-const recoverAgreedBits = (history: LinkHistory, end: AgreementParty, sketch: BitsSketch): FeatureBits => {
+const recoverAgreedBits = (history: LinkHistory, party: AgreementParty, sketch: BitsSketch): FeatureBits => {
   try {
-    return recoverBits(end, sketch);
+    return recoverBits(party, sketch);
   } catch (error) {
     const isForged = error instanceof AgreementError && error.code === 'HELPER_FORGED';
     if (!isForged) history.spend(sketch.windows);
@@ -162,12 +162,12 @@ const recoverAgreedBits = (history: LinkHistory, end: AgreementParty, sketch: Bi
  * @throws AgreementError
  */
 export const confirmAgreedBits = (world: NodeActorWorld, request: ConfirmRequest) => {
-  const end = buildAgreementInput(world, request);
+  const party = buildAgreementInput(world, request);
   const sketch = sketchFromJson(request);
   const history = links.of(world).of(request.deviceMac);
-  const bits = recoverAgreedBits(history, end, sketch);
+  const bits = recoverAgreedBits(history, party, sketch);
   history.spend(sketch.windows);
   history.revealOnce(sketch.windows, sketch.usable);
-  const estimate = history.requireFresh(end.config, sketch.usable);
+  const estimate = history.requireFresh(party.config, sketch.usable);
   return { bits, entropy: summariseEntropy(estimate, sketch.windows.length, bits.count) };
 };

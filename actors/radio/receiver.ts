@@ -30,7 +30,7 @@ export class RadioReceiver {
   /** Frame counts per second, newest last. */
   #framesPerSecond: { readonly second: number; frames: number }[] = [];
   #source: CsiSource | undefined;
-  #dropped = 0;
+  #reportedDrops = 0;
   /**
    * Maximum number of receive chains seen since the device was opened. It is taken from whole windows, because a single
    * frame may be corrupt.
@@ -51,18 +51,20 @@ export class RadioReceiver {
 
   /** Returns the number of corrupt records since the last call. */
   takeDropped(): number {
-    const dropped = countDamaged(this.counts);
-    const newlyDropped = dropped - this.#dropped;
-    this.#dropped = dropped;
+    const totalDrops = countDamaged(this.counts);
+    const newlyDropped = totalDrops - this.#reportedDrops;
+    this.#reportedDrops = totalDrops;
     // A reopened device counts from zero.
-    return newlyDropped < 0 ? dropped : newlyDropped;
+    return newlyDropped < 0 ? totalDrops : newlyDropped;
   }
 
   /** Frames per second, averaged over the last `rateWindowSeconds`. */
   get rateHz(): number {
-    const now = this.#currentSecond();
-    const frames = this.#framesPerSecond.filter(({ second }) => second < now && second >= now - rateWindowSeconds);
-    return frames.reduce((sum, one) => sum + one.frames, 0) / rateWindowSeconds;
+    const currentSecond = this.#currentSecond();
+    const frames = this.#framesPerSecond.filter(
+      ({ second }) => second < currentSecond && second >= currentSecond - rateWindowSeconds,
+    );
+    return frames.reduce((sum, bucket) => sum + bucket.frames, 0) / rateWindowSeconds;
   }
 
   /** Adds new frames to `collection` until the returned function is called. */
@@ -75,23 +77,23 @@ export class RadioReceiver {
    * Reads frames until the signal aborts.
    * @throws SourceError if the device cannot be opened, is lost or ends
    */
-  async run(signal: AbortSignal, opened: () => void): Promise<void> {
+  async run(signal: AbortSignal, onOpened: () => void): Promise<void> {
     let isOpen = false;
     while (!signal.aborted) {
       await this.#readFrames(signal, () => {
-        if (!isOpen) opened();
+        if (!isOpen) onOpened();
         isOpen = true;
       });
     }
   }
 
   /** Reads frames until the device must be reopened. */
-  async #readFrames(signal: AbortSignal, opened: () => void): Promise<void> {
+  async #readFrames(signal: AbortSignal, onOpened: () => void): Promise<void> {
     const source = await this.#options.open(signal);
     try {
       this.#source = source;
       this.chains = 0;
-      opened();
+      onOpened();
       let count = 0;
       for await (const frame of source.frames(signal)) {
         if (signal.aborted || this.#options.isStale()) return;
@@ -110,8 +112,8 @@ export class RadioReceiver {
 
   #onFrame(frame: CsiFrame): void {
     const second = this.#currentSecond();
-    const last = this.#framesPerSecond.at(-1);
-    if (last?.second === second) last.frames++;
+    const lastBucket = this.#framesPerSecond.at(-1);
+    if (lastBucket?.second === second) lastBucket.frames++;
     else this.#framesPerSecond = [...this.#framesPerSecond.slice(-rateWindowSeconds), { second, frames: 1 }];
     const sender = this.#options.senderOf(frame);
     if (sender === undefined) return;

@@ -29,12 +29,12 @@ const samplerEffects = (world: NodeActorWorld, sampling: Sampling): EffectsOf<ty
   const { log, metrics } = world;
   return {
     receive: async (_input, signal, send) => {
-      const opened = (): void => {
+      const onOpened = (): void => {
         log.info('radio_opened', { source: world.config.hardware?.source, format: sampling.receiver.format });
         send({ type: 'radio.opened' });
       };
       try {
-        await sampling.receiver.run(signal, opened);
+        await sampling.receiver.run(signal, onOpened);
       } catch (error) {
         if (signal.aborted) return;
         if (!isDeviceError(error)) throw error;
@@ -85,7 +85,7 @@ const createPlanEventMapper = ({ facts }: NodeActorWorld) => {
 const framesPerNodeMax = 256;
 
 const usableSubcarriers = (frame: CsiFrame | undefined): number =>
-  frame === undefined ? 0 : amplitudesOf(frame).usable.reduce((sum, one) => sum + one, 0);
+  frame === undefined ? 0 : amplitudesOf(frame).usable.reduce((sum, isUsable) => sum + isUsable, 0);
 
 interface SamplerView {
   readonly value: unknown;
@@ -97,18 +97,18 @@ interface SamplerView {
 const stateText = (value: unknown): string =>
   typeof value === 'object' && value !== null
     ? Object.entries(value)
-        .map(([name, inner]) => `${name}.${stateText(inner)}`)
+        .map(([name, childValue]) => `${name}.${stateText(childValue)}`)
         .join(' ')
     : String(value);
 
 const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<typeof samplerMachine> => {
-  const nameOf = (mac: string): string =>
+  const memberName = (mac: string): string =>
     world.facts.get(membersFact)?.all.find((member) => toHex(member.mac) === mac)?.name ?? mac;
 
   /** Returns the entropy of the weakest link. */
   const lowestEntropy = (macs: readonly string[]): number | null => {
-    const known = macs.map((mac) => sampling.entropyOf(mac)).filter((bits) => bits !== null);
-    return known.length === 0 ? null : Math.min(...known);
+    const estimates = macs.map((mac) => sampling.entropyOf(mac)).filter((bits) => bits !== null);
+    return estimates.length === 0 ? null : Math.min(...estimates);
   };
 
   const status = (snapshot: SamplerView): HardwareStatus => {
@@ -117,9 +117,9 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<
     const { estimate, reason } = context;
     const state = stateText(value);
     const peers = Object.entries(measurementsOf(estimate)).map(([mac, { frames, usable, snrDb }]) => ({
-      node: nameOf(mac),
+      node: memberName(mac),
       frames: frames.length,
-      places: usable.reduce((sum, one) => sum + one, 0),
+      places: usable.reduce((sum, isUsable) => sum + isUsable, 0),
       snrDb: snrDb ?? null,
     }));
     return {
@@ -143,24 +143,24 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<
     const { durationMs } = payload;
     const { receiver } = sampling;
     const collection = new FrameCollection(framesPerNodeMax);
-    const before = { frames: receiver.counts.frames, dropped: countDamaged(receiver.counts) };
-    const stop = receiver.collect(collection);
+    const countsBefore = { frames: receiver.counts.frames, dropped: countDamaged(receiver.counts) };
+    const stopCollecting = receiver.collect(collection);
     await delay(world.clock, durationMs);
-    stop();
-    const groups = collection.fullest();
-    const frames = receiver.counts.frames - before.frames;
+    stopCollecting();
+    const groups = collection.largestGroups();
+    const frames = receiver.counts.frames - countsBefore.frames;
     return {
       durationMs,
       frames,
       rateHz: (1_000 * frames) / durationMs,
-      dropped: countDamaged(receiver.counts) - before.dropped,
+      dropped: countDamaged(receiver.counts) - countsBefore.dropped,
       snrDb: snrOfFrames(groups.flatMap((group) => group.frames)) ?? null,
       entropyBits: lowestEntropy(groups.map(({ sender }) => sender)),
-      peers: groups.map(({ sender, frames: received }) => ({
-        node: nameOf(sender),
-        frames: received.length,
-        places: usableSubcarriers(received[0]),
-        snrDb: snrOfFrames(received) ?? null,
+      peers: groups.map(({ sender, frames: peerFrames }) => ({
+        node: memberName(sender),
+        frames: peerFrames.length,
+        places: usableSubcarriers(peerFrames[0]),
+        snrDb: snrOfFrames(peerFrames) ?? null,
       })),
     };
   };

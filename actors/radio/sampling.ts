@@ -22,7 +22,7 @@ import { estimateChannel, FrameCollection, type Measurements, nextWindow } from 
  * Opens the configured radio.
  * @throws SourceError
  */
-export type OpenRadio = (where: string, world: SourceWorld, signal: AbortSignal) => Promise<CsiSource>;
+export type OpenRadio = (source: string, world: SourceWorld, signal: AbortSignal) => Promise<CsiSource>;
 
 /** Tolerance for a timer that fires too early. */
 const timerToleranceMs = 1;
@@ -41,17 +41,19 @@ export const measurementsOf = (estimate: Estimate | null): Measurements =>
 const headerKey = 'sampler.header';
 
 /** Persists a source's header, because the program that writes to a pipe can outlive both this actor and the node. */
-const headerStoreOf = (world: NodeActorWorld, source: string): HeaderStore => ({
+const createHeaderStore = (world: NodeActorWorld, source: string): HeaderStore => ({
   load: () => {
-    const stored = world.store.get(headerKey) as { readonly source: string; readonly header: Uint8Array } | undefined;
-    return stored?.source === source ? stored.header : undefined;
+    const storedHeader = world.store.get(headerKey) as
+      | { readonly source: string; readonly header: Uint8Array }
+      | undefined;
+    return storedHeader?.source === source ? storedHeader.header : undefined;
   },
   save: (header) => void tryStore(world, () => world.store.put(headerKey, { source, header })),
 });
 
 export class Sampling {
   readonly #world: NodeActorWorld;
-  readonly #open: OpenRadio;
+  readonly #openRadio: OpenRadio;
   readonly receiver: RadioReceiver;
   #collection: FrameCollection | undefined;
   /** The last known members, and this node's link peers among them. */
@@ -67,7 +69,7 @@ export class Sampling {
 
   constructor(world: NodeActorWorld, open: OpenRadio) {
     this.#world = world;
-    this.#open = open;
+    this.#openRadio = open;
     this.receiver = new RadioReceiver({
       open: (signal) => this.#openSource(signal),
       isStale: () => this.#needsReopen(),
@@ -80,54 +82,54 @@ export class Sampling {
   async awaitWindow(signal: AbortSignal): Promise<MeasurementWindow> {
     const { clock } = this.#world;
     for (;;) {
-      const next = this.#windowFrom(Math.max(this.#now(), this.#lastWindowStartMs + 1));
-      await delay(clock, Math.max(0, next.startMs - this.#now()), signal);
+      const upcomingWindow = this.#windowFrom(Math.max(this.#now(), this.#lastWindowStartMs + 1));
+      await delay(clock, Math.max(0, upcomingWindow.startMs - this.#now()), signal);
       // The clock may have been corrected during the wait.
-      if (this.#now() < next.startMs - timerToleranceMs || this.#now() >= next.endMs) continue;
-      this.#lastWindowStartMs = next.startMs;
-      return next;
+      if (this.#now() < upcomingWindow.startMs - timerToleranceMs || this.#now() >= upcomingWindow.endMs) continue;
+      this.#lastWindowStartMs = upcomingWindow.startMs;
+      return upcomingWindow;
     }
   }
 
   async capture({ endMs, startMs }: MeasurementWindow, signal: AbortSignal): Promise<Capture> {
     const collection = new FrameCollection(this.#config().sampleCount);
-    const gaps = this.#gapCount();
-    const stop = this.receiver.collect(collection);
+    const gapsBefore = this.#gapCount();
+    const stopCollecting = this.receiver.collect(collection);
     try {
       await delay(this.#world.clock, Math.max(0, endMs - this.#now()), signal);
     } finally {
-      stop();
+      stopCollecting();
     }
     this.#collection = collection;
     const lateMs = this.#now() - endMs;
-    const result = (fault: Capture['fault'], reason: string | null): Capture => ({
+    const toCapture = (fault: Capture['fault'], reason: string | null): Capture => ({
       frames: collection.received,
       fault,
       reason,
     });
     // After such a delay, the frames may belong to another window.
-    if (lateMs > endMs - startMs) return result('overrun', `the window was read ${Math.round(lateMs)} ms too late`);
-    if (this.#gapCount() > gaps) return result('gap', 'samples are missing within the window');
-    if (collection.complete().length === 0) return result('tooFewFrames', this.#describeShortfall(collection));
-    return result(null, null);
+    if (lateMs > endMs - startMs) return toCapture('overrun', `the window was read ${Math.round(lateMs)} ms too late`);
+    if (this.#gapCount() > gapsBefore) return toCapture('gap', 'samples are missing within the window');
+    if (collection.complete().length === 0) return toCapture('tooFewFrames', this.#describeShortfall(collection));
+    return toCapture(null, null);
   }
 
   estimate({ epoch, window }: MeasurementWindow): Estimate {
     const groups = this.#collection?.complete() ?? [];
     const { receiver } = this;
-    const { measured, snrDb, fault, reason } = estimateChannel(groups, { epoch, window }, receiver.chains);
-    receiver.chains = Math.max(receiver.chains, ...Object.values(measured).map(({ receivers }) => receivers));
+    const { measurements, snrDb, fault, reason } = estimateChannel(groups, { epoch, window }, receiver.chains);
+    receiver.chains = Math.max(receiver.chains, ...Object.values(measurements).map(({ receivers }) => receivers));
     const estimate = {
       epoch,
       window,
-      peers: Object.keys(measured).length,
+      peers: Object.keys(measurements).length,
       frames: groups.reduce((sum, { frames }) => sum + frames.length, 0),
       snrDb,
       fault,
       reason,
     };
-    measurementsByEstimate.set(estimate, measured);
-    for (const [mac, { usable, frames }] of Object.entries(measured))
+    measurementsByEstimate.set(estimate, measurements);
+    for (const [mac, { usable, frames }] of Object.entries(measurements))
       this.#historyOf(mac).add(averageAmplitudes(frames.map((values) => ({ usable, values }))));
     return estimate;
   }
@@ -138,9 +140,9 @@ export class Sampling {
   }
 
   #historyOf(mac: string): ChannelHistory {
-    const known = this.#histories.get(mac) ?? new ChannelHistory();
-    this.#histories.set(mac, known);
-    return known;
+    const history = this.#histories.get(mac) ?? new ChannelHistory();
+    this.#histories.set(mac, history);
+    return history;
   }
 
   #now(): number {
@@ -166,7 +168,7 @@ export class Sampling {
   }
 
   #describeShortfall(collection: FrameCollection): string {
-    const bestCount = Math.max(0, ...collection.fullest().map(({ frames }) => frames.length));
+    const bestCount = Math.max(0, ...collection.largestGroups().map(({ frames }) => frames.length));
     const { sampleCount } = this.#config();
     return bestCount === 0 && collection.received === 0
       ? `no frames received from any node; ${sampleCount} are needed`
@@ -181,8 +183,8 @@ export class Sampling {
     // In a thread the fact is plain data, without the methods of `Members`.
     const members = facts.get(membersFact)?.all ?? noMembers;
     if (members !== this.#peerCache.members) {
-      const other = identity.role === 'validator' ? 'device' : 'validator';
-      const peers = new Map(members.filter(({ role }) => role === other).map((peer) => [toHex(peer.mac), peer]));
+      const peerRole = identity.role === 'validator' ? 'device' : 'validator';
+      const peers = new Map(members.filter(({ role }) => role === peerRole).map((peer) => [toHex(peer.mac), peer]));
       this.#peerCache = { members, peers };
     }
     return this.#peerCache.peers;
@@ -196,8 +198,10 @@ export class Sampling {
     // IQ samples contain frames from all nearby stations. Only the plan's pilots come from this cluster.
     if (frame.format === 'iq' && !isOwnPilot(frame)) return undefined;
     const configuredPeer = this.#world.config.hardware?.peer;
-    const [firstMatch] = [...peers].filter(([, { name }]) => name === (configuredPeer ?? name));
-    return configuredPeer !== undefined || peers.size === 1 ? firstMatch?.[0] : undefined;
+    // The frame does not identify its sender, so attribute it to the configured peer, or else to the only one.
+    const macs = [...peers.keys()];
+    if (configuredPeer !== undefined) return macs.find((mac) => peers.get(mac)?.name === configuredPeer);
+    return macs.length === 1 ? macs[0] : undefined;
   }
 
   // ── Device ──
@@ -218,27 +222,27 @@ export class Sampling {
     if (!source.startsWith('sim:')) {
       const { version, pilotPlan } = this.#config();
       this.#planVersion = version;
-      return this.#open(
+      return this.#openRadio(
         source,
         {
           clock: this.#world.clock,
           trainingPattern: pilotPlan.trainingPattern,
-          headers: headerStoreOf(this.#world, source),
+          headers: createHeaderStore(this.#world, source),
         },
         signal,
       );
     }
     const mac = toHex(this.#world.identity.mac);
-    return createSimulatedRadio({ where: source, mac, pilots: (ended) => this.#pilots(ended) });
+    return createSimulatedRadio({ source, mac, pilots: (pilotSignal) => this.#awaitPilots(pilotSignal) });
   }
 
   /** Simulated nodes send the pilots that the plan requires in each window, and none between windows. */
-  async #pilots(signal: AbortSignal): Promise<Pilots> {
+  async #awaitPilots(signal: AbortSignal): Promise<Pilots> {
     const { clock, config } = this.#world;
-    const next = this.#windowFrom(this.#now() + 1);
+    const upcomingWindow = this.#windowFrom(this.#now() + 1);
     const { pilotPlan, sampleCount, measurementWindowMs } = this.#config();
-    const timesMs = pilotTimes(pilotPlan, next.startMs, measurementWindowMs).slice(0, sampleCount);
-    await delay(clock, Math.max(0, (timesMs.at(-1) ?? next.startMs) - this.#now()), signal);
+    const timesMs = pilotTimes(pilotPlan, upcomingWindow.startMs, measurementWindowMs).slice(0, sampleCount);
+    await delay(clock, Math.max(0, (timesMs.at(-1) ?? upcomingWindow.startMs) - this.#now()), signal);
     const peers = Array.from(this.#peers(), ([mac, { role }]) => ({ mac, isDevice: role === 'device' }));
     return { timesMs: timesMs.map((timeMs) => timeMs - config.genesisMs), peers };
   }

@@ -22,7 +22,7 @@ export interface Pilots {
 
 interface SimulatedRadioOptions {
   /** The source address, such as `sim:?seed=7&snr=20`. */
-  readonly where: string;
+  readonly source: string;
   readonly mac: string;
   /** Resolves with the next pilots once they have been sent. */
   readonly pilots: (signal: AbortSignal) => Promise<Pilots>;
@@ -47,11 +47,11 @@ const optionNames = ['seed', 'snr', 'speed'];
 const wavelengthM = 0.125;
 
 /** @throws SourceError naming the option */
-const parseChannelSettings = (where: string): ChannelSettings => {
-  const options = new URLSearchParams(where.replace(/^sim:(\/\/)?\??/, ''));
-  const unknown = [...options.keys()].find((name) => !optionNames.includes(name));
-  if (unknown !== undefined)
-    throw new SourceError('SOURCE_INVALID', `sim: ${unknown}: expected one of ${optionNames.join(', ')}`);
+const parseChannelSettings = (source: string): ChannelSettings => {
+  const options = new URLSearchParams(source.replace(/^sim:(\/\/)?\??/, ''));
+  const unknownOption = [...options.keys()].find((name) => !optionNames.includes(name));
+  if (unknownOption !== undefined)
+    throw new SourceError('SOURCE_INVALID', `sim: ${unknownOption}: expected one of ${optionNames.join(', ')}`);
   return {
     seed: parseNumberOption(options, 'seed', 1),
     snrDb: parseNumberOption(options, 'snr', 20),
@@ -60,21 +60,22 @@ const parseChannelSettings = (where: string): ChannelSettings => {
 };
 
 /** Computes the seed of a link with FNV-1a. It is the same at both ends. */
-const seedOf = (seed: number, device: string, validator: string): number => {
+const linkSeed = (seed: number, device: string, validator: string): number => {
   let hash = 0x811c9dc5;
   for (const character of `${seed} ${device} ${validator}`)
     hash = Math.imul(hash ^ character.charCodeAt(0), 0x01000193) >>> 0;
   return hash;
 };
 
-/** @throws SourceError if `where` has an unknown or malformed option */
-export const createSimulatedRadio = ({ where, mac: ownMac, pilots }: SimulatedRadioOptions): CsiSource => {
-  const { seed, ...channel } = parseChannelSettings(where);
+/** @throws SourceError if `source` has an unknown or malformed option */
+export const createSimulatedRadio = ({ source, mac: ownMac, pilots }: SimulatedRadioOptions): CsiSource => {
+  const { seed, ...channel } = parseChannelSettings(source);
   const counts: CaptureCounts = { bytes: 0, frames: 0, others: 0, damaged: {} };
-  const ends = new Map<string, ChannelEnd>();
+  const channelEnds = new Map<string, ChannelEnd>();
   const channelEndFor = ({ mac, isDevice }: SimulatedPeer): ChannelEnd => {
-    const [device, validator] = isDevice ? [mac, ownMac] : [ownMac, mac];
-    const link = createChannel({ seed: seedOf(seed, device, validator), ...channel });
+    const device = isDevice ? mac : ownMac;
+    const validator = isDevice ? ownMac : mac;
+    const link = createChannel({ seed: linkSeed(seed, device, validator), ...channel });
     return isDevice ? link.validator : link.device;
   };
   return {
@@ -85,10 +86,10 @@ export const createSimulatedRadio = ({ where, mac: ownMac, pilots }: SimulatedRa
         const { timesMs, peers } = await pilots(signal);
         for (const timeMs of timesMs)
           for (const peer of peers) {
-            const end = ends.get(peer.mac) ?? channelEndFor(peer);
-            ends.set(peer.mac, end);
+            const channelEnd = channelEnds.get(peer.mac) ?? channelEndFor(peer);
+            channelEnds.set(peer.mac, channelEnd);
             counts.frames++;
-            yield { ...end.frameAt(timeMs), sender: peer.mac };
+            yield { ...channelEnd.frameAt(timeMs), sender: peer.mac };
           }
       }
     },

@@ -10,7 +10,7 @@ import type { MeasuredWindow } from '../../protocol/radio/history.ts';
 /** Each epoch has several windows, so that it still gets a measurement if one of them fails. */
 const windowsPerEpoch = 5;
 
-interface WindowAnchor {
+interface EpochSchedule {
   readonly genesisMs: number;
   readonly epochDurationMs: number;
 }
@@ -18,15 +18,15 @@ interface WindowAnchor {
 type Plan = Pick<FeatureConfig, 'measurementWindowMs' | 'pilotPlan'>;
 
 /** Returns the time between window starts in ms. It is a whole number of frames, and at least one window long. */
-const spacingOf = ({ measurementWindowMs, pilotPlan }: Plan, { epochDurationMs }: WindowAnchor): number => {
-  const wanted = Math.max(measurementWindowMs, epochDurationMs / windowsPerEpoch);
-  return Math.ceil(wanted / pilotPlan.frameDurationMs) * pilotPlan.frameDurationMs;
+const windowSpacingMs = ({ measurementWindowMs, pilotPlan }: Plan, { epochDurationMs }: EpochSchedule): number => {
+  const minSpacingMs = Math.max(measurementWindowMs, epochDurationMs / windowsPerEpoch);
+  return Math.ceil(minSpacingMs / pilotPlan.frameDurationMs) * pilotPlan.frameDurationMs;
 };
 
 /** Returns the first window that begins at or after `clusterMs` and ends within its epoch. */
-export const nextWindow = (clusterMs: number, plan: Plan, anchor: WindowAnchor): MeasurementWindow => {
-  const { genesisMs, epochDurationMs } = anchor;
-  const spacingMs = spacingOf(plan, anchor);
+export const nextWindow = (clusterMs: number, plan: Plan, schedule: EpochSchedule): MeasurementWindow => {
+  const { genesisMs, epochDurationMs } = schedule;
+  const spacingMs = windowSpacingMs(plan, schedule);
   const epoch = Math.max(0, Math.floor((clusterMs - genesisMs) / epochDurationMs));
   const epochStartMs = genesisMs + epoch * epochDurationMs;
   const window = Math.max(0, Math.ceil((clusterMs - epochStartMs) / spacingMs));
@@ -34,8 +34,8 @@ export const nextWindow = (clusterMs: number, plan: Plan, anchor: WindowAnchor):
   const endMs = startMs + plan.measurementWindowMs;
   const fitsInEpoch = window === 0 || endMs <= epochStartMs + epochDurationMs;
   if (fitsInEpoch) return { epoch, window, startMs, endMs };
-  const nextMs = epochStartMs + epochDurationMs;
-  return { epoch: epoch + 1, window: 0, startMs: nextMs, endMs: nextMs + plan.measurementWindowMs };
+  const nextEpochStartMs = epochStartMs + epochDurationMs;
+  return { epoch: epoch + 1, window: 0, startMs: nextEpochStartMs, endMs: nextEpochStartMs + plan.measurementWindowMs };
 };
 
 // ── Frames ──
@@ -71,18 +71,19 @@ export class FrameCollection {
   }
 
   /** Returns the group with the most frames for each sender. */
-  fullest(): readonly FrameGroup[] {
-    const best = new Map<string, FrameGroup>();
+  largestGroups(): readonly FrameGroup[] {
+    const largestBySender = new Map<string, FrameGroup>();
     for (const group of this.#groups.values()) {
-      const known = best.get(group.sender);
-      if (known === undefined || group.frames.length > known.frames.length) best.set(group.sender, group);
+      const largestGroup = largestBySender.get(group.sender);
+      if (largestGroup === undefined || group.frames.length > largestGroup.frames.length)
+        largestBySender.set(group.sender, group);
     }
-    return [...best.values()];
+    return [...largestBySender.values()];
   }
 
   /** Returns the groups that have as many frames as the plan requires. */
   complete(): readonly FrameGroup[] {
-    return this.fullest().filter(({ frames }) => frames.length === this.#framesMax);
+    return this.largestGroups().filter(({ frames }) => frames.length === this.#framesMax);
   }
 }
 
@@ -99,7 +100,7 @@ const deadChainDb = 30;
 export type Measurements = Readonly<Record<string, MeasuredWindow>>;
 
 interface ChannelEstimate {
-  readonly measured: Measurements;
+  readonly measurements: Measurements;
   /** SNR of the best node, or null if the radio does not report it. */
   readonly snrDb: number | null;
   readonly fault: EstimateFault | null;
@@ -112,33 +113,34 @@ export const estimateChannel = (
   { epoch, window }: Pick<MeasuredWindow, 'epoch' | 'window'>,
   chains: number,
 ): ChannelEstimate => {
-  const antenna = antennaFault(
+  const antennaProblem = antennaFault(
     groups.flatMap(({ frames }) => frames),
     chains,
   );
-  const all = groups.map(({ sender, frames }) => [sender, { epoch, window, ...measureWindow(frames) }] as const);
-  const usableLinks = all.filter(([, { snrDb }]) => snrDb === undefined || snrDb >= snrMinDb);
-  const best = Math.max(...all.map(([, { snrDb }]) => snrDb ?? Number.NEGATIVE_INFINITY));
-  const snrDb = Number.isFinite(best) ? best : null;
-  if (antenna !== undefined) return { measured: {}, snrDb, fault: 'antennaLost', reason: antenna };
-  if (usableLinks.length > 0) return { measured: Object.fromEntries(usableLinks), snrDb, fault: null, reason: null };
+  const allLinks = groups.map(({ sender, frames }) => [sender, { epoch, window, ...measureWindow(frames) }] as const);
+  const usableLinks = allLinks.filter(([, { snrDb }]) => snrDb === undefined || snrDb >= snrMinDb);
+  const bestSnrDb = Math.max(...allLinks.map(([, { snrDb }]) => snrDb ?? Number.NEGATIVE_INFINITY));
+  const snrDb = Number.isFinite(bestSnrDb) ? bestSnrDb : null;
+  if (antennaProblem !== undefined) return { measurements: {}, snrDb, fault: 'antennaLost', reason: antennaProblem };
+  if (usableLinks.length > 0)
+    return { measurements: Object.fromEntries(usableLinks), snrDb, fault: null, reason: null };
   return {
-    measured: {},
+    measurements: {},
     snrDb,
     fault: 'lowSnr',
-    reason: `the best SNR is ${best.toFixed(1)} dB, but at least ${snrMinDb} dB is required`,
+    reason: `the best SNR is ${bestSnrDb.toFixed(1)} dB, but at least ${snrMinDb} dB is required`,
   };
 };
 
-const meanOf = (values: readonly number[]): number | undefined =>
+const mean = (values: readonly number[]): number | undefined =>
   values.length === 0 ? undefined : values.reduce((sum, value) => sum + value, 0) / values.length;
 
 /** Returns the source's own SNR estimate, or else the signal level minus the noise level. */
-const snrOf = ({ snrDb, rssiDbm, noiseDbm }: CsiFrame): number | undefined =>
+const frameSnr = ({ snrDb, rssiDbm, noiseDbm }: CsiFrame): number | undefined =>
   snrDb ?? (rssiDbm === undefined || noiseDbm === undefined ? undefined : rssiDbm - noiseDbm);
 
 export const snrOfFrames = (frames: readonly CsiFrame[]): number | undefined =>
-  meanOf(frames.map(snrOf).filter((snrDb) => snrDb !== undefined));
+  mean(frames.map(frameSnr).filter((snrDb) => snrDb !== undefined));
 
 const chainPowers = (frames: readonly CsiFrame[]): readonly number[] => {
   const powers: number[] = [];
@@ -146,7 +148,7 @@ const chainPowers = (frames: readonly CsiFrame[]): readonly number[] => {
     const length = csi.length / receivers;
     for (let chain = 0; chain < receivers; chain++) {
       let power = 0;
-      for (let at = chain * length; at < (chain + 1) * length; at++) power += (csi[at] ?? 0) ** 2;
+      for (let index = chain * length; index < (chain + 1) * length; index++) power += (csi[index] ?? 0) ** 2;
       powers[chain] = (powers[chain] ?? 0) + power;
     }
   }
@@ -173,8 +175,8 @@ const antennaFault = (frames: readonly CsiFrame[], chains: number): string | und
  */
 const usableToneMask = (frames: readonly Amplitudes[]): Uint8Array =>
   Uint8Array.from(frames[0]?.usable ?? [], (_, tone) => {
-    const times = frames.reduce((sum, { usable }) => sum + (usable[tone] ?? 0), 0);
-    return 2 * times > frames.length ? 1 : 0;
+    const usableFrames = frames.reduce((sum, { usable }) => sum + (usable[tone] ?? 0), 0);
+    return 2 * usableFrames > frames.length ? 1 : 0;
   });
 
 const measureWindow = (frames: readonly CsiFrame[]): Omit<MeasuredWindow, 'epoch' | 'window'> => {

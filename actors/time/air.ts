@@ -36,9 +36,9 @@ const parseDatagram = (
   datagram: Uint8Array,
   atMs: number,
 ): ReceivedBeacon | Refusal | undefined => {
-  const opened = verifyDatagram(world, datagram);
-  if ('refused' in opened) return opened;
-  const { message, member } = opened;
+  const verification = verifyDatagram(world, datagram);
+  if ('refused' in verification) return verification;
+  const { message, member } = verification;
   if (equalBytes(message.clusterHead, world.identity.mac)) return undefined;
   const { epoch = 0, term = 0 } = world.facts.get(clockFact) ?? {};
   const refusal = checkBeacon(world, { message, member }, { record: { epoch, term, seq: 0 } });
@@ -46,10 +46,10 @@ const parseDatagram = (
 };
 
 /** Builds the fact for other actors, or returns undefined before the first beacon. */
-const udpBeaconFactOf = (context: UdpContext, isProved: boolean) => {
-  if (context.last === null) return undefined;
+const buildUdpBeaconFact = (context: UdpContext, isProved: boolean) => {
+  if (context.lastReceived === null) return undefined;
   const { baseMs, spreadMs } = estimateClockOffset(context);
-  const { leader, beacon, atMs } = context.last;
+  const { leader, beacon, atMs } = context.lastReceived;
   return { head: leader, beacon, atMs, isProved, baseMs, spreadMs };
 };
 
@@ -64,29 +64,29 @@ export const air = defineNodeActor({
     },
     receiveDatagrams: (_input, signal, send) => {
       lastBusBeaconMs.set(world, world.clock.elapsed());
-      const refusals = createBurstLog(world.log, world.clock, rejectionLogBurstMs);
+      const rejectionLog = createBurstLog(world.log, world.clock, rejectionLogBurstMs);
       const onDatagram = (datagram: Uint8Array, atMs: number) => {
         const received = parseDatagram(world, datagram, atMs);
         if (received === undefined) return;
         if ('refused' in received) {
           const reason = received.refused;
           world.metrics.count('messages_refused_total', { topic, reason });
-          refusals.warn('message_refused', { topic, reason });
+          rejectionLog.warn('message_refused', { topic, reason });
         } else {
           world.metrics.count('air_beacons_total', { way: 'caught' });
           send({ type: 'beacon.received', received });
         }
       };
-      const stop = world.air?.hear((datagram) => {
+      const unsubscribe = world.air?.hear((datagram) => {
         const atMs = world.clock.elapsed();
         // `soon` attributes any error in `onDatagram` to this actor. A socket callback belongs to no actor.
         if (!isBusHealthy(world)) world.clock.soon(() => onDatagram(datagram, atMs));
       });
-      const end = () => {
-        stop?.();
-        refusals.end();
+      const cleanUp = () => {
+        unsubscribe?.();
+        rejectionLog.end();
       };
-      signal.addEventListener('abort', end, { once: true });
+      signal.addEventListener('abort', cleanUp, { once: true });
     },
   }),
   receives: (world) => ({
@@ -98,6 +98,6 @@ export const air = defineNodeActor({
   }),
   hears: () => [hears(ownBeaconFact, (beacon) => ({ type: 'beacon.sent', beacon }))],
   states: (state) => [
-    state(udpBeaconFact, (snapshot) => udpBeaconFactOf(snapshot.context, snapshot.hasTag('verified'))),
+    state(udpBeaconFact, (snapshot) => buildUdpBeaconFact(snapshot.context, snapshot.hasTag('verified'))),
   ],
 });

@@ -61,16 +61,16 @@ interface Priority {
   readonly rttMs: number;
 }
 
-const comparisons: Record<ElectionFactor, (a: Priority, b: Priority) => number> = {
+const priorityComparators: Record<ElectionFactor, (a: Priority, b: Priority) => number> = {
   id: (a, b) => compareBytes(a.mac, b.mac),
   uptime: (a, b) => a.uptimeS - b.uptimeS,
   latency: (a, b) => b.rttMs - a.rttMs,
 };
 
 /** Compares two validators by the configured factors in order. The MAC is unique and breaks ties. */
-export const hasHigherPriority = (a: Priority, b: Priority, order: readonly ElectionFactor[]): boolean => {
-  for (const factor of [...order, 'id'] as const) {
-    const difference = comparisons[factor](a, b);
+export const hasHigherPriority = (a: Priority, b: Priority, priorityFactors: readonly ElectionFactor[]): boolean => {
+  for (const factor of [...priorityFactors, 'id'] as const) {
+    const difference = priorityComparators[factor](a, b);
     if (difference !== 0) return difference > 0;
   }
   return false;
@@ -84,9 +84,11 @@ const otherValidators = (world: NodeActorWorld): readonly Member[] =>
  * a higher MAC. Otherwise they are all other validators.
  */
 const higherPriorityCandidates = (world: NodeActorWorld, members: Members): string[] => {
-  const byMac = world.config.parameters.electionPriority[0] === 'id';
+  const isMacFirst = world.config.parameters.electionPriority[0] === 'id';
   return members.validators
-    .filter(({ name, mac }) => name !== world.identity.name && (!byMac || compareBytes(mac, world.identity.mac) > 0))
+    .filter(
+      ({ name, mac }) => name !== world.identity.name && (!isMacFirst || compareBytes(mac, world.identity.mac) > 0),
+    )
     .map(({ name }) => name);
 };
 
@@ -108,13 +110,13 @@ const ownPriority = ({ clock, config, facts, identity }: NodeActorWorld): Priori
 
 const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachine> => {
   const { bus, clock, config, identity, log, metrics } = world;
-  const signed = (message: UnsignedMessage) => signMessage(message, identity.cluster, identity.sign);
-  const candidacy = (type: 'election' | 'answer', term: number) => {
+  const sign = (message: UnsignedMessage) => signMessage(message, identity.cluster, identity.sign);
+  const signCandidacy = (type: 'election' | 'answer', term: number) => {
     const { uptimeS, rttMs } = ownPriority(world);
-    return signed({ type, from: identity.mac, term, uptimeS, rttMs });
+    return sign({ type, from: identity.mac, term, uptimeS, rttMs });
   };
   const splitBrainLog = createBurstLog(log, clock, splitBrainQuietMs);
-  let lastSent = { term: 0, atMs: Number.NEGATIVE_INFINITY };
+  let lastAnnouncement = { term: 0, atMs: Number.NEGATIVE_INFINITY };
   return {
     pollValidators: ({ term }) => pollLeaderAndTerms(world, term),
     sendHeartbeats: ({ term }: { readonly term: number }, signal: AbortSignal) => {
@@ -122,18 +124,18 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
       const sendHeartbeat = () => {
         seq += 1;
         const timestampMs = Math.floor(clusterNow(world));
-        bus.say('election.heartbeat', signed({ type: 'heartbeat', from: identity.mac, term, seq, timestampMs }));
+        bus.say('election.heartbeat', sign({ type: 'heartbeat', from: identity.mac, term, seq, timestampMs }));
       };
       every(clock, config.parameters.heartbeatIntervalMs, sendHeartbeat, signal);
     },
     watchTerms: ({ term }, signal, send) => {
-      const sinceMs = clock.elapsed();
+      const leadingSinceMs = clock.elapsed();
       const checkTerms = async () => {
-        const seen = highestTerm(world, await askForTerms(world));
-        if (seen <= term || clock.elapsed() - sinceMs < overtakeDelayMs(world)) return;
+        const highestSeenTerm = highestTerm(world, await askForTerms(world));
+        if (highestSeenTerm <= term || clock.elapsed() - leadingSinceMs < overtakeDelayMs(world)) return;
         // If the leader of that term is alive, its heartbeat arrives first and ends this activity.
         clock.after(2 * config.parameters.heartbeatIntervalMs, () => {
-          if (!signal.aborted) send({ type: 'term.seen', term: seen });
+          if (!signal.aborted) send({ type: 'term.seen', term: highestSeenTerm });
         });
       };
       every(clock, config.parameters.electionTimeoutMs, () => void checkTerms(), signal);
@@ -141,9 +143,9 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
     watchEpoch: ({ term }, signal, send) => {
       let isReported = false;
       const checkEpoch = () => {
-        const lead = measureEpochsAhead(world, term);
-        if (lead === undefined) return;
-        const { epochs, mayStep } = lead;
+        const epochLead = measureEpochsAhead(world, term);
+        if (epochLead === undefined) return;
+        const { epochs, mayStep } = epochLead;
         if (mayStep || !isReported) log.warn(mayStep ? 'epoch_ahead' : 'epoch_too_far_ahead', { epochs, term });
         isReported = true;
         if (mayStep) send({ type: 'epoch.ahead' });
@@ -158,15 +160,16 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
     broadcastCoordinator: ({ term }) => {
       const nowMs = clock.elapsed();
       // Messages from other nodes trigger this broadcast, so it is rate-limited.
-      if (term === lastSent.term && nowMs - lastSent.atMs < config.parameters.heartbeatIntervalMs) return;
-      lastSent = { term, atMs: nowMs };
-      bus.say('election.coordinator', signed({ type: 'coordinator', clusterHead: identity.mac, term }));
+      if (term === lastAnnouncement.term && nowMs - lastAnnouncement.atMs < config.parameters.heartbeatIntervalMs)
+        return;
+      lastAnnouncement = { term, atMs: nowMs };
+      bus.say('election.coordinator', sign({ type: 'coordinator', clusterHead: identity.mac, term }));
     },
     sendCandidacy: ({ term, higherPriorityPeers }: ElectionParams) => {
       log.info('election_started', { term, rivals: higherPriorityPeers.length });
-      for (const peer of higherPriorityPeers) bus.tell(peer, 'election.election', candidacy('election', term));
+      for (const peer of higherPriorityPeers) bus.tell(peer, 'election.election', signCandidacy('election', term));
     },
-    replyToCandidate: ({ name, term }: PeerParams) => bus.tell(name, 'election.answer', candidacy('answer', term)),
+    replyToCandidate: ({ name, term }: PeerParams) => bus.tell(name, 'election.answer', signCandidacy('answer', term)),
     countSplitBrain: ({ name, term }: PeerParams) => {
       metrics.count('split_brain_total');
       splitBrainLog.warn('split_brain', { reason: 'two_heads', rival: name, term });
@@ -200,7 +203,7 @@ const overtakeDelayMs = (world: NodeActorWorld): number => {
 const devicesPolled = 8;
 
 /** Returns the reply, or undefined if the node does not reply or its reply is malformed. */
-const orUndefined = <Reply>(reply: Promise<Reply>): Promise<Reply | undefined> => reply.catch(() => undefined);
+const ignoreFailure = <Reply>(reply: Promise<Reply>): Promise<Reply | undefined> => reply.catch(() => undefined);
 
 /**
  * Asks members for the term of their last accepted beacon. Validators are included, because their clock may have
@@ -208,38 +211,42 @@ const orUndefined = <Reply>(reply: Promise<Reply>): Promise<Reply | undefined> =
  */
 const askForTerms = (world: NodeActorWorld): Promise<readonly ({ readonly term: number } | undefined)[]> => {
   const timeoutMs = world.config.parameters.answerTimeoutMs;
-  const witnesses = [...otherValidators(world).map(({ name }) => name), ...sampleDevices(world)];
-  return Promise.all(witnesses.map((name) => orUndefined(askVerb(world.bus, name, 'epoch.get', {}, { timeoutMs }))));
+  const polledNodes = [...otherValidators(world).map(({ name }) => name), ...sampleDevices(world)];
+  return Promise.all(
+    polledNodes.map((name) => ignoreFailure(askVerb(world.bus, name, 'epoch.get', {}, { timeoutMs }))),
+  );
 };
 
 const highestTerm = (world: NodeActorWorld, replies: readonly ({ readonly term: number } | undefined)[]): number => {
-  const known = knownTerm(world);
+  const ownTerm = knownTerm(world);
   const terms = replies.map((reply) => reply?.term ?? 0).filter((term) => mayClaimAfter(world, term));
-  return Math.max(known, ...terms);
+  return Math.max(ownTerm, ...terms);
 };
 
 /** Returns the names of a few devices, starting at a random position. */
 const sampleDevices = ({ facts, random }: NodeActorWorld): string[] => {
   const devices = facts.get(membersFact)?.devices ?? [];
-  const first = Math.floor(random.fraction() * devices.length);
-  return [...devices.slice(first), ...devices.slice(0, first)].slice(0, devicesPolled).map(({ name }) => name);
+  const startIndex = Math.floor(random.fraction() * devices.length);
+  return [...devices.slice(startIndex), ...devices.slice(0, startIndex)]
+    .slice(0, devicesPolled)
+    .map(({ name }) => name);
 };
 
 /**
  * Asks every other validator which leader it follows, and a few devices which terms they have seen.
- * @param known the highest term known to this validator, whether persisted or not
+ * @param ownTerm the highest term known to this validator, whether persisted or not
  */
-const pollLeaderAndTerms = async (world: NodeActorWorld, known: number): Promise<PollResult> => {
+const pollLeaderAndTerms = async (world: NodeActorWorld, ownTerm: number): Promise<PollResult> => {
   const { bus, config, identity } = world;
   const timeoutMs = config.parameters.answerTimeoutMs;
-  const [replies, seen] = await Promise.all([
+  const [replies, termReplies] = await Promise.all([
     Promise.all(
-      otherValidators(world).map(({ name }) => orUndefined(askVerb(bus, name, 'election.get', {}, { timeoutMs }))),
+      otherValidators(world).map(({ name }) => ignoreFailure(askVerb(bus, name, 'election.get', {}, { timeoutMs }))),
     ),
     askForTerms(world),
   ]);
-  const allReplies = [...replies, ...seen];
-  const term = Math.max(known, highestTerm(world, allReplies));
+  const allReplies = [...replies, ...termReplies];
+  const term = Math.max(ownTerm, highestTerm(world, allReplies));
   // A leader counts as alive only if some validator has received a message from it within two heartbeat intervals. This
   // excludes the heartbeat on which this validator has already timed out. A leader with an older term does not count,
   // because this validator could not follow it.
@@ -251,7 +258,7 @@ const pollLeaderAndTerms = async (world: NodeActorWorld, known: number): Promise
   return {
     isLeaderAlive: replies.some((reply) => reply !== undefined && hasLiveLeader(reply)),
     isColdStart: replies.every((reply) => reply !== undefined && !reply.hadHead),
-    isIsolated: replies.length > 0 && allReplies.every((answer) => answer === undefined),
+    isIsolated: replies.length > 0 && allReplies.every((reply) => reply === undefined),
     term,
   };
 };
@@ -260,60 +267,72 @@ const pollLeaderAndTerms = async (world: NodeActorWorld, known: number): Promise
 
 const electionReceivers = (world: NodeActorWorld): ReceiversOf<typeof electionMachine> => {
   const { config, identity, clock } = world;
-  const order = config.parameters.electionPriority;
+  const priorityFactors = config.parameters.electionPriority;
   /** The last heartbeat from each validator, used to reject replays. */
   const lastHeartbeats = new Map<string, { readonly term: number; readonly seq: number }>();
   const isReplayed = (name: string, term: number, seq: number): boolean => {
-    const last = lastHeartbeats.get(name);
-    return last !== undefined && (term < last.term || (term === last.term && seq <= last.seq));
+    const lastHeartbeat = lastHeartbeats.get(name);
+    return (
+      lastHeartbeat !== undefined &&
+      (term < lastHeartbeat.term || (term === lastHeartbeat.term && seq <= lastHeartbeat.seq))
+    );
   };
 
   const outranksSelf = ({ member, message }: VerifiedMessage<ElectionMessage | ElectionAnswer>) =>
-    hasHigherPriority({ mac: member.mac, uptimeS: message.uptimeS, rttMs: message.rttMs }, ownPriority(world), order);
+    hasHigherPriority(
+      { mac: member.mac, uptimeS: message.uptimeS, rttMs: message.rttMs },
+      ownPriority(world),
+      priorityFactors,
+    );
   const leaderEvent = (name: string, term: number, isAnnouncement: boolean) =>
     ({ type: 'leader.seen', name, term, atMs: clock.elapsed(), isAnnouncement }) as const;
 
-  const openClaim = <T extends ClaimTopic>(message: BusMessage<T>) => {
-    const opened = verifyBusMessage(world, message);
-    if ('refused' in opened) return opened;
-    return checkClaimedTerm(world, opened.member, (opened.message as TermClaim).term) ?? opened;
+  const verifyClaim = <T extends ClaimTopic>(message: BusMessage<T>) => {
+    const verification = verifyBusMessage(world, message);
+    if ('refused' in verification) return verification;
+    return checkClaimedTerm(world, verification.member, (verification.message as TermClaim).term) ?? verification;
   };
 
   return {
     'election.heartbeat': (message, { context }) => {
-      const opened = openClaim(message);
-      if ('refused' in opened) return opened;
-      const { name } = opened.member;
-      const { term, seq } = opened.message;
+      const verification = verifyClaim(message);
+      if ('refused' in verification) return verification;
+      const { name } = verification.member;
+      const { term, seq } = verification.message;
       if (isReplayed(name, term, seq)) return refuse('replayed');
       lastHeartbeats.set(name, { term, seq });
       if (term >= context.term) return leaderEvent(name, term, false);
       return isLeader(context, identity.name) ? { type: 'staleLeader.seen', name, term } : refuse('stale_term');
     },
     'election.coordinator': (message, { context }) => {
-      const opened = openClaim(message);
-      if ('refused' in opened) return opened;
-      const { term } = opened.message;
-      if (term > context.term) return leaderEvent(opened.member.name, term, true);
+      const verification = verifyClaim(message);
+      if ('refused' in verification) return verification;
+      const { term } = verification.message;
+      if (term > context.term) return leaderEvent(verification.member.name, term, true);
       return refuse(term < context.term ? 'stale_term' : 'replayed');
     },
     'election.election': (message, { context }) => {
-      const opened = openClaim(message);
-      if ('refused' in opened) return opened;
-      const { term } = opened.message;
+      const verification = verifyClaim(message);
+      if ('refused' in verification) return verification;
+      const { term } = verification.message;
       // A candidate for an old term has not seen this leader yet. The next heartbeat informs it.
       if (term <= context.term && isLeader(context, identity.name)) return refuse('stale_term');
       if (!mayClaimAfter(world, term)) return refuse('implausible_term');
-      return { type: 'candidacy.received', name: opened.member.name, term, hasHigherPriority: outranksSelf(opened) };
+      return {
+        type: 'candidacy.received',
+        name: verification.member.name,
+        term,
+        hasHigherPriority: outranksSelf(verification),
+      };
     },
     'election.answer': (message, { context }) => {
-      const opened = verifyBusMessage(world, message);
-      if ('refused' in opened) return opened;
-      const { name, role } = opened.member;
-      const { term } = opened.message;
+      const verification = verifyBusMessage(world, message);
+      if ('refused' in verification) return verification;
+      const { name, role } = verification.member;
+      const { term } = verification.message;
       if (role !== 'validator') return refuse('not_a_validator');
       if (term !== nextTerm(context)) return refuse('unasked');
-      if (!outranksSelf(opened)) return refuse('weaker');
+      if (!outranksSelf(verification)) return refuse('weaker');
       return { type: 'candidacy.answered', name, term };
     },
   };

@@ -9,8 +9,8 @@
  * its age. Measurements against a previous leader are discarded.
  *
  * A beacon's epoch must be consistent with its timestamp. Leaders keep the highest epoch they have accepted, so the
- * epoch may be ahead of the timestamp, but by at most `maxLocalEpochs` + 1. Otherwise a single beacon with epoch 2³² −
- * 1 would stop the count permanently.
+ * epoch may be ahead of the timestamp, but by at most `maxLocalEpochs` + 1. Otherwise a single beacon with the highest
+ * possible epoch would stop the count permanently.
  *
  * A new leader steps its clock forward to its epoch. A leader whose clock ran an hour fast leaves epochs that are an
  * hour ahead, and epochs never decrease. Without the step, all beacons of the next leader would be rejected as
@@ -43,7 +43,7 @@ import { signMessage } from '../../protocol/wire.ts';
 import { type AnswersOf, type EffectsOf, hears, type Refusal, refuse } from '../../runtime/core/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { memo } from '../../runtime/world/memory.ts';
-import type { Timer } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import {
   clockFact,
   clusterNow,
@@ -67,31 +67,31 @@ import { checkClaimedTerm, recordTerm } from './terms.ts';
 const recordKey = 'epoch.record';
 const nonceBytes = 16;
 /** Timestamps on the wire are rounded down to whole milliseconds, which loses half a millisecond on average. */
-const halfMs = 0.5;
+const roundingCorrectionMs = 0.5;
 /** Corrupt configurations are logged only once. Logging resumes after this long without one. */
 const corruptionLogBurstMs = 60_000;
 
 /** The record is cached, so that an actor restarted while the disk is full does not resume from an older stored one. */
 const epochRecord = memo('epoch.record', ({ store }: Pick<NodeActorWorld, 'store'>): EpochRecord => {
-  const stored = store.get(recordKey) as Partial<EpochRecord> | undefined;
-  return { epoch: stored?.epoch ?? 0, term: stored?.term ?? 0, seq: stored?.seq ?? 0 };
+  const storedRecord = store.get(recordKey) as Partial<EpochRecord> | undefined;
+  return { epoch: storedRecord?.epoch ?? 0, term: storedRecord?.term ?? 0, seq: storedRecord?.seq ?? 0 };
 });
 
 // ── Effects ─────────────────────────────────────────────────────────────────
 
 const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => {
   const { bus, clock, identity, log, random, store } = world;
-  const anchor = epochAnchorOf(world);
+  const schedule = epochAnchorOf(world);
   const corruptionLog = createBurstLog(log, clock, corruptionLogBurstMs);
   let lastLoggedEpoch = -1;
   return {
-    storeRecord: ({ record: next }) => {
-      epochRecord.set(world, next);
-      tryStore(world, () => store.put(recordKey, next));
-      recordTerm(world, next.term);
-      if (next.epoch === lastLoggedEpoch) return;
-      lastLoggedEpoch = next.epoch;
-      log.info('epoch_began', { epoch: next.epoch, term: next.term });
+    storeRecord: ({ record }) => {
+      epochRecord.set(world, record);
+      tryStore(world, () => store.put(recordKey, record));
+      recordTerm(world, record.term);
+      if (record.epoch === lastLoggedEpoch) return;
+      lastLoggedEpoch = record.epoch;
+      log.info('epoch_began', { epoch: record.epoch, term: record.term });
     },
     storeConfig: ({ config }) => {
       if (config !== null) recordConfig(world, config, epochRecord.of(world).epoch);
@@ -114,21 +114,21 @@ const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => 
       } as const;
       bus.tell(request.from, 'resync.reply', signMessage(reply, identity.cluster, identity.sign));
     },
-    tick: ({ baseMs, epoch: known }, signal, send) => {
-      let timer: Timer | undefined;
+    tick: ({ baseMs, epoch: announcedEpoch }, signal, send) => {
+      const nextEpochTimeout = new Timeout(clock);
       /**
        * Starts an epoch and schedules the next. `scheduledEpoch` is a lower bound, so that a timer that fires slightly
        * early is not set for the same epoch again.
        */
-      const begin = (scheduledEpoch: number) => {
+      const beginEpoch = (scheduledEpoch: number) => {
         const clusterMs = clock.elapsed() + baseMs;
-        const epoch = Math.max(scheduledEpoch, epochAt(clusterMs, anchor));
-        timer = clock.after(Math.max(0, epochStart(epoch + 1, anchor) - clusterMs), () => begin(epoch + 1));
+        const epoch = Math.max(scheduledEpoch, epochAt(clusterMs, schedule));
+        nextEpochTimeout.start(Math.max(0, epochStart(epoch + 1, schedule) - clusterMs), () => beginEpoch(epoch + 1));
         // A clock correction restarts this effect, usually mid-epoch, so announce only new epochs.
-        if (epoch > known) send({ type: 'epoch.began', epoch, atMs: clock.elapsed() });
+        if (epoch > announcedEpoch) send({ type: 'epoch.began', epoch, atMs: clock.elapsed() });
       };
-      signal.addEventListener('abort', () => timer !== undefined && clock.cancel(timer), { once: true });
-      begin(0);
+      signal.addEventListener('abort', () => nextEpochTimeout.cancel(), { once: true });
+      beginEpoch(0);
     },
     requestTime: ({ leader, epoch }, _signal, send) => {
       if (leader === null || leader === identity.name) return;
@@ -152,9 +152,9 @@ const fetchConfig = async (
   if (leader === null || configId === null || leader === identity.name) return undefined;
   try {
     const options = { timeoutMs: config.parameters.answerTimeoutMs, signal };
-    const found = featureConfigFromJson(await askVerb(bus, leader, 'config.get', {}, options));
-    const isValid = isValidConfig(world, found, facts.get(clockFact)?.epoch ?? 0);
-    return isValid && equalBytes(found.configId, configId) ? found : undefined;
+    const fetchedConfig = featureConfigFromJson(await askVerb(bus, leader, 'config.get', {}, options));
+    const isValid = isValidConfig(world, fetchedConfig, facts.get(clockFact)?.epoch ?? 0);
+    return isValid && equalBytes(fetchedConfig.configId, configId) ? fetchedConfig : undefined;
   } catch {
     // There was no reply, or it was malformed. The statechart retries.
     return undefined;
@@ -163,7 +163,7 @@ const fetchConfig = async (
 
 // ── Incoming messages ──
 
-type Context = { readonly context: EpochContext; hasTag(tag: 'synchronized' | 'alone'): boolean };
+type EpochSnapshot = { readonly context: EpochContext; hasTag(tag: 'synchronized' | 'alone'): boolean };
 type SignedBeacon = { readonly message: Beacon; readonly member: Member };
 
 /** Validates a beacon. It does not check freshness, or the feature configuration, which has no effect on the time. */
@@ -173,14 +173,14 @@ export const checkBeacon = (
   { record }: Pick<EpochContext, 'record'>,
 ): Refusal | undefined => {
   const { parameters } = world.config;
-  const anchor = epochAnchorOf(world);
-  const highest = Math.max(record.term, world.facts.get(leaderFact)?.term ?? 0);
+  const schedule = epochAnchorOf(world);
+  const highestTerm = Math.max(record.term, world.facts.get(leaderFact)?.term ?? 0);
   const { term, epoch, timestampMs } = message;
-  const badTerm = checkClaimedTerm(world, member, term, highest);
-  if (badTerm !== undefined) return badTerm;
+  const termRefusal = checkClaimedTerm(world, member, term, highestTerm);
+  if (termRefusal !== undefined) return termRefusal;
   if (message.deltaTMs !== parameters.epochDurationMs) return refuse('wrong_delta_t');
-  if (message.epochStartMs !== epochStart(epoch, anchor)) return refuse('wrong_epoch_start');
-  const epochOfTimestamp = epochAt(timestampMs, anchor);
+  if (message.epochStartMs !== epochStart(epoch, schedule)) return refuse('wrong_epoch_start');
+  const epochOfTimestamp = epochAt(timestampMs, schedule);
   // A leader keeps the highest epoch it has accepted, so its epoch may be ahead of its clock by the length of a
   // holdover.
   return epoch < epochOfTimestamp || epoch > epochOfTimestamp + 1 + parameters.maxLocalEpochs
@@ -200,34 +200,34 @@ const epochReceivers = (world: NodeActorWorld) => {
   const { parameters } = config;
   const isValidator = identity.role === 'validator';
 
-  const onBeacon = (bus: BusMessage<'beacon.beacon'>, snapshot: Context) => {
-    const opened = verifyBusMessage(world, bus);
-    if ('refused' in opened) return opened;
-    const { message, member } = opened;
-    const refusal = checkBeacon(world, opened, snapshot.context);
+  const onBeacon = (busMessage: BusMessage<'beacon.beacon'>, snapshot: EpochSnapshot) => {
+    const verification = verifyBusMessage(world, busMessage);
+    if ('refused' in verification) return verification;
+    const { message, member } = verification;
+    const refusal = checkBeacon(world, verification, snapshot.context);
     if (refusal !== undefined) return refusal;
     if (!isNewer(snapshot.context.record, message.term, message.beaconSeq)) return refuse('replayed');
     if (!snapshot.hasTag('synchronized')) return { type: 'beacon.unconfirmed', leader: member.name } as const;
     const lateMs = clusterNow(world) - message.timestampMs;
     if (Math.abs(lateMs) <= parameters.beaconFreshnessMs)
-      return { type: 'beacon.accepted', ...beaconFields(world, opened) } as const;
+      return { type: 'beacon.accepted', ...beaconFields(world, verification) } as const;
     // A new leader with a different time means that one of the clocks is wrong, so request the time with a nonce.
     if (message.term > snapshot.context.record.term)
       return { type: 'beacon.unconfirmed', leader: member.name } as const;
     return refuse('not_fresh');
   };
 
-  const onReply = (bus: BusMessage<'resync.reply'>, { context }: Context) => {
+  const onReply = (busMessage: BusMessage<'resync.reply'>, { context }: EpochSnapshot) => {
     const arrivedMs = clock.elapsed();
-    const opened = verifyBusMessage(world, bus);
-    if ('refused' in opened) return opened;
+    const verification = verifyBusMessage(world, busMessage);
+    if ('refused' in verification) return verification;
     const { pendingRequest } = context;
     if (pendingRequest === null) return refuse('unasked');
-    const { nonce, receiveTimeMs, beacon } = opened.message;
+    const { nonce, receiveTimeMs, beacon } = verification.message;
     if (!equalBytes(nonce, pendingRequest.nonce)) return refuse('wrong_nonce');
-    // The timeout does not run while the machine is suspended, and a round trip that spans a suspend is meaningless.
+    // The timeout does not run while the host is suspended, and a round trip that spans a suspend is meaningless.
     if (arrivedMs - pendingRequest.sentAtMs > parameters.answerTimeoutMs) return refuse('too_late');
-    if (opened.member.role !== 'validator') return refuse('not_a_validator');
+    if (verification.member.role !== 'validator') return refuse('not_a_validator');
     const signedBeacon = verifySigner(world, beacon);
     if ('refused' in signedBeacon) return signedBeacon;
     const refusal = checkBeacon(world, signedBeacon, context);
@@ -237,13 +237,13 @@ const epochReceivers = (world: NodeActorWorld) => {
     return { type: 'timeReply.received', ...beaconFields(world, signedBeacon), sample } as const;
   };
 
-  const onRequest = (bus: BusMessage<'resync.request'>, snapshot: Context) => {
+  const onRequest = (busMessage: BusMessage<'resync.request'>, snapshot: EpochSnapshot) => {
     if (!isValidator || !snapshot.hasTag('synchronized')) return refuse('not_synchronized');
     const receivedMs = Math.floor(clusterNow(world));
-    const opened = verifyBusMessage(world, bus);
-    if ('refused' in opened) return opened;
-    const { nonce, timestampMs } = opened.message;
-    const from = opened.member.name;
+    const verification = verifyBusMessage(world, busMessage);
+    if ('refused' in verification) return verification;
+    const { nonce, timestampMs } = verification.message;
+    const from = verification.member.name;
     const refusal = checkNonceReplay(world, { topic: 'resync', from, nonce });
     if (refusal !== undefined) return refusal;
     return { type: 'timeRequest.received', from, nonce, timestampMs, receivedMs } as const;
@@ -269,12 +269,16 @@ const onUdpBeacon = (
   if (isSynchronized && Math.abs(lateMs) > world.config.parameters.beaconFreshnessMs) return undefined;
   const signedBeacon = { leader, beacon, isConfigValid: isValidConfig(world, beacon.featureConfig, beacon.epoch) };
   if (!isProved) return { type: 'beacon.accepted', ...signedBeacon } as const;
-  return { type: 'udpBeacon.verified', ...signedBeacon, sample: { baseMs, rttMs: spreadMs + halfMs, atMs } } as const;
+  return {
+    type: 'udpBeacon.verified',
+    ...signedBeacon,
+    sample: { baseMs, rttMs: spreadMs + roundingCorrectionMs, atMs },
+  } as const;
 };
 
 /** Computes a clock sample, assuming that the leader read its clock half a round trip before its reply arrived. */
 const computeClockSample = (sentAtMs: number, arrivedMs: number, receiveTimeMs: number): ClockSample => ({
-  baseMs: receiveTimeMs + halfMs - (sentAtMs + arrivedMs) / 2,
+  baseMs: receiveTimeMs + roundingCorrectionMs - (sentAtMs + arrivedMs) / 2,
   rttMs: arrivedMs - sentAtMs,
   atMs: arrivedMs,
 });
@@ -284,7 +288,7 @@ const computeClockSample = (sentAtMs: number, arrivedMs: number, receiveTimeMs: 
 const microsecondsPerMs = 1000;
 const roundToMicroseconds = (ms: number): number => Math.round(ms * microsecondsPerMs) / microsecondsPerMs;
 
-const epochReply = (world: NodeActorWorld, snapshot: Context): EpochReply => {
+const epochReply = (world: NodeActorWorld, snapshot: EpochSnapshot): EpochReply => {
   const { context } = snapshot;
   const { epoch, term } = context.record;
   return {
@@ -305,21 +309,24 @@ const epochReply = (world: NodeActorWorld, snapshot: Context): EpochReply => {
 
 /** Recovers the cluster time and the feature configuration from this actor's previous incarnation. */
 const previousClock = ({ clock, facts }: NodeActorWorld): Pick<EpochInput, 'baseMs' | 'previous'> => {
-  const last = facts.get(clockFact);
-  if (last === undefined || last.head === null) return { baseMs: clock.now() - clock.elapsed(), previous: null };
-  const holdoverStartEpoch = last.epoch - (facts.get(holdoverEpochsFact) ?? 0);
+  const lastClock = facts.get(clockFact);
+  if (lastClock === undefined || lastClock.head === null)
+    return { baseMs: clock.now() - clock.elapsed(), previous: null };
+  const holdoverStartEpoch = lastClock.epoch - (facts.get(holdoverEpochsFact) ?? 0);
   return {
-    baseMs: last.baseMs,
-    previous: { leader: last.head, holdoverStartEpoch, config: facts.get(configFact) ?? null },
+    baseMs: lastClock.baseMs,
+    previous: { leader: lastClock.head, holdoverStartEpoch, config: facts.get(configFact) ?? null },
   };
 };
 
 /** Chooses the validator to ask for the time in a forced resync: the last leader first, then the others in turn. */
 const validatorToAsk = ({ facts, identity }: NodeActorWorld, attempt: number): string | undefined => {
-  const others = (facts.get(membersFact)?.validators ?? []).map(({ name }) => name).filter((n) => n !== identity.name);
+  const peers = (facts.get(membersFact)?.validators ?? [])
+    .map(({ name }) => name)
+    .filter((name) => name !== identity.name);
   const leader = facts.get(clockFact)?.head;
-  const ordered = [...others.filter((name) => name === leader), ...others.filter((name) => name !== leader)];
-  return ordered[(attempt - 1) % ordered.length];
+  const leaderFirst = [...peers.filter((name) => name === leader), ...peers.filter((name) => name !== leader)];
+  return leaderFirst[(attempt - 1) % leaderFirst.length];
 };
 
 export const epoch = defineNodeActor({

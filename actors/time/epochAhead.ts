@@ -43,9 +43,9 @@ export interface EpochsAhead {
 export const measureEpochsAhead = (world: NodeActorWorld, term: number): EpochsAhead | undefined => {
   const clock = world.facts.get(clockFact);
   if (clock?.synchronized !== true || clock.term !== term) return undefined;
-  const anchor = epochAnchorOf(world);
+  const schedule = epochAnchorOf(world);
   const nowMs = clusterNow(world);
-  const epochs = clock.epoch - epochAt(nowMs, anchor);
+  const epochs = clock.epoch - epochAt(nowMs, schedule);
   if (epochs <= keyRetentionEpochs(world.config.parameters)) return undefined;
-  return { epochs, mayStep: epochStart(clock.epoch, anchor) - nowMs <= stepLimitMs(world, nowMs) };
+  return { epochs, mayStep: epochStart(clock.epoch, schedule) - nowMs <= stepLimitMs(world, nowMs) };
 };

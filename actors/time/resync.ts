@@ -1,6 +1,6 @@
 /**
- * Effects of `machines/resync.ts`. From the facts that `epoch` publishes, it decides when holdover has expired, so that
- * keys must be deleted and the time requested.
+ * Effects of `machines/resync.ts`. It turns the facts of the `epoch` actor into events, and tells other actors
+ * when to delete their keys and request the time.
  */
 import { resyncMachine } from '../../machines/resync.ts';
 import { hears } from '../../runtime/core/define.ts';
@@ -13,7 +13,7 @@ export const resync = defineNodeActor({
   input: ({ config: { parameters } }) => ({
     maxLocalEpochs: parameters.maxLocalEpochs,
     // This leaves time for a reply before the next request.
-    backoffMs: 2 * parameters.answerTimeoutMs,
+    backoffMinMs: 2 * parameters.answerTimeoutMs,
     backoffMaxMs: parameters.epochDurationMs,
   }),
   effects: ({ config, facts, log, metrics }) => ({

@@ -34,16 +34,19 @@ const creditMaxMs = 86_400_000;
  * Returns the current credit, which is the number of rounds by which a peer's term may be ahead. It grows by one round
  * every `answerTimeoutMs`, and every term increase consumes some. A malicious validator therefore cannot exhaust the
  * terms with one huge jump or with many small ones.
- * @param left the credit that remained `sinceMs` ago
+ * @param remainingCredit the credit that remained `sinceMs` ago
  */
-export const roundCredit = (left: number, sinceMs: number, answerTimeoutMs: number): number =>
-  Math.min(initialRoundCredit + creditMaxMs / answerTimeoutMs, left + Math.max(0, sinceMs) / answerTimeoutMs);
+export const roundCredit = (remainingCredit: number, sinceMs: number, answerTimeoutMs: number): number =>
+  Math.min(
+    initialRoundCredit + creditMaxMs / answerTimeoutMs,
+    remainingCredit + Math.max(0, sinceMs) / answerTimeoutMs,
+  );
 
-/** Checks whether elections can have advanced from `known` to `term`. */
-export const isPlausibleTerm = (term: number, known: number, credit: number): boolean =>
-  roundOf(term) <= roundOf(known) + Math.floor(credit);
+/** Checks whether elections can have advanced from `currentTerm` to `term`. */
+export const isPlausibleTerm = (term: number, currentTerm: number, credit: number): boolean =>
+  roundOf(term) <= roundOf(currentTerm) + Math.floor(credit);
 
-type DiskWorld = Pick<NodeActorWorld, 'log' | 'metrics'>;
+type ReportingWorld = Pick<NodeActorWorld, 'log' | 'metrics'>;
 type TermWorld = Pick<NodeActorWorld, 'store' | 'memory' | 'clock' | 'config'>;
 
 const termKey = 'election.term';
@@ -68,22 +71,22 @@ interface TermState {
 }
 
 const termState = memo('election.terms', ({ store, clock, config }: Omit<TermWorld, 'memory'>): TermState => {
-  const stored = store.get(termKey) as Partial<StoredTerm> | undefined;
-  const { term = 0, atMs = config.genesisMs, credit = initialRoundCredit } = stored ?? {};
-  const now = roundCredit(credit, clock.now() - atMs, config.parameters.answerTimeoutMs);
-  return { term, stored: term, credit: now, atMs: clock.elapsed(), isLimitLifted: false };
+  const storedTerm = store.get(termKey) as Partial<StoredTerm> | undefined;
+  const { term = 0, atMs = config.genesisMs, credit = initialRoundCredit } = storedTerm ?? {};
+  const currentCredit = roundCredit(credit, clock.now() - atMs, config.parameters.answerTimeoutMs);
+  return { term, stored: term, credit: currentCredit, atMs: clock.elapsed(), isLimitLifted: false };
 });
 
 /** Returns the credit capped at its maximum, which is the same on all nodes. */
 const cappedCredit = ({ clock, config }: TermWorld, { credit, atMs }: TermState): number =>
   roundCredit(credit, clock.elapsed() - atMs, config.parameters.answerTimeoutMs);
 
-const creditNow = (world: TermWorld, terms: TermState): number => {
+const creditNow = (world: TermWorld, state: TermState): number => {
   const { clock, config } = world;
-  const { credit, atMs, isLimitLifted } = terms;
+  const { credit, atMs, isLimitLifted } = state;
   return isLimitLifted
     ? credit + (clock.elapsed() - atMs) / config.parameters.answerTimeoutMs
-    : cappedCredit(world, terms);
+    : cappedCredit(world, state);
 };
 
 /** Returns the highest term that this node has used or seen, or 0 if there is none. */
@@ -101,15 +104,15 @@ export const checkClaimedTerm = (
 ): Refusal | undefined => {
   if (role !== 'validator') return refuse('not_a_validator');
   if (rankOf(term) !== rank) return refuse('wrong_rank');
-  const terms = termState.of(world);
-  if (isPlausibleTerm(term, terms.term, creditNow(world, terms)))
+  const state = termState.of(world);
+  if (isPlausibleTerm(term, state.term, creditNow(world, state)))
     return term < minTerm ? refuse('stale_term') : undefined;
   // Let the credit grow past its cap from now on. Otherwise a node that missed the last term within the limit would
   // reject every later leader.
-  if (!terms.isLimitLifted)
+  if (!state.isLimitLifted)
     termState.set(world, {
-      ...terms,
-      credit: creditNow(world, terms),
+      ...state,
+      credit: creditNow(world, state),
       atMs: world.clock.elapsed(),
       isLimitLifted: true,
     });
@@ -127,8 +130,8 @@ const reservedRounds = 2;
  * credit for that round too. Otherwise one false report could make it lead in a term that all other nodes reject.
  */
 export const mayClaimAfter = (world: TermWorld, term: number): boolean => {
-  const terms = termState.of(world);
-  return isPlausibleTerm(term, terms.term, Math.max(0, cappedCredit(world, terms) - reservedRounds));
+  const state = termState.of(world);
+  return isPlausibleTerm(term, state.term, Math.max(0, cappedCredit(world, state) - reservedRounds));
 };
 
 /**
@@ -140,17 +143,17 @@ export const claimTerm = (world: TermWorld, term: number): void => {
 };
 
 /** Records a term claimed by another validator, and persists it if possible. An older term is ignored. */
-export const recordTerm = (world: TermWorld & DiskWorld, term: number): void => {
-  const next = advanceToTerm(world, term);
-  termState.set(world, next);
-  if (next.term > next.stored) tryStore(world, () => persistTerm(world, next));
+export const recordTerm = (world: TermWorld & ReportingWorld, term: number): void => {
+  const nextState = advanceToTerm(world, term);
+  termState.set(world, nextState);
+  if (nextState.term > nextState.stored) tryStore(world, () => persistTerm(world, nextState));
 };
 
 const advanceToTerm = (world: TermWorld, term: number): TermState => {
-  const terms = termState.of(world);
-  if (term <= terms.term) return terms;
-  const credit = Math.max(0, creditNow(world, terms) - (roundOf(term) - roundOf(terms.term)));
-  return { ...terms, term, credit, atMs: world.clock.elapsed(), isLimitLifted: false };
+  const state = termState.of(world);
+  if (term <= state.term) return state;
+  const credit = Math.max(0, creditNow(world, state) - (roundOf(term) - roundOf(state.term)));
+  return { ...state, term, credit, atMs: world.clock.elapsed(), isLimitLifted: false };
 };
 
 const persistTerm = (world: TermWorld, { term, credit, atMs }: TermState): void => {

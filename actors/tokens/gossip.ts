@@ -6,7 +6,7 @@ import type { BusMessage } from '../../bus/bus.ts';
 import { type GossipEvent, gossipMachine } from '../../machines/gossip.ts';
 import { fromHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
-import type { Member, Members } from '../../protocol/membership/types.ts';
+import type { Members } from '../../protocol/membership/types.ts';
 import type { Gossip, GossipDigest } from '../../protocol/messages.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { signMessage } from '../../protocol/wire.ts';
@@ -17,7 +17,7 @@ import { clockFact, currentEpoch, membersFact, revocationsStaleFact } from '../f
 import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { fetchTokens, listTokens, takeHasNewTokens } from './issuedTokens.ts';
+import { fetchTokens, listTokens, otherValidators, takeHasNewTokens } from './issuedTokens.ts';
 import { revocations } from './revocations.ts';
 import { encodeRevocationMessages, gossipHeader } from './revoke.ts';
 
@@ -35,7 +35,7 @@ const keepAlivesPerTimeout = 4;
  * expires.
  */
 const silenceFraction = 0.75;
-/** A gap of this many epochs between two epoch starts means that the machine was suspended. */
+/** A gap of this many epochs between two epoch starts means that the host was suspended. */
 const suspendEpochs = 1.5;
 /** Gossip from a different epoch is logged only once. Logging resumes after this long without any. */
 const epochGapLogBurstMs = 60_000;
@@ -44,13 +44,13 @@ const epochGapLogBurstMs = 60_000;
 
 /** Creates a function that returns the signed digest of the known revocations. It signs again only after a change. */
 const createDigestSigner = (world: NodeActorWorld): (() => Uint8Array | undefined) => {
-  let last: { readonly version: number; readonly epoch: number; readonly bytes: Uint8Array } | undefined;
+  let cachedDigest: { readonly version: number; readonly epoch: number; readonly bytes: Uint8Array } | undefined;
   return () => {
     const epoch = currentEpoch(world);
     if (epoch === undefined) return undefined;
     const { known } = revocations.of(world);
     const { version } = known;
-    if (last?.version === version && last.epoch === epoch) return last.bytes;
+    if (cachedDigest?.version === version && cachedDigest.epoch === epoch) return cachedDigest.bytes;
     const digest = {
       ...gossipHeader(world, epoch),
       type: 'gossip_digest',
@@ -58,24 +58,21 @@ const createDigestSigner = (world: NodeActorWorld): (() => Uint8Array | undefine
       setHash: known.hash(epoch),
     } as const;
     const bytes = signMessage(digest, world.identity.cluster, world.identity.sign);
-    last = { version, epoch, bytes };
+    cachedDigest = { version, epoch, bytes };
     return bytes;
   };
 };
 
-const otherValidators = ({ facts, identity }: NodeActorWorld): readonly Member[] =>
-  facts.get(membersFact)?.validators.filter(({ name }) => name !== identity.name) ?? [];
-
 /** Picks `count` items at random. */
-const sample = <T>({ random }: NodeActorWorld, all: readonly T[], count: number): readonly T[] => {
-  if (all.length <= count) return all;
-  const remaining = [...all];
+const pickRandom = <T>({ random }: NodeActorWorld, items: readonly T[], count: number): readonly T[] => {
+  if (items.length <= count) return items;
+  const remaining = [...items];
   return Array.from({ length: count }, () =>
     remaining.splice(Math.floor(random.fraction() * remaining.length), 1),
   ).flat();
 };
 
-const timingOf = ({ epochDurationMs }: Parameters) => ({
+const gossipTimeouts = ({ epochDurationMs }: Parameters) => ({
   peerTimeoutMs: silenceFraction * epochDurationMs,
   confirmationTimeoutMs: epochDurationMs,
 });
@@ -88,15 +85,15 @@ const createRoundFilter = (world: NodeActorWorld): ((tick: number) => boolean) =
   const { parameters } = world.config;
   const keepAliveRounds = Math.max(
     1,
-    Math.round(timingOf(parameters).peerTimeoutMs / keepAlivesPerTimeout / parameters.gossipIntervalMs),
+    Math.round(gossipTimeouts(parameters).peerTimeoutMs / keepAlivesPerTimeout / parameters.gossipIntervalMs),
   );
   let version = -1;
-  let spreadUntil = 0;
+  let spreadUntilTick = 0;
   return (tick) => {
     const { known } = revocations.of(world);
-    if (known.version !== version) spreadUntil = tick + updateRounds;
+    if (known.version !== version) spreadUntilTick = tick + updateRounds;
     version = known.version;
-    return tick < spreadUntil || tick % keepAliveRounds === 0 || world.facts.get(revocationsStaleFact) !== false;
+    return tick < spreadUntilTick || tick % keepAliveRounds === 0 || world.facts.get(revocationsStaleFact) !== false;
   };
 };
 
@@ -105,51 +102,51 @@ type EntriesTopic = 'gossip.entries' | 'gossip.revoked';
 
 const gossipEffects = (world: NodeActorWorld): EffectsOf<typeof gossipMachine> => {
   const { bus, clock, config } = world;
-  const stored = revocations.of(world);
+  const revocationList = revocations.of(world);
   const digest = createDigestSigner(world);
   const sendDigest = (to: string, topic: DigestTopic): void => {
     const bytes = digest();
     if (bytes !== undefined) bus.tell(to, topic, bytes);
   };
   /** Chooses the gossip partners for an ordinary round. */
-  const partners = (others: readonly Member[]): readonly string[] => {
+  const choosePartners = (peers: readonly string[]): readonly string[] => {
     const fanout = config.parameters.gossipFanout;
-    const isLargeCluster = others.length + 1 >= largeClusterValidatorsMin;
-    return sample(world, others, isLargeCluster ? Math.max(fanout, largeClusterFanout) : fanout).map(
-      ({ name }) => name,
-    );
+    const isLargeCluster = peers.length + 1 >= largeClusterValidatorsMin;
+    return pickRandom(world, peers, isLargeCluster ? Math.max(fanout, largeClusterFanout) : fanout);
   };
   // A server whose permissions predate `mat.list` denies it every time, which would fill the log.
   let canList = true;
   return {
     sendDigests: (_input, signal) => {
       const shouldSendInRound = createRoundFilter(world);
-      const round = (tick: number): void => {
+      const runRound = (tick: number): void => {
         const shouldSend = shouldSendInRound(tick);
-        const others = otherValidators(world);
+        const peers = otherValidators(world);
         // Notify every validator of new tokens. On receiving a digest, each one fetches the tokens that this validator
         // has issued.
-        if (takeHasNewTokens(world)) for (const { name } of others) sendDigest(name, 'gossip.digest');
-        else if (shouldSend) for (const name of partners(others)) sendDigest(name, 'gossip.digest');
+        if (takeHasNewTokens(world)) for (const name of peers) sendDigest(name, 'gossip.digest');
+        else if (shouldSend) for (const name of choosePartners(peers)) sendDigest(name, 'gossip.digest');
       };
-      round(0);
-      every(clock, config.parameters.gossipIntervalMs, round, signal);
+      runRound(0);
+      every(clock, config.parameters.gossipIntervalMs, runRound, signal);
     },
     sendDigestReply: ({ to }) => {
       sendDigest(to, 'gossip.known');
-      if (canList) void fetchTokens(world, [to]).then((allowed) => (canList &&= allowed));
+      if (canList) void fetchTokens(world, [to]).then((isAllowed) => (canList &&= isAllowed));
     },
     sendRevocations: ({ to, epoch }) => {
-      const entries = stored.known.entries(epoch).map(([matId, of]) => ({ matId: fromHex(matId), epoch: of }));
+      const entries = revocationList.known
+        .entries(epoch)
+        .map(([matId, tokenEpoch]) => ({ matId: fromHex(matId), epoch: tokenEpoch }));
       for (const bytes of encodeRevocationMessages(world, entries, currentEpoch(world) ?? epoch))
         bus.tell(to, 'gossip.entries', bytes);
     },
     mergeRevocations: ({ revocations }) => {
       const epoch = currentEpoch(world);
-      if (epoch === undefined || stored.merge(revocations, epoch).length === 0) return;
-      tryStore(world, () => stored.save());
+      if (epoch === undefined || revocationList.merge(revocations, epoch).length === 0) return;
+      tryStore(world, () => revocationList.save());
     },
-    pruneRevocations: ({ epoch }) => void tryStore(world, () => stored.prune(epoch)),
+    pruneRevocations: ({ epoch }) => void tryStore(world, () => revocationList.prune(epoch)),
   };
 };
 
@@ -162,25 +159,29 @@ const payloadEquals = (payload: unknown, bytes: Uint8Array): boolean =>
 
 /** Verifies gossip from validators. A repeated digest is not verified again. */
 const createGossipVerifier = (world: NodeActorWorld) => {
-  const last = new Map<
+  const lastDigests = new Map<
     string,
-    { readonly opened: VerifiedMessage<GossipDigest>; readonly by: Members | null | undefined }
+    { readonly verification: VerifiedMessage<GossipDigest>; readonly members: Members | null | undefined }
   >();
-  const requireValidator = <M extends Gossip | GossipDigest>(opened: VerifiedGossip<M>): VerifiedGossip<M> => {
-    if ('refused' in opened) return opened;
+  const requireValidator = <M extends Gossip | GossipDigest>(verification: VerifiedGossip<M>): VerifiedGossip<M> => {
+    if ('refused' in verification) return verification;
     if (currentEpoch(world) === undefined) return refuse('not_synchronized');
-    return opened.member.role === 'validator' ? opened : refuse('not_a_validator');
+    return verification.member.role === 'validator' ? verification : refuse('not_a_validator');
   };
   return {
     entries: (bus: BusMessage<EntriesTopic>): VerifiedGossip<Gossip> => requireValidator(verifyBusMessage(world, bus)),
     digest: (bus: BusMessage<DigestTopic>): VerifiedGossip<GossipDigest> => {
-      const known = last.get(bus.from);
-      const by = world.facts.get(membersFact);
-      if (known !== undefined && known.by === by && payloadEquals(bus.payload, known.opened.message.bytes))
-        return requireValidator(known.opened);
-      const opened = requireValidator(verifyBusMessage(world, bus));
-      if (!('refused' in opened)) last.set(bus.from, { opened, by });
-      return opened;
+      const lastDigest = lastDigests.get(bus.from);
+      const members = world.facts.get(membersFact);
+      if (
+        lastDigest !== undefined &&
+        lastDigest.members === members &&
+        payloadEquals(bus.payload, lastDigest.verification.message.bytes)
+      )
+        return requireValidator(lastDigest.verification);
+      const verification = requireValidator(verifyBusMessage(world, bus));
+      if (!('refused' in verification)) lastDigests.set(bus.from, { verification, members });
+      return verification;
     },
   };
 };
@@ -188,34 +189,34 @@ const createGossipVerifier = (world: NodeActorWorld) => {
 /** Logs a validator that is in a different epoch, once rather than in every round. */
 const warnOfEpochGap = (
   world: NodeActorWorld,
-  bursts: BurstLog,
+  epochGapLog: BurstLog,
   { message, member }: VerifiedMessage<Gossip | GossipDigest>,
 ): void => {
-  const own = currentEpoch(world) ?? 0;
-  if (Math.abs(message.epoch - own) <= world.config.parameters.epochTolerance) return;
-  bursts.warn('epoch_gap', { reason: member.name, epoch: message.epoch, own });
+  const ownEpoch = currentEpoch(world) ?? 0;
+  if (Math.abs(message.epoch - ownEpoch) <= world.config.parameters.epochTolerance) return;
+  epochGapLog.warn('epoch_gap', { reason: member.name, epoch: message.epoch, own: ownEpoch });
 };
 
 const gossipReceivers = (world: NodeActorWorld) => {
-  const open = createGossipVerifier(world);
-  const bursts = createBurstLog(world.log, world.clock, epochGapLogBurstMs);
-  const compare = (type: 'digest.received' | 'digestReply.received') => (bus: BusMessage<DigestTopic>) => {
-    const opened = open.digest(bus);
-    if ('refused' in opened) return opened;
-    warnOfEpochGap(world, bursts, opened);
-    const { epoch, setHash } = opened.message;
+  const verifier = createGossipVerifier(world);
+  const epochGapLog = createBurstLog(world.log, world.clock, epochGapLogBurstMs);
+  const digestReceiver = (type: 'digest.received' | 'digestReply.received') => (bus: BusMessage<DigestTopic>) => {
+    const verification = verifier.digest(bus);
+    if ('refused' in verification) return verification;
+    warnOfEpochGap(world, epochGapLog, verification);
+    const { epoch, setHash } = verification.message;
     const isMatch = equalBytes(revocations.of(world).known.hash(epoch), setHash);
-    return { type, from: opened.member.name, epoch, isMatch } satisfies GossipEvent;
+    return { type, from: verification.member.name, epoch, isMatch } satisfies GossipEvent;
   };
   const onEntries = (bus: BusMessage<EntriesTopic>) => {
-    const opened = open.entries(bus);
-    if ('refused' in opened) return opened;
-    warnOfEpochGap(world, bursts, opened);
-    return { type: 'revocations.received', revocations: opened.message.revocations } as const;
+    const verification = verifier.entries(bus);
+    if ('refused' in verification) return verification;
+    warnOfEpochGap(world, epochGapLog, verification);
+    return { type: 'revocations.received', revocations: verification.message.revocations } as const;
   };
   return {
-    'gossip.digest': compare('digest.received'),
-    'gossip.known': compare('digestReply.received'),
+    'gossip.digest': digestReceiver('digest.received'),
+    'gossip.known': digestReceiver('digestReply.received'),
     'gossip.entries': onEntries,
     'gossip.revoked': onEntries,
   };
@@ -226,21 +227,21 @@ const gossipReceivers = (world: NodeActorWorld) => {
 export const gossip = defineNodeActor({
   name: 'gossip',
   machine: gossipMachine,
-  input: ({ config }) => timingOf(config.parameters),
+  input: ({ config }) => gossipTimeouts(config.parameters),
   effects: gossipEffects,
   receives: gossipReceivers,
   hears: ({ clock, config, identity }) => {
     let epoch = -1;
-    let beganMs = clock.elapsed();
+    let epochBeganMs = clock.elapsed();
     return [
       hears(membersFact, (members) =>
         members?.validators.every(({ name }) => name === identity.name) ? { type: 'peers.none' } : undefined,
       ),
-      hears(clockFact, (now) => {
-        if (now.epoch === epoch || now.head === null) return undefined;
-        epoch = now.epoch;
-        const sinceMs = clock.elapsed() - beganMs;
-        beganMs += sinceMs;
+      hears(clockFact, (clusterClock) => {
+        if (clusterClock.epoch === epoch || clusterClock.head === null) return undefined;
+        epoch = clusterClock.epoch;
+        const sinceMs = clock.elapsed() - epochBeganMs;
+        epochBeganMs += sinceMs;
         return {
           type: 'epoch.began',
           epoch,

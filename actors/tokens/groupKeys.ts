@@ -5,7 +5,7 @@ import { currentEpoch, membersFact } from '../facts.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
 
-const groupKeysKey = 'mat.groupKeys';
+const storeKey = 'mat.groupKeys';
 
 type GroupKey = {
   readonly key: Uint8Array;
@@ -13,16 +13,18 @@ type GroupKey = {
   readonly threshold: number;
 };
 type StoredGroupKeys = {
+  /** The current key. */
   readonly present: GroupKey;
+  /** The previous key, while its tokens are still accepted. */
   readonly before: (GroupKey & { readonly untilEpoch: number }) | null;
 };
 
 type TokenKeyWorld = Pick<NodeActorWorld, 'facts' | 'identity' | 'store' | 'memory'>;
 
-const groupKeysCache = memo(groupKeysKey, (): StoredGroupKeys | undefined => undefined);
+const groupKeysCache = memo(storeKey, (): StoredGroupKeys | undefined => undefined);
 
-const storedKeys = (world: TokenKeyWorld): StoredGroupKeys | undefined =>
-  groupKeysCache.of(world) ?? (world.store.get(groupKeysKey) as StoredGroupKeys | undefined);
+const loadGroupKeys = (world: TokenKeyWorld): StoredGroupKeys | undefined =>
+  groupKeysCache.of(world) ?? (world.store.get(storeKey) as StoredGroupKeys | undefined);
 
 const currentKey = ({ facts, identity }: TokenKeyWorld): GroupKey | undefined => {
   const key = facts.get(membersFact)?.groupKey;
@@ -36,23 +38,26 @@ const currentKey = ({ facts, identity }: TokenKeyWorld): GroupKey | undefined =>
  */
 export const askPeersUntilEpoch = memo('mat.newUntil', () => -1);
 
-const sameKey = (a: GroupKey, b: GroupKey): boolean => equalBytes(a.key, b.key);
+const isSameKey = (a: GroupKey, b: GroupKey): boolean => equalBytes(a.key, b.key);
 
 /** Adopts a new group key from the membership, and drops the previous one after its overlap period. */
 export const updateGroupKeys = (world: NodeActorWorld): void => {
   const epoch = currentEpoch(world);
-  const current = currentKey(world);
-  if (epoch === undefined || current === undefined) return;
-  const previous = storedKeys(world);
-  if (previous === undefined) askPeersUntilEpoch.set(world, epoch + groupKeyOverlapEpochs(world.config.parameters));
-  const isNew = previous !== undefined && !sameKey(previous.present, current);
-  const before = isNew
-    ? { ...previous.present, untilEpoch: epoch + groupKeyOverlapEpochs(world.config.parameters) }
-    : (previous?.before ?? null);
-  const next = { present: current, before: before !== null && before.untilEpoch >= epoch ? before : null };
-  groupKeysCache.set(world, next);
-  const isStored = previous !== undefined && !isNew && previous.before === next.before;
-  if (!isStored) tryStore(world, () => world.store.put(groupKeysKey, next));
+  const activeKey = currentKey(world);
+  if (epoch === undefined || activeKey === undefined) return;
+  const storedRecord = loadGroupKeys(world);
+  if (storedRecord === undefined) askPeersUntilEpoch.set(world, epoch + groupKeyOverlapEpochs(world.config.parameters));
+  const isNew = storedRecord !== undefined && !isSameKey(storedRecord.present, activeKey);
+  const retiringKey = isNew
+    ? { ...storedRecord.present, untilEpoch: epoch + groupKeyOverlapEpochs(world.config.parameters) }
+    : (storedRecord?.before ?? null);
+  const nextRecord = {
+    present: activeKey,
+    before: retiringKey !== null && retiringKey.untilEpoch >= epoch ? retiringKey : null,
+  };
+  groupKeysCache.set(world, nextRecord);
+  const isStored = storedRecord !== undefined && !isNew && storedRecord.before === nextRecord.before;
+  if (!isStored) tryStore(world, () => world.store.put(storeKey, nextRecord));
 };
 
 /**
@@ -62,10 +67,10 @@ export const updateGroupKeys = (world: NodeActorWorld): void => {
 export const acceptedGroupKeys = (
   world: TokenKeyWorld,
 ): { readonly keys: readonly Uint8Array[]; readonly threshold: number } => {
-  const { present: current, before } = groupKeysCache.of(world) ?? {
+  const { present: activeKey, before: retiringKey } = groupKeysCache.of(world) ?? {
     present: currentKey(world),
-    before: storedKeys(world)?.before,
+    before: loadGroupKeys(world)?.before,
   };
-  const all = [current, before].filter((one) => one !== undefined && one !== null);
-  return { keys: all.map(({ key }) => key), threshold: Math.min(...all.map(({ threshold }) => threshold)) };
+  const groupKeys = [activeKey, retiringKey].filter((groupKey) => groupKey !== undefined && groupKey !== null);
+  return { keys: groupKeys.map(({ key }) => key), threshold: Math.min(...groupKeys.map(({ threshold }) => threshold)) };
 };

@@ -3,7 +3,7 @@
  * adds this validator's tokens, and each validator polls the others for theirs. Operators list and revoke them.
  *
  * Validators fetch the tokens without their signatures. If each pushed its full tokens to the others, every validator
- * would hold credentials that admit a device. Polling also needs no new radio message, and an older validator simply
+ * would hold credentials that admit a device. Polling also needs no new radio message, and version 0.1 simply
  * replies that it does not know the method. Trade-off: the others learn of a token up to `gossipIntervalMs` late, and
  * the record is lost if the issuer dies before that. `mat list` therefore polls all validators first, and revocation
  * does not rely on this index alone (`revoke.ts`).
@@ -30,7 +30,7 @@ const repliesMax = tokensMax / tokensPerReplyMax;
 interface TokenEntry {
   readonly token: IssuedToken;
   /** A sequence number, so that other validators can ask for new entries only. */
-  readonly number: number;
+  readonly sequence: number;
 }
 
 /** The epoch and time against which tokens are validated. */
@@ -52,33 +52,33 @@ const isRetained = (token: IssuedToken, now: TokenTime): boolean =>
 
 class IssuedTokens {
   readonly #entries = new Map<string, TokenEntry>();
-  #last: number;
+  #lastSequence: number;
   /** The sequence number up to which each validator's tokens have been fetched. */
-  readonly readUpTo = new Map<string, number>();
+  readonly peerCursors = new Map<string, number>();
   /** The validators whose latest reply came from a version after 0.5. */
-  readonly upgraded = new Set<string>();
+  readonly upgradedPeers = new Set<string>();
   /** Whether this validator has issued tokens that it has not announced yet. */
   hasNewTokens = false;
 
-  /** @param first a sequence number above those of any earlier process, so that peers do not miss new entries */
-  constructor(first: number) {
-    this.#last = first;
+  /** @param firstSequence a sequence number above those of any earlier process, so that peers do not miss new entries */
+  constructor(firstSequence: number) {
+    this.#lastSequence = firstSequence;
   }
 
   /** The sequence number of the latest entry. */
   get last(): number {
-    return this.#last;
+    return this.#lastSequence;
   }
 
   /** Adds a token, or fills in the device of a known token. */
   add(token: IssuedToken, now: TokenTime): void {
-    const known = this.#entries.get(token.matId)?.token;
-    if (known !== undefined && (known.device !== undefined || token.device === undefined)) return;
-    if (!isRetained(token, now) || (known === undefined && this.#entries.size >= tokensMax)) return;
-    this.#last += 1;
+    const existingToken = this.#entries.get(token.matId)?.token;
+    if (existingToken !== undefined && (existingToken.device !== undefined || token.device === undefined)) return;
+    if (!isRetained(token, now) || (existingToken === undefined && this.#entries.size >= tokensMax)) return;
+    this.#lastSequence += 1;
     // Delete first, because a Map keeps the original position of an existing key.
     this.#entries.delete(token.matId);
-    this.#entries.set(token.matId, { token, number: this.#last });
+    this.#entries.set(token.matId, { token, sequence: this.#lastSequence });
   }
 
   /** Returns the valid tokens, oldest entry first. */
@@ -109,7 +109,8 @@ const currentTokenTime = (world: TokenWorld): TokenTime => {
  * Returns the name of a device, or its MAC if it is not a member.
  * @param mac in hex
  */
-export const nameOf = ({ facts }: TokenWorld, mac: string): string => facts.get(membersFact)?.byMac(mac)?.name ?? mac;
+export const deviceName = ({ facts }: TokenWorld, mac: string): string =>
+  facts.get(membersFact)?.byMac(mac)?.name ?? mac;
 
 /** Records a token that this validator has just issued, and returns it with its device if that is known. */
 export const recordIssued = (world: TokenWorld, token: IssuedToken): IssuedToken => {
@@ -119,16 +120,16 @@ export const recordIssued = (world: TokenWorld, token: IssuedToken): IssuedToken
 
 /** Checks whether this validator has issued tokens since the last call. */
 export const takeHasNewTokens = (world: TokenWorld): boolean => {
-  const issued = issuedTokens.of(world);
-  const { hasNewTokens: hadNewTokens } = issued;
-  issued.hasNewTokens = false;
+  const tokenIndex = issuedTokens.of(world);
+  const { hasNewTokens: hadNewTokens } = tokenIndex;
+  tokenIndex.hasNewTokens = false;
   return hadNewTokens;
 };
 
 /** Records a token from any validator, and returns it with its device if that is known. */
 export const recordToken = (world: TokenWorld, token: IssuedToken): IssuedToken => {
   const mac = keyring.of(world).find(token.epoch, token.devicePseudonym)?.deviceMac;
-  const device = token.device ?? (mac && nameOf(world, toHex(mac)));
+  const device = token.device ?? (mac && deviceName(world, toHex(mac)));
   const tokenWithDevice = device === undefined ? token : { ...token, device };
   issuedTokens.of(world).add(tokenWithDevice, currentTokenTime(world));
   return tokenWithDevice;
@@ -157,14 +158,20 @@ export const fetchTokens = async (world: NodeActorWorld, validators: readonly st
 
 /** Fetches a validator's new tokens, and returns the pseudonyms in its reply. */
 const fetchFrom = async (world: NodeActorWorld, name: string, pseudonymsOf?: string) => {
-  const { readUpTo, upgraded } = issuedTokens.of(world);
+  const { peerCursors, upgradedPeers } = issuedTokens.of(world);
   const options = { timeoutMs: peerTimeoutMs(world) };
   for (let replies = 1; ; replies++) {
-    const reply = await askVerb(world.bus, name, 'mat.list', { after: readUpTo.get(name) ?? 0, pseudonymsOf }, options);
+    const reply = await askVerb(
+      world.bus,
+      name,
+      'mat.list',
+      { after: peerCursors.get(name) ?? 0, pseudonymsOf },
+      options,
+    );
     for (const { revoked: _, ...token } of reply.tokens) recordToken(world, token);
-    readUpTo.set(name, reply.last);
-    if (reply.pseudonyms === undefined) upgraded.delete(name);
-    else upgraded.add(name);
+    peerCursors.set(name, reply.last);
+    if (reply.pseudonyms === undefined) upgradedPeers.delete(name);
+    else upgradedPeers.add(name);
     if (!reply.more || replies === repliesMax) return reply.pseudonyms;
   }
 };
@@ -176,15 +183,16 @@ export const pollValidators = async (world: NodeActorWorld, deviceMac?: string) 
   const replies = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
   return {
     pseudonyms: replies.flatMap((pseudonyms) => pseudonyms ?? []),
-    unreachable: names.filter((_, at) => outcomes[at]?.status === 'rejected'),
+    unreachable: names.filter((_, index) => outcomes[index]?.status === 'rejected'),
     /** Whether any validator may run version 0.5 or earlier. */
-    hasOlderValidator: names.some((name) => !issuedTokens.of(world).upgraded.has(name)),
+    hasOlderValidator: names.some((name) => !issuedTokens.of(world).upgradedPeers.has(name)),
   };
 };
 
 /**
- * Checks whether a validator's index may be younger than a token. Its sequence numbers start at its system time, and it
- * resets a cursor that they have not reached.
+ * Checks whether a validator may have restarted within the lifetime of a token. Its sequence numbers start at the time
+ * when its index was created, and it resets a cursor that they have not reached. A cursor equal to the time one token
+ * lifetime ago is therefore accepted only if the index is more recent.
  */
 export const hasRecentIndex = async (world: NodeActorWorld, name: string): Promise<boolean> => {
   const after = Math.floor(world.clock.now()) - world.config.parameters.matTtlMs;
@@ -201,19 +209,19 @@ export const listTokens = async (
   { after = 0, fresh = false, pseudonymsOf }: VerbRequest<'mat.list'>,
 ): Promise<VerbReply<'mat.list'>> => {
   const unreachable = fresh ? (await pollValidators(world)).unreachable : [];
-  const issued = issuedTokens.of(world);
+  const tokenIndex = issuedTokens.of(world);
   // If the cursor is beyond the last entry, it came from an earlier process whose clock was ahead, so start from the
   // beginning.
-  const from = after > issued.last ? 0 : after;
-  const found = issued.valid(currentTokenTime(world)).filter(({ number }) => number > from);
-  const listed = found.slice(0, tokensPerReplyMax);
+  const cursor = after > tokenIndex.last ? 0 : after;
+  const newEntries = tokenIndex.valid(currentTokenTime(world)).filter(({ sequence }) => sequence > cursor);
+  const page = newEntries.slice(0, tokensPerReplyMax);
   const { known } = revocations.of(world);
   const isRevoked = ({ devicePseudonym, issuedAtMs, matId }: IssuedToken): boolean =>
     known.covers({ devicePseudonym: fromHex(devicePseudonym), issuedAtMs, matId: fromHex(matId) });
   return {
-    tokens: listed.map(({ token }) => ({ ...token, revoked: isRevoked(token) })),
-    last: listed.at(-1)?.number ?? from,
-    more: found.length > listed.length,
+    tokens: page.map(({ token }) => ({ ...token, revoked: isRevoked(token) })),
+    last: page.at(-1)?.number ?? cursor,
+    more: newEntries.length > page.length,
     pseudonyms: pseudonymsOf === undefined ? [] : [...keyring.of(world).pseudonymsOf(pseudonymsOf)],
     ...(unreachable.length > 0 && { unreachable }),
   };

@@ -47,8 +47,9 @@ export const macOfDevice = ({ facts }: NodeActorWorld, device: string): string |
  */
 export const pseudonymOfDevice = (world: NodeActorWorld, device: string, epoch: number): string => {
   const mac = macOfDevice(world, device);
-  const ring = keyring.of(world);
-  const keys = mac === undefined ? undefined : (ring.derivedFor(epoch, mac) ?? ring.receivedFor(epoch, mac));
+  const nodeKeyring = keyring.of(world);
+  const keys =
+    mac === undefined ? undefined : (nodeKeyring.derivedFor(epoch, mac) ?? nodeKeyring.receivedFor(epoch, mac));
   if (keys !== undefined) return toHex(keys.pseudonym);
   const message = `${device} has no keys for epoch ${epoch}, so it has no pseudonym; check that it is running and synchronized`;
   throw new IsochronError('KEYS_NOT_FOUND', 404, message, { details: { epoch, device } });
@@ -59,8 +60,8 @@ export const checkProof = async (world: NodeActorWorld, claim: KeyClaim): Promis
   const { epoch, devicePseudonym, proof } = claim;
   const material = keyring.of(world).find(epoch, devicePseudonym) ?? (await fetchKeysFromPeers(world, claim));
   if (material === undefined) throw new UnknownPseudonymError(epoch);
-  const expected = matProof(material.featureKey, epoch, material.pseudonym);
-  if (!equalBytes(expected, fromHex(proof)))
+  const expectedProof = matProof(material.featureKey, epoch, material.pseudonym);
+  if (!equalBytes(expectedProof, fromHex(proof)))
     throw new IsochronError('BAD_PROOF', 403, "the proof does not match this pseudonym's keys");
   assertChannelAllowed(world, material);
 };
@@ -79,17 +80,17 @@ export const fetchKeysFromPeers = async (
 ): Promise<KeyMaterial | undefined> => {
   const { bus, facts, identity } = world;
   const { deviceMac, devicePseudonym, epoch } = claim;
-  const others =
+  const peers =
     facts.get(membersFact)?.validators.filter(({ name }) => name !== identity.name && shouldAsk(name)) ?? [];
-  const requests = others.map(async ({ name }) => {
+  const requests = peers.map(async ({ name }) => {
     const request = { deviceMac, epoch, pseudonym: devicePseudonym, own: true } as const;
     const reply = await askVerb(bus, name, 'keys.get', request, { timeoutMs: peerTimeoutMs(world) });
     return decryptKeyReply(world, { epoch: epoch ?? reply.epoch, devicePseudonym }, reply);
   });
   // One reply is enough. Validators that lack the keys or do not reply are ignored.
-  const found = await Promise.any(requests).catch(() => undefined);
-  if (found !== undefined) keyring.of(world).put(found);
-  return found;
+  const fetchedKeys = await Promise.any(requests).catch(() => undefined);
+  if (fetchedKeys !== undefined) keyring.of(world).put(fetchedKeys);
+  return fetchedKeys;
 };
 
 /**

@@ -30,7 +30,7 @@ import type { SignerResult } from './signer.ts';
 import { runSignerTask, settleSignerTask } from './signerTasks.ts';
 import {
   collectCommitments,
-  commitmentOf,
+  commitmentFromJson,
   commitmentToJson,
   matReply,
   NoShareError,
@@ -38,9 +38,9 @@ import {
   pendingTokens,
   runSigningRound,
   SigningRoundError,
-  signedBytesOf,
   type TokenCaller,
   type TokenRequest,
+  tokenSignedBytes,
   UnsignableError,
   validateSignRequest,
 } from './signing.ts';
@@ -147,12 +147,12 @@ const createSignatureShare = async (
   const claim = { epoch: mat.epoch, devicePseudonym: toHex(mat.devicePseudonym), deviceMac };
   if (proof === undefined) world.log.info('grant_signed', { from, matId: toHex(mat.matId) });
   else await checkProof(world, { ...claim, proof });
-  const part = (await runSignerTask(world, {
+  const signatureShare = (await runSignerTask(world, {
     type: 'sign',
-    commitments: request.commitments.map(commitmentOf),
-    message: signedBytesOf(mat, world.identity.cluster),
+    commitments: request.commitments.map(commitmentFromJson),
+    message: tokenSignedBytes(mat, world.identity.cluster),
   })) as SignatureShare;
-  return { part: toHex(part.part) };
+  return { part: toHex(signatureShare.part) };
 };
 
 // ── Definition ───────────────────────────────────────────────────────────────
@@ -189,18 +189,18 @@ export const mat = defineNodeActor({
     };
   },
   hears: () => {
-    let seen = '';
+    let lastClockKey = '';
     return [
       hears(clockFact, ({ epoch, head }) => {
-        const now = `${epoch} ${head === null}`;
-        if (now === seen) return undefined;
-        seen = now;
+        const clockKey = `${epoch} ${head === null}`;
+        if (clockKey === lastClockKey) return undefined;
+        lastClockKey = clockKey;
         return { type: 'epoch.began', epoch };
       }),
     ];
   },
   answers: (world): AnswersOf<typeof matMachine> => {
-    const refusals = createBurstLog(world.log, world.clock, rejectionLogBurstMs);
+    const rejectionLog = createBurstLog(world.log, world.clock, rejectionLogBurstMs);
     return {
       'mat.issue': (_, { payload, ...caller }) =>
         issueToken(world, caller, { ...payload, deviceMac: payload.deviceMac ?? deviceMacOf(world, caller.from) }),
@@ -217,7 +217,7 @@ export const mat = defineNodeActor({
         if (reason === 'ok') return { valid: true, reason };
         world.metrics.count('tokens_refused_total', { reason });
         const matId = decodeMat(token)?.matId;
-        refusals.warn('token_refused', { reason, matId: matId && toHex(matId), from: request.from });
+        rejectionLog.warn('token_refused', { reason, matId: matId && toHex(matId), from: request.from });
         return { valid: false, reason };
       },
       'mat.revoke': (_, request) => revokeTokens(world, request),

@@ -12,25 +12,26 @@ import type { NodeActorWorld } from '../world.ts';
 
 type RevocationWorld = Pick<NodeActorWorld, 'store' | 'config'>;
 
-/** Each entry `revocations.<epoch>.<leaf>` holds 16-byte token IDs. */
-const prefix = 'revocations.';
+/** Each entry `revocations.<epoch>.<chunk>` holds 16-byte token IDs. */
+const storePrefix = 'revocations.';
 const idBytes = 16;
 /**
- * Number of IDs per leaf. This is a compromise: each revocation rewrites its whole leaf, but expired leaves are deleted
+ * Number of IDs per chunk. This is a compromise: each revocation rewrites its whole chunk, but expired chunks are deleted
  * one at a time.
  */
-const idsPerLeaf = 256;
+const idsPerChunk = 256;
 
 /** The revocations of one epoch, in order of arrival. */
 interface EpochRevocations {
   readonly ids: string[];
   /** Number of IDs that are on disk. */
-  written: number;
+  storedCount: number;
 }
 
-const revocationKey = (epoch: number, leaf: number): string => `${prefix}${epoch}.${leaf}`;
+const revocationKey = (epoch: number, chunk: number): string => `${storePrefix}${epoch}.${chunk}`;
 
 export class StoredRevocations {
+  /** The revocations in memory, including any that are not stored yet. */
   readonly known: Revocations;
   readonly #tolerance: number;
   readonly #store: Store;
@@ -39,7 +40,7 @@ export class StoredRevocations {
   constructor({ store, config }: RevocationWorld) {
     this.#store = store;
     this.#tolerance = config.parameters.epochTolerance;
-    for (const key of store.keys(prefix)) this.#load(key, store.get(key));
+    for (const key of store.keys(storePrefix)) this.#load(key, store.get(key));
     const entries = [...this.#byEpoch].sort(([a], [b]) => a - b);
     // If a token was revoked for two epochs, the later one applies.
     this.known = new Revocations(
@@ -51,7 +52,7 @@ export class StoredRevocations {
   /** Adds revocations and returns the new ones. Call `save` before sending them. */
   merge(revocations: readonly Revocation[], epoch: number): readonly Revocation[] {
     const newRevocations = this.known.merge(revocations, epoch);
-    for (const { matId, epoch: of } of newRevocations) this.#forEpoch(of).ids.push(toHex(matId));
+    for (const { matId, epoch: tokenEpoch } of newRevocations) this.#forEpoch(tokenEpoch).ids.push(toHex(matId));
     return newRevocations;
   }
 
@@ -60,48 +61,49 @@ export class StoredRevocations {
    * @throws StoreError
    */
   save(): void {
-    const leaves: Record<string, Uint8Array> = {};
-    for (const [epoch, { ids, written }] of this.#byEpoch) {
-      for (
-        let leaf = Math.floor(written / idsPerLeaf);
-        written < ids.length && leaf * idsPerLeaf < ids.length;
-        leaf++
-      ) {
-        leaves[revocationKey(epoch, leaf)] = fromHex(ids.slice(leaf * idsPerLeaf, (leaf + 1) * idsPerLeaf).join(''));
+    const chunks: Record<string, Uint8Array> = {};
+    for (const [epoch, { ids, storedCount }] of this.#byEpoch) {
+      if (storedCount === ids.length) continue;
+      for (let chunk = Math.floor(storedCount / idsPerChunk); chunk * idsPerChunk < ids.length; chunk++) {
+        chunks[revocationKey(epoch, chunk)] = fromHex(
+          ids.slice(chunk * idsPerChunk, (chunk + 1) * idsPerChunk).join(''),
+        );
       }
     }
-    if (Object.keys(leaves).length === 0) return;
-    this.#store.putAll(leaves);
-    for (const page of this.#byEpoch.values()) page.written = page.ids.length;
+    if (Object.keys(chunks).length === 0) return;
+    this.#store.putAll(chunks);
+    for (const epochEntries of this.#byEpoch.values()) epochEntries.storedCount = epochEntries.ids.length;
   }
 
   /** Deletes revocations of tokens that have expired. */
   prune(epoch: number): void {
     this.known.forget(epoch);
-    const first = oldestRetainedEpoch(epoch, this.#tolerance);
-    for (const of of this.#byEpoch.keys()) {
-      if (of >= first) continue;
-      for (const key of this.#store.keys(`${prefix}${of}.`)) this.#store.delete(key);
-      this.#byEpoch.delete(of);
+    const oldestEpoch = oldestRetainedEpoch(epoch, this.#tolerance);
+    for (const tokenEpoch of this.#byEpoch.keys()) {
+      if (tokenEpoch >= oldestEpoch) continue;
+      for (const key of this.#store.keys(`${storePrefix}${tokenEpoch}.`)) this.#store.delete(key);
+      this.#byEpoch.delete(tokenEpoch);
     }
   }
 
   #forEpoch(epoch: number): EpochRevocations {
-    const known = this.#byEpoch.get(epoch) ?? { ids: [], written: 0 };
-    this.#byEpoch.set(epoch, known);
-    return known;
+    const epochEntries = this.#byEpoch.get(epoch) ?? { ids: [], storedCount: 0 };
+    this.#byEpoch.set(epoch, epochEntries);
+    return epochEntries;
   }
 
-  #load(key: string, leaf: unknown): void {
-    // A corrupt leaf is skipped, and gossip restores its entries.
-    if (!(leaf instanceof Uint8Array)) return;
-    const [epoch = 0, index = 0] = key.slice(prefix.length).split('.').map(Number);
-    const page = this.#forEpoch(epoch);
-    // The store sorts keys as text, so leaf 10 is loaded before leaf 2. Leaves loaded out of order are rewritten by the
+  #load(key: string, chunk: unknown): void {
+    // A corrupt chunk is skipped, and gossip restores its entries.
+    if (!(chunk instanceof Uint8Array)) return;
+    const [epoch = 0, index = 0] = key.slice(storePrefix.length).split('.').map(Number);
+    const epochEntries = this.#forEpoch(epoch);
+    // The store sorts keys as text, so chunk 10 is loaded before chunk 2. Chunks loaded out of order are rewritten by the
     // next `save`.
-    const isInPlace = page.written === index * idsPerLeaf && page.written === page.ids.length;
-    for (let at = 0; at + idBytes <= leaf.length; at += idBytes) page.ids.push(toHex(leaf.subarray(at, at + idBytes)));
-    if (isInPlace) page.written = page.ids.length;
+    const isInPlace =
+      epochEntries.storedCount === index * idsPerChunk && epochEntries.storedCount === epochEntries.ids.length;
+    for (let offset = 0; offset + idBytes <= chunk.length; offset += idBytes)
+      epochEntries.ids.push(toHex(chunk.subarray(offset, offset + idBytes)));
+    if (isInPlace) epochEntries.storedCount = epochEntries.ids.length;
   }
 }
 

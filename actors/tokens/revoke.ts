@@ -21,7 +21,7 @@ import { clusterNow, currentEpoch, NotSynchronizedError } from '../facts.ts';
 import { keyring } from '../identity/keyring.ts';
 import { perIncarnation } from '../perIncarnation.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { hasRecentIndex, nameOf, otherValidators, pollValidators, validTokens } from './issuedTokens.ts';
+import { deviceName, hasRecentIndex, otherValidators, pollValidators, validTokens } from './issuedTokens.ts';
 import { macOfDevice, peerTimeoutMs } from './keys.ts';
 import { PendingRequests } from './pendingRequests.ts';
 import { revocations } from './revocations.ts';
@@ -101,7 +101,7 @@ const findOwnerTokens = async (
 ): Promise<RevocationRequest> => {
   const cutoffMs = clusterNow(world);
   const mac = device && macOfDevice(world, device);
-  const name = device && nameOf(world, device);
+  const name = device && deviceName(world, device);
   const poll = await pollValidators(world, mac);
   const pseudonyms = new Set([...poll.pseudonyms, ...(mac === undefined ? [] : keyring.of(world).pseudonymsOf(mac))]);
   if (devicePseudonym !== undefined) pseudonyms.add(devicePseudonym);
@@ -165,8 +165,8 @@ const findRecentlyStarted = async (world: NodeActorWorld): Promise<readonly stri
   };
   const names = [identity.name, ...otherValidators(world)];
   const outcomes = await Promise.allSettled(names.map(isRecent));
-  return names.filter((_, at) => {
-    const outcome = outcomes[at];
+  return names.filter((_, index) => {
+    const outcome = outcomes[index];
     return outcome?.status !== 'fulfilled' || outcome.value;
   });
 };
@@ -195,13 +195,13 @@ export const encodeRevocationMessages = (
   revocations: readonly Revocation[],
   epoch: number,
 ): readonly Uint8Array[] => {
-  const count = Math.ceil(revocations.length / gossipEntriesMax);
-  return Array.from({ length: count }, (_, at) => {
-    const part = revocations.slice(at * gossipEntriesMax, (at + 1) * gossipEntriesMax);
+  const messageCount = Math.ceil(revocations.length / gossipEntriesMax);
+  return Array.from({ length: messageCount }, (_, index) => {
+    const batch = revocations.slice(index * gossipEntriesMax, (index + 1) * gossipEntriesMax);
     const gossip = {
       ...gossipHeader(world, epoch),
       type: 'gossip',
-      revocations: part,
+      revocations: batch,
       matCount: validTokens(world).length,
     } as const;
     return signMessage(gossip, world.identity.cluster, world.identity.sign);

@@ -35,7 +35,7 @@ const commitmentKey = ({ hiding }: Commitment): string => Buffer.from(hiding).to
 class SigningShare {
   readonly #signer: ThresholdSigner;
   readonly #random: (length: number) => Uint8Array;
-  readonly #prepared = new Map<string, PreparedCommitment>();
+  readonly #preparedNonces = new Map<string, PreparedCommitment>();
 
   constructor(signer: ThresholdSigner, random: (length: number) => Uint8Array) {
     this.#signer = signer;
@@ -55,27 +55,28 @@ class SigningShare {
   }
 
   #prepare(): Commitment {
-    const prepared = this.#signer.prepare(this.#random);
-    this.#prepared.set(commitmentKey(prepared.commitment), prepared);
-    const [oldest] = this.#prepared.keys();
-    if (this.#prepared.size > preparedNoncesMax && oldest !== undefined) this.#prepared.delete(oldest);
-    return prepared.commitment;
+    const nonces = this.#signer.prepare(this.#random);
+    this.#preparedNonces.set(commitmentKey(nonces.commitment), nonces);
+    const [oldestKey] = this.#preparedNonces.keys();
+    if (this.#preparedNonces.size > preparedNoncesMax && oldestKey !== undefined)
+      this.#preparedNonces.delete(oldestKey);
+    return nonces.commitment;
   }
 
   #sign(commitments: readonly Commitment[], message: Uint8Array): unknown {
-    const key = commitments.map(commitmentKey).find((one) => this.#prepared.has(one));
-    const prepared = key === undefined ? undefined : this.#prepared.get(key);
-    if (key === undefined || prepared === undefined)
+    const key = commitments.map(commitmentKey).find((candidate) => this.#preparedNonces.has(candidate));
+    const nonces = key === undefined ? undefined : this.#preparedNonces.get(key);
+    if (key === undefined || nonces === undefined)
       throw new Error('this signer has no unused nonces for these commitments');
     // Using a nonce twice would reveal the key share.
-    this.#prepared.delete(key);
-    return this.#signer.sign(prepared, commitments, message);
+    this.#preparedNonces.delete(key);
+    return this.#signer.sign(nonces, commitments, message);
   }
 }
 
 const signerEffects = (world: NodeActorWorld): EffectsOf<typeof signerMachine> => {
   let signingShare: SigningShare | undefined;
-  const outcomeOf = ({ task }: SignerRequest): SignerResult => {
+  const runTask = ({ task }: SignerRequest): SignerResult => {
     try {
       return { value: signingShare?.run(task) };
     } catch (error) {
@@ -93,7 +94,7 @@ const signerEffects = (world: NodeActorWorld): EffectsOf<typeof signerMachine> =
       return null;
     },
     runTasks: ({ requests }) => {
-      for (const request of requests) reply(request, outcomeOf(request));
+      for (const request of requests) reply(request, runTask(request));
     },
     rejectTasks: ({ requests, reason }) => {
       for (const request of requests) reply(request, { message: reason, signers: [] });

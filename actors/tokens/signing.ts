@@ -95,8 +95,8 @@ const reportExclusion = (
 export const collectCommitments = async (world: NodeActorWorld, signal: AbortSignal): Promise<CommitmentPool> => {
   const { bus, clock, facts, identity } = world;
   const share = readShareHeader(identity.groupShare() ?? new Uint8Array());
-  const own = toHex(share.groupKey);
-  const ask = async (name: string): Promise<readonly Commitment[]> => {
+  const ownGroupKey = toHex(share.groupKey);
+  const requestCommitments = async (name: string): Promise<readonly Commitment[]> => {
     if (name === identity.name)
       return (await runSignerTask(world, {
         type: 'prepare',
@@ -110,18 +110,23 @@ export const collectCommitments = async (world: NodeActorWorld, signal: AbortSig
       { count: commitmentsPerRequest },
       options,
     );
-    return groupKey === own ? commitments.map(commitmentOf).filter(({ index }) => index <= share.validators) : [];
+    return groupKey === ownGroupKey
+      ? commitments.map(commitmentFromJson).filter(({ index }) => index <= share.validators)
+      : [];
   };
   const commitmentPool: Record<string, readonly Commitment[]> = {};
-  const isEnough = deferred<void>();
-  const asked = (facts.get(membersFact)?.validators ?? []).map(async ({ name }) => {
-    const received = await ask(name).catch(() => []);
-    if (received.length === 0) return;
-    commitmentPool[name] = received;
-    if (Object.keys(commitmentPool).length === share.threshold) isEnough.resolve();
+  const thresholdReached = deferred<void>();
+  const requests = (facts.get(membersFact)?.validators ?? []).map(async ({ name }) => {
+    const newCommitments = await requestCommitments(name).catch(() => []);
+    if (newCommitments.length === 0) return;
+    commitmentPool[name] = newCommitments;
+    if (Object.keys(commitmentPool).length === share.threshold) thresholdReached.resolve();
   });
   // A hung validator must not delay the queued tokens.
-  await Promise.race([Promise.all(asked), isEnough.promise.then(() => delay(clock, stragglerWaitMs, signal))]);
+  await Promise.race([
+    Promise.all(requests),
+    thresholdReached.promise.then(() => delay(clock, stragglerWaitMs, signal)),
+  ]);
   return { ...commitmentPool };
 };
 
@@ -134,27 +139,37 @@ export const runSigningRound = async (
   { requestId, signers }: SigningRound,
 ): Promise<SignedToken> => {
   const startedMs = world.clock.elapsed();
-  const asked = pendingTokens(world).get(requestId)?.request;
+  const tokenRequest = pendingTokens(world).get(requestId)?.request;
   const members = world.facts.get(membersFact);
-  if (asked === undefined || !members) throw new SigningRoundError('the token request timed out');
+  if (tokenRequest === undefined || !members) throw new SigningRoundError('the token request timed out');
   const chosenSigners = [...signers].sort((a, b) => a.commitment.index - b.commitment.index);
   const issuers = chosenSigners.flatMap(({ name }) => members.byName(name)?.mac ?? []);
-  const { signed, withSignature } = encodeUnsigned(newToken(world, asked, issuers), world.identity.cluster);
+  const { signed: messageToSign, withSignature } = encodeUnsigned(
+    newToken(world, tokenRequest, issuers),
+    world.identity.cluster,
+  );
   const commitments = chosenSigners.map(({ commitment }) => commitment);
-  const { proof, deviceMac } = asked;
+  const { proof, deviceMac } = tokenRequest;
   const request: SignRequest = {
     token: toBase64(withSignature(new Uint8Array(signatureBytes))),
     ...(proof === undefined ? {} : { proof }),
     ...(deviceMac === undefined ? {} : { deviceMac }),
     commitments: commitments.map(commitmentToJson),
   };
-  const parts = await collectShares(world, chosenSigners, request, signed);
+  const signatureShares = await collectShares(world, chosenSigners, request, messageToSign);
   try {
-    const signature = await runSignerTask(world, { type: 'join', commitments, message: signed, parts });
+    const signature = await runSignerTask(world, {
+      type: 'join',
+      commitments,
+      message: messageToSign,
+      parts: signatureShares,
+    });
     return { token: withSignature(signature as Uint8Array), tookMs: world.clock.elapsed() - startedMs };
   } catch (error) {
-    const indices = error instanceof SignerError ? error.signers : [];
-    const faulty = chosenSigners.filter(({ commitment }) => indices.includes(commitment.index)).map(({ name }) => name);
+    const faultyIndices = error instanceof SignerError ? error.signers : [];
+    const faulty = chosenSigners
+      .filter(({ commitment }) => faultyIndices.includes(commitment.index))
+      .map(({ name }) => name);
     const message = errorText(error);
     for (const name of faulty) reportExclusion(world, 'cheated', name, message);
     throw new SigningRoundError(message, { faulty });
@@ -169,18 +184,21 @@ const collectShares = async (
 ): Promise<readonly SignatureShare[]> => {
   const { bus, identity } = world;
   const commitments = chosenSigners.map(({ commitment }) => commitment);
-  const ask = async ({ name, commitment }: ChosenSigner): Promise<SignatureShare> => {
+  const requestShare = async ({ name, commitment }: ChosenSigner): Promise<SignatureShare> => {
     if (name === identity.name)
       return (await runSignerTask(world, { type: 'sign', commitments, message })) as SignatureShare;
     const { part } = await askVerb(bus, name, 'signer.sign', request, { timeoutMs: signerTimeoutMs });
     return { index: commitment.index, part: fromHex(part) };
   };
-  const settled = await Promise.allSettled(chosenSigners.map(ask));
-  const unresponsive = chosenSigners.filter((_, at) => settled[at]?.status === 'rejected').map(({ name }) => name);
-  for (const [at, one] of settled.entries())
-    if (one.status === 'rejected') reportExclusion(world, 'silent', chosenSigners[at]?.name ?? '', String(one.reason));
+  const outcomes = await Promise.allSettled(chosenSigners.map(requestShare));
+  const unresponsive = chosenSigners
+    .filter((_, index) => outcomes[index]?.status === 'rejected')
+    .map(({ name }) => name);
+  for (const [index, outcome] of outcomes.entries())
+    if (outcome.status === 'rejected')
+      reportExclusion(world, 'silent', chosenSigners[index]?.name ?? '', String(outcome.reason));
   if (unresponsive.length > 0) throw new SigningRoundError('a validator did not sign', { unresponsive });
-  return settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+  return outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
 };
 
 // ── Token encoding ──
@@ -209,8 +227,8 @@ export const validateSignRequest = (world: NodeActorWorld, { token, commitments 
   const { beaconFreshnessMs, matRegion, matTtlMs } = world.config.parameters;
   const members = world.facts.get(membersFact);
   const areValidators = mat.issuers.every((mac) => members?.byMac(mac)?.role === 'validator');
-  const own = toHex(world.identity.mac);
-  if (!areValidators || mat.issuers.length !== commitments.length || !mat.issuers.some((mac) => toHex(mac) === own))
+  const ownMac = toHex(world.identity.mac);
+  if (!areValidators || mat.issuers.length !== commitments.length || !mat.issuers.some((mac) => toHex(mac) === ownMac))
     throw new UnsignableError('issuers');
   if (mat.region !== matRegion) throw new UnsignableError('region');
   if (mat.ttlMs !== matTtlMs) throw new UnsignableError('ttlMs');
@@ -220,7 +238,7 @@ export const validateSignRequest = (world: NodeActorWorld, { token, commitments 
 };
 
 /** Returns the bytes that the signature covers. */
-export const signedBytesOf = (mat: Mat, clusterId: string): Uint8Array =>
+export const tokenSignedBytes = (mat: Mat, clusterId: string): Uint8Array =>
   signedBytes('mat', clusterId, mat.bytes.subarray(0, -signatureBytes));
 
 export const matReply = (token: Uint8Array, members: Members | null | undefined): MatReply => {
@@ -246,7 +264,7 @@ export const commitmentToJson = ({ index, hiding, binding }: Commitment): Commit
   hiding: toHex(hiding),
   binding: toHex(binding),
 });
-export const commitmentOf = ({ index, hiding, binding }: CommitmentJson): Commitment => ({
+export const commitmentFromJson = ({ index, hiding, binding }: CommitmentJson): Commitment => ({
   index,
   hiding: fromHex(hiding),
   binding: fromHex(binding),

@@ -42,14 +42,14 @@ export const decodeTokenBase64 = (base64: string): Uint8Array => {
 };
 
 /** Asks whether another validator accepts a token, during the period in which this one may lack the signing key. */
-const isAcceptedByOthers = async (world: NodeActorWorld, { from, payload }: BusRequest<VerbRequest<'mat.verify'>>) => {
+const isAcceptedByPeers = async (world: NodeActorWorld, { from, payload }: BusRequest<VerbRequest<'mat.verify'>>) => {
   const { bus, config, facts, identity } = world;
   const members = facts.get(membersFact);
   // Requests from validators are not forwarded, because a validator asks only if it lacks the key too.
   if ((currentEpoch(world) ?? 0) > askPeersUntilEpoch.of(world) || members?.byName(from)?.role === 'validator')
     return false;
-  const others = members?.validators.filter(({ name }) => name !== identity.name) ?? [];
-  const requests = others.map(async ({ name }) => {
+  const peers = members?.validators.filter(({ name }) => name !== identity.name) ?? [];
+  const requests = peers.map(async ({ name }) => {
     const { valid } = await askVerb(bus, name, 'mat.verify', payload, { timeoutMs: config.parameters.answerTimeoutMs });
     return valid || Promise.reject(new Error('not valid'));
   });
@@ -63,7 +63,7 @@ export const verifyWithPeers = async (
   request: BusRequest<VerbRequest<'mat.verify'>>,
 ): Promise<MatReason> => {
   const localResult = verifyToken(world, token);
-  if (localResult !== 'bad_signature' || !(await isAcceptedByOthers(world, request))) return localResult;
+  if (localResult !== 'bad_signature' || !(await isAcceptedByPeers(world, request))) return localResult;
   // The validator that accepted the token may not have received its revocation yet.
   const mat = decodeMat(token);
   return mat !== undefined && revocations.of(world).known.covers(mat) ? 'revoked' : 'ok';

@@ -27,8 +27,8 @@ const createdSchema = z.object({
 const findDeliveryActor = (scene: Scene, deliveryId: string): Promise<string> =>
   scene.poll('the delivery actor', async () => {
     const ids = tourValidators.map((name) => `${name}/${liveDeliveryName(deliveryId)}`);
-    const found = await Promise.all(ids.map((id) => scene.findActor(id)));
-    return found.find((actor) => actor !== undefined)?.id;
+    const actors = await Promise.all(ids.map((id) => scene.findActor(id)));
+    return actors.find((actor) => actor !== undefined)?.id;
   });
 
 const delivery: TourStep = {
@@ -43,15 +43,17 @@ const delivery: TourStep = {
     const holders = ['alice', 'bob'].map((name) => uniqueName(scene, name));
     for (const name of holders) await scene.run(['delivery', 'register', name, '-o', file(`${name}.key`)]);
     writeLine(scene, file('secret'), secret);
-    const create = ['delivery', 'create', file('secret'), '--threshold', '2', '--to', holders.join(',')];
-    const created = createdSchema.parse(await scene.run(create, { assign: { variable: 'ID', field: 'backup_id' } }));
-    for (const { client_id: name, delivery_id: deliveryId } of created.deliveries) {
+    const createCommand = ['delivery', 'create', file('secret'), '--threshold', '2', '--to', holders.join(',')];
+    const backup = createdSchema.parse(
+      await scene.run(createCommand, { assign: { variable: 'ID', field: 'backup_id' } }),
+    );
+    for (const { client_id: name, delivery_id: deliveryId } of backup.deliveries) {
       const actor = await scene.watchQuietly([await findDeliveryActor(scene, deliveryId)]);
       await actor.expect('a pending delivery', ({ to }) => to === 'PENDING');
       await scene.run([
         'delivery',
         'request',
-        created.backup_id,
+        backup.backup_id,
         '--as',
         file(`${name}.key`),
         '-o',
@@ -60,9 +62,9 @@ const delivery: TourStep = {
       await actor.expect('a delivered share', ({ to }) => to === 'DELIVERED');
       await actor.expect('a confirmed share', ({ to }) => to === 'CONFIRMED');
     }
-    const restored = file(uniqueName(scene, 'restored'));
-    await scene.run(['delivery', 'combine', ...holders.map((name) => file(`${name}.share`)), '-o', restored]);
-    if (readFileSync(restored, 'utf8') !== `${secret}\n`)
+    const restoredFile = file(uniqueName(scene, 'restored'));
+    await scene.run(['delivery', 'combine', ...holders.map((name) => file(`${name}.share`)), '-o', restoredFile]);
+    if (readFileSync(restoredFile, 'utf8') !== `${secret}\n`)
       throw new IsochronError('TOUR_STEP_FAILED', 500, 'the shares did not restore the secret');
     return `Both shares were confirmed, and together they restore "${secret}".`;
   },
@@ -80,13 +82,16 @@ const conflictResolver: TourStep = {
   summary:
     'The same file is edited in two synced folders while one is offline. The conflict resolver picks a winner and keeps the other version.',
   run: async (scene) => {
-    const [offline] = demoFolderNodes;
+    const [offlineNode] = demoFolderNodes;
     const name = `${uniqueName(scene, 'plan')}.txt`;
     const files = demoFolderNodes.map((node) => join(demoFolder(scene.dir, node), name));
     const resolvers = await scene.watchQuietly(demoFolderNodes.map((node) => `${node}/conflictResolver`));
-    const link = `${offline}/replication`;
-    const reconnect = await scene.disturb(['stop', link], ['start', link]);
-    await scene.poll(`${link} stopping`, async () => (await scene.findActor(link))?.status === 'stopped');
+    const replicationId = `${offlineNode}/replication`;
+    const reconnect = await scene.disturb(['stop', replicationId], ['start', replicationId]);
+    await scene.poll(
+      `${replicationId} stopping`,
+      async () => (await scene.findActor(replicationId))?.status === 'stopped',
+    );
     for (const [index, file] of files.entries()) writeLine(scene, file, `meet at ${9 + index}`);
     await reconnect();
     const { id } = await resolvers.expect(
@@ -95,12 +100,12 @@ const conflictResolver: TourStep = {
       describeLeafChange,
     );
     await resolvers.expect('its resolution', (step) => step.id === id && step.to === 'idle', describeLeafChange);
-    const shown = await scene.run(['conflicts', 'show', files[0] ?? ''], { until: ({ path }) => path === name });
-    for (const { region, text = '', isWinner } of conflictSchema.parse(shown).versions)
+    const conflict = await scene.run(['conflicts', 'show', files[0] ?? ''], { until: ({ path }) => path === name });
+    for (const { region, text = '', isWinner } of conflictSchema.parse(conflict).versions)
       scene.showReply(`${region}: ${text.trim()}${isWinner ? ' (in use)' : ''}`);
     const winner = await scene.poll('the same version in both folders', async () => {
-      const [first, second] = files.map(readIfPresent);
-      return first === second && first;
+      const [firstText, secondText] = files.map(readIfPresent);
+      return firstText === secondText && firstText;
     });
     return `Both folders have "${winner.trim()}" in ${name}, and the other version is kept as a conflict copy.`;
   },

@@ -57,10 +57,13 @@ const grantToken = async (scene: Scene): Promise<string> => {
  * Verifies a token until it gets the expected result. Retries are needed because a validator with a stale revocation
  * list rejects every token.
  */
-const expectVerdict = async (scene: Scene, token: string, expected: string): Promise<void> => {
-  const { reason } = await scene.run(['mat', 'verify', token], { until: ({ reason }) => reason === expected });
+const expectVerdict = async (scene: Scene, token: string, expectedReason: string): Promise<void> => {
+  const { reason } = await scene.run(['mat', 'verify', token], { until: ({ reason }) => reason === expectedReason });
   scene.showReply(String(reason));
 };
+
+const describeRevocation: DescribeTransition = ({ event }) =>
+  event?.type.startsWith('revocation.') ? event.type : undefined;
 
 const mat: TourStep = {
   actor: 'mat',
@@ -72,9 +75,13 @@ const mat: TourStep = {
     const actors = await scene.watchQuietly(tourValidators.map((name) => `${name}/mat`));
     const token = await grantToken(scene);
     const { id } = await actors.expect('a signing round', ({ to }) => to === 'signing');
-    await actors.expect('the end of the signing round', (one) => one.id === id && one.to !== 'signing');
+    await actors.expect(
+      'the end of the signing round',
+      (transition) => transition.id === id && transition.to !== 'signing',
+    );
     await expectVerdict(scene, token, 'ok');
     await scene.run(['mat', 'revoke', token]);
+    await actors.expect('a stored revocation', ({ event }) => event?.type === 'revocation.stored', describeRevocation);
     await expectVerdict(scene, token, 'revoked');
     return 'The token was accepted before its revocation and rejected afterwards.';
   },
@@ -89,13 +96,17 @@ const gossip: TourStep = {
     const token = await grantToken(scene);
     const actors = await scene.watchQuietly(tourValidators.map((name) => `${name}/gossip`));
     await scene.run(['mat', 'revoke', token]);
-    const informed = new Set<string>();
+    const informedActors = new Set<string>();
     const firstRevocation: DescribeTransition = ({ id, event }) =>
-      event?.type === 'revocations.received' && !informed.has(id) ? event.type : undefined;
-    while (informed.size < tourValidators.length - 1) {
-      const what = 'the revocation reaching every validator';
-      const { id } = await actors.expect(what, (one) => firstRevocation(one) !== undefined, firstRevocation);
-      informed.add(id);
+      event?.type === 'revocations.received' && !informedActors.has(id) ? event.type : undefined;
+    while (informedActors.size < tourValidators.length - 1) {
+      const expectation = 'the revocation reaching every validator';
+      const { id } = await actors.expect(
+        expectation,
+        (transition) => firstRevocation(transition) !== undefined,
+        firstRevocation,
+      );
+      informedActors.add(id);
     }
     for (const name of tourValidators)
       await scene.poll(`${name} rejecting the token`, async () => {

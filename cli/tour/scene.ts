@@ -38,7 +38,7 @@ export type TourLine =
 export interface WatchedActors {
   /** Prints transitions until one matches, and returns it. The next call continues after that transition. */
   expect(
-    what: string,
+    expectation: string,
     matches: (transition: ObservedTransition) => boolean,
     describe?: DescribeTransition,
   ): Promise<ObservedTransition>;
@@ -77,7 +77,7 @@ export class Scene {
   readonly #context: Context;
   readonly #connection: OperatorConnection;
   readonly #show: SceneOptions['show'];
-  readonly #ended = new AbortController();
+  readonly #sceneAbort = new AbortController();
   readonly #cleanups: (() => unknown)[] = [];
   /** Maps each value to the name of its shell variable. */
   readonly #variables = new Map<string, string>();
@@ -90,7 +90,7 @@ export class Scene {
     this.#context = context;
     this.#connection = connection;
     this.#show = show;
-    setMaxListeners(0, this.#ended.signal);
+    setMaxListeners(0, this.#sceneAbort.signal);
     if (shellQuote(this.dir) === this.dir) this.#variables.set(this.dir, 'ISOCHRON_DIR');
   }
 
@@ -102,7 +102,7 @@ export class Scene {
       try {
         for (const cleanup of this.#cleanups.toReversed()) await cleanup();
       } finally {
-        this.#ended.abort();
+        this.#sceneAbort.abort();
       }
     }
   }
@@ -110,12 +110,12 @@ export class Scene {
   // ── Commands ──────────────────────────────────────────────────────────────
 
   /** Prints a command and runs it. @throws IsochronError if it fails */
-  async run(words: readonly string[], { until, assign }: RunOptions = {}): Promise<CommandResult> {
-    const text = this.#substituteVariables(commandText(words));
+  async run(args: readonly string[], { until, assign }: RunOptions = {}): Promise<CommandResult> {
+    const text = this.#substituteVariables(commandText(args));
     this.#show({ command: assign === undefined ? text : `${assign.variable}=$(${text})` });
     const result = await this.#withTimeout(`the expected result of '${text}'`, async (signal) => {
       for (; ; await delay(this.#context.clock, pollMs, signal)) {
-        const { code, result, stderr } = await this.#execute(words);
+        const { code, result, stderr } = await this.#execute(args);
         if (until?.(result) ?? code === exitCodes.ok) return result;
         this.#lastFailure = stderr || JSON.stringify(result);
         if (until === undefined && !transientCodes.has(code))
@@ -130,14 +130,14 @@ export class Scene {
    * Runs a command that disrupts the cluster, and returns a function that runs the `repair` command. The repair also
    * runs if the step fails before calling that function.
    */
-  async disturb(words: readonly string[], repair: readonly string[]): Promise<() => Promise<void>> {
+  async disturb(args: readonly string[], repair: readonly string[]): Promise<() => Promise<void>> {
     let isRepaired = false;
     const runRepair = async (): Promise<void> => {
       if (!isRepaired && !this.#context.signal.aborted) await this.run(repair);
       isRepaired = true;
     };
     this.#cleanups.push(runRepair);
-    await this.run(words);
+    await this.run(args);
     return runRepair;
   }
 
@@ -150,10 +150,10 @@ export class Scene {
     this.#show({ reply });
   }
 
-  async #execute(words: readonly string[]) {
-    const { code, stdout, stderr } = await this.#context.runCommand([...words, '--dir', this.dir, '--json', '--yes']);
-    const [first] = stdout.split('\n');
-    const result: CommandResult = first ? JSON.parse(first) : {};
+  async #execute(args: readonly string[]) {
+    const { code, stdout, stderr } = await this.#context.runCommand([...args, '--dir', this.dir, '--json', '--yes']);
+    const [firstLine] = stdout.split('\n');
+    const result: CommandResult = firstLine ? JSON.parse(firstLine) : {};
     return { code, result, stderr: stderr.trim() };
   }
 
@@ -176,8 +176,8 @@ export class Scene {
     const queue = new TransitionQueue();
     await Promise.all(ids.map((id) => this.#subscribe(id, queue)));
     return {
-      expect: (what, matches, describe = describeTopLevelChange) =>
-        this.#withTimeout(what, async (signal) => {
+      expect: (expectation, matches, describe = describeTopLevelChange) =>
+        this.#withTimeout(expectation, async (signal) => {
           for (;;) {
             const transition = await queue.next();
             signal.throwIfAborted();
@@ -195,7 +195,7 @@ export class Scene {
     await this.poll(`the live stream of ${id}`, async () => {
       let isWatching = true;
       const onExit = (release: () => unknown): void => void this.#cleanups.push(release);
-      const viewer = { clock, onExit, output: silentOutput, signal: this.#ended.signal };
+      const viewer = { clock, onExit, output: silentOutput, signal: this.#sceneAbort.signal };
       try {
         await watchActors(this.#connection, viewer, { node, actor }, (step) => isWatching && queue.add(step));
       } catch (error) {
@@ -208,8 +208,8 @@ export class Scene {
   }
 
   /** Calls `probe` until it returns a result. A failed request counts as no result, because nodes may be restarting. */
-  poll<T>(what: string, probe: () => Promise<T | undefined | false>): Promise<T> {
-    return this.#withTimeout(what, async (signal) => {
+  poll<T>(expectation: string, probe: () => Promise<T | undefined | false>): Promise<T> {
+    return this.#withTimeout(expectation, async (signal) => {
       for (; ; await delay(this.#context.clock, pollMs, signal)) {
         try {
           const result = await probe();
@@ -242,24 +242,24 @@ export class Scene {
 
   /**
    * Runs `work` with the expectation timeout.
-   * @throws IsochronError naming `what` if the work takes too long
+   * @throws IsochronError naming `expectation` if the work takes too long
    */
-  async #withTimeout<T>(what: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  async #withTimeout<T>(expectation: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { clock, signal } = this.#context;
     signal.throwIfAborted();
     const timeout = deferred<IsochronError>();
-    const finished = new AbortController();
+    const workAbort = new AbortController();
     const timer = clock.after(expectationTimeoutMs, () => {
       const cause = this.#lastFailure === undefined ? '' : ` (last failure: ${this.#lastFailure})`;
-      const message = `did not observe ${what} within ${expectationTimeoutMs / 1_000} s${cause}`;
+      const message = `did not observe ${expectation} within ${expectationTimeoutMs / 1_000} s${cause}`;
       timeout.resolve(new IsochronError('TOUR_STEP_FAILED', 504, message));
     });
     this.#lastFailure = undefined;
     try {
-      return await Promise.race([work(finished.signal), timeout.promise.then((error) => Promise.reject(error))]);
+      return await Promise.race([work(workAbort.signal), timeout.promise.then((error) => Promise.reject(error))]);
     } finally {
       clock.cancel(timer);
-      finished.abort();
+      workAbort.abort();
     }
   }
 }

@@ -8,7 +8,7 @@ export const supervisorStep: TourStep = {
   summary: 'An actor is killed, and its supervisor restarts it while the rest of the node keeps running.',
   run: async (scene) => {
     const id = `${tourValidators[0]}/gossip`;
-    const before = await scene.poll(`${id} running`, () => scene.findActor(id));
+    const originalActor = await scene.poll(`${id} running`, () => scene.findActor(id));
     const actor = await scene.watchQuietly([id]);
     await scene.run(['kill', id]);
     await actor.expect(
@@ -22,8 +22,10 @@ export const supervisorStep: TourStep = {
       ({ event }) => (event === undefined ? 'restarted' : undefined),
     );
     const { incarnation } = await scene.poll(`a new incarnation of ${id}`, async () => {
-      const after = await scene.findActor(id);
-      return after?.status === 'running' && after.incarnation > before.incarnation && after;
+      const restartedActor = await scene.findActor(id);
+      return (
+        restartedActor?.status === 'running' && restartedActor.incarnation > originalActor.incarnation && restartedActor
+      );
     });
     return `${id} is running again as incarnation ${incarnation}.`;
   },

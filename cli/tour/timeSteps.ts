@@ -3,21 +3,25 @@ import type { TourStep } from './scene.ts';
 import { tourDevice, tourValidators } from './tourCluster.ts';
 import type { DescribeTransition } from './transitions.ts';
 
+const beaconEventTypes = ['config.rotated', 'beacon.sent', 'beacon.accepted'];
+const describeBeaconEvent: DescribeTransition = ({ event }) => beaconEventTypes.find((type) => type === event?.type);
+
 const beacon: TourStep = {
   actor: 'beacon',
   title: 'Beacons',
   summary:
-    'The leader broadcasts a signed beacon every second, and the other nodes synchronise their cluster clocks to it.',
+    'The leader broadcasts a signed beacon every second and rotates the feature configuration at an epoch boundary, and the other nodes synchronise to it.',
   run: async (scene) => {
     const { head: leader } = await scene.agreement();
     const actors = await scene.watch(`${leader}/beacon`, `${tourDevice}/epoch`);
+    const { event } = await actors.expect(
+      'a rotation of the feature configuration',
+      ({ event }) => event?.type === 'config.rotated',
+      describeBeaconEvent,
+    );
     for (const type of ['beacon.sent', 'beacon.accepted', 'beacon.sent', 'beacon.accepted'])
-      await actors.expect(
-        `the event ${type}`,
-        ({ event }) => event?.type === type,
-        ({ event }) => (event?.type === type ? type : undefined),
-      );
-    return `${tourDevice} verified and accepted the beacons of ${leader}.`;
+      await actors.expect(`the event ${type}`, ({ event }) => event?.type === type, describeBeaconEvent);
+    return `${leader} rotated the feature configuration to version ${event?.version}, and ${tourDevice} accepted its beacons.`;
   },
 };
 
@@ -30,22 +34,22 @@ const epoch: TourStep = {
   summary: 'Cluster time is divided into epochs (three seconds long here), and all nodes begin each epoch together.',
   run: async (scene) => {
     await scene.agreement();
-    const others = tourValidators.map((name) => `${name}/epoch`);
-    const actors = await scene.watch(`${tourDevice}/epoch`, ...others);
+    const validators = tourValidators.map((name) => `${name}/epoch`);
+    const actors = await scene.watch(`${tourDevice}/epoch`, ...validators);
     const startsByEpoch = new Map<unknown, number[]>();
     const { event } = await actors.expect(
       'all nodes beginning the same epoch',
       (transition) => {
         if (describeEpochStart(transition) === undefined) return false;
-        const starts = [...(startsByEpoch.get(transition.event?.epoch) ?? []), transition.atMs];
-        startsByEpoch.set(transition.event?.epoch, starts);
-        return starts.length > others.length;
+        const startTimesMs = [...(startsByEpoch.get(transition.event?.epoch) ?? []), transition.atMs];
+        startsByEpoch.set(transition.event?.epoch, startTimesMs);
+        return startTimesMs.length > validators.length;
       },
       describeEpochStart,
     );
-    const starts = startsByEpoch.get(event?.epoch) ?? [];
-    const spreadMs = Math.ceil(Math.max(...starts) - Math.min(...starts));
-    return `All ${starts.length} nodes began epoch ${event?.epoch} within ${spreadMs} ms.`;
+    const startTimesMs = startsByEpoch.get(event?.epoch) ?? [];
+    const spreadMs = Math.ceil(Math.max(...startTimesMs) - Math.min(...startTimesMs));
+    return `All ${startTimesMs.length} nodes began epoch ${event?.epoch} within ${spreadMs} ms.`;
   },
 };
 
@@ -55,8 +59,8 @@ const election: TourStep = {
   summary: 'The leader is stopped, so the other validators miss its heartbeats and elect a new leader.',
   run: async (scene) => {
     const { head: formerLeader } = await scene.agreement();
-    const others = tourValidators.filter((name) => name !== formerLeader);
-    const elections = await scene.watchQuietly(others.map((name) => `${name}/election`));
+    const validators = tourValidators.filter((name) => name !== formerLeader);
+    const elections = await scene.watchQuietly(validators.map((name) => `${name}/election`));
     const restart = await scene.disturb(['stop', formerLeader], ['start', formerLeader]);
     const { id } = await elections.expect('a new leader', ({ to }) => to === 'leading');
     await scene.poll(`${tourDevice} following the new leader`, async () => {

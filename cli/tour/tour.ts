@@ -41,11 +41,12 @@ export const run = async (context: Context): Promise<ExitCode> => {
   else output.confirmation(undefined, () => intro);
   const connection = await connectOperator({ ...context, globals: { ...globals, dir, nats: undefined }, env: {} });
   const prompt = output.interactive && stdin.isTTY === true && !globals.yes ? createEnterPrompt(context) : undefined;
-  const failed = await runSteps(context, connection, steps, prompt);
-  if (failed.length > 0) output.warn(`${failed.length} of ${steps.length} steps failed: ${failed.join(', ')}`);
+  const failedActors = await runSteps(context, connection, steps, prompt);
+  if (failedActors.length > 0)
+    output.warn(`${failedActors.length} of ${steps.length} steps failed: ${failedActors.join(', ')}`);
   else output.message(`\nAll ${steps.length} steps succeeded.`);
   await prompt?.('The cluster is still running. Press Enter to stop and remove it.');
-  return failed.length === 0 ? exitCodes.ok : exitCodes.failure;
+  return failedActors.length === 0 ? exitCodes.ok : exitCodes.failure;
 };
 
 type Prompt = (text: string) => Promise<void>;
@@ -54,24 +55,24 @@ type Prompt = (text: string) => Promise<void>;
 export const runSteps = async (
   context: Context,
   connection: OperatorConnection,
-  all: readonly TourStep[],
+  tourSteps: readonly TourStep[],
   prompt?: Prompt,
 ): Promise<readonly string[]> => {
   const { output } = context;
-  const failed: string[] = [];
-  for (const [index, step] of all.entries()) {
+  const failedActors: string[] = [];
+  for (const [index, step] of tourSteps.entries()) {
     const { actor, title, summary } = step;
-    const heading = `${output.paint('bold', `${index + 1}/${all.length}  ${title}`)}  ${output.paint('dim', actor)}`;
-    const sentence = wrapHanging(summary, Math.min(output.width ?? proseColumnsMax, proseColumnsMax), '', '');
-    if (!output.json) output.confirmation(undefined, () => ['', heading, ...sentence].join('\n'));
+    const heading = `${output.paint('bold', `${index + 1}/${tourSteps.length}  ${title}`)}  ${output.paint('dim', actor)}`;
+    const summaryLines = wrapHanging(summary, Math.min(output.width ?? proseColumnsMax, proseColumnsMax), '', '');
+    if (!output.json) output.confirmation(undefined, () => ['', heading, ...summaryLines].join('\n'));
     await prompt?.('Press Enter to run this step, or Ctrl-C to quit.');
     const result = await runStep(context, connection, step);
     output.result({ step: index + 1, actor, ...result, summary }, (paint) =>
       result.ok ? `  ${paint('green', `✓ ${result.outcome}`)}` : `  ${paint('red', `✗ ${actor}: ${result.error}`)}`,
     );
-    if (!result.ok) failed.push(actor);
+    if (!result.ok) failedActors.push(actor);
   }
-  return failed;
+  return failedActors;
 };
 
 const runStep = async (context: Context, connection: OperatorConnection, step: TourStep) => {
@@ -82,7 +83,7 @@ const runStep = async (context: Context, connection: OperatorConnection, step: T
     lines.push(line);
     if (!output.json) output.confirmation(line, (paint) => `  ${formatTourLine(line, paint)}`);
   };
-  const record = (attempts: number) => ({
+  const summarise = (attempts: number) => ({
     attempts,
     durationMs: Math.round(clock.elapsed() - startMs),
     commands: lines.flatMap((line) => ('command' in line ? line.command : [])),
@@ -91,10 +92,10 @@ const runStep = async (context: Context, connection: OperatorConnection, step: T
   for (let attempt = 1; ; attempt++) {
     try {
       const outcome = await new Scene({ context, connection, show, attempt }).play(step);
-      return { ok: true as const, outcome, ...record(attempt) };
+      return { ok: true as const, outcome, ...summarise(attempt) };
     } catch (error) {
       signal.throwIfAborted();
-      if (attempt === attemptsMax) return { ok: false as const, error: messageOf(error), ...record(attempt) };
+      if (attempt === attemptsMax) return { ok: false as const, error: messageOf(error), ...summarise(attempt) };
       output.warn(`${step.actor}: ${messageOf(error)}; repeating the step`);
     }
   }

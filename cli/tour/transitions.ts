@@ -25,31 +25,33 @@ export interface ObservedTransition {
 }
 
 /** Converts a state value such as `{ attached: { measuring: 'armed' } }` to `['attached', 'measuring', 'armed']`. */
-const statePathOf = (value: unknown): readonly string[] => {
+const toStatePath = (value: unknown): readonly string[] => {
   if (typeof value === 'string') return [value];
-  const [only, ...others] = Object.entries(value ?? {});
-  return only === undefined || others.length > 0 ? [] : [only[0], ...statePathOf(only[1])];
+  const [firstRegion, ...otherRegions] = Object.entries(value ?? {});
+  if (firstRegion === undefined || otherRegions.length > 0) return [];
+  const [key, childValue] = firstRegion;
+  return [key, ...toStatePath(childValue)];
 };
 
 export class TransitionQueue {
-  readonly #queued: ObservedTransition[] = [];
+  readonly #transitions: ObservedTransition[] = [];
   readonly #paths = new Map<string, readonly string[]>();
   #arrival = deferred<void>();
 
   add({ id, envelope }: LiveStep): void {
     const { atMs = 0, event, snapshot } = liveEnvelopeSchema.safeParse(envelope).data ?? {};
     if (snapshot === undefined) return;
-    const after = statePathOf(snapshot.value);
-    const before = this.#paths.get(id) ?? after;
-    this.#paths.set(id, after);
-    this.#queued.push({
+    const newPath = toStatePath(snapshot.value);
+    const oldPath = this.#paths.get(id) ?? newPath;
+    this.#paths.set(id, newPath);
+    this.#transitions.push({
       id,
       atMs,
       event,
-      from: before[0] ?? '',
-      to: after[0] ?? '',
-      fromLeaf: before.at(-1) ?? '',
-      toLeaf: after.at(-1) ?? '',
+      from: oldPath[0] ?? '',
+      to: newPath[0] ?? '',
+      fromLeaf: oldPath.at(-1) ?? '',
+      toLeaf: newPath.at(-1) ?? '',
       tags: snapshot.tags ?? [],
       context: { ...(snapshot.context as object | undefined) },
       hasFailed: snapshot.status === 'error',
@@ -60,7 +62,7 @@ export class TransitionQueue {
   /** Removes and returns the oldest transition, waiting for one if the queue is empty. */
   async next(): Promise<ObservedTransition> {
     for (;;) {
-      const oldest = this.#queued.shift();
+      const oldest = this.#transitions.shift();
       if (oldest !== undefined) return oldest;
       this.#arrival = deferred();
       await this.#arrival.promise;

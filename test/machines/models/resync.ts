@@ -2,7 +2,7 @@
 import { type ResyncContext, resyncMachine } from '../../../machines/resync.ts';
 import { isIn, model, type Step } from './model.ts';
 
-const input = { maxLocalEpochs: 5, backoffMs: 600, backoffMaxMs: 5_000 };
+const input = { maxLocalEpochs: 5, backoffMinMs: 600, backoffMaxMs: 5_000 };
 
 type ResyncStep = Step<ResyncContext>;
 const lostFor = ({ event }: ResyncStep): number => (event.type === 'time.lost' ? (event.epochs as number) : 0);
@@ -55,7 +55,7 @@ export const resync = model<typeof resyncMachine>({
         if (!isForced(after)) return after.context.timeRequests === 0 && waits.length === 0;
         const isAsking = !isForced(before) || isBackoff(step);
         const asked = before.context.timeRequests + (isAsking ? 1 : 0);
-        const pauses = isAsking ? [Math.min(input.backoffMaxMs, input.backoffMs * 2 ** (asked - 1))] : [];
+        const pauses = isAsking ? [Math.min(input.backoffMaxMs, input.backoffMinMs * 2 ** (asked - 1))] : [];
         return after.context.timeRequests === asked && waits.map(({ ms }) => ms).join() === pauses.join();
       },
     },
