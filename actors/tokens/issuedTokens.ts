@@ -220,7 +220,7 @@ export const listTokens = async (
     known.covers({ devicePseudonym: fromHex(devicePseudonym), issuedAtMs, matId: fromHex(matId) });
   return {
     tokens: page.map(({ token }) => ({ ...token, revoked: isRevoked(token) })),
-    last: page.at(-1)?.number ?? cursor,
+    last: page.at(-1)?.sequence ?? cursor,
     more: newEntries.length > page.length,
     pseudonyms: pseudonymsOf === undefined ? [] : [...keyring.of(world).pseudonymsOf(pseudonymsOf)],
     ...(unreachable.length > 0 && { unreachable }),

@@ -38,11 +38,11 @@ test.each([
 ])('a second beacon with %s proves nothing', (_, change, lastAtMs) => {
   const machine = afterTwoBeacons(change, 1_000);
   expect(machine.state()).toBe('unverified');
-  expect(machine.context().last).toMatchObject({ atMs: lastAtMs });
+  expect(machine.context().lastReceived).toMatchObject({ atMs: lastAtMs });
 });
 
 test('the proof expires when beacons stop', async () => {
   const machine = afterTwoBeacons({}, 1_000);
   await machine.clock.advance(labParameters.beaconTimeoutMs);
-  expect([machine.state(), machine.context().last]).toEqual(['noSignal', null]);
+  expect([machine.state(), machine.context().lastReceived]).toEqual(['noSignal', null]);
 });

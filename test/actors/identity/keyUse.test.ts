@@ -80,7 +80,7 @@ test('only the last eight replaced keys are stored, and the highest counter is c
   const written = new EpochKeys(10);
   for (let counter = 0; counter < 12; counter++) written.put(mac, { ...keysOf(10, counter), counter });
   const loaded = new EpochKeys(10);
-  loaded.adopt(0, written.shards[0]!.stored());
+  loaded.loadShard(0, written.shards[0]!.toStoredBytes());
   expect(loaded.listByDevice(mac).map(({ counter }) => counter)).toEqual([3, 4, 5, 6, 7, 8, 9, 10, 11]);
   expect(loaded.derivationCount(mac)).toBe(12);
 });

@@ -164,8 +164,8 @@ test('a tone that is zero in some frames counts as measured, but one that is zer
     csi: frame.csi.map((value, i) => (tones.includes(i >> 1) ? 0 : value)),
   });
   const frames = [zeroAt(7), zeroAt(7), zeroAt(5, 7), zeroAt(5, 7), zeroAt(), zeroAt()];
-  const { measured } = estimateChannel([{ sender: 'a', frames }], { epoch: 1, window: 0 }, 1);
-  expect(Array.from(measured.a?.usable ?? []).flatMap((one, place) => (one === 0 ? [place] : []))).toEqual([7]);
+  const { measurements } = estimateChannel([{ sender: 'a', frames }], { epoch: 1, window: 0 }, 1);
+  expect(Array.from(measurements.a?.usable ?? []).flatMap((one, place) => (one === 0 ? [place] : []))).toEqual([7]);
 });
 
 describe('a radio that provides IQ samples', () => {

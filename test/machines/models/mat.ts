@@ -71,9 +71,9 @@ export const mat = model<typeof matMachine>({
     // These conditions keep the walk short. Revocations are still tried in every state of the chart.
     ...(queue.length <= 1 && excludedSigners.length === 0 && !isRotationDue ? immediateEffects.keys() : []),
     ...(queue.length === 0 ? idleEvents : []),
-    { type: 'token.requested', requestId: (queue.index(-1) ?? 0) + 1, threshold: 2, timeoutMs: 5_000 },
-    { type: 'token.requested', requestId: (queue.index(-1) ?? 0) + 1, threshold: 2, timeoutMs: 100 },
-    { type: 'token.abandoned', requestId: queue.index(-1) ?? 0 },
+    { type: 'token.requested', requestId: (queue.at(-1) ?? 0) + 1, threshold: 2, timeoutMs: 5_000 },
+    { type: 'token.requested', requestId: (queue.at(-1) ?? 0) + 1, threshold: 2, timeoutMs: 100 },
+    { type: 'token.abandoned', requestId: queue.at(-1) ?? 0 },
     { type: 'signer.replied', requestId: 9, outcome: 'done' },
     { type: 'epoch.began', epoch: 8 },
   ],
