@@ -390,7 +390,7 @@ export const election = model<typeof electionMachine>({
       description: 'it does not lead if it cannot persist a term, and looks for a leader before retrying',
       holds: ({ before, event, after }) =>
         (event.type !== 'xstate.error.actor.claim' || isIn(after, 'abstaining')) &&
-        (!isIn(before, 'abstaining') || event.type.startsWith('head.') || isIn(after, 'abstaining')
+        (!isIn(before, 'abstaining') || event.type.startsWith('leader.') || isIn(after, 'abstaining')
           ? true
           : isIn(after, 'starting')),
     },
