@@ -1,24 +1,237 @@
 /**
- * Statechart of fast sync. It installs a state snapshot at a proven block, then fetches the later blocks using the
- * stages of `parallelSync.ts`.
+ * Statechart of fast sync, which skips old blocks by installing a state snapshot at a proven block.
+ *
+ * Each snapshot is tried once per run. The offers are listed again after every failure, because the peers may have
+ * replaced their snapshots during the download.
  */
-import { setup } from 'xstate';
-import { task } from '../runtime/core/placeholder.ts';
-import { stageExitTransitions, stages, strategySetup } from './parallelSync.ts';
+import { assign, setup } from 'xstate';
+import { action, task } from '../runtime/core/placeholder.ts';
+import { narrowEvent } from './assertedEvent.ts';
+import {
+  type HeightRange,
+  type Heights,
+  type LocalHeight,
+  reportFailure,
+  reportSuccess,
+  type StrategyEvent,
+  type StrategyResult,
+  taskOutput,
+} from './syncStrategy.ts';
 
-const fastSync = setup({ ...strategySetup, actors: { ...strategySetup.actors, installSnapshot: task() } });
+type FastSyncInput = {
+  /** Whether the chain's state can be restored from a snapshot. */
+  readonly supportsSnapshots: boolean;
+  /** Up to this many blocks are cheaper to replay than to skip with a snapshot. */
+  readonly replayedBlocksMax: number;
+};
+
+/** A snapshot and the peers that offer it. `id` is the hash of its block. */
+export type Offer = { readonly id: string; readonly height: number; readonly peers: readonly string[] };
+
+type OfferList = LocalHeight & {
+  /** The snapshots above the local chain tip, those of the most reliable peers first. */
+  readonly offers: readonly Offer[];
+  /** Whether every peer has pruned the next block, so that only a snapshot can help. */
+  readonly isNextBlockPruned: boolean;
+};
+
+export type FastSyncContext = FastSyncInput &
+  Heights &
+  OfferList & {
+    readonly chosenOffer: Offer | null;
+    readonly failedOfferIds: readonly string[];
+    /** How much of the chosen snapshot has been downloaded, from 0 to 100. */
+    readonly downloadedPercent: number;
+  };
+
+type FastSyncEvent =
+  | StrategyEvent
+  /** Another chunk of the snapshot has been verified and written to disk. */
+  | { readonly type: 'chunk.staged'; readonly downloadedPercent: number }
+  /** `parallelSync` has fetched the remaining blocks, or has failed with an error code. */
+  | ({ readonly type: 'catchUp.ended' } & StrategyResult & LocalHeight);
+
+type DownloadResult = { readonly isComplete: boolean };
+type Verification = { readonly isValid: boolean };
+
+const noProgress = {
+  offers: [],
+  isNextBlockPruned: false,
+  chosenOffer: null,
+  failedOfferIds: [],
+  downloadedPercent: 0,
+};
+
+/** Returns the best untried offer that saves work without overshooting the target, or any if there is no other way. */
+const findUsableOffer = (context: FastSyncContext): Offer | undefined =>
+  context.offers.find(({ id, height }) => {
+    const savesWork = height <= context.targetHeight && height - context.height > context.replayedBlocksMax;
+    return !context.failedOfferIds.includes(id) && (savesWork || context.isNextBlockPruned);
+  });
+
+const fastSync = setup({
+  types: { input: {} as FastSyncInput, context: {} as FastSyncContext, events: {} as FastSyncEvent },
+  actors: {
+    listOffers: task<OfferList>(),
+    downloadSnapshot: task<DownloadResult, { readonly offer: Offer | null }>(),
+    verifySnapshot: task<Verification>(),
+    installSnapshot: task<LocalHeight>(),
+    linkHeaders: task<LocalHeight>(),
+    verifyChainTip: task(),
+  },
+  actions: {
+    startCatchUp: action<Heights>(),
+    /** Ranks the offer's peers last in later listings. */
+    demoteOfferingPeers: action(),
+    discardChunks: action(),
+    reportResult: action<StrategyResult>(),
+    reportNoPeer: action<HeightRange>(),
+
+    setTarget: assign(({ event }) => {
+      const { height, targetHeight } = narrowEvent(event, 'strategy.start');
+      return { ...noProgress, height, targetHeight };
+    }),
+    setHeight: assign((_, { height }: LocalHeight) => ({ height })),
+    setOffers: assign((_, offerList: OfferList) => offerList),
+    chooseOffer: assign(({ context }) => ({ chosenOffer: findUsableOffer(context) ?? null })),
+    rejectOffer: assign(({ context: { chosenOffer, failedOfferIds } }) => ({
+      chosenOffer: null,
+      failedOfferIds: failedOfferIds.concat(chosenOffer?.id ?? []),
+      downloadedPercent: 0,
+    })),
+    setProgress: assign(({ event }) => ({ downloadedPercent: narrowEvent(event, 'chunk.staged').downloadedPercent })),
+  },
+  guards: {
+    supportsSnapshots: ({ context }) => context.supportsSnapshots,
+    hasUsableOffer: ({ context }) => findUsableOffer(context) !== undefined,
+    canFallBackToBlocks: ({ context }) => !context.isNextBlockPruned || context.height >= context.targetHeight,
+    isComplete: (_, { isComplete }: DownloadResult) => isComplete,
+    isValid: (_, { isValid }: Verification) => isValid,
+    isTargetReached: ({ context }, { height }: LocalHeight) => height >= context.targetHeight,
+    hasCaughtUp: ({ event }) => narrowEvent(event, 'catchUp.ended').code === null,
+  },
+});
+
+const setHeight = { type: 'setHeight', params: taskOutput<LocalHeight> } as const;
+const setCatchUpHeight = { type: 'setHeight', params: ({ event }: { readonly event: LocalHeight }) => event } as const;
+const endWithError = { target: '#fastSync.idle', actions: reportFailure } as const;
 
 export const fastSyncMachine = fastSync.createMachine({
   id: 'fastSync',
+  description:
+    'Catches up by installing a verified state snapshot, and then fetches only the blocks after it. If a snapshot fails, it tries the next offer. If no offer is left, it falls back to fetching every block.',
+  context: ({ input }) => ({ ...input, ...noProgress, height: 0, targetHeight: 0 }),
   initial: 'idle',
+  on: { 'strategy.cancel': '.idle' },
   states: {
-    idle: { on: { 'strategy.begin': 'installing' } },
-    installing: {
-      description:
-        'Tries the snapshots offered by peers, best first. Falls back to block sync if no suitable snapshot is available.',
-      invoke: { id: 'install', src: 'installSnapshot', onDone: 'linking', onError: stageExitTransitions.failed },
-      on: stageExitTransitions.cancelled,
+    idle: {
+      on: {
+        'strategy.start': [
+          { guard: 'supportsSnapshots', target: 'installing', actions: 'setTarget' },
+          { target: 'linking', actions: 'setTarget' },
+        ],
+      },
     },
-    ...stages,
+    installing: {
+      initial: 'listingOffers',
+      states: {
+        listingOffers: {
+          description: 'Asks the peers for their snapshots, and accepts only those with a finality proof.',
+          invoke: {
+            id: 'list',
+            src: 'listOffers',
+            onDone: { target: 'choosing', actions: { type: 'setOffers', params: taskOutput<OfferList> } },
+            onError: endWithError,
+          },
+        },
+        choosing: {
+          description: 'Chooses the best snapshot that has not failed, or falls back to blocks.',
+          always: [
+            { guard: 'hasUsableOffer', target: 'downloadingChunks', actions: 'chooseOffer' },
+            { guard: 'canFallBackToBlocks', target: '#fastSync.linking' },
+            {
+              target: '#fastSync.idle',
+              actions: {
+                type: 'reportNoPeer',
+                params: ({ context }) => ({ from: context.height + 1, to: context.targetHeight }),
+              },
+            },
+          ],
+        },
+        downloadingChunks: {
+          description: 'Downloads the missing chunks from the peers that offer the snapshot.',
+          invoke: {
+            id: 'download',
+            src: 'downloadSnapshot',
+            input: ({ context }) => ({ offer: context.chosenOffer }),
+            onDone: [
+              { guard: { type: 'isComplete', params: taskOutput<DownloadResult> }, target: 'verifyingSnapshot' },
+              { target: 'listingOffers', actions: ['demoteOfferingPeers', 'rejectOffer'] },
+            ],
+            onError: endWithError,
+          },
+          on: { 'chunk.staged': { actions: 'setProgress' } },
+        },
+        verifyingSnapshot: {
+          description: 'Checks that all chunks, including those from earlier attempts, produce the proven state root.',
+          invoke: {
+            id: 'check',
+            src: 'verifySnapshot',
+            onDone: [
+              { guard: { type: 'isValid', params: taskOutput<Verification> }, target: 'replacingState' },
+              { target: 'listingOffers', actions: ['discardChunks', 'rejectOffer'] },
+            ],
+            onError: endWithError,
+          },
+        },
+        replacingState: {
+          description: 'Replaces the state and the chain tip in one transaction.',
+          invoke: {
+            id: 'install',
+            src: 'installSnapshot',
+            onDone: { target: '#fastSync.linking', actions: setHeight },
+            onError: endWithError,
+          },
+        },
+      },
+    },
+    linking: {
+      description: 'Follows the headers from the proven block back to the local chain tip.',
+      invoke: {
+        id: 'link',
+        src: 'linkHeaders',
+        onDone: [
+          {
+            guard: { type: 'isTargetReached', params: taskOutput<LocalHeight> },
+            target: 'verifying',
+            actions: setHeight,
+          },
+          { target: 'downloading', actions: setHeight },
+        ],
+        onError: endWithError,
+      },
+    },
+    downloading: {
+      description: 'Catches up by having `parallelSync` fetch the remaining blocks.',
+      entry: { type: 'startCatchUp', params: ({ context: { height, targetHeight } }) => ({ height, targetHeight }) },
+      on: {
+        'catchUp.ended': [
+          { guard: 'hasCaughtUp', target: 'verifying', actions: setCatchUpHeight },
+          {
+            target: 'idle',
+            actions: [setCatchUpHeight, { type: 'reportResult', params: ({ event }) => ({ code: event.code }) }],
+          },
+        ],
+      },
+    },
+    verifying: {
+      description: 'Checks the new chain tip and its state against the proof.',
+      invoke: {
+        id: 'verify',
+        src: 'verifyChainTip',
+        onDone: { target: 'idle', actions: reportSuccess },
+        onError: endWithError,
+      },
+    },
   },
 });

@@ -1,19 +1,176 @@
 /**
- * Statechart of incremental sync. It runs the stages of `parallelSync.ts` block by block, for a node that is only
- * slightly behind.
+ * Statechart of incremental sync, which holds only one block in memory at a time.
+ *
+ * A failure is either the peer's or this node's. If a peer fails, another peer is asked for the same block. If a valid
+ * block cannot be applied, no other peer would help, so the strategy ends. The rollback is part of the failed
+ * transaction rather than a state of its own, because no other actor may ever see a half-applied block.
  */
-import { setup } from 'xstate';
-import { stages, strategySetup } from './parallelSync.ts';
+import { assign, setup } from 'xstate';
+import { action, task } from '../runtime/core/placeholder.ts';
+import { narrowEvent } from './assertedEvent.ts';
+import {
+  type ApplyResult,
+  type HeightRange,
+  type Heights,
+  type LocalHeight,
+  reportFailure,
+  reportSuccess,
+  type StrategyEvent,
+  type StrategyResult,
+  taskOutput,
+} from './syncStrategy.ts';
 
-export const incrementalSyncMachine = setup(strategySetup).createMachine({
+type IncrementalSyncInput = {
+  /** Maximum number of peers to try for one block. */
+  readonly attemptsMax: number;
+};
+export type IncrementalSyncContext = IncrementalSyncInput &
+  Heights & {
+    readonly appliedBlocks: number;
+    /** The peer that was asked last. */
+    readonly peer: string | null;
+    /** The peers that have failed to deliver the next block. */
+    readonly failedPeers: readonly string[];
+  };
+
+type BlockRequest = { readonly height: number; readonly excludedPeers: readonly string[] };
+/** `peer` is null if no remaining peer has the block. */
+type RequestResult = { readonly peer: string | null; readonly hasReplied: boolean };
+type Validation = { readonly isValid: boolean };
+
+const noProgress = { appliedBlocks: 0, peer: null, failedPeers: [] };
+
+const incrementalSync = setup({
+  types: { input: {} as IncrementalSyncInput, context: {} as IncrementalSyncContext, events: {} as StrategyEvent },
+  actors: {
+    linkHeaders: task<LocalHeight>(),
+    requestBlock: task<RequestResult, BlockRequest>(),
+    validateBlock: task<Validation>(),
+    applyBlock: task<ApplyResult>(),
+    verifyChainTip: task(),
+  },
+  actions: {
+    reportResult: action<StrategyResult>(),
+    reportNoPeer: action<HeightRange>(),
+
+    setTarget: assign(({ event }) => {
+      const { height, targetHeight } = narrowEvent(event, 'strategy.start');
+      return { ...noProgress, height, targetHeight };
+    }),
+    setHeight: assign((_, { height }: LocalHeight) => ({ height })),
+    setPeer: assign((_, { peer }: RequestResult) => ({ peer })),
+    excludePeer: assign(({ context: { failedPeers, peer } }) => ({ failedPeers: failedPeers.concat(peer ?? []) })),
+    countBlock: assign(({ context }, { height }: LocalHeight) => ({
+      height,
+      appliedBlocks: context.appliedBlocks + 1,
+      failedPeers: [],
+    })),
+  },
+  guards: {
+    isTargetReached: ({ context }, { height }: LocalHeight) => height >= context.targetHeight,
+    hasReplied: (_, { hasReplied }: RequestResult) => hasReplied,
+    isValid: (_, { isValid }: Validation) => isValid,
+    isRejected: (_, { isNextBlockRejected }: ApplyResult) => isNextBlockRejected,
+    canTryAnotherPeer: ({ context }) => context.peer !== null && context.failedPeers.length < context.attemptsMax,
+  },
+});
+
+const isTargetReached = { type: 'isTargetReached', params: taskOutput<LocalHeight> } as const;
+const setHeight = { type: 'setHeight', params: taskOutput<LocalHeight> } as const;
+const setPeer = { type: 'setPeer', params: taskOutput<RequestResult> } as const;
+const countBlock = { type: 'countBlock', params: taskOutput<LocalHeight> } as const;
+const endWithError = { target: '#incrementalSync.idle', actions: reportFailure } as const;
+
+export const incrementalSyncMachine = incrementalSync.createMachine({
   id: 'incrementalSync',
+  description:
+    'Catches up block by block, for a node that is only slightly behind. Each block is requested, validated and applied before the next one. A peer that fails is replaced, and a block that cannot be applied is rolled back.',
+  context: ({ input }) => ({ ...input, ...noProgress, height: 0, targetHeight: 0 }),
   initial: 'idle',
+  on: { 'strategy.cancel': '.idle' },
   states: {
-    idle: { on: { 'strategy.begin': 'linking' } },
-    ...stages,
+    idle: { on: { 'strategy.start': { target: 'linking', actions: 'setTarget' } } },
+    linking: {
+      description: 'Follows the headers from the proven block back to the local chain tip.',
+      invoke: {
+        id: 'link',
+        src: 'linkHeaders',
+        onDone: [
+          { guard: isTargetReached, target: 'verifying', actions: setHeight },
+          { target: 'downloading', actions: setHeight },
+        ],
+        onError: endWithError,
+      },
+    },
     downloading: {
-      ...stages.downloading,
-      description: 'Requests, verifies and applies one block at a time.',
+      initial: 'requesting',
+      states: {
+        requesting: {
+          description: 'Requests the next block from the best peer that has not failed to deliver it.',
+          invoke: {
+            id: 'request',
+            src: 'requestBlock',
+            input: ({ context }) => ({ height: context.height + 1, excludedPeers: context.failedPeers }),
+            onDone: [
+              {
+                guard: { type: 'hasReplied', params: taskOutput<RequestResult> },
+                target: 'validating',
+                actions: setPeer,
+              },
+              { target: 'changingPeer', actions: setPeer },
+            ],
+            onError: endWithError,
+          },
+        },
+        validating: {
+          description: 'Checks the block against its header.',
+          invoke: {
+            id: 'validate',
+            src: 'validateBlock',
+            onDone: [
+              { guard: { type: 'isValid', params: taskOutput<Validation> }, target: 'applying' },
+              { target: 'changingPeer' },
+            ],
+            onError: endWithError,
+          },
+        },
+        applying: {
+          description: 'Executes and stores the block in one transaction, which is rolled back if it fails.',
+          invoke: {
+            id: 'apply',
+            src: 'applyBlock',
+            onDone: [
+              { guard: { type: 'isRejected', params: taskOutput<ApplyResult> }, target: 'changingPeer' },
+              { guard: isTargetReached, target: '#incrementalSync.verifying', actions: countBlock },
+              { target: 'requesting', actions: countBlock },
+            ],
+            onError: endWithError,
+          },
+        },
+        changingPeer: {
+          description: 'The peer did not deliver a valid block, so it is not asked for this block again.',
+          entry: 'excludePeer',
+          always: [
+            { guard: 'canTryAnotherPeer', target: 'requesting' },
+            {
+              target: '#incrementalSync.idle',
+              actions: {
+                type: 'reportNoPeer',
+                params: ({ context }) => ({ from: context.height + 1, to: context.height + 1 }),
+              },
+            },
+          ],
+        },
+      },
+    },
+    verifying: {
+      description: 'Checks the new chain tip and its state against the proof.',
+      invoke: {
+        id: 'verify',
+        src: 'verifyChainTip',
+        onDone: { target: 'idle', actions: reportSuccess },
+        onError: endWithError,
+      },
     },
   },
 });

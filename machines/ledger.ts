@@ -9,19 +9,23 @@ export type LedgerContext = {
   /** Error code that explains why the last block was not finalised, or null if it was. */
   readonly reason: string | null;
   /** Whether changes may be waiting, because no round has succeeded in this term or the last one did not. */
-  readonly isPending: boolean;
+  readonly hasPendingChanges: boolean;
   /** Number of rounds that may still start before the next epoch. */
-  readonly retries: number;
+  readonly retriesLeft: number;
 };
 export type LedgerEvent =
-  | { readonly type: 'head.won'; readonly term: number }
-  | { readonly type: 'head.lost' }
-  | { readonly type: 'epoch.began' }
+  /** This node has become the leader for a term. */
+  | { readonly type: 'leadership.won'; readonly term: number }
+  /** This node is not the leader. */
+  | { readonly type: 'leadership.lost' }
+  /** A new epoch has started, so the leader may propose a block. */
+  | { readonly type: 'epoch.started' }
   /** A validator has returned or caught up, so a round that failed may now succeed. */
   | { readonly type: 'validator.ready' }
+  /** An administrator has authorised the current validators to continue a ledger that lost its quorum. */
   | { readonly type: 'recovery.authorised' };
 type Term = { readonly term: number };
-type Result = Pick<LedgerContext, 'reason' | 'isPending'>;
+type RoundResult = Pick<LedgerContext, 'reason' | 'hasPendingChanges'>;
 
 /**
  * A returning validator needs a few seconds to learn the leader and catch up. Retries are limited, because each round
@@ -32,66 +36,68 @@ const retryMs = 1_000;
 
 const ledger = setup({
   types: { context: {} as LedgerContext, events: {} as LedgerEvent, tags: {} as 'leading' },
-  actors: { decideBlock: task<Pick<Result, 'isPending'>, Term>() },
+  actors: { decideBlock: task<Pick<RoundResult, 'hasPendingChanges'>, Term>() },
   actions: {
-    adoptTerm: assign((_, { term }: Term) => ({ term, isPending: true, retries: retriesMax })),
-    recordResult: assign(({ context }, { reason, isPending }: Result) => ({
+    adoptTerm: assign((_, { term }: Term) => ({ term, hasPendingChanges: true, retriesLeft: retriesMax })),
+    recordResult: assign(({ context }, { reason, hasPendingChanges }: RoundResult) => ({
       reason,
-      isPending,
-      retries: isPending ? context.retries : 0,
+      hasPendingChanges,
+      retriesLeft: hasPendingChanges ? context.retriesLeft : 0,
     })),
-    allowRetries: assign({ isPending: true, retries: retriesMax }),
-    countRetry: assign(({ context }) => ({ retries: context.retries - 1 })),
+    allowRetries: assign({ hasPendingChanges: true, retriesLeft: retriesMax }),
+    countRetry: assign(({ context }) => ({ retriesLeft: context.retriesLeft - 1 })),
   },
   guards: {
     isDifferentTerm: ({ context }, { term }: Term) => term !== context.term,
-    isPending: ({ context }) => context.isPending,
-    hasRetries: ({ context }) => context.retries > 0,
+    hasPendingChanges: ({ context }) => context.hasPendingChanges,
+    hasRetries: ({ context }) => context.retriesLeft > 0,
   },
   delays: { retryDelay: retryMs },
 });
 
-const termOf = ({ event }: { readonly event: Term }): Term => ({ term: event.term });
-const failureOf = ({ event }: { readonly event: { readonly error: unknown } }): Result => ({
+const eventTerm = ({ event }: { readonly event: Term }): Term => ({ term: event.term });
+const roundFailure = ({ event }: { readonly event: { readonly error: unknown } }): RoundResult => ({
   reason: (event.error as { readonly code?: string } | undefined)?.code ?? 'CRASH',
-  isPending: true,
+  hasPendingChanges: true,
 });
 
 export const ledgerMachine = ledger.createMachine({
   id: 'ledger',
-  context: { term: 0, reason: null, isPending: false, retries: 0 },
+  description:
+    "Runs consensus on the cluster's ledger. In each epoch in which something has changed, the leader proposes a block and the validators vote on it.",
+  context: { term: 0, reason: null, hasPendingChanges: false, retriesLeft: 0 },
   initial: 'following',
   on: { 'validator.ready': {}, 'recovery.authorised': {} },
   states: {
     following: {
       description: "Votes on the leader's proposals.",
-      on: { 'head.won': { target: 'leading', actions: { type: 'adoptTerm', params: termOf } } },
+      on: { 'leadership.won': { target: 'leading', actions: { type: 'adoptTerm', params: eventTerm } } },
     },
     leading: {
       description: 'This node is the leader and proposes blocks.',
       tags: 'leading',
       initial: 'idle',
       on: {
-        'head.lost': 'following',
-        'validator.ready': { guard: 'isPending', actions: 'allowRetries' },
+        'leadership.lost': 'following',
+        'validator.ready': { guard: 'hasPendingChanges', actions: 'allowRetries' },
         'recovery.authorised': { actions: 'allowRetries' },
-        'head.won': {
-          guard: { type: 'isDifferentTerm', params: termOf },
+        'leadership.won': {
+          guard: { type: 'isDifferentTerm', params: eventTerm },
           target: 'leading',
           reenter: true,
-          actions: { type: 'adoptTerm', params: termOf },
+          actions: { type: 'adoptTerm', params: eventTerm },
         },
       },
       states: {
         idle: {
           description: 'Waits for the next epoch, so that each epoch has at most one block.',
           always: { guard: 'hasRetries', target: 'retrying' },
-          on: { 'epoch.began': 'deciding' },
+          on: { 'epoch.started': 'deciding' },
         },
         retrying: {
           description: 'Changes are pending and a quorum may have returned, so it does not wait for the next epoch.',
           after: { retryDelay: { target: 'deciding', actions: 'countRetry' } },
-          on: { 'epoch.began': 'deciding' },
+          on: { 'epoch.started': 'deciding' },
         },
         deciding: {
           description:
@@ -104,7 +110,7 @@ export const ledgerMachine = ledger.createMachine({
               target: 'idle',
               actions: { type: 'recordResult', params: ({ event }) => ({ reason: null, ...event.output }) },
             },
-            onError: { target: 'idle', actions: { type: 'recordResult', params: failureOf } },
+            onError: { target: 'idle', actions: { type: 'recordResult', params: roundFailure } },
           },
         },
       },

@@ -7,12 +7,13 @@
 import { assign, setup } from 'xstate';
 import { type StrategyName, syncRetryMsMax } from '../protocol/ledger/config.ts';
 import { action, task } from '../runtime/core/placeholder.ts';
+import { taskFailure } from './syncStrategy.ts';
 
 /** The states that only `sync.start` ends. */
 export type SyncPause = 'stopped' | 'halted';
 export type SyncInput = {
   /** Interval at which peers are polled for their chain tip while this node is up to date. */
-  readonly lookIntervalMs: number;
+  readonly pollIntervalMs: number;
   /** Delay after the first failure. It doubles with each further failure. */
   readonly retryMs: number;
   /** Maximum delay while too few peers reply. Default: the maximum for other failures. */
@@ -27,51 +28,57 @@ export type SyncRequest = {
   readonly to: number | null;
   readonly strategy: StrategyName | null;
 };
-export type SyncMachineContext = SyncInput &
-  SyncRequest & {
-    readonly target: number;
-    readonly current: StrategyName | null;
-    /** Whether a snapshot was installed since the node was last up to date. If so, the rest is fetched as blocks. */
-    readonly hasSnapshot: boolean;
-    readonly failures: number;
-    /** Error code of the last failure, or null after a success. */
-    readonly reason: string | null;
-  };
+export type SyncMachineContext = SyncInput & {
+  /** The height and strategy of the `sync.start` that is being fulfilled, if it specified them. */
+  readonly requestedHeight: number | null;
+  readonly requestedStrategy: StrategyName | null;
+  /** The highest block that a peer has proved. */
+  readonly targetHeight: number;
+  readonly activeStrategy: StrategyName | null;
+  /** Whether a snapshot was installed since the node was last up to date. If so, the rest is fetched as blocks. */
+  readonly hasSnapshot: boolean;
+  readonly failures: number;
+  /** Error code of the last failure, or null after a success. */
+  readonly reason: string | null;
+};
 
 export type TipPoll = {
   readonly height: number;
-  readonly target: number;
+  readonly targetHeight: number;
   /** Whether enough peers have replied to determine the chain tip. */
   readonly isCertain: boolean;
   /** Whether so few blocks are missing that fetching them one by one is fast enough. */
-  readonly isNear: boolean;
+  readonly isNearTip: boolean;
   /** Whether a snapshot is required because every peer has pruned the next block. */
   readonly needsSnapshot: boolean;
 };
 export type SyncEvent =
+  /** An operator or an application requests a sync, optionally with a height and a strategy. */
   | ({ readonly type: 'sync.start' } & SyncRequest)
+  /** An operator or an application stops the sync. */
   | { readonly type: 'sync.stop' }
   /** A peer announced a block that this node does not have. */
-  | { readonly type: 'head.heard' }
+  | { readonly type: 'block.announced' }
+  /** A validator has become reachable again. */
   | { readonly type: 'peer.returned' }
-  /** `code` is the error code, or null if all blocks have arrived. */
+  /** A strategy has fetched all blocks, or has failed with an error code. */
   | { readonly type: 'strategy.ended'; readonly strategy: StrategyName; readonly code: string | null };
 
 /**
- * `target` is the height to catch up to. Consensus pauses if the node is far behind it, or unconditionally if it is
+ * `targetHeight` is the height to catch up to. Consensus pauses if the node is far behind it, or unconditionally if it is
  * null.
  */
-export type PauseParams = { readonly target: number | null };
-export type BeginParams = { readonly strategy: StrategyName | null };
+export type PauseParams = { readonly targetHeight: number | null };
+export type StrategyParams = { readonly strategy: StrategyName | null };
 type StoredPause = { readonly pause: SyncPause | null };
-type SyncPlan = { readonly target: number; readonly current: StrategyName | null };
+type SyncPlan = { readonly targetHeight: number; readonly activeStrategy: StrategyName | null };
 type SyncFailure = { readonly code: string };
 type StrategyOutcome = { readonly strategy: StrategyName; readonly code: string | null };
 
 /** Error code for two final blocks at the same height. Neither another peer nor a retry can repair that. */
 const conflictCode = 'LEDGER_CONFLICT';
 const tooFewPeersCode = 'TOO_FEW_PEERS';
-const noRequest: SyncRequest = { to: null, strategy: null };
+const noRequest = { requestedHeight: null, requestedStrategy: null };
 
 const sync = setup({
   types: {
@@ -80,27 +87,27 @@ const sync = setup({
     events: {} as SyncEvent,
     tags: {} as 'paused' | 'inStep',
   },
-  actors: { pollPeers: task<TipPoll, SyncRequest>() },
+  actors: { pollPeers: task<TipPoll, Pick<SyncMachineContext, 'requestedHeight'>>() },
   actions: {
     acceptRequest: assign((_, { to, strategy }: SyncRequest) => ({
-      to,
-      strategy,
+      requestedHeight: to,
+      requestedStrategy: strategy,
       failures: 0,
       reason: null,
       initialPause: null,
     })),
-    setTarget: assign((_, { target, current }: SyncPlan) => ({ target, current })),
+    setTarget: assign((_, { targetHeight, activeStrategy }: SyncPlan) => ({ targetHeight, activeStrategy })),
     recordInSync: assign({ ...noRequest, hasSnapshot: false, failures: 0, reason: null }),
     recordSuccess: assign(({ context }) => ({
       ...noRequest,
-      hasSnapshot: context.hasSnapshot || context.current === 'fast',
+      hasSnapshot: context.hasSnapshot || context.activeStrategy === 'fast',
       failures: 0,
       reason: null,
     })),
     recordFailure: assign(({ context }, { code }: SyncFailure) => ({ failures: context.failures + 1, reason: code })),
-    clearStrategy: assign({ strategy: null }),
-    beginStrategy: action<BeginParams>(),
-    cancelStrategy: action<BeginParams>(),
+    clearRequestedStrategy: assign({ requestedStrategy: null }),
+    startStrategy: action<StrategyParams>(),
+    cancelStrategy: action<StrategyParams>(),
     pauseConsensus: action<PauseParams>(),
     resumeConsensus: action(),
     clearConflict: action(),
@@ -109,30 +116,27 @@ const sync = setup({
   },
   guards: {
     wasPaused: ({ context }, { pause }: StoredPause) => context.initialPause === pause,
-    hasAllBlocks: (_, { height, target }: TipPoll) => height >= target,
-    isConfirmedInSync: (_, { height, target, isCertain }: TipPoll) => height >= target && isCertain,
-    isStrategyRequested: ({ context }) => context.strategy !== null,
+    hasAllBlocks: (_, { height, targetHeight }: TipPoll) => height >= targetHeight,
+    isConfirmedInSync: (_, { height, targetHeight, isCertain }: TipPoll) => height >= targetHeight && isCertain,
+    isStrategyRequested: ({ context }) => context.requestedStrategy !== null,
     needsSnapshot: (_, { needsSnapshot }: TipPoll) => needsSnapshot,
-    isNearTip: (_, { isNear }: TipPoll) => isNear,
+    isNearTip: (_, { isNearTip }: TipPoll) => isNearTip,
     hasSnapshot: ({ context }) => context.hasSnapshot,
     isConflict: (_, { code }: SyncFailure) => code === conflictCode,
-    isDone: ({ context }, { strategy, code }: StrategyOutcome) => code === null && strategy === context.current,
-    isCurrentStrategy: ({ context }, { strategy }: StrategyOutcome) => strategy === context.current,
+    hasSucceeded: ({ context }, { strategy, code }: StrategyOutcome) =>
+      code === null && strategy === context.activeStrategy,
+    isActiveStrategy: ({ context }, { strategy }: StrategyOutcome) => strategy === context.activeStrategy,
   },
   delays: {
-    pollInterval: ({ context }) => context.lookIntervalMs,
+    pollInterval: ({ context }) => context.pollIntervalMs,
     retryDelay: ({ context: { retryMs, failures, reason, peerRetryMsMax = syncRetryMsMax } }) =>
       Math.min(retryMs * 2 ** Math.max(0, failures - 1), reason === tooFewPeersCode ? peerRetryMsMax : syncRetryMsMax),
   },
 });
 
 type PollDoneArgs = { readonly context: SyncMachineContext; readonly event: { readonly output: TipPoll } };
-type PollErrorArgs = { readonly event: { readonly error: unknown } };
 
 const pollResult = ({ event }: PollDoneArgs): TipPoll => event.output;
-const pollFailure = ({ event }: PollErrorArgs): SyncFailure => ({
-  code: (event.error as Partial<SyncFailure> | undefined)?.code ?? 'CRASH',
-});
 const strategyResult = ({ event }: { readonly event: StrategyOutcome }): StrategyOutcome => ({
   strategy: event.strategy,
   code: event.code,
@@ -140,8 +144,8 @@ const strategyResult = ({ event }: { readonly event: StrategyOutcome }): Strateg
 const strategyFailure = ({ event }: { readonly event: StrategyOutcome }): SyncFailure => ({
   code: event.code ?? 'CRASH',
 });
-const currentStrategyOf = ({ context }: { readonly context: SyncMachineContext }): BeginParams => ({
-  strategy: context.current,
+const activeStrategyParams = ({ context }: { readonly context: SyncMachineContext }): StrategyParams => ({
+  strategy: context.activeStrategy,
 });
 
 const catchUpTransition = (choose: (context: SyncMachineContext) => StrategyName | null) =>
@@ -150,30 +154,32 @@ const catchUpTransition = (choose: (context: SyncMachineContext) => StrategyName
     actions: {
       type: 'setTarget',
       params: ({ context, event }: PollDoneArgs): SyncPlan => ({
-        target: event.output.target,
-        current: choose(context),
+        targetHeight: event.output.targetHeight,
+        activeStrategy: choose(context),
       }),
     },
   }) as const;
-const clearTarget = {
+const setReachedTarget = {
   type: 'setTarget',
-  params: ({ event }: PollDoneArgs): SyncPlan => ({ target: event.output.target, current: null }),
+  params: ({ event }: PollDoneArgs): SyncPlan => ({ targetHeight: event.output.targetHeight, activeStrategy: null }),
 } as const;
 const acceptRequest = {
   type: 'acceptRequest',
   params: ({ event }: { readonly event: SyncRequest }): SyncRequest => ({ to: event.to, strategy: event.strategy }),
 } as const;
-const pauseConsensus = { type: 'pauseConsensus', params: { target: null } } as const;
+const pauseConsensus = { type: 'pauseConsensus', params: { targetHeight: null } } as const;
 const storePause = (pause: SyncPause | null) => ({ type: 'storePause', params: { pause } }) as const;
 const startTransition = { target: 'looking', reenter: true, actions: acceptRequest } as const;
 
 export const syncMachine = sync.createMachine({
   id: 'sync',
+  description:
+    'Keeps the local ledger up to date. It polls the peers for a proven chain tip, chooses one of the three sync strategies if blocks are missing, and pauses voting until they have arrived.',
   context: ({ input }) => ({
     ...input,
     ...noRequest,
-    target: 0,
-    current: null,
+    targetHeight: 0,
+    activeStrategy: null,
     hasSnapshot: false,
     failures: 0,
     reason: null,
@@ -194,19 +200,19 @@ export const syncMachine = sync.createMachine({
       invoke: {
         id: 'pollPeers',
         src: 'pollPeers',
-        input: ({ context }) => ({ to: context.to, strategy: context.strategy }),
+        input: ({ context }) => ({ requestedHeight: context.requestedHeight }),
         onDone: [
           {
             guard: { type: 'isConfirmedInSync', params: pollResult },
             target: 'inStep',
-            actions: [clearTarget, 'recordInSync'],
+            actions: [setReachedTarget, 'recordInSync'],
           },
           {
             guard: { type: 'hasAllBlocks', params: pollResult },
             target: 'waiting',
             actions: { type: 'recordFailure', params: { code: tooFewPeersCode } },
           },
-          { guard: 'isStrategyRequested', ...catchUpTransition(({ strategy }) => strategy) },
+          { guard: 'isStrategyRequested', ...catchUpTransition(({ requestedStrategy }) => requestedStrategy) },
           { guard: { type: 'needsSnapshot', params: pollResult }, ...catchUpTransition(() => 'fast') },
           { guard: { type: 'isNearTip', params: pollResult }, ...catchUpTransition(() => 'incremental') },
           { guard: 'hasSnapshot', ...catchUpTransition(() => 'parallel') },
@@ -214,11 +220,11 @@ export const syncMachine = sync.createMachine({
         ],
         onError: [
           {
-            guard: { type: 'isConflict', params: pollFailure },
+            guard: { type: 'isConflict', params: taskFailure },
             target: 'halted',
-            actions: { type: 'recordFailure', params: pollFailure },
+            actions: { type: 'recordFailure', params: taskFailure },
           },
-          { target: 'waiting', actions: { type: 'recordFailure', params: pollFailure } },
+          { target: 'waiting', actions: { type: 'recordFailure', params: taskFailure } },
         ],
       },
       on: { 'sync.start': startTransition },
@@ -227,23 +233,23 @@ export const syncMachine = sync.createMachine({
       description: 'A sync strategy is downloading, verifying and applying the missing blocks.',
       tags: 'paused',
       entry: [
-        { type: 'pauseConsensus', params: ({ context }) => ({ target: context.target }) },
-        { type: 'beginStrategy', params: currentStrategyOf },
+        { type: 'pauseConsensus', params: ({ context }) => ({ targetHeight: context.targetHeight }) },
+        { type: 'startStrategy', params: activeStrategyParams },
       ],
-      exit: { type: 'cancelStrategy', params: currentStrategyOf },
+      exit: { type: 'cancelStrategy', params: activeStrategyParams },
       on: {
         'strategy.ended': [
-          { guard: { type: 'isDone', params: strategyResult }, target: 'looking', actions: 'recordSuccess' },
+          { guard: { type: 'hasSucceeded', params: strategyResult }, target: 'looking', actions: 'recordSuccess' },
           {
             guard: { type: 'isConflict', params: strategyFailure },
             target: 'halted',
             actions: { type: 'recordFailure', params: strategyFailure },
           },
           {
-            guard: { type: 'isCurrentStrategy', params: strategyResult },
+            guard: { type: 'isActiveStrategy', params: strategyResult },
             target: 'waiting',
             // The requested strategy may be impossible, so the next attempt selects one automatically.
-            actions: [{ type: 'recordFailure', params: strategyFailure }, 'clearStrategy'],
+            actions: [{ type: 'recordFailure', params: strategyFailure }, 'clearRequestedStrategy'],
           },
         ],
         'sync.start': startTransition,
@@ -254,7 +260,7 @@ export const syncMachine = sync.createMachine({
       tags: 'inStep',
       entry: 'resumeConsensus',
       after: { pollInterval: 'looking' },
-      on: { 'head.heard': 'looking', 'sync.start': startTransition },
+      on: { 'block.announced': 'looking', 'sync.start': startTransition },
     },
     waiting: {
       description: 'The last attempt failed. Retries with exponential backoff, so that peers are not overloaded.',

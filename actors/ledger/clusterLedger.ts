@@ -27,7 +27,7 @@ import { type Elector, Proposer } from './rounds.ts';
 import { applyAnnounced } from './sync/apply.ts';
 import type { SyncContext } from './sync/context.ts';
 import { createContext } from './sync/context.ts';
-import { SyncRun } from './sync/sync.ts';
+import { SyncRun } from './sync/syncRun.ts';
 import { Voter } from './voter.ts';
 
 /** Timeout for a vote. It covers sending the block and two disk writes on each validator. */
@@ -37,7 +37,7 @@ const originWaitMs = 1_000;
 const originKey = 'ledger.origin';
 
 /** Sends an event to one of the ledger's actors. */
-export type Notify = (actor: 'ledger' | 'sync', event: 'validator.ready' | 'head.heard') => void;
+export type Notify = (actor: 'ledger' | 'sync', event: 'validator.ready' | 'block.announced') => void;
 
 /** The state that the ledger's actors share. It survives their restarts. */
 export class ClusterLedger {
@@ -90,7 +90,7 @@ export class ClusterLedger {
     this.context = { ...createContext(options, world), isOnlyValidator };
     this.run = new SyncRun(this.context);
     const { blocks, sets, chain } = this.context;
-    const fellBehind = (): void => notify('sync', 'head.heard');
+    const fellBehind = (): void => notify('sync', 'block.announced');
     this.voter = new Voter({
       chain,
       store,

@@ -13,35 +13,37 @@ import { errorText } from '../../protocol/errors.ts';
 import { type BlockHeader, blockHash, decodeBlocks, encodeHeader, noStateRoot } from '../../protocol/ledger/block.ts';
 import { isPromiseLike } from '../../timing/promises.ts';
 import { readConsecutive } from './blockFormat.ts';
-import type { BlockStore } from './blockStore.ts';
 import type { BlockFormat, BlockRange, ChainTip, PeerId } from './chain.ts';
 import { LocalFaultError, PeerFaultError, PeerUnavailableError, UselessReplyError } from './errors.ts';
 import { applySegments } from './sync/apply.ts';
 import { haltOnConflict } from './sync/chainTips.ts';
 import type { SyncContext } from './sync/context.ts';
-import { type DownloadLimits, type SyncGoal, workInOrder } from './sync/download.ts';
-import { fetchFromPeers, handlePeerError, requestFromPeer } from './sync/fetch.ts';
+import type { BlockTransfer, DownloadedRange } from './sync/download.ts';
+import { type FetchRequest, fetchFromPeers, handlePeerError, requestFromPeer } from './sync/fetch.ts';
 import type { BlockSegment } from './sync/segment.ts';
 
 /** Builds a segment whose stored headers link to each other, regardless of how the chain computes its own hashes. */
-const buildSegment = (row: readonly BlockHeader[], blocks: readonly Uint8Array[], before: Uint8Array): BlockSegment => {
+const buildSegment = (
+  headers: readonly BlockHeader[],
+  blocks: readonly Uint8Array[],
+  before: Uint8Array,
+): BlockSegment => {
   let parent = before;
-  const headers = row.map((header) => {
+  const encodedHeaders = headers.map((header) => {
     const encoded = encodeHeader({ ...header, parent });
     parent = blockHash(encoded);
     return encoded;
   });
-  return { headers: concatBytes(...headers), payloads: concatBytes(...blocks) };
+  return { headers: concatBytes(...encodedHeaders), payloads: concatBytes(...blocks) };
 };
 
-interface ReceivedBlocks extends BlockRange {
+interface ReceivedBlocks extends DownloadedRange {
   readonly blocks: readonly Uint8Array[];
-  readonly row: readonly BlockHeader[];
-  readonly peer: PeerId;
+  readonly headers: readonly BlockHeader[];
 }
 
 /** Syncs a chain that has its own block format. */
-export class CustomFormatSync {
+export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
   readonly #context: SyncContext;
   readonly format: BlockFormat;
   /** Announced blocks that are waiting for the database to catch up. */
@@ -57,7 +59,7 @@ export class CustomFormatSync {
    * verified, after which the new validators are known.
    * @throws PeerFaultError if even the next block is not final, ConflictError
    */
-  async readHead(bytes: Uint8Array, peer: PeerId, signal: AbortSignal): Promise<ChainTip> {
+  async verifyChainTip(bytes: Uint8Array, peer: PeerId, signal: AbortSignal): Promise<ChainTip> {
     const { blocks, feed } = this.#context;
     const known = Math.max(blocks.height, feed?.height ?? 0);
     let rawBlocks = decodeBlocks(bytes);
@@ -85,19 +87,19 @@ export class CustomFormatSync {
    */
   apply(rawBlocks: readonly Uint8Array[]): 'applied' | 'known' | 'ahead' {
     const { height } = this.#context.blocks;
-    const row = readConsecutive(this.format, rawBlocks);
-    const [first, last] = [row[0]?.height ?? 0, row.at(-1)?.height ?? 0];
+    const headers = readConsecutive(this.format, rawBlocks);
+    const [first, last] = [headers[0]?.height ?? 0, headers.at(-1)?.height ?? 0];
     if (last <= height) return 'known';
     if (first > height + 1) return 'ahead';
     if (!this.isFinal(rawBlocks)) throw blockNotFinalError(last);
-    this.append(row, rawBlocks);
+    this.append(headers, rawBlocks);
     return 'applied';
   }
 
   /** @throws ConflictError if these final blocks do not extend the local chain, LocalFaultError */
-  append(row: readonly BlockHeader[], rawBlocks: readonly Uint8Array[]): void {
+  append(headers: readonly BlockHeader[], rawBlocks: readonly Uint8Array[]): void {
     const { blocks } = this.#context;
-    const missing = row.filter(({ height }) => height > blocks.height);
+    const missing = headers.filter(({ height }) => height > blocks.height);
     const [next] = missing;
     if (next === undefined) return;
     const { last, link } = blocks;
@@ -124,7 +126,7 @@ export class CustomFormatSync {
   }
 
   /** Checks that these are valid blocks and that each is the parent of the next. */
-  isRow(blocks: readonly Uint8Array[]): boolean {
+  areConsecutive(blocks: readonly Uint8Array[]): boolean {
     try {
       return readConsecutive(this.format, blocks).length > 0;
     } catch {
@@ -145,11 +147,11 @@ export class CustomFormatSync {
     const bytes = this.#announced.reduce((sum, one) => sum + one.block.length, block.length);
     if (bytes <= announcedBytesMax) this.#announced.push({ peer, block });
     // If the database rejects the blocks, the next poll reports why.
-    this.takeAnnounced().catch(() => {});
+    this.applyBufferedBlocks().catch(() => {});
     return false;
   }
 
-  async takeAnnounced(): Promise<void> {
+  async applyBufferedBlocks(): Promise<void> {
     const { feed } = this.#context;
     while (this.#announced.length > 0) {
       await feed?.catchUp();
@@ -166,50 +168,43 @@ export class CustomFormatSync {
 
   // ── Blocks from peers ──
 
-  /**
-   * Downloads and applies every block up to a height.
-   * @throws NoPeerError, ConflictError, LocalFaultError
-   */
-  async download({ to, proven }: SyncGoal, limits: DownloadLimits, signal: AbortSignal): Promise<void> {
-    const { blocks, downloads } = this.#context;
-    const size = Math.ceil(limits.blockBatchSize * downloads.share);
-    downloads.begin(to - blocks.height);
-    await workInOrder(
-      {
-        items: rangesUpTo(blocks, to, size),
-        concurrency: limits.parallelDownloadLimit,
-        bufferSize: limits.validationPipelineSize,
-        work: (range, workSignal) => this.#fetch(range, workSignal),
-        consume: async (all) => {
-          for (const received of all.flat()) await this.#applyReceived(received, proven, signal);
-        },
-      },
-      signal,
-    );
+  /** Block sizes are not known in advance, so a reply may contain fewer blocks than this. */
+  blocksPerReply(_from: number, countMax: number): number {
+    return Math.ceil(countMax * this.#context.downloads.share);
+  }
+
+  createRequest({ from, to }: BlockRange, { mustBeFinal = false } = {}): FetchRequest<ReceivedBlocks> {
+    const verify = (bytes: Uint8Array, peer: PeerId): ReceivedBlocks => {
+      const blocks = decodeBlocks(bytes).slice(0, to - from + 1);
+      const headers = readConsecutive(this.format, blocks, from);
+      const lastHeight = from + blocks.length - 1;
+      if (mustBeFinal && !this.isFinal(blocks)) throw blockNotFinalError(lastHeight);
+      return { blocks, headers, peer, from, to: lastHeight };
+    };
+    return { range: { from, to }, question: { want: 'blocks', from, to }, verify };
   }
 
   /**
-   * Verifies and applies downloaded blocks. They cannot be verified sooner, because their validators depend on the
-   * earlier blocks. Forged blocks are fetched again from other peers. If there is no database or state to track the
-   * validators, this skips to the chain tip, which is final and links to all earlier blocks.
+   * Verifies the signatures of downloaded blocks, and applies them. They cannot be verified sooner, because their
+   * validators depend on the earlier blocks. If there is no database or state to track the validators, an unknown
+   * signature makes this skip to the chain tip, which is final and links to all earlier blocks.
    */
-  async #applyReceived(
-    { blocks, peer, from, to }: ReceivedBlocks,
-    target: ChainTip,
-    signal: AbortSignal,
-  ): Promise<void> {
+  async applyRanges(downloads: readonly ReceivedBlocks[], target: ChainTip, signal: AbortSignal): Promise<boolean> {
     const { feed, state } = this.#context;
-    await feed?.catchUp();
-    signal.throwIfAborted();
-    try {
-      this.apply(blocks);
-    } catch (error) {
-      const isUnsigned = error instanceof PeerFaultError && error.reason === 'bad_proof';
-      if (isUnsigned && feed === undefined && state === undefined) return this.#skipTo(target.header);
-      handlePeerError(this.#context, peer, error);
-      for (const refetched of await this.#fetch({ from, to }, signal, (all) => this.isFinal(all)))
-        this.apply(refetched.blocks);
+    for (const { blocks, peer } of downloads) {
+      await feed?.catchUp();
+      signal.throwIfAborted();
+      try {
+        this.apply(blocks);
+      } catch (error) {
+        const isUnsigned = error instanceof PeerFaultError && error.reason === 'bad_proof';
+        const canSkip = isUnsigned && feed === undefined && state === undefined;
+        if (canSkip) this.#skipTo(target.header);
+        else handlePeerError(this.#context, peer, error);
+        return canSkip;
+      }
     }
+    return true;
   }
 
   /**
@@ -217,14 +212,14 @@ export class CustomFormatSync {
    * verified by signature, because their validators are no longer known.
    * @throws NoPeerError
    */
-  async resume({ header: target }: ChainTip, signal: AbortSignal): Promise<void> {
+  async skipToDatabase({ header: target }: ChainTip, signal: AbortSignal): Promise<void> {
     const { blocks, feed, state } = this.#context;
     const height = feed?.height ?? 0;
     if (state !== undefined || height <= blocks.height || target.height <= blocks.height) return;
     if (target.height <= height) return this.#skipTo(target);
-    const next = { from: height + 1, to: height + 1 };
-    const [received] = await this.#fetch(next, signal, (all) => this.isFinal(all));
-    const [header] = received?.row ?? [];
+    // The next block is signed by the validators that the database knows, and its parent is the database's last block.
+    const request = this.createRequest({ from: height + 1, to: height + 1 }, { mustBeFinal: true });
+    const [header] = (await fetchFromPeers(this.#context, request, signal)).headers;
     if (header === undefined) return;
     this.#skipTo({ ...header, height, view: height, payloadBytes: 0, payloadRoot: header.parent, parent: noStateRoot });
   }
@@ -247,8 +242,8 @@ export class CustomFormatSync {
       const range = { from: Math.max(from, end - config.blockBatchSize + 1), to: end };
       const [childBlock] = end < blocks.height ? blocks.read(end + 1, end + 1) : [];
       const hash = childBlock === undefined ? blocks.last?.payloadRoot : this.format.read(childBlock.payload).parent;
-      for (const { from: start, row, blocks: rawBlocks } of await this.#fetchBelow(range, hash, signal)) {
-        blocks.repair(start, buildSegment(row, rawBlocks, noStateRoot));
+      for (const { from: start, headers, blocks: rawBlocks } of await this.#fetchBelow(range, hash, signal)) {
+        blocks.repair(start, buildSegment(headers, rawBlocks, noStateRoot));
       }
       end = range.from - 1;
     }
@@ -262,9 +257,9 @@ export class CustomFormatSync {
     for (;;) {
       const all = await this.#fetch(range, signal);
       let expected = hash;
-      const mismatchedRange = all.findLast(({ row }) => {
-        const matches = expected !== undefined && equalBytes(row.at(-1)?.payloadRoot ?? noStateRoot, expected);
-        expected = row[0]?.parent;
+      const mismatchedRange = all.findLast(({ headers }) => {
+        const matches = expected !== undefined && equalBytes(headers.at(-1)?.payloadRoot ?? noStateRoot, expected);
+        expected = headers[0]?.parent;
         return !matches;
       });
       if (mismatchedRange === undefined) return all;
@@ -280,33 +275,19 @@ export class CustomFormatSync {
    * Fetches a whole range of blocks, using as many requests as necessary.
    * @throws NoPeerError
    */
-  async #fetch({ from, to }: BlockRange, signal: AbortSignal, isFinal = (_: readonly Uint8Array[]) => true) {
-    const all: ReceivedBlocks[] = [];
-    for (let next = from; next <= to; next = (all.at(-1)?.to ?? to) + 1) {
-      const range = { from: next, to };
-      const verify = (bytes: Uint8Array, peer: PeerId): ReceivedBlocks => {
-        const blocks = decodeBlocks(bytes).slice(0, to - next + 1);
-        const row = readConsecutive(this.format, blocks, next);
-        const last = row.at(-1)?.height ?? next;
-        if (!isFinal(blocks)) throw blockNotFinalError(last);
-        return { blocks, row, peer, from: next, to: last };
-      };
-      const question = { want: 'blocks', ...range } as const;
-      all.push(await fetchFromPeers(this.#context, { range, question, verify }, signal));
+  async #fetch({ from, to }: BlockRange, signal: AbortSignal): Promise<readonly ReceivedBlocks[]> {
+    const replies: ReceivedBlocks[] = [];
+    for (let height = from; height <= to; ) {
+      const reply = await fetchFromPeers(this.#context, this.createRequest({ from: height, to }), signal);
+      replies.push(reply);
+      height = reply.to + 1;
     }
-    return all;
+    return replies;
   }
 }
 
 /** Maximum size of the announced blocks that are buffered in memory. */
 const announcedBytesMax = 16_777_216;
-
-/** Yields the ranges to download. It stops early if the blocks arrive by another route. */
-function* rangesUpTo(blocks: BlockStore, to: number, size: number): Generator<BlockRange> {
-  for (let from = blocks.height + 1; from <= to && blocks.height < to; from += size) {
-    yield { from, to: Math.min(to, from + size - 1) };
-  }
-}
 
 export const blockNotFinalError = (height = 0): PeerFaultError =>
   new PeerFaultError('bad_proof', `block ${height} is not final`);

@@ -1,3 +1,4 @@
+/** Effects of `machines/ledger.ts`, the `ledger.*` RPC methods, and the supervision tree of a validator's ledger. */
 import { ledgerMachine } from '../../machines/ledger.ts';
 import { fromUtf8, toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -36,16 +37,16 @@ class BlockNotFoundError extends IsochronError {
 type GetLedger = (world: NodeActorWorld) => ClusterLedger;
 
 const syncHandlers =
-  (ledgerOf: GetLedger): SyncHandlers =>
+  (getLedger: GetLedger): SyncHandlers =>
   (world) => {
-    const { context, voter } = ledgerOf(world);
+    const { context, voter } = getLedger(world);
     const { blocks, peers, progress } = context;
     return {
-      'ledger.status': ({ value, context: { target, current, reason } }): LedgerStatus => ({
+      'ledger.status': ({ value, context: { targetHeight, activeStrategy, reason } }): LedgerStatus => ({
         state: value,
         height: blocks.height,
-        targetHeight: Math.max(target, blocks.height),
-        strategy: value === 'syncing' ? current : null,
+        targetHeight: Math.max(targetHeight, blocks.height),
+        strategy: value === 'syncing' ? activeStrategy : null,
         peers: peers.all.length,
         reason,
         votes: voter.participates,
@@ -95,48 +96,52 @@ const showBlock = (world: NodeActorWorld, { context }: ClusterLedger, height: nu
   };
 };
 
-const defineLedger = (ledgerOf: GetLedger) =>
+const defineLedger = (getLedger: GetLedger) =>
   defineNodeActor({
     name: 'ledger',
     machine: ledgerMachine,
-    effects: (world) => ({ decideBlock: async ({ term }) => ({ isPending: await ledgerOf(world).decide(term) }) }),
+    effects: (world) => ({
+      decideBlock: async ({ term }) => ({ hasPendingChanges: await getLedger(world).decide(term) }),
+    }),
     hears: (world) => {
       let epoch = -1;
       let reachable: readonly string[] = [];
       return [
         hears(presenceFact, ({ connected }) => {
           const before = reachable;
-          reachable = ledgerOf(world)
+          reachable = getLedger(world)
             .others()
             .filter((name) => connected.includes(name));
           if (reachable.every((name) => before.includes(name))) return undefined;
           world.actor('sync').send({ type: 'peer.returned' });
           return { type: 'validator.ready' };
         }),
-        hears(leaderFact, (leader) => (leader?.self ? { type: 'head.won', term: leader.term } : { type: 'head.lost' })),
+        hears(leaderFact, (leader) =>
+          leader?.self ? { type: 'leadership.won', term: leader.term } : { type: 'leadership.lost' },
+        ),
         hears(clockFact, (now) => {
           if (now.epoch === epoch || now.head === null) return undefined;
           epoch = now.epoch;
-          return { type: 'epoch.began' };
+          return { type: 'epoch.started' };
         }),
       ];
     },
     answers: (world): AnswersOf<typeof ledgerMachine> => ({
-      'ledger.round': (_snapshot, { from, payload }) => ledgerOf(world).voter.answer(from, payload),
+      'ledger.round': (_snapshot, { from, payload }) => getLedger(world).voter.answer(from, payload),
       'ledger.fetch': (_snapshot, { from, payload }) => {
-        const ledger = ledgerOf(world);
+        const ledger = getLedger(world);
         // A validator of any release asks for the chain tip just before it resumes voting.
         if (payload.want === 'head' && ledger.others().includes(from)) world.self.send({ type: 'validator.ready' });
         return ledger.context.supplier.answer(from, payload);
       },
       'ledger.recover': (_snapshot, request) => {
         audit(world.log, request, {});
-        acceptRecovery(world, ledgerOf(world).context, request.payload.envelope);
+        acceptRecovery(world, getLedger(world).context, request.payload.envelope);
         world.self.send({ type: 'recovery.authorised' });
         return {};
       },
-      'ledger.origin': () => ({ envelope: ledgerOf(world).origin.envelope }),
-      'ledger.show': (_snapshot, { payload }) => showBlock(world, ledgerOf(world), payload.height),
+      'ledger.origin': () => ({ envelope: getLedger(world).origin.envelope }),
+      'ledger.show': (_snapshot, { payload }) => showBlock(world, getLedger(world), payload.height),
     }),
   });
 
@@ -174,7 +179,7 @@ export const ledgerChildren = (node: Pick<NodeWorld, 'clock' | 'log' | 'config'>
   // An incarnation that has exited can no longer send, so events are sent through the one that last used the ledger.
   let sender: NodeActorWorld | undefined;
   const notify: Notify = (name, type) => void sender?.actor(name).send({ type });
-  const ledgerOf: GetLedger = (world) => {
+  const getLedger: GetLedger = (world) => {
     sender = world;
     // Use the node's clock and log, because an actor's own are disposed of when it restarts.
     ledger ??= openLedger({ ...world, clock, log: log.child({ actor: 'chain' }) }, notify);
@@ -183,11 +188,11 @@ export const ledgerChildren = (node: Pick<NodeWorld, 'clock' | 'log' | 'config'>
   const pollIntervalMs = pollEveryEpochs * config.parameters.epochDurationMs;
   const definitions = [
     ...syncActors(
-      (world) => ledgerOf(world).run,
-      { lookIntervalMs: pollIntervalMs, retryMs, peerRetryMsMax },
-      { answers: syncHandlers(ledgerOf), loadPause: (world) => ledgerPause.of(world), storePause: tryStorePause },
+      (world) => getLedger(world).run,
+      { pollIntervalMs, retryMs, peerRetryMsMax },
+      { answers: syncHandlers(getLedger), loadPause: (world) => ledgerPause.of(world), storePause: tryStorePause },
     ),
-    anyDefinition(defineLedger(ledgerOf)),
+    anyDefinition(defineLedger(getLedger)),
   ];
   const children = definitions.map((definition) => actor(definition));
   return [supervisor(defineRestartGroup('chain', 'one_for_all', children), { backoff: chainBackoff })];

@@ -138,15 +138,22 @@ export const groupByBucket = (entries: StateDelta): ReadonlyMap<number, StateDel
   return found;
 };
 
-/** Verifies a chunk against a state root. Nothing else is needed, so chunks can come from untrusted peers. */
-export const isChunkValid = (root: Uint8Array, chunk: StateChunk): boolean => {
+/**
+ * Verifies a chunk against a state root. Nothing else is needed, so chunks can come from untrusted peers.
+ * @returns the hashes of its buckets, or undefined if it is invalid
+ */
+export const verifyChunk = (root: Uint8Array, chunk: StateChunk): readonly Uint8Array[] | undefined => {
   const { firstBucket, bucketCount, siblings, entries } = chunk;
   const isSubtree = bucketCount * 2 ** siblings.length === totalBuckets && firstBucket % bucketCount === 0;
-  if (!isSubtree || firstBucket >= totalBuckets || [...entries.values()].includes(null)) return false;
+  if (!isSubtree || firstBucket >= totalBuckets || [...entries.values()].includes(null)) return undefined;
   const isInside = (index: number): boolean => index >= firstBucket && index < firstBucket + bucketCount;
-  if (![...groupByBucket(entries).keys()].every(isInside)) return false;
-  return isInTree(root, { subtree: subtreeRoot(hashBuckets(chunk)), index: firstBucket / bucketCount, siblings });
+  if (![...groupByBucket(entries).keys()].every(isInside)) return undefined;
+  const leaves = hashBuckets(chunk);
+  const proof = { subtree: subtreeRoot(leaves), index: firstBucket / bucketCount, siblings };
+  return isInTree(root, proof) ? leaves : undefined;
 };
+
+export const isChunkValid = (root: Uint8Array, chunk: StateChunk): boolean => verifyChunk(root, chunk) !== undefined;
 
 /** Returns the hashes of all buckets if they match the root, or undefined if they do not. */
 export const readLeaves = (root: Uint8Array, bytes: Uint8Array): readonly Uint8Array[] | undefined => {

@@ -73,13 +73,15 @@ export const requestProvenBlock = async <T extends ChainTip>(
   try {
     const tip = await read(await requestFromPeer(context, peer, question, signal), peer);
     const durationMs = clock.elapsed() - startedMs;
-    peers.recordPeerPerformance(peer, { bytes: 0, durationMs, isUseful: true });
+    peers.updateScore(peer, { bytes: 0, durationMs, isUseful: true });
     monitor.recordPeerLatency(durationMs, peer);
     return tip;
   } catch (error) {
     if (signal.aborted) return undefined;
     handlePeerError(context, peer, error);
     return error instanceof PeerUnavailableError && error.refused === 'unknown' ? 'none' : undefined;
+  } finally {
+    peers.release(peer);
   }
 };
 

@@ -1,7 +1,7 @@
 /** Explains why a sync cannot continue, and classifies failures as transient or permanent. */
 import { errorText } from '../../../protocol/errors.ts';
 import { WireError } from '../../../protocol/tlv.ts';
-import type { PeerId } from '../chain.ts';
+import type { BlockRange, PeerId } from '../chain.ts';
 import { NoPeerError, PeerFaultError, type PeersFault, TooFewPeersError, UselessReplyError } from '../errors.ts';
 import type { SyncContext } from './context.ts';
 
@@ -24,6 +24,9 @@ export const summarizePeerErrors = ({ peers, chain }: Pick<SyncContext, 'peers' 
   const hint = `. If every peer fails like this, the fault is probably local: check the chain name ('${chain}'), \`validators\` and \`format\``;
   return { text: parts.join('; ') + (areAllFaulty ? hint : ''), cause: errors.find((error) => error !== undefined) };
 };
+
+export const noPeerError = (context: Pick<SyncContext, 'peers' | 'chain'>, range: BlockRange): NoPeerError =>
+  new NoPeerError(range, summarizePeerErrors(context));
 
 /** Formats an error together with its cause. Errors such as `fetch failed` give the reason only in the cause. */
 const textWithCause = (error: unknown): string => {
@@ -77,26 +80,26 @@ export class FailureTracker {
   }
 
   /** Whether the sync keeps failing for a reason that is not transient. */
-  get areHopeless(): boolean {
+  get isPermanent(): boolean {
     return this.#stalledFailures >= stalledFailuresMax && !isTransient(this.last, this.#context);
   }
 
   /** Resets the failure count for a new sync request. */
-  startOver(): void {
+  reset(): void {
     this.#stalledFailures = 0;
   }
 
-  /** Runs work, and records the error if it fails. */
-  async noting<T>(work: () => T | Promise<T>): Promise<T> {
+  /** Runs work, and records the error if it fails without having been cancelled. */
+  async track<T>(signal: AbortSignal, work: () => T | Promise<T>): Promise<T> {
     try {
       return await work();
     } catch (error) {
-      if ((error as Partial<Error>).name !== 'AbortError') this.note(error);
+      if (!signal.aborted) this.record(error);
       throw error;
     }
   }
 
-  note(failure: unknown): void {
+  record(failure: unknown): void {
     const [before, error] = [errorText(this.last), errorText(failure)];
     this.last = failure;
     const { blocks, feed, log } = this.#context;

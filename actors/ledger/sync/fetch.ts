@@ -7,16 +7,9 @@ import { WireError } from '../../../protocol/tlv.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import { deadline, delay } from '../../../timing/waiting.ts';
 import type { BlockRange, PeerId } from '../chain.ts';
-import {
-  ConflictError,
-  LocalFaultError,
-  NoPeerError,
-  PeerFaultError,
-  PeerUnavailableError,
-  UselessReplyError,
-} from '../errors.ts';
+import { ConflictError, LocalFaultError, PeerFaultError, PeerUnavailableError, UselessReplyError } from '../errors.ts';
 import type { SyncContext } from './context.ts';
-import { summarizePeerErrors } from './failure.ts';
+import { noPeerError } from './failure.ts';
 
 export interface FetchRequest<T> {
   readonly question: Question;
@@ -33,81 +26,130 @@ export interface FetchRequest<T> {
   readonly verify: (bytes: Uint8Array, peer: PeerId) => T;
 }
 
+/** A reply that has not been verified yet. */
+export interface PeerReply<T> {
+  readonly request: FetchRequest<T>;
+  readonly peer: PeerId;
+  readonly bytes: Uint8Array;
+  readonly durationMs: number;
+}
+
+interface FetchAttempt<T> {
+  /** The peer that was asked, or null if none was available. */
+  readonly peer: PeerId | null;
+  /** Undefined if the peer refused the request or did not reply in time. */
+  readonly reply: PeerReply<T> | undefined;
+}
+
 /** Minimum wait before a busy peer is asked again. */
 const busyBackoffMsMin = 50;
 
 /**
- * Asks the best peer, and fails over to the next one.
+ * Fetches headers, snapshot chunks or lost blocks, and fails over to the next peer. For new blocks, the statechart of
+ * the sync strategy decides on failover instead.
  * @throws NoPeerError, LocalFaultError, ConflictError
  */
-export const fetchFromPeers = async <T>(
+export const fetchFromPeers = async <T extends object>(
   context: SyncContext,
   request: FetchRequest<T>,
   signal: AbortSignal,
 ): Promise<T> => {
-  const { peers, downloads, config, clock } = context;
-  const { range, isEligible: isEligiblePeer = (peer: PeerId) => peers.hasBlocks(peer, range) } = request;
-  const failed = new Set<PeerId>();
-  const isCandidate = (peer: PeerId): boolean => !failed.has(peer) && isEligiblePeer(peer);
-  const startedMs = clock.elapsed();
-  while (failed.size < config.retryAttempts) {
-    const peer = peers.choose(isCandidate);
-    if (peer === undefined) {
-      // As long as other downloads are making progress, a busy peer is worth waiting for.
-      const remainingMs = Math.max(startedMs, downloads.lastMs) + config.peerTimeoutMs - clock.elapsed();
-      const waitMs = Math.max(busyBackoffMsMin, peers.busyForMs(isCandidate) ?? Number.POSITIVE_INFINITY);
-      if (waitMs > remainingMs) break;
-      await delay(clock, waitMs, signal);
-      continue;
-    }
-    const result = await fetchFrom(context, peer, { ...request, isRepeated: failed.size > 0 }, signal);
-    if (result !== undefined) return result.value;
-    if (peers.checkPeerHealth(peer) !== 'busy') failed.add(peer);
+  const failedPeers: PeerId[] = [];
+  while (failedPeers.length < context.config.retryAttempts) {
+    const { peer, reply } = await requestFromBestPeer(context, request, failedPeers, signal);
+    if (peer === null) break;
+    const result = reply && verifyReply(context, reply);
+    if (result !== undefined) return result;
+    failedPeers.push(peer);
   }
-  throw new NoPeerError(range, summarizePeerErrors(context));
+  throw noPeerError(context, request.range);
 };
 
-/** Fetches from one peer. Returns undefined if that peer fails. */
-const fetchFrom = async <T>(
+/**
+ * Makes one attempt with the best peer that has not failed the request. A `busy` reply is flow control rather than a
+ * failure, so it does not end the attempt.
+ * @throws LocalFaultError, ConflictError
+ */
+export const requestFromBestPeer = async <T>(
   context: SyncContext,
-  peer: PeerId,
-  request: FetchRequest<T> & { readonly isRepeated: boolean },
+  request: FetchRequest<T>,
+  failedPeers: readonly PeerId[],
   signal: AbortSignal,
-): Promise<{ readonly value: T } | undefined> => {
-  const { question, range, bytes: expected = 0, verify, isRepeated } = request;
-  const { ask = (one: PeerId, requestSignal: AbortSignal) => requestFromPeer(context, one, question, requestSignal) } =
-    request;
-  const { peers, downloads, monitor, clock, config } = context;
-  let received = 0;
+): Promise<FetchAttempt<T>> => {
+  const { peers, downloads, config, clock } = context;
+  const { range, isEligible = (peer: PeerId) => peers.hasBlocks(peer, range) } = request;
+  const isCandidate = (peer: PeerId): boolean => !failedPeers.includes(peer) && isEligible(peer);
+  const startedMs = clock.elapsed();
+  for (;;) {
+    const peer = peers.choose(isCandidate);
+    if (peer !== undefined) {
+      const reply = await downloadReply(context, request, peer, failedPeers.length > 0, signal);
+      if (reply !== undefined || peers.checkPeerHealth(peer) !== 'busy') return { peer, reply };
+      continue;
+    }
+    // As long as other downloads are making progress, a busy peer is worth waiting for.
+    const remainingMs = Math.max(startedMs, downloads.lastMs) + config.peerTimeoutMs - clock.elapsed();
+    const waitMs = Math.max(busyBackoffMsMin, peers.busyForMs(isCandidate) ?? Number.POSITIVE_INFINITY);
+    if (waitMs > remainingMs) return { peer: null, reply: undefined };
+    await delay(clock, waitMs, signal);
+  }
+};
+
+/** Sends a request within the bandwidth limits. Returns undefined if the peer fails. */
+const downloadReply = async <T>(
+  context: SyncContext,
+  request: FetchRequest<T>,
+  peer: PeerId,
+  isRetry: boolean,
+  signal: AbortSignal,
+): Promise<PeerReply<T> | undefined> => {
+  const { question, ask, bytes: expectedBytes = 0 } = request;
+  const { peers, downloads, clock, config } = context;
+  let receivedBytes = 0;
   let startedMs = clock.elapsed();
   peers.asked(peer);
-  downloads.begun(isRepeated);
+  downloads.begun(isRetry);
   try {
-    const waitMs = downloads.take(peer, expected);
+    const waitMs = downloads.take(peer, expectedBytes);
     if (waitMs > 0) await delay(clock, waitMs, signal);
     startedMs = clock.elapsed();
-    const bytes = await ask(peer, signal);
-    received = bytes.length;
-    const arrivedMs = clock.elapsed();
-    const value = verify(bytes, peer);
-    const blocks = question.want === 'payloads' || question.want === 'blocks' ? range.to - range.from + 1 : 0;
-    monitor.recordBandwidthUsage(received, peer);
-    monitor.recordBlockDownloadTime(blocks, arrivedMs - startedMs);
-    monitor.recordBlockValidationTime(blocks, clock.elapsed() - arrivedMs);
-    downloads.done(peer, blocks, received);
-    peers.recordPeerPerformance(peer, { bytes: received, durationMs: arrivedMs - startedMs, isUseful: true });
-    return { value };
+    const bytes = await (ask?.(peer, signal) ?? requestFromPeer(context, peer, question, signal));
+    receivedBytes = bytes.length;
+    return { request, peer, bytes, durationMs: clock.elapsed() - startedMs };
   } catch (error) {
-    downloads.failed(received);
-    if (signal.aborted) {
-      peers.release(peer);
-      throw error;
-    }
+    if (signal.aborted) throw error;
     handlePeerError(context, peer, error);
     return undefined;
   } finally {
-    downloads.notePace((clock.elapsed() - startedMs) / config.peerTimeoutMs, received);
-    downloads.take(peer, received - expected);
+    peers.release(peer);
+    downloads.endRequest();
+    downloads.notePace((clock.elapsed() - startedMs) / config.peerTimeoutMs, receivedBytes);
+    downloads.take(peer, receivedBytes - expectedBytes);
+  }
+};
+
+/**
+ * Verifies a reply and scores its sender. Returns undefined if the reply is invalid.
+ * @throws LocalFaultError, ConflictError
+ */
+export const verifyReply = <T extends object>(context: SyncContext, reply: PeerReply<T>): T | undefined => {
+  const { peers, downloads, monitor, clock } = context;
+  const { peer, bytes, durationMs } = reply;
+  const { question, range, verify } = reply.request;
+  const startedMs = clock.elapsed();
+  try {
+    const result = verify(bytes, peer);
+    const blockCount = question.want === 'payloads' || question.want === 'blocks' ? range.to - range.from + 1 : 0;
+    monitor.recordBandwidthUsage(bytes.length, peer);
+    monitor.recordBlockDownloadTime(blockCount, durationMs);
+    monitor.recordBlockValidationTime(blockCount, clock.elapsed() - startedMs);
+    downloads.countVerified(peer, blockCount, bytes.length);
+    peers.updateScore(peer, { bytes: bytes.length, durationMs, isUseful: true });
+    return result;
+  } catch (error) {
+    downloads.waste(bytes.length);
+    handlePeerError(context, peer, error);
+    return undefined;
   }
 };
 
@@ -115,7 +157,7 @@ const fetchFrom = async <T>(
  * Returns the maximum reply size for a request. A single block may slightly exceed the normal size, and a chunk from an
  * older version may fill a whole message.
  */
-const bytesMaxOf = ({ want }: Question): number => (want === 'chunk' ? 1_048_576 : replyBytesMax + 131_072);
+const replySizeLimit = ({ want }: Question): number => (want === 'chunk' ? 1_048_576 : replyBytesMax + 131_072);
 
 /**
  * Sends one request to a peer.
@@ -139,10 +181,10 @@ export const requestFromPeer = async (
   if (reply.refused !== undefined) throw new PeerUnavailableError(reply.refused);
   const { bytes } = reply;
   if (!(bytes instanceof Uint8Array)) throw new PeerFaultError('malformed', 'no bytes');
-  if (bytes.length > bytesMaxOf(question)) throw new PeerFaultError('too_large', `${bytes.length} bytes`);
+  if (bytes.length > replySizeLimit(question)) throw new PeerFaultError('too_large', `${bytes.length} bytes`);
   if (reply.deflated !== true || inflate === undefined) return bytes;
   try {
-    return inflate(bytes, bytesMaxOf(question));
+    return inflate(bytes, replySizeLimit(question));
   } catch {
     throw new PeerFaultError('malformed', 'the reply could not be decompressed, or is too large');
   }
@@ -156,11 +198,10 @@ export const handlePeerError = ({ peers, monitor, log }: SyncContext, peer: Peer
   if (error instanceof ConflictError || error instanceof LocalFaultError || error instanceof StoreError) throw error;
   peers.noteError(peer, error);
   if (error instanceof PeerUnavailableError) {
-    peers.release(peer);
     monitor.recordPeerFailure(peer, 'away');
     return;
   }
-  peers.recordPeerPerformance(peer, { bytes: 0, durationMs: 0, isUseful: false });
+  peers.updateScore(peer, { bytes: 0, durationMs: 0, isUseful: false });
   if (!(error instanceof PeerFaultError || error instanceof WireError)) {
     monitor.recordPeerFailure(peer, error instanceof UselessReplyError ? 'useless' : 'silent');
     return;

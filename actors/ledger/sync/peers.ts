@@ -218,8 +218,13 @@ export class SyncPeerManager {
   }
 
   /** Records the result of a request. Call it after the reply was verified or failed to arrive. */
-  recordPeerPerformance(peer: PeerId, { bytes, durationMs, isUseful }: PeerPerformance): void {
+  recordPeerPerformance(peer: PeerId, performance: PeerPerformance): void {
     this.release(peer);
+    this.updateScore(peer, performance);
+  }
+
+  /** Scores a reply without ending a request. */
+  updateScore(peer: PeerId, { bytes, durationMs, isUseful }: PeerPerformance): void {
     const record = this.#record(peer);
     record.reliability = movingAverage(record.reliability, isUseful ? 1 : 0);
     if (isUseful) record.error = undefined;

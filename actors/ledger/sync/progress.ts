@@ -252,16 +252,26 @@ export class Downloads {
     return this.#lastMs;
   }
 
-  done(peer: PeerId, blocks: number, bytes: number): void {
-    this.#lastMs = this.clock.elapsed();
+  endRequest(): void {
     this.#active--;
+  }
+
+  /** Ends a request whose reply was valid. */
+  done(peer: PeerId, blocks: number, bytes: number): void {
+    this.endRequest();
+    this.countVerified(peer, blocks, bytes);
+  }
+
+  countVerified(peer: PeerId, blocks: number, bytes: number): void {
+    this.#lastMs = this.clock.elapsed();
     this.#doneBlocks += blocks;
     this.#doneBytes += bytes;
     this.#blocksPerPeer.set(peer, (this.#blocksPerPeer.get(peer) ?? 0) + blocks);
   }
 
+  /** Ends a request whose reply was missing or invalid. */
   failed(bytes: number): void {
-    this.#active--;
+    this.endRequest();
     this.waste(bytes);
   }
 

@@ -3,33 +3,22 @@
  * staged, so it may come from any peer that has the snapshot. Staged chunks survive a crash, and are reused for another
  * snapshot where they are identical. The state is replaced in one transaction once all chunks have arrived.
  */
-import { concatBytes } from '../../../protocol/bytes.ts';
+import { concatBytes, toHex } from '../../../protocol/bytes.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { blockHash } from '../../../protocol/ledger/block.ts';
 import type { ProvenHeader } from '../../../protocol/ledger/certificate.ts';
-import {
-  decodeChunk,
-  decodeDelta,
-  decodePart,
-  encodeDelta,
-  groupByBucket,
-  hashBuckets,
-  isChunkValid,
-  readLeaves,
-  type StateChunk,
-  totalBuckets,
-} from '../../../protocol/ledger/state.ts';
-import type { Store, StoreValue } from '../../../storage/store.ts';
-import type { PeerId } from '../chain.ts';
+import { decodeChunk, decodePart, readLeaves, totalBuckets, verifyChunk } from '../../../protocol/ledger/state.ts';
+import type { PeerId, StateMachine } from '../chain.ts';
 import { LocalFaultError, NoPeerError, PeerFaultError, UselessReplyError } from '../errors.ts';
 import { checkForConflicts, peersToPoll, requestProvenBlock, verifyProvenBlock } from './chainTips.ts';
 import type { SyncContext } from './context.ts';
-import { workInOrder } from './download.ts';
 import { fetchFromPeers, requestFromPeer } from './fetch.ts';
+import { workInOrder } from './orderedWork.ts';
+import { StagedSnapshot } from './stagedSnapshot.ts';
 
 // ── Offers ──────────────────────────────────────────────────────────────────
 
-interface SnapshotOffer {
+export interface SnapshotOffer {
   /** The hash of the snapshot's block. */
   readonly id: string;
   readonly proven: ProvenHeader;
@@ -40,7 +29,7 @@ interface SnapshotOffer {
  * Lists the snapshots that peers offer above the local tip, or at `height`. They are sorted by how reliably their peers
  * have delivered, and then by the number of peers that have them.
  */
-const findOffers = async (
+export const findOffers = async (
   context: SyncContext,
   signal: AbortSignal,
   height?: number,
@@ -61,7 +50,7 @@ const findOffers = async (
   const offers = new Map<string, SnapshotOffer>();
   for (const [i, proven] of replies.entries()) {
     if (typeof proven !== 'object' || proven.header.height <= blocks.height) continue;
-    const id = blockHash(proven.header).join();
+    const id = toHex(blockHash(proven.header));
     const all = [...(offers.get(id)?.peers ?? []), polledPeers[i] ?? ''];
     offers.set(id, { id, proven, peers: all.sort(byTrust) });
   }
@@ -74,65 +63,97 @@ const findOffers = async (
 };
 
 /**
- * Replaces the state and blocks with the best acceptable snapshot that peers deliver, optionally only one at `height`.
+ * Installs the best snapshot that peers deliver, optionally only one at `height`. It serves applications that ask for a
+ * snapshot while the sync is stopped. During a sync, `machines/fastSync.ts` chooses the snapshot.
  * @returns whether a snapshot was installed
  * @throws LocalFaultError
  */
 export const installBestSnapshot = async (
   context: SyncContext,
   signal: AbortSignal,
-  {
-    height,
-    isWanted = () => true,
-  }: { readonly height?: number | undefined; readonly isWanted?: (height: number) => boolean } = {},
+  height?: number,
 ): Promise<boolean> => {
-  const tried = new Set<string>();
+  const failedOfferIds = new Set<string>();
   for (;;) {
-    // Peers may have created newer snapshots during the previous attempt.
-    const offers = await findOffers(context, signal, height);
-    const offer = offers.find(({ id, proven }) => !tried.has(id) && isWanted(proven.header.height));
+    const offer = (await findOffers(context, signal, height)).find(({ id }) => !failedOfferIds.has(id));
     if (offer === undefined) return false;
-    tried.add(offer.id);
-    try {
-      await installSnapshot(context, offer, signal);
+    const download = new SnapshotDownload(context, offer);
+    const isComplete = await download.fetch(signal);
+    if (isComplete && download.verify()) {
+      download.install();
       return true;
-    } catch (error) {
-      if (!(error instanceof NoPeerError)) throw error;
     }
+    if (isComplete) download.discard();
+    else download.demotePeers();
+    failedOfferIds.add(offer.id);
   }
 };
 
 // ── Download ────────────────────────────────────────────────────────────────
 
-/**
- * Downloads a snapshot, or the rest of it, and replaces the state with it.
- * @throws NoPeerError, LocalFaultError
- */
-const installSnapshot = async (context: SyncContext, offer: SnapshotOffer, signal: AbortSignal): Promise<void> => {
-  const { state, blocks, progress, peers } = context;
-  if (state?.restore === undefined) throw new LocalFaultError('the state of this chain cannot be restored');
-  const { header } = offer.proven;
-  const staged = new StagedSnapshot(context, header.height);
-  try {
-    if (staged.hasOthers) staged.adoptOthers(await fetchLeaves(context, offer, signal));
-    await fetchChunks(context, offer, staged, signal);
-  } catch (error) {
-    if (error instanceof NoPeerError) for (const peer of offer.peers) peers.noteUndelivered(peer);
-    throw error;
+type ProgressListener = (downloadedPercent: number) => void;
+
+/** The steps that take one snapshot from its offer to its installation. */
+export class SnapshotDownload {
+  readonly #context: SyncContext;
+  readonly #state: StateMachine;
+  readonly #offer: SnapshotOffer;
+  readonly #staging: StagedSnapshot;
+
+  /** @throws LocalFaultError if the chain does not support snapshots */
+  constructor(context: SyncContext, offer: SnapshotOffer) {
+    if (context.state?.restore === undefined) throw new LocalFaultError('the state of this chain cannot be restored');
+    this.#context = context;
+    this.#state = context.state;
+    this.#offer = offer;
+    this.#staging = new StagedSnapshot(context, offer.proven.header.height);
   }
-  state.restore(staged.chunks());
-  try {
-    if (!equalBytes(state.root, header.stateRoot))
-      throw new LocalFaultError('a verified snapshot produced a different state root');
-    blocks.restart(offer.proven, state.takeChanges());
-  } catch (error) {
-    state.undoRestore?.();
-    throw error;
+
+  /** Downloads the chunks that are not staged yet. Returns false if the peers do not deliver all of them. */
+  async fetch(signal: AbortSignal, onProgress: ProgressListener = () => {}): Promise<boolean> {
+    const staging = this.#staging;
+    try {
+      if (staging.hasOtherSnapshots) staging.reuseOtherSnapshots(await fetchLeaves(this.#context, this.#offer, signal));
+      await fetchChunks(this.#context, this.#offer, staging, signal, onProgress);
+      return true;
+    } catch (error) {
+      if (error instanceof NoPeerError) return false;
+      throw error;
+    }
   }
-  progress.updateProgress(blocks.height);
-  context.onApplied?.(blocks.height);
-  staged.clear();
-};
+
+  /** Checks the staged chunks against the proven state root. */
+  verify(): boolean {
+    return equalBytes(this.#staging.computeRoot(), this.#offer.proven.header.stateRoot);
+  }
+
+  /** @throws LocalFaultError or StoreError, in which case the previous state remains */
+  install(): void {
+    const { blocks, progress, onApplied } = this.#context;
+    const { proven } = this.#offer;
+    const state = this.#state;
+    state.restore?.(this.#staging.chunks());
+    try {
+      if (!equalBytes(state.root, proven.header.stateRoot))
+        throw new LocalFaultError('a verified snapshot produced a different state root');
+      blocks.restart(proven, state.takeChanges());
+    } catch (error) {
+      state.undoRestore?.();
+      throw error;
+    }
+    progress.updateProgress(blocks.height);
+    onApplied?.(blocks.height);
+    this.discard();
+  }
+
+  discard(): void {
+    this.#staging.clear();
+  }
+
+  demotePeers(): void {
+    for (const peer of this.#offer.peers) this.#context.peers.noteUndelivered(peer);
+  }
+}
 
 /** Fetches the hashes of all buckets. Returns undefined if all peers are too old to provide them. */
 const fetchLeaves = async (context: SyncContext, offer: SnapshotOffer, signal: AbortSignal) => {
@@ -143,7 +164,7 @@ const fetchLeaves = async (context: SyncContext, offer: SnapshotOffer, signal: A
     return leaves;
   };
   const question = { want: 'leaves', height } as const;
-  return fetchFromPeers(context, { ...fetchOptionsOf(offer), question, verify }, signal).catch((error: unknown) => {
+  return fetchFromPeers(context, { ...restrictToOffer(offer), question, verify }, signal).catch((error: unknown) => {
     if (!(error instanceof NoPeerError)) throw error;
     return undefined;
   });
@@ -155,21 +176,23 @@ const bucketsPerRegion = 64;
 const fetchChunks = async (
   context: SyncContext,
   offer: SnapshotOffer,
-  staged: StagedSnapshot,
+  staging: StagedSnapshot,
   signal: AbortSignal,
+  onProgress: ProgressListener,
 ): Promise<void> => {
   /** Fetches the next missing chunk, and returns the bucket at which it ends. */
   const fetchNext = async (start: number, end: number, workSignal: AbortSignal): Promise<number> => {
-    const bucket = staged.nextMissing(start);
+    const bucket = staging.nextMissing(start);
     if (bucket >= end) return end;
-    const count = Math.ceil(staged.countMissing(bucket, end) * context.downloads.share);
-    const chunk = await fetchChunk(context, offer, { bucket, buckets: count }, workSignal);
-    staged.stage(chunk);
+    const count = Math.ceil(staging.countMissing(bucket, end) * context.downloads.share);
+    const { chunk, leaves } = await fetchChunk(context, offer, { bucket, buckets: count }, workSignal);
+    staging.stage(chunk, leaves);
+    onProgress(staging.stagedPercent);
     return bucket + chunk.bucketCount;
   };
   // A small state arrives completely with the first chunk.
   const region = Math.max(bucketsPerRegion, await fetchNext(0, totalBuckets, signal));
-  staged.dropOthers();
+  staging.dropOtherSnapshots();
   await workInOrder(
     {
       items: Array.from({ length: Math.ceil(totalBuckets / region) }, (_, i) => i * region),
@@ -192,7 +215,7 @@ const fetchChunk = (
   offer: SnapshotOffer,
   bucketRange: { readonly bucket: number; readonly buckets: number },
   signal: AbortSignal,
-): Promise<StateChunk> => {
+) => {
   const { height, stateRoot } = offer.proven.header;
   const question = { want: 'chunk', height, ...bucketRange, at: 0 } as const;
   const ask = async (peer: PeerId, workSignal: AbortSignal): Promise<Uint8Array> => {
@@ -210,117 +233,17 @@ const fetchChunk = (
     }
     return concatBytes(...parts);
   };
-  const verify = (bytes: Uint8Array): StateChunk => {
+  const verify = (bytes: Uint8Array) => {
     const chunk = decodeChunk(bytes);
-    if (chunk.firstBucket === bucketRange.bucket && isChunkValid(stateRoot, chunk)) return chunk;
+    const leaves = verifyChunk(stateRoot, chunk);
+    if (chunk.firstBucket === bucketRange.bucket && leaves !== undefined) return { chunk, leaves };
     throw new PeerFaultError('bad_snapshot', `bucket ${bucketRange.bucket} at height ${height}`);
   };
-  return fetchFromPeers(context, { ...fetchOptionsOf(offer), ask, question, verify }, signal);
+  return fetchFromPeers(context, { ...restrictToOffer(offer), ask, question, verify }, signal);
 };
 
 /** Returns fetch options that select only the peers that offered the snapshot. */
-const fetchOptionsOf = ({ proven: { header }, peers }: SnapshotOffer) => ({
+const restrictToOffer = ({ proven: { header }, peers }: SnapshotOffer) => ({
   range: { from: header.height, to: header.height },
   isEligible: (peer: PeerId): boolean => peers.includes(peer),
 });
-
-// ── Staging ──
-
-const stagedPrefix = 'ledger.staged.';
-/** Maximum size of the values in one staged entry. A store entry holds about a megabyte. */
-const stagedBytesMax = 393_216;
-
-/** Matches the key of the first entry of a part. */
-const partPattern = /^(ledger\.staged\.\d+\.(\d+)\.(\d+)\.)0$/;
-
-type SnapshotPart = Omit<StateChunk, 'siblings'>;
-
-/** The verified parts of a snapshot on disk, in entries named `ledger.staged.<height>.<first bucket>.<buckets>.<n>`. */
-class StagedSnapshot {
-  readonly #store: Store;
-  readonly #prefix: string;
-  readonly #isStaged = new Array<boolean>(totalBuckets).fill(false);
-
-  constructor({ store }: SyncContext, height: number) {
-    this.#store = store;
-    this.#prefix = `${stagedPrefix}${height}.`;
-    for (const key of store.keys(this.#prefix)) {
-      const [, , first, count] = partPattern.exec(key) ?? [];
-      if (first !== undefined) this.#isStaged.fill(true, Number(first), Number(first) + Number(count));
-    }
-  }
-
-  get hasOthers(): boolean {
-    return this.#store.keys(stagedPrefix).some(this.#isFromOtherSnapshot);
-  }
-
-  nextMissing(bucket: number): number {
-    const next = this.#isStaged.indexOf(false, bucket);
-    return next < 0 ? totalBuckets : next;
-  }
-
-  countMissing(bucket: number, end: number): number {
-    const next = this.#isStaged.indexOf(true, bucket);
-    return Math.min(next < 0 ? totalBuckets : next, end) - bucket;
-  }
-
-  stage({ firstBucket, bucketCount, entries }: SnapshotPart): void {
-    const rows: Map<string, Uint8Array | null>[] = [new Map()];
-    let bytes = 0;
-    for (const [key, value] of entries) {
-      bytes += value?.length ?? 0;
-      if (bytes > stagedBytesMax) {
-        rows.push(new Map());
-        bytes = value?.length ?? 0;
-      }
-      rows.at(-1)?.set(key, value);
-    }
-    const stored = rows.map((row, n): [string, StoreValue] => [
-      `${this.#prefix}${firstBucket}.${bucketCount}.${n}`,
-      encodeDelta(row),
-    ]);
-    this.#store.putAll(Object.fromEntries(stored));
-    this.#isStaged.fill(true, firstBucket, firstBucket + bucketCount);
-  }
-
-  /** Reuses the staged buckets of other snapshots that are identical in this one. */
-  adoptOthers(leaves: readonly Uint8Array[] | undefined): void {
-    if (leaves === undefined) return;
-    for (const part of this.#parts(this.#isFromOtherSnapshot)) {
-      const found = groupByBucket(part.entries);
-      for (const [i, leaf] of hashBuckets(part).entries()) {
-        const index = part.firstBucket + i;
-        const isSame = equalBytes(leaf, leaves[index] ?? leaf);
-        if (isSame && !this.#isStaged[index]) {
-          this.stage({ firstBucket: index, bucketCount: 1, entries: found.get(index) ?? new Map() });
-        }
-      }
-    }
-    this.dropOthers();
-  }
-
-  dropOthers(): void {
-    for (const key of this.#store.keys(stagedPrefix)) if (this.#isFromOtherSnapshot(key)) this.#store.delete(key);
-  }
-
-  clear(): void {
-    for (const key of this.#store.keys(stagedPrefix)) this.#store.delete(key);
-  }
-
-  *chunks(): Generator<StateChunk> {
-    for (const part of this.#parts((key) => key.startsWith(this.#prefix))) yield { ...part, siblings: [] };
-  }
-
-  readonly #isFromOtherSnapshot = (key: string): boolean => !key.startsWith(this.#prefix);
-
-  /** Reads the parts one at a time, so that memory use does not grow with their number. */
-  *#parts(isWanted: (key: string) => boolean): Generator<SnapshotPart> {
-    for (const key of this.#store.keys(stagedPrefix)) {
-      const [, name, firstBucket, bucketCount] = partPattern.exec(key) ?? [];
-      if (name === undefined || !isWanted(key)) continue;
-      const rows = this.#store.keys(name).map((one) => this.#store.get(one));
-      const entries = new Map(rows.flatMap((row) => (row instanceof Uint8Array ? [...decodeDelta(row)] : [])));
-      yield { firstBucket: Number(firstBucket), bucketCount: Number(bucketCount), entries };
-    }
-  }
-}

@@ -27,7 +27,8 @@ import { handlePeerError } from './fetch.ts';
 import { type BlockSource, importBlocks } from './fill.ts';
 import type { SyncProgress } from './progress.ts';
 import { installBestSnapshot } from './snapshots.ts';
-import { SyncRun, syncActors } from './sync.ts';
+import { syncActors } from './sync.ts';
+import { SyncRun } from './syncRun.ts';
 
 export interface SyncManagerOptions extends Omit<ChainOptions, 'state'> {
   /**
@@ -157,10 +158,10 @@ export class SyncManager {
     const outcomeOf = ({ value }: View): 'done' | 'ended' | 'failed' | undefined => {
       if (value === 'inStep' || hasReachedTarget()) return 'done';
       if (value === 'stopped' || value === 'halted') return 'ended';
-      return value === 'waiting' && failures.areHopeless ? 'failed' : undefined;
+      return value === 'waiting' && failures.isPermanent ? 'failed' : undefined;
     };
     const sync = this.#sync;
-    failures.startOver();
+    failures.reset();
     sync.send({ type: 'sync.start', to: targetHeight ?? null, strategy: strategy ?? null });
     let outcome = undefined as ReturnType<typeof outcomeOf>;
     const isOver = (view: View): boolean => {
@@ -185,13 +186,13 @@ export class SyncManager {
 
   async getSyncStatus(): Promise<SyncStatus> {
     const view = (await this.#sync.snapshot()) as View<typeof syncMachine>;
-    const { target, current, reason } = view.context;
+    const { targetHeight, activeStrategy, reason } = view.context;
     const { blocks, peers } = this.context;
     return {
       state: view.value,
       height: blocks.height,
-      targetHeight: Math.max(target, blocks.height),
-      strategy: view.value === 'syncing' ? current : null,
+      targetHeight: Math.max(targetHeight, blocks.height),
+      strategy: view.value === 'syncing' ? activeStrategy : null,
       peers: peers.active.length,
       reason,
       message: reason === null ? null : errorText(this.#run.failures.last),
@@ -206,16 +207,16 @@ export class SyncManager {
   noteNewBlock(announced?: NewBlock): void {
     if (['stopped', 'halted', 'closed'].includes(this.#state)) return;
     if (announced === undefined || !this.#tryApply(announced)) {
-      this.#system.actor('sync').send({ type: 'head.heard' });
+      this.#system.actor('sync').send({ type: 'block.announced' });
     }
   }
 
   #tryApply(announced: NewBlock): boolean {
-    const { own: formatSync } = this.#run;
+    const { customFormat } = this.#run;
     const { from, proof = new Uint8Array() } = announced;
     try {
       const block = blockBytesOf('block', announced.block);
-      return formatSync?.announce(from, block) ?? applyAnnounced(this.context, { block, proof }) !== 'ahead';
+      return customFormat?.announce(from, block) ?? applyAnnounced(this.context, { block, proof }) !== 'ahead';
     } catch (error) {
       // After a local fault, start a sync, which fails for the same reason and reports it.
       if (error instanceof LocalFaultError) return false;
@@ -231,9 +232,9 @@ export class SyncManager {
    * final, LocalFaultError
    */
   async fill(blocks: BlockSource): Promise<void> {
-    const { own: formatSync } = this.#run;
-    if (formatSync === undefined) throw new SyncArgumentError('format', 'fill() requires a custom block format');
-    await importBlocks(this.context, formatSync, blocks);
+    const { customFormat } = this.#run;
+    if (customFormat === undefined) throw new SyncArgumentError('format', 'fill() requires a custom block format');
+    await importBlocks(this.context, customFormat, blocks);
   }
 
   async close(): Promise<void> {
@@ -309,8 +310,8 @@ export class SyncManager {
   }
 
   verifyBlockChain(blocks: readonly Block[]): boolean {
-    const { own: formatSync } = this.#run;
-    if (formatSync !== undefined) return formatSync.isRow(blocks.map(({ payload }) => payload));
+    const { customFormat } = this.#run;
+    if (customFormat !== undefined) return customFormat.areConsecutive(blocks.map(({ payload }) => payload));
     const { chain, sets } = this.context;
     return new SyncBlockValidator(chain, sets.lookup, sets.recoveryVoters).validateBlockChain(blocks).isValid;
   }
@@ -330,7 +331,7 @@ export class SyncManager {
     const { signal } = new AbortController();
     await this.stopSync();
     await this.context.peers.discoverSyncPeers();
-    return installBestSnapshot(this.context, signal, { height });
+    return installBestSnapshot(this.context, signal, height);
   }
 
   /**
@@ -407,7 +408,7 @@ export const createSyncManager = async (options: SyncManagerOptions): Promise<Sy
   const parts = openChain(options, opened.world);
   const context = { ...parts, downloads: new DownloadCoordinator(parts.peers, parts.clock, parts.config) };
   const run = new SyncRun(context);
-  const actors = syncActors(() => run, { lookIntervalMs: context.config.progressReportIntervalMs, retryMs });
+  const actors = syncActors(() => run, { pollIntervalMs: context.config.progressReportIntervalMs, retryMs });
   const tree = defineSupervisor({ name: 'ledger', strategy: 'one_for_all', children: actors.map((one) => actor(one)) });
   const system = await createSystem({ tree, world: opened.world, attributeErrors: false });
   return new SyncManager(context, run, system, opened.close);

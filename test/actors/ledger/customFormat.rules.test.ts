@@ -66,7 +66,7 @@ test.each([
   ['conflicts with a local block', block(1, { hash: 9 }), ConflictError],
 ])('a tip that %s is rejected', async (_, tip, error) => {
   const { sync } = await createSync();
-  await expect(sync.readHead(encodeBlocks([tip]), 'peer', signal)).rejects.toThrow(error);
+  await expect(sync.verifyChainTip(encodeBlocks([tip]), 'peer', signal)).rejects.toThrow(error);
 });
 
 test('a promise from isFinal does not make a block final', async () => {
@@ -85,5 +85,5 @@ test('a node does not resume from its database with a block that is not final', 
     database: { height: () => 5, apply: () => {} },
   });
   await context.feed!.catchUp();
-  await expect(settled(node, sync.resume(chainTipOf(format, block(9)), signal))).rejects.toThrow('not final');
+  await expect(settled(node, sync.skipToDatabase(chainTipOf(format, block(9)), signal))).rejects.toThrow('not final');
 });

@@ -8,13 +8,18 @@ import { deliveries } from './deliveries.ts';
 import { delivery } from './delivery.ts';
 import { election } from './election.ts';
 import { epoch } from './epoch.ts';
+import { fastSync } from './fastSync.ts';
 import { folder } from './folder.ts';
+import { incrementalSync } from './incrementalSync.ts';
 import { keyRotation } from './keyRotation.ts';
+import { ledger } from './ledger.ts';
 import { mat } from './mat.ts';
 import type { AnyModel } from './model.ts';
+import { parallelSync } from './parallelSync.ts';
 import { replication } from './replication.ts';
 import { resync } from './resync.ts';
 import { sampler } from './sampler.ts';
+import { sync } from './sync.ts';
 
 export const models: Readonly<Record<string, AnyModel>> = {
   conflictResolver,
@@ -28,4 +33,9 @@ export const models: Readonly<Record<string, AnyModel>> = {
   mat,
   resync,
   sampler,
+  ledger,
+  sync,
+  fastSync,
+  incrementalSync,
+  parallelSync,
 };

@@ -9,7 +9,8 @@ import { Proposer } from '../../../actors/ledger/rounds.ts';
 import { applyAnnounced } from '../../../actors/ledger/sync/apply.ts';
 import type { SyncContext } from '../../../actors/ledger/sync/context.ts';
 import { createContext } from '../../../actors/ledger/sync/context.ts';
-import { SyncRun } from '../../../actors/ledger/sync/sync.ts';
+import { fetchFromPeers } from '../../../actors/ledger/sync/fetch.ts';
+import { SyncRun } from '../../../actors/ledger/sync/syncRun.ts';
 import { Voter } from '../../../actors/ledger/voter.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { createSigner, sha256 } from '../../../protocol/crypto.ts';
@@ -154,12 +155,13 @@ class Validator {
   async catchUp(signal: AbortSignal): Promise<void> {
     const run = new SyncRun(this.context);
     try {
-      const { height, target, isCertain } = await run.look({ to: null }, signal);
-      const isBehind = target > height;
+      const { height, targetHeight, isCertain } = await run.pollPeers(null, signal);
+      const isBehind = targetHeight > height;
       if (isBehind) {
         await run.linkHeaders(signal);
-        await run.downloadBlocks(signal);
-        run.verifyState();
+        const request = run.transfer.createRequest({ from: height + 1, to: targetHeight });
+        await run.applyRanges([await fetchFromPeers(this.context, request, signal)], signal);
+        run.verifyChainTip();
       }
       this.voter.participates = isBehind || isCertain;
     } catch (error) {

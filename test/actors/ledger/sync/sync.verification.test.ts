@@ -5,7 +5,8 @@ import { KeyValueMachine } from '../../../../actors/ledger/keyValue.ts';
 import { applyAnnounced } from '../../../../actors/ledger/sync/apply.ts';
 import { evidenceKey, findTarget, verifyProvenBlock } from '../../../../actors/ledger/sync/chainTips.ts';
 import { createContext } from '../../../../actors/ledger/sync/context.ts';
-import { downloadBlocks, PendingHeaders } from '../../../../actors/ledger/sync/download.ts';
+import { HeadersFirstTransfer } from '../../../../actors/ledger/sync/download.ts';
+import { fetchFromPeers } from '../../../../actors/ledger/sync/fetch.ts';
 import { installBestSnapshot } from '../../../../actors/ledger/sync/snapshots.ts';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import { type Block, type BlockHeader, encodeBlock, noStateRoot } from '../../../../protocol/ledger/block.ts';
@@ -41,9 +42,11 @@ const createSync = (peers: Record<string, TestPeer> = {}) => {
   };
   const download = async (): Promise<void> => {
     await poll();
-    const headers = new PendingHeaders(context);
-    await settled(node, headers.link(chain.proven(), signal));
-    await settled(node, downloadBlocks(context, headers, { proven: chain.proven(), to: 3 }, context.config, signal));
+    const transfer = new HeadersFirstTransfer(context);
+    await settled(node, transfer.linkHeaders(chain.proven(), signal));
+    const blocks = fetchFromPeers(context, transfer.createRequest({ from: 1, to: 3 }), signal);
+    await settled(node, blocks);
+    await transfer.applyRanges([await blocks], chain.proven());
   };
   return { node, context, poll, download };
 };

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import type { PeerId } from '../../../../actors/ledger/chain.ts';
-import { PendingHeaders } from '../../../../actors/ledger/sync/download.ts';
+import { PendingHeaders } from '../../../../actors/ledger/sync/pendingHeaders.ts';
 import { encodeProven } from '../../../../protocol/ledger/certificate.ts';
 import { encodeChunk, encodeDelta, KeyValueState } from '../../../../protocol/ledger/state.ts';
 import { type Reply, replyBytesMax } from '../../../../protocol/ledger/verbs.ts';

@@ -313,7 +313,8 @@ test('docs/errors.md explains every ledger error code', () => {
       .map((name) => `${folder}/${name}`),
   );
   const thrown = files.flatMap((path) => [...textOf(path).matchAll(/super\('([A-Z_]+)'/g)].map(([, code]) => code));
-  const ofMachines = [...textOf('machines/sync.ts').matchAll(/'([A-Z]+(?:_[A-Z]+)*)'/g)].map(([, code]) => code);
+  const machineText = textOf('machines/sync.ts') + textOf('machines/syncStrategy.ts');
+  const ofMachines = [...machineText.matchAll(/'([A-Z]+(?:_[A-Z]+)*)'/g)].map(([, code]) => code);
   expect(thrown.length).toBeGreaterThan(10);
   expect(new Set(documented)).toEqual(new Set([...thrown, ...ofMachines, 'STORE_']));
 });

@@ -5,7 +5,7 @@ import { currentSnapshot } from '../../../../actors/membership/currentSnapshot.t
 import { revocations } from '../../../../actors/tokens/revocations.ts';
 import { toHex } from '../../../../protocol/bytes.ts';
 import { ignoreIsochronError } from '../../../../protocol/errors.ts';
-import { strategies } from '../../../../protocol/ledger/config.ts';
+import { ledgerParametersSchema, strategies } from '../../../../protocol/ledger/config.ts';
 import type { SimulationOptions } from '../../../../simulation/cluster.ts';
 import type { Lift } from '../../../../simulation/network.ts';
 import { forgeConflictingTip, sendCorruptConfig } from './forgeries.ts';
@@ -201,11 +201,20 @@ const membershipSituations: readonly Situation[] = [
   },
 ];
 
+const syncVariants = [
+  ...strategies.map((strategy) => ({ name: `${strategy} sync`, strategy, parameters: {} })),
+  {
+    name: 'fast sync from a snapshot',
+    strategy: 'fast' as const,
+    parameters: { ledger: ledgerParametersSchema.parse({ snapshotInterval: 1, strategySwitchThreshold: 0 }) },
+  },
+];
+
 const ledgerSituations: readonly Situation[] = [
-  ...strategies.map(
-    (strategy): Situation => ({
-      name: `${strategy} sync`,
-      options: { validators: 4, threshold: 1 },
+  ...syncVariants.map(
+    ({ name, strategy, parameters }): Situation => ({
+      name,
+      options: { validators: 4, threshold: 1, parameters },
       run: async (stage) => {
         await stage.boot();
         await stage.ask(follower, 'ledger.stop');

@@ -1,0 +1,192 @@
+/**
+ * The first half of headers-first sync. Headers are fetched backwards from a proven block to the local chain tip, so
+ * each is verified by the parent hash in the header above it.
+ */
+import { equalBytes } from '../../../protocol/crypto.ts';
+import { blockHash, blockHeaderBytes, findHeaderChainFault, HeaderBatch } from '../../../protocol/ledger/block.ts';
+import { headersMax } from '../../../protocol/ledger/verbs.ts';
+import type { BlockRange, ChainTip, PeerId } from '../chain.ts';
+import { PeerFaultError, UselessReplyError } from '../errors.ts';
+import { evidenceOf, haltOnConflict } from './chainTips.ts';
+import type { SyncContext } from './context.ts';
+import { fetchFromPeers, handlePeerError } from './fetch.ts';
+import { workInOrder } from './orderedWork.ts';
+
+/** Maximum size of the headers held in memory. Those of higher blocks are spilled to disk. */
+const memoryBytesMax = 167_772_160;
+const headerConcurrency = 3;
+const storedPrefix = 'ledger.headers.';
+
+/** Verified headers from one reply. */
+interface HeaderPiece extends BlockRange {
+  /** The headers, or undefined while they are on disk. */
+  headers: HeaderBatch | undefined;
+}
+
+interface ReceivedHeaders {
+  readonly headers: HeaderBatch;
+  readonly peer: PeerId;
+}
+
+/** The headers above the local chain tip. They are retained until their blocks are applied. */
+export class PendingHeaders {
+  readonly #context: SyncContext;
+  readonly #memoryBytes: number;
+  /** Header pieces, keyed by their highest height. */
+  readonly #pieces = new Map<number, HeaderPiece>();
+  /** Block hashes that are known to be final because a proven block descends from them, keyed by height. */
+  readonly #hashes = new Map<number, Uint8Array>();
+
+  constructor(context: SyncContext, memoryBytes = memoryBytesMax) {
+    this.#context = context;
+    this.#memoryBytes = memoryBytes;
+    for (const key of context.store.keys(storedPrefix)) context.store.delete(key);
+  }
+
+  /**
+   * Follows the headers from a proven block down to the local chain tip.
+   * @throws NoPeerError, ConflictError
+   */
+  async link(target: ChainTip, signal: AbortSignal): Promise<void> {
+    this.dropUpTo(this.#context.blocks.height);
+    const { height, hash } = this.#context.blocks.link;
+    this.#hashes.set(height, hash);
+    this.#recordFinalHash(target.header.height, blockHash(target.header), target);
+    await workInOrder(
+      {
+        items: this.#gaps(target.header.height, height),
+        concurrency: headerConcurrency,
+        bufferSize: 1,
+        work: async (range, workSignal) => ({ range, received: await this.#download(range, workSignal) }),
+        consume: async (replies) => {
+          for (const { range, received } of replies)
+            this.#retain(range, await this.#verifyOrRefetch(range, received, signal), target);
+        },
+      },
+      signal,
+    );
+  }
+
+  /** Returns the headers from this height to the end of their piece. */
+  from(height: number): HeaderBatch {
+    for (const piece of this.#pieces.values()) {
+      if (height < piece.from || height > piece.to) continue;
+      piece.headers ??= this.#load(piece);
+      return new HeaderBatch(piece.headers.bytes.subarray((height - piece.from) * blockHeaderBytes));
+    }
+    throw new UselessReplyError(`the header for block ${height} is missing`);
+  }
+
+  /** Returns the missing ranges from the highest down, each small enough for one reply. */
+  #gaps(top: number, last: number): readonly BlockRange[] {
+    const gaps: BlockRange[] = [];
+    const count = Math.ceil(headersMax * this.#context.downloads.share);
+    for (let to = top; to > last; ) {
+      const known = this.#pieces.get(to);
+      const previousPieceEnd = Math.max(last, ...[...this.#pieces.keys()].filter((height) => height < to));
+      const from = known?.from ?? Math.max(previousPieceEnd + 1, to - count + 1);
+      if (known === undefined) gaps.push({ from, to });
+      to = from - 1;
+    }
+    return gaps;
+  }
+
+  #download(range: BlockRange, signal: AbortSignal): Promise<ReceivedHeaders> {
+    const verify = (bytes: Uint8Array, peer: PeerId): ReceivedHeaders => {
+      const headers = new HeaderBatch(bytes);
+      if (headers.count !== countBlocks(range))
+        throw new UselessReplyError('the reply contains only some of the requested headers');
+      return { headers, peer };
+    };
+    return fetchFromPeers(this.#context, { ...headersRequest(range), verify }, signal);
+  }
+
+  /** Verifies headers once the expected last hash is known, and fetches them from another peer if they are wrong. */
+  async #verifyOrRefetch(
+    range: BlockRange,
+    { headers, peer }: ReceivedHeaders,
+    signal: AbortSignal,
+  ): Promise<HeaderBatch> {
+    const hash = this.#hashes.get(range.to) ?? new Uint8Array();
+    try {
+      verifyHeaderChain(this.#context, headers, range, hash);
+      return headers;
+    } catch (error) {
+      this.#context.downloads.waste(headers.bytes.length);
+      handlePeerError(this.#context, peer, error);
+      return fetchHeaders(this.#context, range, hash, signal);
+    }
+  }
+
+  #retain(range: BlockRange, headers: HeaderBatch, target: ChainTip): void {
+    this.#recordFinalHash(range.from - 1, headers.parent(0), target, headers);
+    this.#pieces.set(range.to, { ...range, headers });
+    const inMemory = [...this.#pieces.values()].filter((piece) => piece.headers !== undefined);
+    const highest = inMemory.reduce((a, b) => (b.to > a.to ? b : a));
+    const bytes = inMemory.reduce((sum, piece) => sum + (piece.headers?.bytes.length ?? 0), 0);
+    if (bytes <= this.#memoryBytes || highest.headers === undefined) return;
+    // Spill the highest piece, because it is needed last.
+    this.#context.store.put(storedKey(highest), highest.headers.bytes);
+    highest.headers = undefined;
+  }
+
+  /**
+   * Records the final hash at a height. A different hash there means that two proven blocks conflict.
+   * @throws ConflictError
+   */
+  #recordFinalHash(height: number, hash: Uint8Array, target: ChainTip, headers?: HeaderBatch): void {
+    const known = this.#hashes.get(height);
+    if (known !== undefined && !equalBytes(known, hash)) {
+      haltOnConflict(
+        this.#context,
+        target.header.height,
+        evidenceOf(target),
+        headers?.bytes.slice(0, blockHeaderBytes) ?? known,
+      );
+    }
+    this.#hashes.set(height, hash);
+  }
+
+  #load(piece: HeaderPiece): HeaderBatch {
+    const bytes = this.#context.store.get(storedKey(piece));
+    if (bytes instanceof Uint8Array) return new HeaderBatch(bytes);
+    this.#pieces.delete(piece.to);
+    throw new UselessReplyError(`the headers up to ${piece.to} are missing from local storage`);
+  }
+
+  /** Releases the headers of blocks that have been applied. */
+  dropUpTo(appliedHeight: number): void {
+    for (const height of this.#hashes.keys()) if (height < appliedHeight) this.#hashes.delete(height);
+    for (const piece of this.#pieces.values()) {
+      if (piece.to > appliedHeight) continue;
+      this.#pieces.delete(piece.to);
+      this.#context.store.delete(storedKey(piece));
+    }
+  }
+}
+
+const storedKey = ({ to }: BlockRange): string => `${storedPrefix}${to}`;
+const countBlocks = ({ from, to }: BlockRange): number => to - from + 1;
+const headersRequest = (range: BlockRange) =>
+  ({ range, question: { want: 'headers', ...range }, bytes: countBlocks(range) * blockHeaderBytes }) as const;
+
+/** @throws PeerFaultError unless the headers end with the given hash and each is the parent of the next */
+const verifyHeaderChain = ({ sets }: SyncContext, headers: HeaderBatch, range: BlockRange, hash: Uint8Array): void => {
+  const fault = findHeaderChainFault(headers, { height: range.to, hash }, sets.lookup);
+  if (fault !== undefined) throw new PeerFaultError('bad_blocks', `${fault.reason} at height ${fault.height}`);
+  if (headers.count !== countBlocks(range))
+    throw new UselessReplyError('the reply contains only some of the requested headers');
+};
+
+/**
+ * Fetches a range of headers whose last one has the given hash.
+ * @throws NoPeerError
+ */
+export const fetchHeaders = (context: SyncContext, range: BlockRange, hash: Uint8Array, signal: AbortSignal) => {
+  const verify = (bytes: Uint8Array): HeaderBatch => {
+    const headers = new HeaderBatch(bytes);
+    verifyHeaderChain(context, headers, range, hash);
+    return headers;
+  };
+  return fetchFromPeers(context, { ...headersRequest(range), verify }, signal);
+};

@@ -1,0 +1,55 @@
+/** Effects of `machines/fastSync.ts`. They hold the proofs of the offers, and the download of the chosen one. */
+import { fastSyncMachine } from '../../../../machines/fastSync.ts';
+import { defineActor } from '../../../../runtime/core/define.ts';
+import { findOffers, SnapshotDownload, type SnapshotOffer } from '../snapshots.ts';
+import type { GetSyncRun } from '../syncRun.ts';
+import { createSharedEffects, requireData } from './sharedEffects.ts';
+
+export const defineFastSync = (getRun: GetSyncRun) =>
+  defineActor({
+    name: 'fastSync',
+    machine: fastSyncMachine,
+    input: (world) => {
+      const { state, config } = getRun(world).context;
+      return { supportsSnapshots: state?.restore !== undefined, replayedBlocksMax: config.strategySwitchThreshold };
+    },
+    effects: (world) => {
+      const run = getRun(world);
+      const { context, failures } = run;
+      let provenOffers: readonly SnapshotOffer[] = [];
+      let download: SnapshotDownload | undefined;
+      const currentDownload = (): SnapshotDownload => requireData(download, 'a snapshot');
+      return {
+        ...createSharedEffects(world, run, 'fast'),
+        listOffers: (_, signal) =>
+          failures.track(signal, async () => {
+            provenOffers = await findOffers(context, signal);
+            return {
+              offers: provenOffers.map(({ id, proven, peers }) => ({ id, height: proven.header.height, peers })),
+              height: context.blocks.height,
+              isNextBlockPruned: run.isNextBlockPruned,
+            };
+          }),
+        downloadSnapshot: ({ offer }, signal) =>
+          failures.track(signal, async () => {
+            const provenOffer = provenOffers.find(({ id }) => id === offer?.id);
+            download = new SnapshotDownload(context, requireData(provenOffer, 'an offer'));
+            const onProgress = (downloadedPercent: number): void =>
+              void world.self.send({ type: 'chunk.staged', downloadedPercent });
+            return { isComplete: await download.fetch(signal, onProgress) };
+          }),
+        verifySnapshot: (_, signal) => failures.track(signal, () => ({ isValid: currentDownload().verify() })),
+        installSnapshot: (_, signal) =>
+          failures.track(signal, () => {
+            currentDownload().install();
+            return { height: context.blocks.height };
+          }),
+        demoteOfferingPeers: () => currentDownload().demotePeers(),
+        discardChunks: () => currentDownload().discard(),
+        startCatchUp: (heights) => {
+          // If a cancellation is waiting in this actor's mailbox, `parallelSync` may already have handled its own.
+          if (run.activeStrategy === 'fast') world.actor('parallelSync').send({ type: 'strategy.start', ...heights });
+        },
+      };
+    },
+  });

@@ -1,0 +1,43 @@
+/** The effects with which every sync strategy starts and ends. */
+import type { StrategyResult } from '../../../../machines/syncStrategy.ts';
+import { errorText } from '../../../../protocol/errors.ts';
+import type { StrategyName } from '../../../../protocol/ledger/config.ts';
+import type { ActorWorld } from '../../../../runtime/core/define.ts';
+import type { BlockRange } from '../../chain.ts';
+import { noPeerError } from '../failure.ts';
+import type { SyncRun } from '../syncRun.ts';
+
+export const createSharedEffects = (world: ActorWorld, run: SyncRun, strategy: StrategyName) => {
+  const { context, failures } = run;
+  const reportResult = ({ code }: StrategyResult): void => {
+    const { monitor, log, blocks } = context;
+    const { height } = blocks;
+    const isPartOfFastSync = strategy === 'parallel' && run.activeStrategy === 'fast';
+    if (isPartOfFastSync) {
+      world.actor('fastSync').send({ type: 'catchUp.ended', code, height });
+      return;
+    }
+    if (code === null) log.info('sync_ended', { strategy, height });
+    else {
+      monitor.recordSyncError(code);
+      log.warn('sync_failed', { strategy, height, code, error: errorText(failures.last) });
+    }
+    world.actor('sync').send({ type: 'strategy.ended', strategy, code });
+  };
+  return {
+    linkHeaders: (_: undefined, signal: AbortSignal) => failures.track(signal, () => run.linkHeaders(signal)),
+    verifyChainTip: (_: undefined, signal: AbortSignal) => failures.track(signal, () => run.verifyChainTip()),
+    reportResult,
+    reportNoPeer: (range: BlockRange): void => {
+      const error = noPeerError(context, range);
+      failures.record(error);
+      reportResult({ code: error.code });
+    },
+  };
+};
+
+/** Returns data that an earlier state of the strategy has produced. */
+export const requireData = <T>(data: T | undefined, description: string): T => {
+  if (data === undefined) throw new Error(`the sync strategy needs ${description}, but has none`);
+  return data;
+};

@@ -1,0 +1,173 @@
+/** The state that the `sync` actor shares with its three strategies: the proven target, headers and errors. */
+import type { TipPoll } from '../../../machines/sync.ts';
+import type { ApplyResult, Heights, LocalHeight } from '../../../machines/syncStrategy.ts';
+import { equalBytes } from '../../../protocol/crypto.ts';
+import { type BlockHeader, blockHash } from '../../../protocol/ledger/block.ts';
+import type { StrategyName } from '../../../protocol/ledger/config.ts';
+import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ChainTip } from '../chain.ts';
+import { CustomFormatSync } from '../customFormat.ts';
+import { LocalFaultError, NoPeerError, PeerUnavailableError, TooFewPeersError } from '../errors.ts';
+import { findTarget, type ReadTip, verifyProvenBlock } from './chainTips.ts';
+import type { SyncContext } from './context.ts';
+import { type BlockTransfer, type DownloadedRange, HeadersFirstTransfer } from './download.ts';
+import { FailureTracker, noPeerError, summarizePeerErrors } from './failure.ts';
+import { repairBlocks } from './repair.ts';
+
+/** Minimum interval between repairs. Scanning all blocks takes about a second per gigabyte. */
+const repairEveryMs = 60_000;
+
+interface SyncGoal {
+  /** The highest proven block. */
+  readonly proven: ChainTip;
+  /** The height to sync to. */
+  readonly to: number;
+}
+
+export type GetSyncRun = (world: ActorWorld) => SyncRun;
+
+/** `pollPeers` sets the goal, and the chosen strategy works towards it. */
+export class SyncRun {
+  readonly context: SyncContext;
+  /** Set only for a chain whose blocks carry their own signatures. */
+  readonly customFormat: CustomFormatSync | undefined;
+  readonly failures: FailureTracker;
+  readonly transfer: BlockTransfer;
+  /** The strategy that `sync` has started and not yet cancelled. */
+  activeStrategy: StrategyName | null = null;
+  /** The sync goal, or undefined until a peer has proved a block. */
+  #goal: SyncGoal | undefined;
+  #repairAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: SyncContext) {
+    this.context = context;
+    this.customFormat = context.format && new CustomFormatSync(context, context.format);
+    this.failures = new FailureTracker(context);
+    this.transfer = this.customFormat ?? new HeadersFirstTransfer(context);
+  }
+
+  /**
+   * Polls the peers to find out which blocks are missing and how they can be fetched.
+   * @throws ConflictError
+   */
+  async pollPeers(requestedHeight: number | null, signal: AbortSignal): Promise<TipPoll> {
+    const { chain, blocks, config, peers, monitor, log, prepare, state, feed } = this.context;
+    await prepare?.(signal);
+    await feed?.catchUp();
+    await this.customFormat?.applyBufferedBlocks();
+    const read: ReadTip = (bytes, peer) =>
+      this.customFormat?.verifyChainTip(bytes, peer, signal) ?? verifyProvenBlock(this.context, peer, bytes, signal);
+    const { target, isCertain } = await findTarget(this.context, read, signal);
+    const localFaultReason = peers.suspectSelf();
+    if (localFaultReason !== undefined) log.error('sync_suspects_itself', { reason: localFaultReason, chain });
+    if (target !== undefined) await this.customFormat?.skipToDatabase(target, signal);
+    await this.#repair(signal);
+    await this.#catchUpDatabase();
+    // A proven block stays proven, whatever the peers report later.
+    const before = this.#goal?.proven;
+    const proven = (target?.header.height ?? 0) > (before?.header.height ?? 0) ? target : before;
+    const { height } = blocks;
+    const end = Math.max(height, proven?.header.height ?? 0);
+    const goal = requestedHeight !== null && requestedHeight > height ? Math.min(requestedHeight, end) : end;
+    this.#goal = proven && { proven, to: goal };
+    monitor.recordHeight(height, end);
+    if (!isCertain && height >= end) this.failures.record(new TooFewPeersError(summarizePeerErrors(this.context)));
+    return {
+      height,
+      targetHeight: end,
+      isCertain,
+      isNearTip: goal - height <= config.strategySwitchThreshold,
+      needsSnapshot: state?.restore !== undefined && this.isNextBlockPruned,
+    };
+  }
+
+  /**
+   * Fetches blocks that were lost from the disk. The node counts as in sync without them, so it is not an error if no
+   * peer has them.
+   */
+  async #repair(signal: AbortSignal): Promise<void> {
+    const { blocks, clock } = this.context;
+    if (blocks.isChecked || clock.elapsed() < this.#repairAtMs) return;
+    this.#repairAtMs = clock.elapsed() + repairEveryMs;
+    await repairBlocks(this.context, signal, this.customFormat?.repair).catch((error: unknown) => {
+      if (!(error instanceof NoPeerError)) throw error;
+    });
+  }
+
+  /**
+   * Brings the database up to date.
+   * @throws NoPeerError while the database needs blocks that are lost
+   */
+  async #catchUpDatabase(): Promise<void> {
+    const { feed, blocks } = this.context;
+    if (feed === undefined || feed.height >= blocks.height) return;
+    await feed.catchUp();
+    if (feed.height >= blocks.height) return;
+    this.#repairAtMs = Number.NEGATIVE_INFINITY;
+    throw noPeerError(this.context, { from: feed.height + 1, to: blocks.height });
+  }
+
+  /** Whether no peer has the block after the local chain tip. */
+  get isNextBlockPruned(): boolean {
+    const { blocks, peers } = this.context;
+    const next = blocks.height + 1;
+    return !peers.all.some((peer) => peers.hasBlocks(peer, { from: next, to: next }));
+  }
+
+  // ── Strategy stages ──
+
+  /** @throws PeerUnavailableError before any peer has proved a block */
+  get #requiredGoal(): SyncGoal {
+    if (this.#goal === undefined) throw new PeerUnavailableError('unknown');
+    return this.#goal;
+  }
+
+  startStrategy(strategy: StrategyName): Heights {
+    const { blocks, progress, log } = this.context;
+    const { height } = blocks;
+    const targetHeight = this.#goal?.to ?? height;
+    if (strategy !== progress.strategy) progress.start(height, targetHeight);
+    progress.strategy = strategy;
+    this.activeStrategy = strategy;
+    log.info('sync_began', { strategy, height });
+    return { height, targetHeight };
+  }
+
+  resumeConsensus(): void {
+    const { blocks, progress, consensus } = this.context;
+    progress.start(blocks.height, blocks.height);
+    progress.strategy = null;
+    consensus?.resume(blocks.height);
+  }
+
+  /** @throws NoPeerError, ConflictError */
+  async linkHeaders(signal: AbortSignal): Promise<LocalHeight> {
+    const { blocks, downloads } = this.context;
+    const { proven, to } = this.#requiredGoal;
+    await this.transfer.linkHeaders?.(proven, signal);
+    downloads.begin(to - blocks.height);
+    return { height: blocks.height };
+  }
+
+  /** @throws LocalFaultError, ConflictError */
+  async applyRanges(downloads: readonly DownloadedRange[], signal: AbortSignal): Promise<ApplyResult> {
+    const areFinal = await this.transfer.applyRanges(downloads, this.#requiredGoal.proven, signal);
+    return { height: this.context.blocks.height, isNextBlockRejected: !areFinal };
+  }
+
+  /** @throws LocalFaultError if the local chain tip is not the proven one */
+  verifyChainTip(): void {
+    const { blocks, state } = this.context;
+    const { proven, to } = this.#requiredGoal;
+    const { last } = blocks;
+    const hashOf = (of: BlockHeader): Uint8Array => (this.customFormat === undefined ? blockHash(of) : of.payloadRoot);
+    if (last === undefined || last.height < to)
+      throw new LocalFaultError(`only ${blocks.height} of ${to} blocks are stored`);
+    if (last.height === proven.header.height && !equalBytes(hashOf(last), hashOf(proven.header))) {
+      throw new LocalFaultError(`block ${last.height} does not match the proven chain tip`);
+    }
+    if (state !== undefined && !equalBytes(state.root, last.stateRoot)) {
+      throw new LocalFaultError(`the state does not match block ${last.height}`);
+    }
+  }
+}

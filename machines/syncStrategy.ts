@@ -1,0 +1,29 @@
+/** The events and results that the `sync` statechart exchanges with its three strategies. */
+
+/** `height` is the last local block, and `targetHeight` is the block to catch up to. */
+export type Heights = { readonly height: number; readonly targetHeight: number };
+export type LocalHeight = Pick<Heights, 'height'>;
+/** An inclusive range of block heights. */
+export type HeightRange = { readonly from: number; readonly to: number };
+
+export type StrategyEvent =
+  /** This strategy is to fetch the blocks up to a proven height. */
+  | ({ readonly type: 'strategy.start' } & Heights)
+  /** The sync has been stopped, restarted or completed. Blocks that were already applied remain. */
+  | { readonly type: 'strategy.cancel' };
+
+/** `code` is the error code that ended the strategy, or null if all blocks have arrived. */
+export type StrategyResult = { readonly code: string | null };
+
+/** A block in a custom format can be rejected as late as this, because its validators depend on the blocks before it. */
+export type ApplyResult = LocalHeight & { readonly isNextBlockRejected: boolean };
+
+/** Returns the error code of a failed task. */
+export const taskFailure = ({ event }: { readonly event: { readonly error: unknown } }): { readonly code: string } => ({
+  code: (event.error as { readonly code?: string } | undefined)?.code ?? 'CRASH',
+});
+
+export const taskOutput = <Output>({ event }: { readonly event: { readonly output: Output } }): Output => event.output;
+
+export const reportSuccess = { type: 'reportResult', params: { code: null } } as const;
+export const reportFailure = { type: 'reportResult', params: taskFailure } as const;
