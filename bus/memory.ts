@@ -6,14 +6,12 @@ import type { Clock } from '../timing/clock.ts';
 import type { BusStatus, Frame, FrameHandler, FrameHeaders, HeaderList, Transport, Unsubscribe } from './bus.ts';
 import { BusCore, type BusOptions } from './core.ts';
 import { BusUnavailableError } from './errors.ts';
+import { SubjectTree } from './subjectTree.ts';
 import type { Air } from './udp.ts';
 
 /** The default `max_payload` of nats-server. */
 const maxPayloadDefault = 1_048_576;
-/** Maximum number of cached routes. There are normally few subjects, but a sender can create any number. */
-const routesMax = 4_096;
 const noRespondersStatus = 503;
-const inbox = '_INBOX';
 
 /**
  * Models the network between two nodes. For a message of `bytes` bytes, it returns the delay in milliseconds of each
@@ -61,7 +59,7 @@ export class MemoryHub {
   readonly maxPayload: number;
   readonly #options: MemoryHubOptions;
   readonly #subscriptions = new Set<Subscription>();
-  readonly #routes = new Map<string, readonly Subscription[]>();
+  readonly #routes = new SubjectTree<Subscription>();
   readonly #transports = new Set<MemoryTransport>();
   readonly #transportOf = new WeakMap<MemoryBus, Transport>();
   #roundRobinIndex = 0;
@@ -113,11 +111,11 @@ export class MemoryHub {
   /** @internal */
   subscribe(subscription: Subscription): Unsubscribe {
     this.#subscriptions.add(subscription);
-    this.#routes.clear();
+    this.#routes.add(subscription);
     return () => {
       subscription.open = false;
       this.#subscriptions.delete(subscription);
-      this.#routes.clear();
+      this.#routes.delete(subscription);
     };
   }
 
@@ -125,9 +123,10 @@ export class MemoryHub {
   leave(transport: MemoryTransport): void {
     this.#transports.delete(transport);
     for (const subscription of [...this.#subscriptions]) {
-      if (subscription.transport === transport) this.#subscriptions.delete(subscription);
+      if (subscription.transport !== transport) continue;
+      this.#subscriptions.delete(subscription);
+      this.#routes.delete(subscription);
     }
-    this.#routes.clear();
   }
 
   /** @internal */
@@ -153,7 +152,7 @@ export class MemoryHub {
 
   /** Returns all subscribers except the sender, choosing one member of each queue group round-robin. */
   #receivers(sender: MemoryTransport, subject: string): readonly Subscription[] {
-    const others = this.#route(subject).filter(({ transport }) => transport !== sender && transport.connected);
+    const others = this.#routes.match(subject).filter(({ transport }) => transport !== sender && transport.connected);
     const plain = others.filter(({ queue }) => queue === undefined);
     const queues = new Set(others.flatMap(({ queue }) => queue ?? []));
     for (const queue of queues) {
@@ -164,25 +163,6 @@ export class MemoryHub {
     return plain;
   }
 
-  #route(subject: string): readonly Subscription[] {
-    if (!subject.startsWith(`${inbox}.`))
-      return this.#cachedRoute(subject, () => matchingSubscriptions([...this.#subscriptions], subject));
-    // Each inbox subject is used only once, so cache the inbox subscribers rather than the individual subjects.
-    const listeners = this.#cachedRoute(`${inbox}.>`, () =>
-      [...this.#subscriptions].filter(({ tokens: [first] }) => first === inbox || first === '*' || first === '>'),
-    );
-    return matchingSubscriptions(listeners, subject);
-  }
-
-  #cachedRoute(subject: string, find: () => readonly Subscription[]): readonly Subscription[] {
-    const known = this.#routes.get(subject);
-    if (known !== undefined) return known;
-    if (this.#routes.size >= routesMax) this.#routes.clear();
-    const route = find();
-    this.#routes.set(subject, route);
-    return route;
-  }
-
   #replyNoResponders(sender: MemoryTransport, reply: string): void {
     const frame: Frame = {
       subject: reply,
@@ -190,7 +170,7 @@ export class MemoryHub {
       headers: new MemoryHeaders([], noRespondersStatus),
     };
     this.clock.soon(() => {
-      for (const own of this.#route(reply)) {
+      for (const own of this.#routes.match(reply)) {
         if (own.transport === sender) own.transport.deliver(own, frame);
       }
     });
@@ -314,20 +294,6 @@ class MemoryTransport implements Transport {
     for (const listener of [...this.#listeners]) listener(this.status());
   }
 }
-
-const matchingSubscriptions = (subscriptions: readonly Subscription[], subject: string): readonly Subscription[] => {
-  const tokens = subject.split('.');
-  return subscriptions.filter((subscription) => matches(subscription.tokens, tokens));
-};
-
-/** Implements NATS subject matching: `*` matches one token, and `>` matches the rest. */
-const matches = (pattern: readonly string[], subject: readonly string[]): boolean => {
-  for (const [i, token] of pattern.entries()) {
-    if (token === '>') return subject.length > i;
-    if (i >= subject.length || (token !== '*' && token !== subject[i])) return false;
-  }
-  return pattern.length === subject.length;
-};
 
 // ── In-memory UDP ───────────────────────────────────────────────────────────
 
