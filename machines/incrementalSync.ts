@@ -6,10 +6,9 @@
  * transaction rather than a state of its own, because no other actor may ever see a half-applied block.
  */
 import { assign, setup } from 'xstate';
-import { action, task } from '../runtime/core/placeholder.ts';
+import { action, activity, task } from '../runtime/core/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 import {
-  type ApplyResult,
   type HeightRange,
   type Heights,
   type LocalHeight,
@@ -34,22 +33,34 @@ export type IncrementalSyncContext = IncrementalSyncInput &
   };
 
 type BlockRequest = { readonly height: number; readonly excludedPeers: readonly string[] };
-/** `peer` is null if no remaining peer has the block. */
-type RequestResult = { readonly peer: string | null; readonly hasReplied: boolean };
-type Validation = { readonly isValid: boolean };
+type PeerParams = { readonly peer: string | null };
+
+export type BlockEvent =
+  /** A peer has replied to the request for the next block. */
+  | { readonly type: 'block.received'; readonly peer: string }
+  /** The peer refused the request or did not reply in time, or no remaining peer has the block. */
+  | { readonly type: 'request.failed'; readonly peer: string | null }
+  /** The block matches its header. */
+  | { readonly type: 'block.validated' }
+  /** The block does not match its header, or the signatures of a block in a custom format are invalid. */
+  | { readonly type: 'block.rejected' }
+  /** The block and the resulting state are on disk. */
+  | { readonly type: 'block.applied'; readonly height: number };
 
 const noProgress = { appliedBlocks: 0, peer: null, failedPeers: [] };
 
 const incrementalSync = setup({
-  types: { input: {} as IncrementalSyncInput, context: {} as IncrementalSyncContext, events: {} as StrategyEvent },
+  types: { input: {} as IncrementalSyncInput, context: {} as IncrementalSyncContext, events: {} as StrategyEvent | BlockEvent },
   actors: {
     linkHeaders: task<LocalHeight>(),
-    requestBlock: task<RequestResult, BlockRequest>(),
-    validateBlock: task<Validation>(),
-    applyBlock: task<ApplyResult>(),
+    /** Holds the current block and reports each step. It fails after a rollback. */
+    runDownloads: activity(),
     verifyChainTip: task(),
   },
   actions: {
+    requestBlock: action<BlockRequest>(),
+    validateBlock: action(),
+    applyBlock: action(),
     reportResult: action<StrategyResult>(),
     reportNoPeer: action<HeightRange>(),
 
@@ -58,7 +69,7 @@ const incrementalSync = setup({
       return { ...noProgress, height, targetHeight };
     }),
     setHeight: assign((_, { height }: LocalHeight) => ({ height })),
-    setPeer: assign((_, { peer }: RequestResult) => ({ peer })),
+    setPeer: assign((_, { peer }: PeerParams) => ({ peer })),
     excludePeer: assign(({ context: { failedPeers, peer } }) => ({ failedPeers: failedPeers.concat(peer ?? []) })),
     countBlock: assign(({ context }, { height }: LocalHeight) => ({
       height,
@@ -68,17 +79,14 @@ const incrementalSync = setup({
   },
   guards: {
     isTargetReached: ({ context }, { height }: LocalHeight) => height >= context.targetHeight,
-    hasReplied: (_, { hasReplied }: RequestResult) => hasReplied,
-    isValid: (_, { isValid }: Validation) => isValid,
-    isRejected: (_, { isNextBlockRejected }: ApplyResult) => isNextBlockRejected,
     canTryAnotherPeer: ({ context }) => context.peer !== null && context.failedPeers.length < context.attemptsMax,
   },
 });
 
-const isTargetReached = { type: 'isTargetReached', params: taskOutput<LocalHeight> } as const;
+const eventHeight = ({ event }: { readonly event: LocalHeight }): LocalHeight => event;
 const setHeight = { type: 'setHeight', params: taskOutput<LocalHeight> } as const;
-const setPeer = { type: 'setPeer', params: taskOutput<RequestResult> } as const;
-const countBlock = { type: 'countBlock', params: taskOutput<LocalHeight> } as const;
+const setPeer = { type: 'setPeer', params: ({ event }: { readonly event: PeerParams }) => event } as const;
+const countBlock = { type: 'countBlock', params: eventHeight } as const;
 const endWithError = { target: '#incrementalSync.idle', actions: reportFailure } as const;
 
 export const incrementalSyncMachine = incrementalSync.createMachine({
@@ -96,55 +104,41 @@ export const incrementalSyncMachine = incrementalSync.createMachine({
         id: 'link',
         src: 'linkHeaders',
         onDone: [
-          { guard: isTargetReached, target: 'verifying', actions: setHeight },
+          { guard: { type: 'isTargetReached', params: taskOutput<LocalHeight> }, target: 'verifying', actions: setHeight },
           { target: 'downloading', actions: setHeight },
         ],
         onError: endWithError,
       },
     },
     downloading: {
+      invoke: { id: 'downloads', src: 'runDownloads', onError: endWithError },
       initial: 'requesting',
       states: {
         requesting: {
           description: 'Requests the next block from the best peer that has not failed to deliver it.',
-          invoke: {
-            id: 'request',
-            src: 'requestBlock',
-            input: ({ context }) => ({ height: context.height + 1, excludedPeers: context.failedPeers }),
-            onDone: [
-              {
-                guard: { type: 'hasReplied', params: taskOutput<RequestResult> },
-                target: 'validating',
-                actions: setPeer,
-              },
-              { target: 'changingPeer', actions: setPeer },
-            ],
-            onError: endWithError,
+          entry: {
+            type: 'requestBlock',
+            params: ({ context }) => ({ height: context.height + 1, excludedPeers: context.failedPeers }),
+          },
+          on: {
+            'block.received': { target: 'validating', actions: setPeer },
+            'request.failed': { target: 'changingPeer', actions: setPeer },
           },
         },
         validating: {
           description: 'Checks the block against its header.',
-          invoke: {
-            id: 'validate',
-            src: 'validateBlock',
-            onDone: [
-              { guard: { type: 'isValid', params: taskOutput<Validation> }, target: 'applying' },
-              { target: 'changingPeer' },
-            ],
-            onError: endWithError,
-          },
+          entry: 'validateBlock',
+          on: { 'block.validated': 'applying', 'block.rejected': 'changingPeer' },
         },
         applying: {
           description: 'Executes and stores the block in one transaction, which is rolled back if it fails.',
-          invoke: {
-            id: 'apply',
-            src: 'applyBlock',
-            onDone: [
-              { guard: { type: 'isRejected', params: taskOutput<ApplyResult> }, target: 'changingPeer' },
-              { guard: isTargetReached, target: '#incrementalSync.verifying', actions: countBlock },
+          entry: 'applyBlock',
+          on: {
+            'block.applied': [
+              { guard: { type: 'isTargetReached', params: eventHeight }, target: '#incrementalSync.verifying', actions: countBlock },
               { target: 'requesting', actions: countBlock },
             ],
-            onError: endWithError,
+            'block.rejected': 'changingPeer',
           },
         },
         changingPeer: {

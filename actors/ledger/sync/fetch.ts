@@ -41,6 +41,9 @@ interface FetchAttempt<T> {
   readonly reply: PeerReply<T> | undefined;
 }
 
+/** Returns a signal for one of many concurrent requests, because Node warns about many listeners on one signal. */
+export const deriveSignal = (signal: AbortSignal): AbortSignal => AbortSignal.any([signal]);
+
 /** Minimum wait before a busy peer is asked again. */
 const busyBackoffMsMin = 50;
 
@@ -56,7 +59,7 @@ export const fetchFromPeers = async <T extends object>(
 ): Promise<T> => {
   const failedPeers: PeerId[] = [];
   while (failedPeers.length < context.config.retryAttempts) {
-    const { peer, reply } = await requestFromBestPeer(context, request, failedPeers, signal);
+    const { peer, reply } = await requestFromBestPeer(context, request, failedPeers, deriveSignal(signal));
     if (peer === null) break;
     const result = reply && verifyReply(context, reply);
     if (result !== undefined) return result;
@@ -113,7 +116,7 @@ const downloadReply = async <T>(
     const waitMs = downloads.take(peer, expectedBytes);
     if (waitMs > 0) await delay(clock, waitMs, signal);
     startedMs = clock.elapsed();
-    const bytes = await (ask?.(peer, signal) ?? requestFromPeer(context, peer, question, signal));
+    const bytes = await (ask?.(peer, signal) ?? sendRequest(context, peer, question, signal));
     receivedBytes = bytes.length;
     return { request, peer, bytes, durationMs: clock.elapsed() - startedMs };
   } catch (error) {
@@ -163,7 +166,10 @@ const replySizeLimit = ({ want }: Question): number => (want === 'chunk' ? 1_048
  * Sends one request to a peer.
  * @throws PeerFaultError for a malformed reply, PeerUnavailableError, or any error thrown by the link
  */
-export const requestFromPeer = async (
+export const requestFromPeer = (context: SyncContext, peer: PeerId, question: Question, signal: AbortSignal): Promise<Uint8Array> =>
+  sendRequest(context, peer, question, deriveSignal(signal));
+
+const sendRequest = async (
   { link, peers, config, clock, inflate }: SyncContext,
   peer: PeerId,
   question: Question,
@@ -173,9 +179,7 @@ export const requestFromPeer = async (
   const canBeDeflated = inflate !== undefined && ['headers', 'payloads', 'blocks', 'chunk'].includes(question.want);
   const outgoing = canBeDeflated ? ({ ...question, deflate: true } as Question) : question;
   const ask = (requestSignal: AbortSignal) => link.ask(peer, outgoing, { timeoutMs, signal: requestSignal });
-  // Derive a separate signal, because hundreds of concurrent requests would add too many listeners to one.
-  const derivedSignal = AbortSignal.any([signal]);
-  const reply = await deadline(clock, timeoutMs, ask, { what: `a reply from ${peer}`, signal: derivedSignal });
+  const reply = await deadline(clock, timeoutMs, ask, { what: `a reply from ${peer}`, signal });
   if (reply.refused === 'busy') peers.noteBusy(peer, Math.min(Math.max(reply.afterMs ?? 0, 1), config.peerTimeoutMs));
   else if (typeof reply.first === 'number') peers.noteRange(peer, { first: reply.first });
   if (reply.refused !== undefined) throw new PeerUnavailableError(reply.refused);

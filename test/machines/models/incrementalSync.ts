@@ -16,32 +16,51 @@ const afterPeerFailure = ({ failedPeers }: IncrementalSyncContext, peer: string 
   return { ...(failedPeers.length === 0 ? startsRequesting : runsOutOfPeers), context };
 };
 
-const afterTask = (state: string, { before: { context }, event }: Step<IncrementalSyncContext>): Expected => {
-  if (state === 'verifying') return endsWithReport;
-  const { height, peer = context.peer, hasReplied, isValid, isNextBlockRejected } = event.output;
-  if (hasReplied === false || isValid === false || isNextBlockRejected) return afterPeerFailure(context, peer);
-  if (state === 'requesting') return { state: 'validating', effects: ['validateBlock'], context: { peer } };
-  if (state === 'validating') return { state: 'applying', effects: ['applyBlock'] };
-  const appliedBlocks = context.appliedBlocks + (state === 'applying' ? 1 : 0);
-  const nextStep = height === targetHeight ? startsVerifying : startsRequesting;
-  return { ...nextStep, context: { height, appliedBlocks, failedPeers: [] } };
+const predict = (state: string, trigger: string, { before: { context }, event }: Step<IncrementalSyncContext>): Expected => {
+  const { height, peer = context.peer } = event;
+  if (trigger === 'strategy.cancel') return { state: 'idle' };
+  if (trigger === 'error') return endsWithReport;
+  switch (`${state}: ${trigger}`) {
+    case 'idle: strategy.start':
+      return { state: 'linking', effects: ['linkHeaders'], context: { height, targetHeight, appliedBlocks: 0, peer: null, failedPeers: [] } };
+    case 'linking: done':
+      if (event.output.height === targetHeight) return { ...startsVerifying, context: event.output };
+      return { state: 'requesting', effects: ['runDownloads', 'requestBlock'], context: event.output };
+    case 'requesting: block.received':
+      return { state: 'validating', effects: ['validateBlock'], context: { peer } };
+    case 'validating: block.validated':
+      return { state: 'applying', effects: ['applyBlock'] };
+    case 'requesting: request.failed':
+    case 'validating: block.rejected':
+    case 'applying: block.rejected':
+      return afterPeerFailure(context, peer);
+    case 'applying: block.applied':
+      return {
+        ...(height === targetHeight ? startsVerifying : startsRequesting),
+        context: { height, appliedBlocks: context.appliedBlocks + 1, failedPeers: [] },
+      };
+    case 'verifying: done':
+      return endsWithReport;
+    default:
+      return {};
+  }
 };
 
 export const incrementalSync = model<typeof incrementalSyncMachine>({
   machine: incrementalSyncMachine,
   inputs: [{ attemptsMax: 2 }],
-  events: () => controlEvents(targetHeight),
-  outcomes: ({ height, failedPeers }) => ({
+  events: ({ height, failedPeers }) => [
+    ...controlEvents(targetHeight),
+    { type: 'block.received', peer: `peer-${failedPeers.length}` },
+    { type: 'request.failed', peer: `peer-${failedPeers.length}` },
+    { type: 'request.failed', peer: null },
+    { type: 'block.validated' },
+    { type: 'block.rejected' },
+    { type: 'block.applied', height: height + 1 },
+  ],
+  outcomes: () => ({
     linkHeaders: failsOrReturns({ height: 0 }, { height: 1 }, { height: targetHeight }),
-    requestBlock: failsOrReturns(
-      ...[true, false].map((hasReplied) => ({ peer: `peer-${failedPeers.length}`, hasReplied })),
-      { peer: null, hasReplied: false },
-    ),
-    validateBlock: failsOrReturns({ isValid: true }, { isValid: false }),
-    applyBlock: failsOrReturns(
-      { height: height + 1, isNextBlockRejected: false },
-      { height, isNextBlockRejected: true },
-    ),
+    runDownloads: failsOrReturns(),
     verifyChainTip: failsOrReturns(undefined),
   }),
   equivalenceClass: ({ height, failedPeers }) => `${Math.min(height, targetHeight)} ${Math.min(failedPeers.length, 2)}`,
@@ -58,13 +77,7 @@ export const incrementalSync = model<typeof incrementalSyncMachine>({
     },
     matchesPrediction<IncrementalSyncContext>(
       "only a valid block is applied, a peer's failure changes the peer, and a local failure ends the strategy",
-      (state, trigger, step) => {
-        if (trigger === 'strategy.cancel') return { state: 'idle' };
-        if (trigger === 'error') return endsWithReport;
-        if (trigger === 'done') return afterTask(state, step);
-        const context = { height: 0, targetHeight, appliedBlocks: 0, peer: null, failedPeers: [] };
-        return state === 'idle' ? { state: 'linking', effects: ['linkHeaders'], context } : {};
-      },
+      predict,
     ),
   ],
 });

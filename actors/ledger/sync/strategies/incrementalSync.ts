@@ -1,10 +1,11 @@
 /** Effects of `machines/incrementalSync.ts`. They hold the block that is being processed. */
-import { incrementalSyncMachine } from '../../../../machines/incrementalSync.ts';
+import { type BlockEvent, incrementalSyncMachine } from '../../../../machines/incrementalSync.ts';
 import { defineActor } from '../../../../runtime/core/define.ts';
 import type { DownloadedRange } from '../download.ts';
 import { type PeerReply, requestFromBestPeer, verifyReply } from '../fetch.ts';
 import type { GetSyncRun } from '../syncRun.ts';
 import { createSharedEffects, requireData } from './sharedEffects.ts';
+import { DownloadSession } from './downloadSession.ts';
 
 export const defineIncrementalSync = (getRun: GetSyncRun) =>
   defineActor({
@@ -14,25 +15,31 @@ export const defineIncrementalSync = (getRun: GetSyncRun) =>
     effects: (world) => {
       const run = getRun(world);
       const { context, failures, transfer } = run;
+      const session = new DownloadSession<BlockEvent>(failures);
       let reply: PeerReply<DownloadedRange> | undefined;
       let validBlock: DownloadedRange | undefined;
       return {
         ...createSharedEffects(world, run, 'incremental'),
-        requestBlock: ({ height, excludedPeers }, signal) =>
-          failures.track(signal, async () => {
+        runDownloads: (_, signal, send) => session.open(signal, send),
+        requestBlock: ({ height, excludedPeers }) =>
+          void session.runStep(async (signal) => {
             const request = transfer.createRequest({ from: height, to: height });
             const attempt = await requestFromBestPeer(context, request, excludedPeers, signal);
             signal.throwIfAborted();
             reply = attempt.reply;
-            return { peer: attempt.peer, hasReplied: reply !== undefined };
+            if (reply === undefined) return { type: 'request.failed', peer: attempt.peer };
+            return { type: 'block.received', peer: reply.peer };
           }),
-        validateBlock: (_, signal) =>
-          failures.track(signal, () => {
+        validateBlock: () =>
+          void session.runStep(() => {
             validBlock = verifyReply(context, requireData(reply, 'a reply'));
-            return { isValid: validBlock !== undefined };
+            return { type: validBlock === undefined ? 'block.rejected' : 'block.validated' };
           }),
-        applyBlock: (_, signal) =>
-          failures.track(signal, () => run.applyRanges([requireData(validBlock, 'a valid block')], signal)),
+        applyBlock: () =>
+          void session.runStep(async (signal) => {
+            const { height, isNextBlockRejected } = await run.applyRanges([requireData(validBlock, 'a block')], signal);
+            return isNextBlockRejected ? { type: 'block.rejected' } : { type: 'block.applied', height };
+          }),
       };
     },
   });

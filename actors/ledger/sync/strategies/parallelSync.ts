@@ -8,19 +8,13 @@ import {
 import { defineActor } from '../../../../runtime/core/define.ts';
 import type { BlockRange } from '../../chain.ts';
 import type { DownloadedRange } from '../download.ts';
-import { requestFromBestPeer, verifyReply } from '../fetch.ts';
+import { deriveSignal, requestFromBestPeer, verifyReply } from '../fetch.ts';
 import type { GetSyncRun, SyncRun } from '../syncRun.ts';
 import { createSharedEffects, requireData } from './sharedEffects.ts';
+import { DownloadSession } from './downloadSession.ts';
 
-/** The resources of one stay in the state `downloading`. */
-interface DownloadSession {
-  readonly signal: AbortSignal;
-  /** The downloaded ranges, keyed by their first height. */
-  readonly buffer: Map<number, DownloadedRange>;
-  readonly send: (event: RangeEvent) => void;
-  /** Ends the strategy with an error that is not a peer's fault. */
-  readonly fail: (error: unknown) => void;
-}
+/** The downloaded ranges, keyed by their first height. */
+type RangeBuffer = Map<number, DownloadedRange>;
 
 const planRanges = ({ context, transfer }: SyncRun, { from, to, rangesMax }: PlanRequest): readonly BlockRange[] => {
   const ranges: BlockRange[] = [];
@@ -34,20 +28,20 @@ const planRanges = ({ context, transfer }: SyncRun, { from, to, rangesMax }: Pla
 
 const downloadRange = async (
   { context, transfer }: SyncRun,
-  { signal, buffer, send }: DownloadSession,
+  buffer: RangeBuffer,
   { from, to, failedPeers }: TrackedRange,
-): Promise<void> => {
-  const { peer, reply } = await requestFromBestPeer(context, transfer.createRequest({ from, to }), failedPeers, signal);
+  signal: AbortSignal,
+): Promise<RangeEvent> => {
+  const request = transfer.createRequest({ from, to });
+  const { peer, reply } = await requestFromBestPeer(context, request, failedPeers, deriveSignal(signal));
+  signal.throwIfAborted();
   const download = reply && verifyReply(context, reply);
-  if (download === undefined) {
-    send({ type: 'range.failed', from, peer });
-    return;
-  }
+  if (download === undefined) return { type: 'range.failed', from, peer };
   buffer.set(from, download);
-  send({ type: 'range.downloaded', from, to: download.to, peer: download.peer });
+  return { type: 'range.downloaded', from, to: download.to, peer: download.peer };
 };
 
-const applyRanges = async (run: SyncRun, { buffer, signal }: DownloadSession, ranges: readonly BlockRange[]) => {
+const applyRanges = async (run: SyncRun, buffer: RangeBuffer, ranges: readonly BlockRange[], signal: AbortSignal) => {
   const downloads = ranges.map(({ from }) => requireData(buffer.get(from), `block ${from}`));
   const result = await run.applyRanges(downloads, signal);
   for (const { from, to } of buffer.values()) if (to <= result.height) buffer.delete(from);
@@ -69,22 +63,14 @@ export const defineParallelSync = (getRun: GetSyncRun) =>
     effects: (world) => {
       const run = getRun(world);
       const { failures } = run;
-      let session: DownloadSession | undefined;
-      const currentSession = (): DownloadSession => requireData(session, 'a download session');
-      const runSession = (signal: AbortSignal, send: DownloadSession['send']): Promise<void> =>
-        new Promise((resolve, fail) => {
-          session = { signal, send, fail, buffer: new Map() };
-          signal.addEventListener('abort', () => {
-            session = undefined;
-            resolve();
-          });
-        });
+      const session = new DownloadSession<RangeEvent>(failures);
+      const buffer: RangeBuffer = new Map();
       return {
         ...createSharedEffects(world, run, 'parallel'),
-        runDownloads: (_, signal, send) => failures.track(signal, () => runSession(signal, send)),
+        runDownloads: (_, signal, send) => session.open(signal, send).finally(() => buffer.clear()),
         planRanges: (request, signal) => failures.track(signal, () => ({ ranges: planRanges(run, request) })),
-        requestRange: (range) => void downloadRange(run, currentSession(), range).catch(currentSession().fail),
-        applyRanges: ({ ranges }, signal) => failures.track(signal, () => applyRanges(run, currentSession(), ranges)),
+        requestRange: (range) => void session.runStep((signal) => downloadRange(run, buffer, range, signal)),
+        applyRanges: ({ ranges }, signal) => failures.track(signal, () => applyRanges(run, buffer, ranges, signal)),
       };
     },
   });
