@@ -396,7 +396,9 @@ export class SimulatedCluster {
   }
 
   #connect(node: string, role: Role, clock: Clock): MemoryBus {
-    const validators = this.nodes.filter((name) => name !== node && this.member(name).role === 'validator');
+    const validators = this.material.nodes
+      .filter((member) => member.name !== node && member.role === 'validator')
+      .map(({ name }) => name);
     return this.#hub.connect({ cluster: 'sim', node, role, clock, random: this.#random, validators });
   }
 

@@ -8,7 +8,7 @@
  */
 import { type Envelope, envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { assertBuiltOn, compareSnapshots, isSuccessor } from '../../protocol/membership/successor.ts';
-import { MembershipError, type Snapshot } from '../../protocol/membership/types.ts';
+import { Members, MembershipError, type Snapshot } from '../../protocol/membership/types.ts';
 import { verifySnapshot, verifySuccessor } from '../../protocol/membership/verify.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { clusterNow } from '../facts.ts';
@@ -28,6 +28,15 @@ const currentMemo = memo('membership.held', (): SignedSnapshot | undefined => un
 /** Returns the current snapshot, or undefined before the first valid one. */
 export const currentSnapshot = (world: Pick<NodeActorWorld, 'memory'>): SignedSnapshot | undefined =>
   currentMemo.of(world);
+
+const membersCache = new WeakMap<Snapshot, Members>();
+
+/** Returns the members of a snapshot with their lookup tables, which are built only once. */
+export const indexedMembers = (snapshot: Snapshot): Members => {
+  const members = membersCache.get(snapshot) ?? new Members(snapshot);
+  membersCache.set(snapshot, members);
+  return members;
+};
 
 const trustOptionsOf = ({ config, identity }: SnapshotWorld) => ({
   systemKey: config.systemKey,

@@ -22,7 +22,7 @@ import type { DuplicateMachine } from '../../protocol/membership/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { presenceFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { currentSnapshot } from './currentSnapshot.ts';
+import { currentSnapshot, indexedMembers } from './currentSnapshot.ts';
 
 // ── Detection by other nodes ──
 
@@ -70,13 +70,15 @@ export class DuplicateDetector {
 
   /** Returns the names to ping again, to learn whether there are still two machines and which one has stopped. */
   unresolved(): readonly string[] {
-    return [...this.#pinged.keys()].filter((name) => {
-      const { answered: responders, questions } = this.#pinged.get(name) ?? { answered: new Map(), questions: [] };
-      const last = questions.at(-1) ?? 0;
-      const isMissing = [...responders.values()].some(({ lastAnswer }) => lastAnswer < last);
+    const names: string[] = [];
+    for (const [name, { answered, questions }] of this.#pinged) {
+      if (answered.size < 2) continue;
+      const lastPing = questions.at(-1) ?? 0;
+      const hasMissingReply = [...answered.values()].some(({ lastAnswer }) => lastAnswer < lastPing);
       const activeCount = this.of(name).filter(({ isStopped }) => !isStopped).length;
-      return responders.size > 1 && (isMissing || activeCount !== 1);
-    });
+      if (hasMissingReply || activeCount !== 1) names.push(name);
+    }
+    return names;
   }
 
   /**
@@ -110,7 +112,8 @@ export class DuplicateDetector {
 
   /** Removes names that are no longer members. */
   retainMembers(names: readonly string[]): void {
-    for (const name of this.#pinged.keys()) if (!names.includes(name)) this.#pinged.delete(name);
+    const members = new Set(names);
+    for (const name of this.#pinged.keys()) if (!members.has(name)) this.#pinged.delete(name);
   }
 }
 
@@ -147,6 +150,8 @@ const duplicateReports = memo(
 const reportedMachines = (world: DuplicateWorld): readonly DuplicateMachine[] => {
   const all = duplicateReports.of(world);
   for (const [name, { atMs }] of all) if (world.clock.elapsed() - atMs > goneAfterMsOf(world)) all.delete(name);
+  // This runs for every ping, so the usual case must not scan the members.
+  if (all.size === 0) return [];
   const connected = new Set(world.facts.get(presenceFact)?.connected);
   const roles = currentSnapshot(world)?.snapshot.members ?? [];
   const validators = roles.filter(({ name, role }) => role === 'validator' && connected.has(name));
@@ -225,9 +230,9 @@ export const ownMachine = (world: DuplicateWorld): DuplicateMachine | undefined 
 /** Checks whether the membership lists this machine's keys and the address of its server. */
 const matchesMembership = (world: DuplicateWorld): boolean => {
   const { config, identity } = world;
-  const members = currentSnapshot(world)?.snapshot.members;
-  if (members === undefined) return true;
-  const member = members.find(({ name }) => name === identity.name);
+  const snapshot = currentSnapshot(world)?.snapshot;
+  if (snapshot === undefined) return true;
+  const member = indexedMembers(snapshot).byName(identity.name);
   const servers = member?.addresses.flatMap(toServerUrls) ?? [];
   const server = config.start?.server;
   return (

@@ -34,11 +34,9 @@ import { memo } from '../../runtime/world/memory.ts';
 import { every } from '../../timing/waiting.ts';
 import { clusterNow, membersFact, presenceFact, replacedFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { adoptSnapshot, currentSnapshot, loadSnapshot, type SignedSnapshot } from './currentSnapshot.ts';
+import { adoptSnapshot, currentSnapshot, indexedMembers, loadSnapshot, type SignedSnapshot } from './currentSnapshot.ts';
 import { takeStopChange, tryResume } from './duplicateNodes.ts';
 import { fetchFrom, handleOffer, handlePush, type SnapshotReceiver } from './snapshotUpdates.ts';
-
-const membersCache = new WeakMap<object, Members>();
 
 /** @throws MembershipError if the snapshot does not list this node with its current key */
 const assertMember = (world: NodeActorWorld, localSnapshot: SignedSnapshot): void => {
@@ -72,13 +70,7 @@ export const membership = defineNodeActor({
   }),
 
   states: (state) => [
-    state(membersFact, ({ context }) => {
-      const { snapshot } = context;
-      if (snapshot === null) return null;
-      const members = membersCache.get(snapshot) ?? new Members(snapshot);
-      membersCache.set(snapshot, members);
-      return members;
-    }),
+    state(membersFact, ({ context: { snapshot } }) => snapshot && indexedMembers(snapshot)),
     state(replacedFact, (snapshot) => snapshot.matches('replaced')),
   ],
 
@@ -120,7 +112,7 @@ const announce = (world: NodeActorWorld, adopted: SignedSnapshot, before: Signed
   const { snapshot } = adopted;
   // Removed members must learn of their removal before their server rejects them.
   const removedNames = nonClientNames(before?.snapshot ?? { members: [] }).filter(
-    (name) => name !== world.identity.name && snapshot.members.every((one) => one.name !== name),
+    (name) => name !== world.identity.name && indexedMembers(snapshot).byName(name) === undefined,
   );
   for (const name of [...removedNames, ...gossipTargets(world, nonClientNames(snapshot)), 'host'])
     offerTo(world, name, adopted);
@@ -130,8 +122,7 @@ const announce = (world: NodeActorWorld, adopted: SignedSnapshot, before: Signed
 
 /** Checks whether the snapshot lists this node with its current key. */
 const isListed = ({ identity }: NodeActorWorld, localSnapshot: SignedSnapshot | undefined): boolean =>
-  localSnapshot?.snapshot.members.some(({ name, peerId }) => name === identity.name && peerId === identity.peerId) ===
-  true;
+  localSnapshot !== undefined && indexedMembers(localSnapshot.snapshot).byName(identity.name)?.peerId === identity.peerId;
 
 // ── Spreading a snapshot ──
 
@@ -224,14 +215,31 @@ const stateOf = (
   };
 };
 
+interface AbsentMembers {
+  readonly snapshot: Snapshot;
+  readonly connected: readonly string[] | undefined;
+  readonly names: readonly string[];
+}
+const absentMembersCache = memo('membership.absent', (): AbsentMembers | undefined => undefined);
+
+/** The result is cached, because every member requests a validator's status twice a minute. */
+const absentMembers = (world: StatusWorld, snapshot: Snapshot): readonly string[] => {
+  const connected = world.facts.get(presenceFact)?.connected;
+  const cached = absentMembersCache.of(world);
+  if (cached?.snapshot === snapshot && cached.connected === connected) return cached.names;
+  const onlineNames = new Set(connected).add(world.identity.name);
+  const names = snapshot.members.map(({ name }) => name).filter((name) => !onlineNames.has(name));
+  absentMembersCache.set(world, { snapshot, connected, names });
+  return names;
+};
+
 /**
  * Builds the membership status.
  * @param current the current snapshot, or null if this node is not a member, in which case `reason` says why
  */
 const statusOf = (world: StatusWorld, current: Snapshot | null, reason: string | null): Status => {
   const localSnapshot = currentSnapshot(world)?.snapshot;
-  const connected = new Set([world.identity.name, ...(world.facts.get(presenceFact)?.connected ?? [])]);
-  const absent = (current?.members ?? []).flatMap(({ name }) => (connected.has(name) ? [] : [name]));
+  const absent = current === null ? [] : absentMembers(world, current);
   const members = current?.members.length ?? 0;
   const online = members - absent.length;
   return {

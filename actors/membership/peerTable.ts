@@ -115,14 +115,17 @@ export class PeerTable {
     return state !== undefined && connectedStates.has(state);
   }
 
-  /** Returns the members whose state is unknown, and those that missed a ping. */
-  suspects(): readonly string[] {
-    return this.#namesWhere(({ state, unanswered }) => state === 'unknown' || (state !== 'gone' && unanswered > 0));
+  /** Returns the members whose state is unknown, that missed a ping, or that have been silent for too long. */
+  suspects(silenceMsMax: number, { elapsedMs }: ClockReadings): readonly string[] {
+    return this.#namesWhere(
+      ({ state, unanswered, heardAtMs }) =>
+        state === 'unknown' || (state !== 'gone' && (unanswered > 0 || elapsedMs - heardAtMs > silenceMsMax)),
+    );
   }
 
-  /** Returns the members that are not gone but have been silent for longer than `forMs`. */
-  silent(forMs: number, { elapsedMs }: ClockReadings): readonly string[] {
-    return this.#namesWhere(({ state, heardAtMs }) => state !== 'gone' && elapsedMs - heardAtMs > forMs);
+  /** Returns the members that are not gone but have been silent for too long. */
+  silentMembers(silenceMsMax: number, { elapsedMs }: ClockReadings): readonly string[] {
+    return this.#namesWhere(({ state, heardAtMs }) => state !== 'gone' && elapsedMs - heardAtMs > silenceMsMax);
   }
 
   #namesWhere(predicate: (peer: PeerStatus) => boolean): readonly string[] {
@@ -132,7 +135,7 @@ export class PeerTable {
   }
 
   connected(): readonly string[] {
-    return this.names.filter((name) => this.isConnected(name)).sort();
+    return this.#namesWhere(({ state }) => connectedStates.has(state)).toSorted();
   }
 
   list(): PeerStatusReport[] {

@@ -142,6 +142,11 @@ const pingBackTimeoutMs = 2_000;
 const pingReply = verbs['presence.ping'].reply;
 /** Maximum number of suspected members pinged in one round, so that a large cluster does not ping all at once. */
 const suspectsMax = 16;
+/**
+ * Maximum number of updates of the connected members between two rounds. Further changes wait for the next round. Each
+ * update copies the whole list, so the start of a large cluster would otherwise cost every node quadratic time.
+ */
+const updatesPerRoundMax = 8;
 
 type Names = readonly string[];
 
@@ -173,6 +178,7 @@ class FailureDetector {
   #canPing = true;
   /** The version of the peer table that was last sent to the statechart. */
   #reportedVersion = -1;
+  #updatesThisRound = 0;
 
   constructor(world: NodeActorWorld, sendHeartbeat: (missing?: Names) => void) {
     this.#world = world;
@@ -187,13 +193,15 @@ class FailureDetector {
     // Each node starts at a different index, so that every member is pinged by exactly one node in each round.
     this.#nextPingIndex = Math.max(0, facts.get(membersFact)?.all.findIndex(({ name }) => name === identity.name) ?? 0);
     this.#reportedVersion = -1;
+    this.#updatesThisRound = 0;
     this.publish();
   }
 
   /** Sends the list of connected members to the statechart if it has changed. */
   publish(): void {
     const peers = peerTable.of(this.#world);
-    if (peers.version === this.#reportedVersion) return;
+    if (peers.version === this.#reportedVersion || this.#updatesThisRound >= updatesPerRoundMax) return;
+    this.#updatesThisRound++;
     this.#reportedVersion = peers.version;
     const connected = peers.connected();
     this.#world.metrics.gauge('members_connected', connected.length);
@@ -210,6 +218,7 @@ class FailureDetector {
   }
 
   round(): void {
+    this.#updatesThisRound = 0;
     const peers = peerTable.of(this.#world);
     const at = readClocks(this.#world);
     const wasDisconnected = this.#isDisconnected;
@@ -218,7 +227,7 @@ class FailureDetector {
     else {
       if (wasDisconnected) this.#sendHeartbeat();
       if (this.#canPing) this.#pingSuspectsAndNext(at);
-      else for (const name of peers.silent(silenceTimeoutMs, at)) peers.markGone(name, at);
+      else for (const name of peers.silentMembers(silenceTimeoutMs, at)) peers.markGone(name, at);
     }
     this.publish();
   }
@@ -231,8 +240,7 @@ class FailureDetector {
       ...new Set([
         ...this.#reportedMissing,
         ...unresolvedNames,
-        ...peers.suspects(),
-        ...peers.silent(silenceTimeoutMs, at),
+        ...this.#selectSuspects(peers.suspects(silenceTimeoutMs, at)),
       ]),
     ].slice(0, suspectsMax);
     this.#reportedMissing.clear();
@@ -242,6 +250,16 @@ class FailureDetector {
     if (next === undefined || suspects.includes(next)) return;
     this.#suspectedByOthers.delete(next);
     void this.#probe(next, true);
+  }
+
+  /**
+   * Selects this round's share of the suspects. It differs between nodes and between rounds. Otherwise all nodes would
+   * ping the same few members, and a few hung members would hide the rest.
+   */
+  #selectSuspects(names: Names): Names {
+    if (names.length <= suspectsMax) return names;
+    const start = (this.#nextPingIndex * suspectsMax) % names.length;
+    return [...names.slice(start), ...names.slice(0, start)].slice(0, suspectsMax);
   }
 
   async #probe(name: string, shouldBroadcast = false): Promise<void> {

@@ -33,7 +33,7 @@ const peerOf = (cluster: SimulatedCluster, { mac, member, name }: NodeMaterial):
 };
 
 /** Returns the CPU time that `work` uses, in ms. */
-const cpuTimeMs = async (work: () => Promise<void>): Promise<number> => {
+export const cpuTimeMs = async (work: () => Promise<void>): Promise<number> => {
   const before = process.cpuUsage();
   await work();
   const { system, user } = process.cpuUsage(before);
