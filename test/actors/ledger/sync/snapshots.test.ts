@@ -64,3 +64,10 @@ test('a peer whose bucket hashes do not match the proven root is banned', async 
   const node = await interruptedNode();
   expect(await download(node, newer, { leavesFrom: older })).toMatchObject({ isInstalled: false, health: 'banned' });
 });
+
+test('staged chunks that have lost entries are discarded, so that the next attempt succeeds', async () => {
+  const node = await interruptedNode();
+  for (const key of node.store.keys('ledger.staged.')) node.store.put(key, new Uint8Array());
+  expect(await download(node, older)).toMatchObject({ isInstalled: false, health: 'healthy' });
+  expect(await download(node, older)).toMatchObject({ isInstalled: true, root: older.state!.root });
+});
