@@ -173,7 +173,7 @@ const follow = async (count: number): Promise<readonly number[]> => {
 // ── CPU profiling ──
 
 /** The source files that implement peer selection. */
-const choosing = /\/actors\/ledger\/(peers|progress)\.ts$/;
+const choosing = /\/actors\/ledger\/sync\/(peers|progress|bandwidth|monitor)\.ts$/;
 const idle = new Set(['(idle)', '(root)', '(program)']);
 
 /** Maps a function in the bundle to its source file. */
