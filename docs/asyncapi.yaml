@@ -7262,6 +7262,10 @@ components:
             type: string
             pattern: ^[0-9a-f]{32}$
             description: 16 bytes, lower-case hex
+        cutoffs:
+          description: Number of pseudonyms whose earlier tokens are all revoked, even those missing from `matIds`. Absent up to
+            version 0.5.
+          type: integer
       required:
         - revoked
     SignerPrepareRequest:

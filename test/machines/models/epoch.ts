@@ -337,7 +337,7 @@ export const epoch = model<typeof epochMachine>({
       holds: (step) => {
         const pendingRequest = callsTo(step, 'requestTime').length > 0;
         const { event, after } = step;
-        return !pendingRequest || !('head' in event) || after.context.timeSource === event.leader;
+        return !pendingRequest || !('leader' in event) || after.context.timeSource === event.leader;
       },
     },
     {
