@@ -17,8 +17,8 @@ export type KeyRotationInput = {
   readonly retryMs: number;
   /** Number of epochs for which keys are retained after their own epoch ends. */
   readonly retentionEpochs: number;
-  /** Whether this node is a device with a radio. */
-  readonly startsAgreements?: boolean;
+  /** Such a device starts each epoch with a key agreement. */
+  readonly isDeviceWithRadio?: boolean;
 };
 export type KeyRotationContext = KeyRotationInput & {
   /** The current epoch, or null while the node is not synchronised. */
@@ -141,7 +141,7 @@ const keyRotation = setup({
     clearEpoch: assign({ epoch: null, ...initialKeyStatus }),
   },
   guards: {
-    startsAgreements: ({ context }) => context.startsAgreements === true,
+    isDeviceWithRadio: ({ context }) => context.isDeviceWithRadio === true,
     canRetrySoon: ({ context }, { reason }: NoChannelParams) =>
       transientReasons.has(reason) && context.retries < firstAgreementRetriesMax,
     isAlreadyAgreed: (_, { isAgreed }: DerivedKeys) => isAgreed === true,
@@ -203,6 +203,8 @@ export const keyRotationMachine = keyRotation.createMachine({
       initial: 'starting',
       on: {
         'clock.updated': { guard: 'isNewEpochOrLeader', target: 'active', actions: ['adoptEpoch', deleteExpiredKeys] },
+        // Only `ready` starts an agreement. The measurement is stored, so the other states can ignore the event.
+        'channel.measured': {},
         'device.agreed': [
           { guard: 'isForNextEpoch', actions: { type: 'countEarlyAgreement', params: ({ event }) => event } },
           { actions: { type: 'countAgreement', params: ({ event }) => event } },
@@ -211,7 +213,7 @@ export const keyRotationMachine = keyRotation.createMachine({
       states: {
         starting: {
           description: 'A device with a radio starts with a key agreement. Other nodes derive their keys directly.',
-          always: [{ guard: 'startsAgreements', target: 'firstAgreement' }, { target: 'deriving' }],
+          always: [{ guard: 'isDeviceWithRadio', target: 'firstAgreement' }, { target: 'deriving' }],
         },
         firstAgreement: {
           description: "Agrees on bits from the recent windows, while the leader holds back this epoch's keys.",

@@ -210,7 +210,7 @@ const mat = setup({
     /** The threshold comes with the request, because the key share can be replaced while this actor is running. */
     isThresholdOne: ({ event }) => narrowEvent(event, 'token.requested').threshold === 1,
     isRotationDue: ({ context }) => context.isRotationDue,
-    isListFull: ({ event }) => {
+    isRevocationListFull: ({ event }) => {
       const { newEntries, freeEntries } = narrowEvent(event, 'revocation.requested');
       return newEntries > freeEntries;
     },
@@ -226,7 +226,8 @@ const mat = setup({
     hasRecentRestart: ({ event }) => narrowEvent(event, 'uptimes.checked').restarted.length > 0,
     isQueueEmpty: ({ context }) => context.queue.length === 0,
     hasEnoughSigners: ({ context }) => availableSigners(context).length >= context.threshold,
-    hasRequestedCommitments: ({ context }) => context.hasRequestedCommitments,
+    /** Too few validators can sign, although all were just asked for commitments. */
+    areSignersUnavailable: ({ context }) => context.hasRequestedCommitments,
     /**
      * Enough validators provided commitments but then declined to sign. The token itself is at fault, so it is
      * rejected.
@@ -282,7 +283,7 @@ export const matMachine = mat.createMachine({
       },
     },
     'revocation.requested': [
-      { guard: 'isListFull', actions: { type: 'refuseRevocation', params: requestParams } },
+      { guard: 'isRevocationListFull', actions: { type: 'refuseRevocation', params: requestParams } },
       { actions: { type: 'storeRevocation', params: requestParams } },
     ],
     'revocation.stored': [
@@ -364,7 +365,7 @@ export const matMachine = mat.createMachine({
           ],
         },
         {
-          guard: 'hasRequestedCommitments',
+          guard: 'areSignersUnavailable',
           target: 'idle',
           actions: [
             {

@@ -45,8 +45,8 @@ export const keyRotation = defineNodeActor({
   input: (world) => {
     reportCorruptEntries(world);
     const { hardware, parameters } = world.config;
-    const startsAgreements = world.identity.role === 'device' && hardware !== undefined;
-    return { retryMs: parameters.beaconIntervalMs, retentionEpochs: keyRetentionEpochs(parameters), startsAgreements };
+    const isDeviceWithRadio = world.identity.role === 'device' && hardware !== undefined;
+    return { retryMs: parameters.beaconIntervalMs, retentionEpochs: keyRetentionEpochs(parameters), isDeviceWithRadio };
   },
 
   effects: (world) => {

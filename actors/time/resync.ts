@@ -30,10 +30,22 @@ export const resync = defineNodeActor({
       log.info('beacons_back', { head, epoch });
     },
   }),
-  hears: () => [
-    hears(clockFact, ({ synchronized }) => (synchronized ? { type: 'time.known' } : undefined)),
-    hears(holdoverEpochsFact, (epochs) => (epochs === null ? undefined : { type: 'time.lost', epochs })),
-  ],
+  hears: () => {
+    // The clock fact changes with every epoch and correction, which is no news to a synchronised statechart.
+    let isTimeKnown = false;
+    return [
+      hears(clockFact, ({ synchronized }) => {
+        if (!synchronized || isTimeKnown) return undefined;
+        isTimeKnown = true;
+        return { type: 'time.known' };
+      }),
+      hears(holdoverEpochsFact, (epochs) => {
+        if (epochs === null) return undefined;
+        isTimeKnown = false;
+        return { type: 'time.lost', epochs };
+      }),
+    ];
+  },
   states: (state) => [
     state(resyncFact, (snapshot) => snapshot.hasTag('forced')),
     state(timeRequestFact, ({ context }) => context.timeRequests),

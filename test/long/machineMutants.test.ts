@@ -19,6 +19,8 @@ const equal: Readonly<Record<string, readonly string[]>> = {
     'counter.ticking.on.udpBeacon.verified#0 leads to waiting',
     'configuration.fetching.after.refetchInterval#0 leads to current',
   ],
+  // The event is ignored anyway.
+  keyRotation: ['active.on.channel.measured#0 is missing'],
   // With an empty queue, selectingSigners moves to idle anyway.
   mat: ['selectingSigners.always#3 has no target', 'selectingSigners.always#3 leads to selectingSigners'],
 };

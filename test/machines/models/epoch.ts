@@ -335,9 +335,9 @@ export const epoch = model<typeof epochMachine>({
     {
       description: 'time requests go to the sender of the last beacon until a beacon is accepted',
       holds: (step) => {
-        const pendingRequest = callsTo(step, 'requestTime').length > 0;
+        const hasRequestedTime = callsTo(step, 'requestTime').length > 0;
         const { event, after } = step;
-        return !pendingRequest || !('leader' in event) || after.context.timeSource === event.leader;
+        return !hasRequestedTime || !('leader' in event) || after.context.timeSource === event.leader;
       },
     },
     {

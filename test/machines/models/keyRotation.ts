@@ -32,7 +32,7 @@ export const keyRotation = model<typeof keyRotationMachine>({
   machine: keyRotationMachine,
   inputs: [
     { retryMs: 1_000, retentionEpochs: 1 },
-    { retryMs: 1_000, retentionEpochs: 1, startsAgreements: true },
+    { retryMs: 1_000, retentionEpochs: 1, isDeviceWithRadio: true },
   ],
   events: ({ epoch, home }) => [
     told(epoch ?? 1, home, false),
@@ -67,7 +67,7 @@ export const keyRotation = model<typeof keyRotationMachine>({
         if (!needsNewKeys(step)) return true;
         const wanted = { epoch: event.epoch, home: event.home };
         const { epoch, home, devices: known } = after.context;
-        const effect = after.context.startsAgreements ? 'agreeKeys' : 'deriveKeys';
+        const effect = after.context.isDeviceWithRadio ? 'agreeKeys' : 'deriveKeys';
         return same(callsTo(step, effect), [wanted]) && same({ epoch, home }, wanted) && known === 0;
       },
     },
@@ -97,7 +97,7 @@ export const keyRotation = model<typeof keyRotationMachine>({
       description: 'a key agreement starts with the epoch, on a quick retry, or when a window is measured',
       holds: (step) => {
         const { before, event, after } = step;
-        const isFirst = needsNewKeys(step) && after.context.startsAgreements === true;
+        const isFirst = needsNewKeys(step) && after.context.isDeviceWithRadio === true;
         const isRetry = event.type.startsWith('xstate.after') && isIn(before, 'active.awaitingLeader');
         const isAsked = isFirst || isRetry || (event.type === 'channel.measured' && isIn(before, 'active.ready'));
         const wanted = { epoch: after.context.epoch, home: after.context.home };
