@@ -139,6 +139,7 @@ const mat = setup({
     input: {} as MatInput,
     context: {} as MatContext,
     events: {} as MatEvent,
+    tags: {} as 'signingAlone',
   },
   actors: {
     runSigningRound: task<SignedToken, SigningRound | null>(),
@@ -239,11 +240,14 @@ const mat = setup({
       timeoutFractionMax * narrowEvent(event, 'token.requested').timeoutMs,
     hasFaultySigners: (_, { unresponsive, faulty }: ExcludeParams) => unresponsive.length + faulty.length > 0,
   },
+  delays: { burstWindow: 500 },
 });
 
 const roundFailure = ({ event }: { event: { readonly error: unknown } }): RoundFailure => event.error as RoundFailure;
 const requestParams = ({ event }: { event: RequestParams }): RequestParams => ({ requestId: event.requestId });
 const confirmRevocation = { type: 'confirmRevocation', params: requestParams } as const;
+const signAloneIfAllowed = { guard: 'isThresholdOne', actions: { type: 'signAlone', params: requestParams } } as const;
+const startThresholdSigning = { target: 'selectingSigners', actions: 'enqueue' } as const;
 const refuseToken = {
   type: 'rejectTokens',
   params: ({ event }: { event: { readonly requestId: number } }) => ({
@@ -324,19 +328,14 @@ export const matMachine = mat.createMachine({
       description: 'No token is waiting to be signed.',
       always: { guard: 'isRotationDue', target: 'rotating' },
       on: {
-        'token.requested': [
-          { guard: 'isThresholdOne', target: 'signingAlone' },
-          { target: 'selectingSigners', actions: 'enqueue' },
-        ],
+        'token.requested': [{ ...signAloneIfAllowed, target: 'signingAlone' }, startThresholdSigning],
       },
     },
     signingAlone: {
-      description: 'Signs and delivers the token without other validators. This is fast enough to need no queue.',
-      entry: {
-        type: 'signAlone',
-        params: ({ event }) => ({ requestId: narrowEvent(event, 'token.requested').requestId }),
-      },
-      always: 'idle',
+      description: 'Signs tokens without other validators. Further requests of a burst are signed as they arrive.',
+      tags: 'signingAlone',
+      after: { burstWindow: 'idle' },
+      on: { 'token.requested': [signAloneIfAllowed, startThresholdSigning] },
     },
     rotating: {
       description: 'After an epoch boundary, drops the records of expired tokens and readmits excluded signers.',

@@ -46,6 +46,7 @@ import {
 } from './signing.ts';
 import { countTokens } from './tokenCounts.ts';
 import { decodeTokenBase64, verifyWithPeers } from './verify.ts';
+import { fact } from '../../runtime/core/facts.ts';
 
 /**
  * Any caller can submit tokens, so rejections are logged only once per reason. Logging resumes after this long without
@@ -63,19 +64,27 @@ const tokenTimeoutMs = 30_000;
 
 // ── Issuing ──────────────────────────────────────────────────────────────────
 
+/** Whether the statechart lets requests bypass it. A transition per token would cost as much as the signature. */
+const signingAloneFact = fact<boolean>('mat.signingAlone', { orphaned: () => false });
+
+const signToken = (world: NodeActorWorld, caller: TokenCaller, request: TokenRequest): Promise<Uint8Array> => {
+  if (world.facts.get(signingAloneFact) === true) return signAlone(world, request);
+  const threshold = thresholdOf(world);
+  const timeoutMs = Math.min(caller.timeoutMs ?? tokenTimeoutMs, tokenTimeoutMs);
+  const send = (event: MatEvent) => world.self.send(event);
+  return pendingTokens(world).submit(request, {
+    timeoutMs,
+    start: (requestId) => send({ type: 'token.requested', requestId, threshold, timeoutMs }),
+    onTimeout: (requestId) => send({ type: 'token.abandoned', requestId }),
+  });
+};
+
 /** @throws EpochNotToleratedError, UnknownPseudonymError, BAD_PROOF, NoShareError, MAT_NOT_SIGNED */
 const issueToken = async (world: NodeActorWorld, caller: TokenCaller, request: TokenRequest): Promise<MatReply> => {
   const { epoch, proof } = request;
   assertEpochTolerated(world, epoch);
   if (proof !== undefined) await checkProof(world, { ...request, proof });
-  const threshold = thresholdOf(world);
-  const timeoutMs = Math.min(caller.timeoutMs ?? tokenTimeoutMs, tokenTimeoutMs);
-  const send = (event: MatEvent) => world.self.send(event);
-  const token = await pendingTokens(world).submit(request, {
-    timeoutMs,
-    start: (requestId) => send({ type: 'token.requested', requestId, threshold, timeoutMs }),
-    onTimeout: (requestId) => send({ type: 'token.abandoned', requestId }),
-  });
+  const token = await signToken(world, caller, request);
   world.metrics.count('tokens_issued_total');
   countTokens(world, 'issued');
   const reply = matReply(token, world.facts.get(membersFact));
@@ -199,6 +208,7 @@ export const mat = defineNodeActor({
       }),
     ];
   },
+  states: (state) => [state(signingAloneFact, (snapshot) => snapshot.hasTag('signingAlone'))],
   answers: (world): AnswersOf<typeof matMachine> => {
     const rejectionLog = createBurstLog(world.log, world.clock, rejectionLogBurstMs);
     return {

@@ -187,10 +187,9 @@ describe('the statechart', () => {
     [5_001, 0],
   ])('rotates %i ms after issuing a token, and retains %i records', async (ageMs, records) => {
     const node = new TestNode();
-    const { actor, request } = node.start(mat);
-    await request('operator', 'mat.grant', claim);
+    await node.start(mat).request('operator', 'mat.grant', claim);
     node.setClock({ baseMs: startMs + ageMs - node.clock.elapsed() });
-    actor.send({ type: 'epoch.began', epoch: 11 });
+    node.start(mat).actor.send({ type: 'epoch.began', epoch: 11 });
     // Setting the clock back reveals any record that has expired but was not dropped.
     node.setClock({});
     expect(validTokens(node.world)).toHaveLength(records);

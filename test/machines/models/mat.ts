@@ -91,8 +91,8 @@ export const mat = model<typeof matMachine>({
     isRotationDue
       ? text([queue.length, excludedSigners.length])
       : text([queue.length, counts(commitmentPool), excludedSigners, hasRequestedCommitments, round !== null]),
-  tags: {},
-  unreachable: { selectingSigners: transient, signingAlone: transient, rotating: transient },
+  tags: { signingAlone: ['signingAlone'] },
+  unreachable: { selectingSigners: transient, rotating: transient },
   invariants: [
     {
       description:
@@ -108,6 +108,14 @@ export const mat = model<typeof matMachine>({
       holds: (step) => text(paramsOf(step, 'signAlone')) === text(step.event.threshold === 1 ? [{ requestId }] : []),
     },
     {
+      description: 'a burst ends 500 ms after its first request, so that constant load cannot postpone a rotation',
+      holds: ({ before, event, after, waits }) => {
+        if (event.type.startsWith('xstate.after.')) return isIn(after, 'idle');
+        const startsBurst = isIn(before, 'idle') && event.threshold === 1;
+        return text(waits.map(({ ms }) => ms)) === text(startsBurst ? [500] : []);
+      },
+    },
+    {
       description: 'it records the token counts',
       holds: ({ event, after }) =>
         event.type !== 'tokens.counted' || isDeepStrictEqual(after.context.tokens, tokenCounts),
@@ -117,7 +125,8 @@ export const mat = model<typeof matMachine>({
       holds: (step) => {
         const { before, event, after } = step;
         const isDue = before.context.isRotationDue || event.type === 'epoch.began';
-        const isBetweenTasks = isIn(before, 'idle') || event.type.startsWith('xstate.');
+        const endsBurst = isIn(before, 'signingAlone') && event.threshold > 1;
+        const isBetweenTasks = isIn(before, 'idle') || endsBurst || event.type.startsWith('xstate.');
         return (
           hasRotated(step) === (isDue && isBetweenTasks) && after.context.isRotationDue === (isDue && !isBetweenTasks)
         );
@@ -160,8 +169,8 @@ export const mat = model<typeof matMachine>({
         after.context.signingMs === Math.round((7 * before.context.signingMs + tookMs) / 8),
     },
     {
-      description: 'it is idle exactly when the queue is empty',
-      holds: ({ after }) => isIn(after, 'idle') === (after.context.queue.length === 0),
+      description: 'it is idle or signing alone exactly when the queue is empty',
+      holds: ({ after }) => (isIn(after, 'idle') || isIn(after, 'signingAlone')) === (after.context.queue.length === 0),
     },
     {
       description: 'a round signs the first queued token with a threshold of non-excluded signers, itself first',

@@ -133,6 +133,7 @@ const timeSituations: readonly Situation[] = [
 ];
 
 const identitySituations: readonly Situation[] = [
+  { name: 'a threshold of one', run: afterBoot(requestToken) },
   { name: 'threshold signing', options: withThreshold, run: afterBoot(requestToken) },
   {
     name: 'an unreadable key share',
