@@ -12,7 +12,7 @@ import type { Snapshot } from '../../protocol/membership/types.ts';
 import { verbs } from '../../protocol/verbs.ts';
 import { sendSignal } from '../../runtime/isolation/childProcess.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { delay } from '../../timing/waiting.ts';
+import { pollUntil } from '../../timing/waiting.ts';
 import { type ClusterFiles, clusterPaths } from '../files/clusterFiles.ts';
 import { singleServerDrafts } from '../files/membershipFiles.ts';
 import { writeFilesAtomic } from '../files/write.ts';
@@ -41,7 +41,7 @@ export const findDeniedMethods = async (
       ),
     ),
   );
-  return methods.filter((_, at) => isForbidden[at]);
+  return methods.filter((_, index) => isForbidden[index]);
 };
 
 /** Makes the server reload `nats.conf` if it runs on this machine. Returns false if it cannot be found. */
@@ -51,12 +51,14 @@ export const reloadSingleServer = (dir: string): boolean => {
 };
 
 /** Finds the PID of the nats-server that uses this configuration file. It works only on Linux. */
-const findServerPid = (conf: string): number | undefined =>
+const findServerPid = (configFile: string): number | undefined =>
   listPids().find((pid) => {
     try {
       const [executable = '', ...args] = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
       const file = basename(executable).startsWith('nats-server') ? configPathFromArgs(args) : undefined;
-      return file !== undefined && realpathSync(resolve(readlinkSync(`/proc/${pid}/cwd`), file)) === realpathSync(conf);
+      return (
+        file !== undefined && realpathSync(resolve(readlinkSync(`/proc/${pid}/cwd`), file)) === realpathSync(configFile)
+      );
     } catch {
       // The process has exited, belongs to another user, or its file is gone.
       return false;
@@ -73,8 +75,8 @@ const listPids = (): readonly number[] => {
 
 /** Extracts the file from `-c file`, `--config file` or `--config=file`. */
 const configPathFromArgs = (args: readonly string[]): string | undefined => {
-  const at = args.findIndex((arg) => /^--?c(?:onfig)?(?:=|$)/.test(arg));
-  return args[at]?.includes('=') ? args[at].replace(/^[^=]*=/, '') : args[at + 1];
+  const index = args.findIndex((arg) => /^--?c(?:onfig)?(?:=|$)/.test(arg));
+  return args[index]?.includes('=') ? args[index].replace(/^[^=]*=/, '') : args[index + 1];
 };
 
 const reloadTimeoutMs = 3_000;
@@ -90,12 +92,8 @@ export const renewPermissions = async (
   if (drafts.length === 0) return false;
   writeFilesAtomic(files.dir, drafts);
   if (!reloadSingleServer(files.dir)) return false;
-  const deadlineMs = clock.elapsed() + reloadTimeoutMs;
-  while ((await findDeniedMethods(bus)).length > 0) {
-    if (clock.elapsed() > deadlineMs) return false;
-    await delay(clock, pollIntervalMs);
-  }
-  return true;
+  const isReloaded = async (): Promise<boolean> => (await findDeniedMethods(bus)).length === 0;
+  return (await pollUntil(clock, isReloaded, { intervalMs: pollIntervalMs, timeoutMs: reloadTimeoutMs })) === true;
 };
 
 /** The server's outdated permissions prevent a change from reaching the nodes. */

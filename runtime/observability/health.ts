@@ -1,9 +1,3 @@
-/**
- * The HTTP health server for Kubernetes probes and Prometheus: `/livez`, `/readyz` and `/metrics`. It is read-only and
- * runs outside the supervision tree, so that it can report that the tree is down.
- */
-import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Registry } from 'prom-client';
 import type { Bus } from '../../bus/bus.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
@@ -11,18 +5,11 @@ import type { Clock } from '../../timing/clock.ts';
 import { type LoopLagMeter, measureLoopLag } from '../clock/clockLag.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
-import type { Labels, MetricFamily, Metrics } from '../world/world.ts';
-import {
-  addressText,
-  Connections,
-  errorResponse,
-  type HttpResponse,
-  jsonResponse,
-  listenOnPort,
-  writeResponse,
-} from './http.ts';
+import type { Metrics } from '../world/world.ts';
+import { addressText, Connections, errorResponse, type HttpResponse, jsonResponse, listenOnPort } from './http.ts';
+import { HttpMethodError, NoSuchPathError, type Route, serveRoutes } from './httpRoutes.ts';
 import { redactedErrorText } from './log/redact.ts';
-import { metricPrefix } from './metrics/metricsTable.ts';
+import { formatMetrics, loadProcessMetrics } from './metrics/prometheus.ts';
 
 /** The default address is loopback only, because the server has no authentication. */
 const hostDefault = '127.0.0.1';
@@ -32,7 +19,7 @@ const requestTimeoutMs = 10_000;
 const headerBytesMax = 8_192;
 const secondsPerMs = 1e-3;
 /** Delays are rounded to hundredths of a millisecond. */
-const hundredths = 100;
+const hundredthsPerMs = 100;
 
 export interface HealthOptions {
   /** The address to listen on. Default: `127.0.0.1`. */
@@ -62,8 +49,8 @@ export interface HealthServer {
  */
 export class HealthPortError extends IsochronError {
   constructor(address: string, cause: unknown) {
-    const why = errorText(cause);
-    super('HEALTH_PORT', 503, `cannot serve health checks on ${address}: ${why}`, { cause, details: { address } });
+    const reason = errorText(cause);
+    super('HEALTH_PORT', 503, `cannot serve health checks on ${address}: ${reason}`, { cause, details: { address } });
   }
 }
 
@@ -76,37 +63,38 @@ export const serveHealth = async (options: HealthOptions): Promise<HealthServer>
   // The HTTP module is loaded lazily.
   const { createServer } = await import('node:http');
   const { clock, metrics, host = hostDefault, port } = options;
-  const lag = measureLoopLag(clock);
-  const stopGauges = registerProcessGauges(options, lag);
-  const release = (): void => {
+  const lagMeter = measureLoopLag(clock);
+  const stopGauges = registerProcessGauges(options, lagMeter);
+  const stopMeasuring = (): void => {
     stopGauges();
-    lag.close();
+    lagMeter.close();
   };
-  const server = createServer({ maxHeaderSize: headerBytesMax }, requestListener(createRoutes(options, lag)));
+  const listener = serveRoutes({ routes: createRoutes(options, lagMeter), formatError });
+  const server = createServer({ maxHeaderSize: headerBytesMax }, listener);
   const onDropped = (): void => metrics.count('health_dropped_total');
   const connections = new Connections(server, {
     clock,
     requestMsMax: requestTimeoutMs,
-    answerMsMax: requestTimeoutMs,
+    responseMsMax: requestTimeoutMs,
     onDropped,
   });
   connections.watch(server);
   const close = (): Promise<void> => {
-    release();
+    stopMeasuring();
     return connections.close();
   };
   try {
     return { url: await listenOnPort(server, host, port), close };
   } catch (error) {
-    release();
+    stopMeasuring();
     throw new HealthPortError(addressText(host, port), error);
   }
 };
 
-const registerProcessGauges = ({ metrics, about }: HealthOptions, lag: LoopLagMeter): (() => void) => {
+const registerProcessGauges = ({ metrics, about }: HealthOptions, lagMeter: LoopLagMeter): (() => void) => {
   metrics.gauge('info', 1, about);
   return metrics.beforeRead(() => {
-    for (const [stat, ms] of Object.entries(lag.read())) {
+    for (const [stat, ms] of Object.entries(lagMeter.read())) {
       metrics.gauge('loop_lag_seconds', ms * secondsPerMs, { stat });
     }
   });
@@ -114,19 +102,19 @@ const registerProcessGauges = ({ metrics, about }: HealthOptions, lag: LoopLagMe
 
 // ── Routes ──────────────────────────────────────────────────────────────────
 
-type Routes = Readonly<Record<string, () => HttpResponse | Promise<HttpResponse>>>;
+const allowedMethods = ['GET', 'HEAD'];
 
-const createRoutes = ({ clock, metrics, checks, about }: HealthOptions, lag: LoopLagMeter): Routes => {
+const createRoutes = ({ clock, metrics, checks, about }: HealthOptions, lagMeter: LoopLagMeter): readonly Route[] => {
   const startedAtMs = clock.elapsed();
   const { node } = about;
   // Load prom-client at startup rather than at the first scrape, because loading blocks the event loop for 50 ms.
   const processRegistry = loadProcessMetrics();
   processRegistry.catch(() => undefined);
-  let rendering: Promise<HttpResponse> | undefined;
+  let pendingScrape: Promise<HttpResponse> | undefined;
   const runChecks = async (): Promise<readonly Check[]> => {
-    const found = await checks();
-    for (const { name, ready } of found) metrics.gauge('ready', ready ? 1 : 0, { check: name });
-    return found;
+    const results = await checks();
+    for (const { name, ready } of results) metrics.gauge('ready', ready ? 1 : 0, { check: name });
+    return results;
   };
   const render = async (): Promise<HttpResponse> => {
     // A check that throws fails `/readyz`, but the other metrics must still be served.
@@ -134,53 +122,42 @@ const createRoutes = ({ clock, metrics, checks, about }: HealthOptions, lag: Loo
     const body = `${formatMetrics(metrics.families())}\n${await (await processRegistry).metrics()}`;
     return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body };
   };
-  return {
-    '/livez': () => {
-      const uptimeMs = Math.round(clock.elapsed() - startedAtMs);
-      return jsonResponse(200, { alive: true, node, uptimeMs, loopLagMs: roundedLag(lag) });
-    },
-    '/readyz': async () => {
-      const found = await runChecks();
-      const ready = found.every((check) => check.ready);
-      return jsonResponse(ready ? 200 : 503, { ready, node, checks: found });
-    },
-    '/metrics': () => {
-      // Concurrent scrapes share one rendering.
-      rendering ??= render().finally(() => {
-        rendering = undefined;
-      });
-      return rendering;
-    },
+  const liveness = (): HttpResponse => {
+    const uptimeMs = Math.round(clock.elapsed() - startedAtMs);
+    return jsonResponse(200, { alive: true, node, uptimeMs, loopLagMs: roundedLag(lagMeter) });
   };
+  const readiness = async (): Promise<HttpResponse> => {
+    const results = await runChecks();
+    const ready = results.every((check) => check.ready);
+    return jsonResponse(ready ? 200 : 503, { ready, node, checks: results });
+  };
+  const scrape = (): Promise<HttpResponse> => {
+    // Concurrent scrapes share one rendering.
+    pendingScrape ??= render().finally(() => {
+      pendingScrape = undefined;
+    });
+    return pendingScrape;
+  };
+  return [
+    { path: '/livez', methods: allowedMethods, handle: liveness },
+    { path: '/readyz', methods: allowedMethods, handle: readiness },
+    { path: '/metrics', methods: allowedMethods, handle: scrape },
+    // HAProxy's default health check is `OPTIONS /`, which is treated as a readiness probe.
+    { matches: ({ path, request }) => request.method === 'OPTIONS' && path === '/', handle: readiness },
+  ];
 };
 
-const roundedLag = (lag: LoopLagMeter): Readonly<Record<string, number>> =>
-  Object.fromEntries(Object.entries(lag.read()).map(([stat, ms]) => [stat, Math.round(ms * hundredths) / hundredths]));
+const roundedLag = (lagMeter: LoopLagMeter): Readonly<Record<string, number>> =>
+  Object.fromEntries(
+    Object.entries(lagMeter.read()).map(([stat, ms]) => [stat, Math.round(ms * hundredthsPerMs) / hundredthsPerMs]),
+  );
 
-const allowedMethods = 'GET, HEAD';
-
-const requestListener =
-  (routes: Routes) =>
-  (request: IncomingMessage, response: ServerResponse): void => {
-    // The client disconnected, so there is nothing to do.
-    response.on('error', () => undefined);
-    void routeRequest(routes, request).then((answer) => writeResponse(request, response, answer));
-  };
-
-const routeRequest = async (routes: Routes, { method, url = '' }: IncomingMessage): Promise<HttpResponse> => {
-  const path = url.split('?', 1)[0] ?? '';
-  // HAProxy's default health check is `OPTIONS /`, which is treated as a readiness probe.
-  const isProxy = method === 'OPTIONS' && path === '/';
-  const routePath = isProxy ? '/readyz' : path;
-  const route = Object.hasOwn(routes, routePath) ? routes[routePath] : undefined;
-  if (route === undefined) return errorResponse(404, 'NOT_FOUND', `available paths: ${Object.keys(routes).join(', ')}`);
-  if (method !== 'GET' && method !== 'HEAD' && !isProxy)
-    return errorResponse(405, 'METHOD_NOT_ALLOWED', `allowed methods: ${allowedMethods}`, { Allow: allowedMethods });
-  try {
-    return await route();
-  } catch (error) {
-    return errorResponse(500, 'INTERNAL', redactedErrorText(error));
-  }
+/** A check that throws results in status 500, even if its error has another status. */
+const formatError = (error: unknown): HttpResponse => {
+  if (error instanceof NoSuchPathError) return errorResponse(error.status, error.code, error.message);
+  if (!(error instanceof HttpMethodError)) return errorResponse(500, 'INTERNAL', redactedErrorText(error));
+  const methodList = allowedMethods.join(', ');
+  return errorResponse(error.status, error.code, `allowed methods: ${methodList}`, { Allow: methodList });
 };
 
 // ── Readiness checks ────────────────────────────────────────────────────────
@@ -203,21 +180,24 @@ const transitionalStatuses: ReadonlySet<TreeNode['status']> = new Set(['starting
 
 export const flattenTree = (tree: TreeNode): TreeNode[] => [tree, ...tree.children.flatMap(flattenTree)];
 
-/** A readiness check that passes while the tree is running, its store's files are in place, and no child is starting, restarting or stopping. */
+/**
+ * A readiness check that passes while the tree is running, its store's files are in place, and no child is starting,
+ * restarting or stopping.
+ */
 export const checkTree = (tree: TreeNode): Check => {
   if (tree.status === 'stopped') return { name: 'tree', ready: false, reason: 'stopped' };
   const storeLoss = tree.checks?.find(({ name, ready }) => name === 'store' && !ready)?.reason;
   if (storeLoss !== undefined) return { name: 'tree', ready: false, reason: storeLoss };
-  const [root, ...units] = flattenTree(tree).filter(({ status }) => transitionalStatuses.has(status));
-  if (root === undefined) return { name: 'tree', ready: true };
+  const [firstNode, ...otherNodes] = flattenTree(tree).filter(({ status }) => transitionalStatuses.has(status));
+  if (firstNode === undefined) return { name: 'tree', ready: true };
   // List the children rather than the root, which is in transition whenever one of its children is.
-  const named = root === tree && units.length > 0 ? units : [root, ...units];
-  const omittedCount = named.length - listedChildrenMax;
-  const texts = named.slice(0, listedChildrenMax).map(({ id, status }) => `${id} ${status}`);
+  const listedNodes = firstNode === tree && otherNodes.length > 0 ? otherNodes : [firstNode, ...otherNodes];
+  const omittedCount = listedNodes.length - listedChildrenMax;
+  const descriptions = listedNodes.slice(0, listedChildrenMax).map(({ id, status }) => `${id} ${status}`);
   return {
     name: 'tree',
     ready: false,
-    reason: texts.join(', ') + (omittedCount > 0 ? ` and ${omittedCount} more` : ''),
+    reason: descriptions.join(', ') + (omittedCount > 0 ? ` and ${omittedCount} more` : ''),
   };
 };
 
@@ -243,49 +223,3 @@ export const registerBusMetrics = (bus: Bus, metrics: Metrics): void => {
   metrics.beforeRead(() => metrics.gauge('bus_connected', bus.status().type === 'connected' ? 1 : 0));
   bus.onStatus(({ type }) => metrics.count('bus_status_changes_total', { status: type }));
 };
-
-/**
- * The event loop sampling interval, which matches the runtime's own. prom-client's default of 10 ms would cost more
- * than all other metrics together.
- */
-const loopResolutionMs = 20;
-
-let processMetrics: Promise<Registry> | undefined;
-
-/** Registers the `process_…` and `nodejs_…` metrics once per process, because prom-client's hooks cannot be removed. */
-const loadProcessMetrics = (): Promise<Registry> => {
-  processMetrics ??= import('prom-client').then((client) => {
-    const register = new client.Registry();
-    client.collectDefaultMetrics({ register, eventLoopMonitoringPrecision: loopResolutionMs });
-    return register;
-  });
-  return processMetrics;
-};
-
-/**
- * Renders the runtime's metrics in Prometheus text format 0.0.4. prom-client's counters are not used, because they hash
- * their labels on every call and cannot limit cardinality.
- */
-const formatMetrics = (families: readonly MetricFamily[]): string => `${families.map(formatFamily).join('\n\n')}\n`;
-
-const formatFamily = (family: MetricFamily): string => {
-  const isBare = family.kind !== 'histogram' && family.isBare === true;
-  const name = isBare ? family.name : metricPrefix + family.name;
-  const samples =
-    family.kind !== 'histogram'
-      ? family.series.map(({ labels, value }) => formatSample(name, labels, value))
-      : family.series.flatMap(({ labels, buckets, sum, count }) => [
-          ...buckets.map((bucket) => formatSample(`${name}_bucket`, { ...labels, le: `${bucket.le}` }, bucket.count)),
-          formatSample(`${name}_bucket`, { ...labels, le: '+Inf' }, count),
-          formatSample(`${name}_sum`, labels, sum),
-          formatSample(`${name}_count`, labels, count),
-        ]);
-  return [`# HELP ${name} ${escapeText(family.help)}`, `# TYPE ${name} ${family.kind}`, ...samples].join('\n');
-};
-
-const formatSample = (name: string, labels: Labels, value: number): string => {
-  const pairs = Object.entries(labels).map(([label, text]) => `${label}="${escapeText(text).replaceAll('"', '\\"')}"`);
-  return `${name}${pairs.length === 0 ? '' : `{${pairs.join(',')}}`} ${value}`;
-};
-
-const escapeText = (text: string): string => text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n');

@@ -227,6 +227,11 @@ export const mat = model<typeof matMachine>({
       },
     },
     {
+      description: 'a failed round rejects at most its own token',
+      holds: ({ before, event, after }) =>
+        event.type !== 'xstate.error.actor.round' || after.context.queue.length >= before.context.queue.length - 1,
+    },
+    {
       description: 'collecting commitments always ends, whatever its result',
       holds: (step) => !hasRequestedCommitments(step) || !isIn(step.after, 'collectingCommitments'),
     },
