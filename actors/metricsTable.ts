@@ -6,7 +6,7 @@ import { counter, gauge, type MetricTable, runtimeMetrics } from '../runtime/obs
 import type { Sample } from '../runtime/world/world.ts';
 import { deliveryMetrics } from './delivery/metrics.ts';
 import { clockFact, holdoverEpochsFact, leaderFact, skewFact } from './facts.ts';
-import { ledgerMetrics } from './ledger/sync/progress.ts';
+import { ledgerMetrics } from './ledger/sync/monitor.ts';
 import type { NodeWorld } from './world.ts';
 
 export const nodeMetrics = {

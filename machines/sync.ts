@@ -7,6 +7,7 @@
 import { assign, setup } from 'xstate';
 import { type StrategyName, syncRetryMsMax } from '../protocol/ledger/config.ts';
 import { action, task } from '../runtime/core/placeholder.ts';
+import { backoffMs } from '../timing/backoff.ts';
 import { taskFailure } from './syncStrategy.ts';
 
 /** The states that only `sync.start` ends. */
@@ -130,7 +131,10 @@ const sync = setup({
   delays: {
     pollInterval: ({ context }) => context.pollIntervalMs,
     retryDelay: ({ context: { retryMs, failures, reason, peerRetryMsMax = syncRetryMsMax } }) =>
-      Math.min(retryMs * 2 ** Math.max(0, failures - 1), reason === tooFewPeersCode ? peerRetryMsMax : syncRetryMsMax),
+      backoffMs(Math.max(0, failures - 1), {
+        minMs: retryMs,
+        maxMs: reason === tooFewPeersCode ? peerRetryMsMax : syncRetryMsMax,
+      }),
   },
 });
 

@@ -252,7 +252,7 @@ export class SimulatedCluster {
         genesisMs: startsAtMs,
         systemKey: this.material.system.publicKey,
         membership: this.#replacements.get(name)?.membership ?? this.material.membership,
-        hardware: hardwareOf(this.#options.radio?.(name)),
+        hardware: hardwareConfig(this.#options.radio?.(name)),
         start: { number: String(++this.#startCount).padStart(16, '0'), place: name },
       },
     };
@@ -272,18 +272,18 @@ export class SimulatedCluster {
   }
 
   /**
-   * Kills a node as SIGKILL would, so that it sends no more messages. `fate` determines whether its last write
+   * Kills a node as SIGKILL would, so that it sends no more messages. `writeOutcome` determines whether its last write
    * survives.
    */
-  crash(name: string, fate: CrashEffect = 'keep'): void {
-    const running = this.#running.get(name);
+  crash(name: string, writeOutcome: CrashEffect = 'keep'): void {
+    const runningNode = this.#running.get(name);
     this.#crashOnWrite.delete(name);
-    if (running === undefined) return;
+    if (runningNode === undefined) return;
     this.#running.delete(name);
-    this.#hub.kill(running.bus);
+    this.#hub.kill(runningNode.bus);
     this.#udpNetwork.kill(name);
-    running.clock.halt();
-    this.#disks.set(name, running.store.crash(fate));
+    runningNode.clock.halt();
+    this.#disks.set(name, runningNode.store.crash(writeOutcome));
   }
 
   /** Replaces the disk of a stopped node with an empty one. */
@@ -297,8 +297,8 @@ export class SimulatedCluster {
   }
 
   /** Kills a node during its next disk write. */
-  crashInWrite(name: string, fate: CrashEffect): void {
-    this.#crashOnWrite.set(name, fate);
+  crashInWrite(name: string, writeOutcome: CrashEffect): void {
+    this.#crashOnWrite.set(name, writeOutcome);
   }
 
   /** Sets the wall clock error that a node will have at its next start, as if its clock battery had failed. */
@@ -352,8 +352,8 @@ export class SimulatedCluster {
 
   /** Kills an actor, which its supervisor then restarts. Returns false if the actor is not running. */
   async killActor(node: string, actor: string): Promise<boolean> {
-    const killed = this.ask(node, 'supervisor.kill', { id: `${node}/${actor}`, by: 'simulation' });
-    return killed.then(
+    const killRequest = this.ask(node, 'supervisor.kill', { id: `${node}/${actor}`, by: 'simulation' });
+    return killRequest.then(
       () => true,
       () => false,
     );
@@ -497,20 +497,20 @@ export class SimulatedCluster {
   #onWrite(name: string, keys: readonly string[]): void {
     const wasRunning = this.isRunning(name);
     if (this.#stepHooks.size > 0) this.#runStepHooks(stepOfWrite(name, keys));
-    const fate = this.#crashOnWrite.get(name);
-    if (fate !== undefined) this.crash(name, fate);
+    const writeOutcome = this.#crashOnWrite.get(name);
+    if (writeOutcome !== undefined) this.crash(name, writeOutcome);
     if (wasRunning && !this.isRunning(name))
       throw new IsochronError('KILLED', 503, `${name} was killed during a write`);
   }
 
   #runningNode(name: string): RunningNode {
-    const running = this.#running.get(name);
-    if (running === undefined) throw new Error(`${name} is not running`);
-    return running;
+    const runningNode = this.#running.get(name);
+    if (runningNode === undefined) throw new Error(`${name} is not running`);
+    return runningNode;
   }
 }
 
-const hardwareOf = (source: string | undefined) => (source === undefined ? undefined : { source });
+const hardwareConfig = (source: string | undefined) => (source === undefined ? undefined : { source });
 
 const descendantIds = ({ children }: TreeNode): readonly string[] =>
   children.flatMap((child) => [child.id, ...descendantIds(child)]);

@@ -63,34 +63,35 @@ class RandomPicker {
     return from + Math.floor(this.upTo(to - from + 1));
   }
 
-  one<T>(of: readonly T[]): T {
-    return of[Math.floor(this.upTo(of.length))] as T;
+  pick<T>(items: readonly T[]): T {
+    return items[Math.floor(this.upTo(items.length))] as T;
   }
 
-  chance(of: number): boolean {
-    return this.upTo(1) < of;
+  chance(probability: number): boolean {
+    return this.upTo(1) < probability;
   }
 
   /** Returns a non-empty subset, which omits at least one item if there are several. */
-  some<T>(of: readonly T[]): readonly T[] {
-    const first = this.one(of);
-    const chosen = of.filter((one) => one === first || this.chance(0.4));
-    return chosen.length === of.length && of.length > 1 ? of.filter((one) => one !== first) : chosen;
+  pickSubset<T>(items: readonly T[]): readonly T[] {
+    const first = this.pick(items);
+    const subset = items.filter((item) => item === first || this.chance(0.4));
+    return subset.length === items.length && items.length > 1 ? items.filter((item) => item !== first) : subset;
   }
 
-  lengthMs(): number {
-    return this.one(faultDurationsMs);
+  faultDurationMs(): number {
+    return this.pick(faultDurationsMs);
   }
 }
 
 /** Generates a random scenario. The same seed and options give the same scenario on every machine. */
 export const drawScenario = (seed: number, options: FuzzOptions = {}): Scenario => {
-  const draw = new RandomPicker(seed);
+  const random = new RandomPicker(seed);
   const { durationMs = usualMs, preset = 'field', faults: kinds = weightedFaultTypes, count } = options;
   // These values are always drawn, so that setting an option does not change the rest of the scenario.
-  const [randomValidators, randomDevices] = [draw.one([2, 2, 3, 4, 5]), draw.integer(0, 2)];
+  const randomValidators = random.pick([2, 2, 3, 4, 5]);
+  const randomDevices = random.integer(0, 2);
   const { validators = randomValidators, devices = randomDevices } = options;
-  const hasLossyNetwork = draw.chance(0.7);
+  const hasLossyNetwork = random.chance(0.7);
   const scenario = parseScenario({
     name: `fuzz-${seed}`,
     seed,
@@ -98,18 +99,18 @@ export const drawScenario = (seed: number, options: FuzzOptions = {}): Scenario 
     validators,
     devices,
     durationMs,
-    threshold: draw.chance(thresholdProbability) ? defaultThreshold(validators) : 1,
+    threshold: random.chance(thresholdProbability) ? defaultThreshold(validators) : 1,
     liveness: true,
     network: hasLossyNetwork
-      ? { loss: draw.upTo(0.1), delayMs: draw.upTo(20), jitterMs: draw.upTo(300), duplication: draw.upTo(0.05) }
+      ? { loss: random.upTo(0.1), delayMs: random.upTo(20), jitterMs: random.upTo(300), duplication: random.upTo(0.05) }
       : {},
-    clocks: { skewMs: draw.one([0, 500, 5_000, 60_000]), driftPpm: draw.one([0, 40, 100]) },
+    clocks: { skewMs: random.pick([0, 500, 5_000, 60_000]), driftPpm: random.pick([0, 40, 100]) },
   });
   const nodes = nodesOf(scenario);
   const latestMs = durationMs * faultPhaseFraction;
-  const faults = Array.from({ length: count ?? draw.integer(1, faultsMax) }, () => {
-    const atMs = Math.round(draw.upTo(latestMs));
-    const fault = drawFault(draw, draw.one(kinds), nodes, atMs);
+  const faults = Array.from({ length: count ?? random.integer(1, faultsMax) }, () => {
+    const atMs = Math.round(random.upTo(latestMs));
+    const fault = drawFault(random, random.pick(kinds), nodes, atMs);
     return 'forMs' in fault ? { ...fault, forMs: Math.max(1, Math.min(fault.forMs, latestMs - atMs)) } : fault;
   });
   return withoutUnrecoverableFaults({ ...scenario, faults: faults.sort((a, b) => a.atMs - b.atMs) });
@@ -143,31 +144,31 @@ const weightedFaultTypes: readonly FaultType[] = [
   ...Array.from({ length: 12 }, () => 'interrupt' as const),
 ];
 
-const drawFault = (draw: RandomPicker, type: FaultType, nodes: readonly string[], atMs: number): Fault => {
-  const node = draw.one(nodes);
-  const forMs = draw.lengthMs();
+const drawFault = (random: RandomPicker, type: FaultType, nodes: readonly string[], atMs: number): Fault => {
+  const node = random.pick(nodes);
+  const forMs = random.faultDurationMs();
   switch (type) {
     case 'crash':
-      return { type, atMs, node, forMs, disk: draw.one(['keep', 'keep', 'lose', 'tear']) };
+      return { type, atMs, node, forMs, disk: random.pick(['keep', 'keep', 'lose', 'tear']) };
     case 'keyLoss':
-      return { type, atMs, node, forMs, disk: draw.one(['keep', 'lose', 'lose']) };
+      return { type, atMs, node, forMs, disk: random.pick(['keep', 'lose', 'lose']) };
     case 'killActor':
-      return { type, atMs, node, actor: draw.one(unitsOfNodes) };
+      return { type, atMs, node, actor: random.pick(unitsOfNodes) };
     case 'partition':
     case 'oneWay':
-      return drawPartition(draw, type, nodes, atMs);
+      return drawPartition(random, type, nodes, atMs);
     case 'network':
-      return { type, atMs, forMs, loss: draw.upTo(0.6), delayMs: draw.upTo(1_500), jitterMs: draw.upTo(3_000) };
+      return { type, atMs, forMs, loss: random.upTo(0.6), delayMs: random.upTo(1_500), jitterMs: random.upTo(3_000) };
     case 'slowLink':
-      return { type, atMs, forMs, from: node, to: draw.one(nodes), delayMs: draw.upTo(6_000) };
+      return { type, atMs, forMs, from: node, to: random.pick(nodes), delayMs: random.upTo(6_000) };
     case 'stepClock':
-      return { type, atMs, node, byMs: draw.one(clockStepsMs) };
+      return { type, atMs, node, byMs: random.pick(clockStepsMs) };
     case 'serverDown':
       return { type, atMs, forMs };
     case 'traitor':
-      return { type, atMs, node, forMs, deed: draw.one<Deed>(deeds) };
+      return { type, atMs, node, forMs, deed: random.pick<Deed>(deeds) };
     case 'interrupt':
-      return drawInterrupt(draw, atMs, forMs);
+      return drawInterrupt(random, atMs, forMs);
     default:
       return { type, atMs, node, forMs };
   }
@@ -176,26 +177,26 @@ const drawFault = (draw: RandomPicker, type: FaultType, nodes: readonly string[]
 /** An interrupt must last long enough for a step that occurs once per epoch, and for the outage that follows. */
 const interruptMs = 90_000;
 
-const drawInterrupt = (draw: RandomPicker, atMs: number, outageMs: number): Fault => ({
+const drawInterrupt = (random: RandomPicker, atMs: number, outageMs: number): Fault => ({
   type: 'interrupt',
   atMs,
   forMs: interruptMs,
-  step: draw.one(draw.chance(0.3) ? roundSteps : protocolSteps),
-  skip: draw.one([0, 0, 0, 1, 2, 4]),
-  effect: draw.one(interruptions),
+  step: random.pick(random.chance(0.3) ? roundSteps : protocolSteps),
+  skip: random.pick([0, 0, 0, 1, 2, 4]),
+  effect: random.pick(interruptions),
   outageMs,
 });
 
 const drawPartition = (
-  draw: RandomPicker,
+  random: RandomPicker,
   type: 'partition' | 'oneWay',
   nodes: readonly string[],
   atMs: number,
 ): Fault => {
-  const from = draw.some(nodes);
+  const from = random.pickSubset(nodes);
   const rest = nodes.filter((node) => !from.includes(node));
   const to = rest.length === 0 ? from : rest;
-  const forMs = draw.lengthMs();
+  const forMs = random.faultDurationMs();
   if (type === 'oneWay') return { type, atMs, forMs, from: [...from], to: [...to] };
   return { type, atMs, forMs, groups: [[...from], [...to]] };
 };
@@ -250,8 +251,8 @@ const shrinkCandidates = function* (scenario: Scenario): Generator<Scenario> {
 const withoutSomeFaults = function* (scenario: Scenario): Generator<Scenario> {
   const { faults } = scenario;
   for (let size = Math.ceil(faults.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-    for (let at = 0; at < faults.length; at += size)
-      yield { ...scenario, faults: [...faults.slice(0, at), ...faults.slice(at + size)] };
+    for (let start = 0; start < faults.length; start += size)
+      yield { ...scenario, faults: [...faults.slice(0, start), ...faults.slice(start + size)] };
   }
 };
 

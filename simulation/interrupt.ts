@@ -32,7 +32,7 @@ export class Interrupt {
   }
 
   readonly end: Lift = () => {
-    for (const lift of this.#cleanups.splice(0)) lift();
+    for (const cleanUp of this.#cleanups.splice(0)) cleanUp();
   };
 
   /** Returns whether to drop the message. */
@@ -53,7 +53,7 @@ export class Interrupt {
     const receiver = nodes.includes(to) ? to : from;
     const isWrite = isWriteStep(name);
     const crash = (node: string, disk: 'keep' | 'lose' = 'keep') => this.#injectFault({ type: 'crash', node, disk });
-    const others = nodes.filter((node) => node !== sender);
+    const otherNodes = nodes.filter((node) => node !== sender);
     switch (this.#fault.effect) {
       case 'crash':
         crash(sender);
@@ -66,7 +66,7 @@ export class Interrupt {
         for (const node of nodes) crash(node);
         break;
       case 'isolate':
-        if (others.length > 0) this.#injectFault({ type: 'partition', groups: [[sender], others] });
+        if (otherNodes.length > 0) this.#injectFault({ type: 'partition', groups: [[sender], otherNodes] });
         break;
       case 'lose':
         if (isWrite) crash(sender, 'lose');
@@ -86,7 +86,7 @@ export class Interrupt {
 
   /** Calls `run` after this step's message is delivered. That message is the next one that the cluster reports. */
   #afterDelivery(run: () => void): void {
-    const stop = this.#cluster.listen((_passing, delaysMs) => {
+    const stop = this.#cluster.listen((_message, delaysMs) => {
       stop();
       this.#after(Math.max(0, ...delaysMs) + handlingMs, run);
     });

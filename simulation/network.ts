@@ -41,7 +41,7 @@ export class VirtualNetwork {
   readonly #random: SeededRandom;
   #base: NetworkConditions;
   readonly #cuts = new Set<BlockedLinks>();
-  readonly #slow = new Set<SlowLink>();
+  readonly #slowLinks = new Set<SlowLink>();
   readonly #degradations = new Set<NetworkConditions>();
   #conditions: NetworkConditions;
 
@@ -65,15 +65,15 @@ export class VirtualNetwork {
 
   /** Delays messages from `from` to `to`. */
   slow(from: string, to: string, delayMs: number): Lift {
-    return addWithUndo(this.#slow, [{ from, to, delayMs }]);
+    return addWithUndo(this.#slowLinks, [{ from, to, delayMs }]);
   }
 
   /** Degrades the network, so that each condition is at least as bad as the given value. */
   worsen(conditions: Partial<NetworkConditions>): Lift {
-    const lift = addWithUndo(this.#degradations, [{ ...perfectNetwork, ...conditions }]);
+    const undo = addWithUndo(this.#degradations, [{ ...perfectNetwork, ...conditions }]);
     this.#updateConditions();
     return () => {
-      lift();
+      undo();
       this.#updateConditions();
     };
   }
@@ -117,25 +117,26 @@ export class VirtualNetwork {
   #delay(from: string, to: string): number {
     const { delayMs, jitterMs } = this.#conditions;
     let ms = delayMs + this.#random.fraction() * jitterMs;
-    for (const link of this.#slow) if (link.from === from && link.to === to) ms += link.delayMs;
+    for (const link of this.#slowLinks) if (link.from === from && link.to === to) ms += link.delayMs;
     return ms;
   }
 
   #updateConditions(): void {
-    const all = [this.#base, ...this.#degradations];
-    const worst = (of: (one: NetworkConditions) => number): number => Math.max(...all.map(of));
+    const allConditions = [this.#base, ...this.#degradations];
+    const worst = (field: keyof NetworkConditions): number =>
+      Math.max(...allConditions.map((conditions) => conditions[field]));
     this.#conditions = {
-      loss: worst((one) => one.loss),
-      delayMs: worst((one) => one.delayMs),
-      jitterMs: worst((one) => one.jitterMs),
-      duplication: worst((one) => one.duplication),
+      loss: worst('loss'),
+      delayMs: worst('delayMs'),
+      jitterMs: worst('jitterMs'),
+      duplication: worst('duplication'),
     };
   }
 }
 
 const addWithUndo = <T>(set: Set<T>, items: readonly T[]): Lift => {
-  for (const one of items) set.add(one);
+  for (const item of items) set.add(item);
   return () => {
-    for (const one of items) set.delete(one);
+    for (const item of items) set.delete(item);
   };
 };

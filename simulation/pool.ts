@@ -41,15 +41,15 @@ interface PendingRun {
 }
 
 export class SimulationPool {
-  readonly #threads: number;
+  readonly #threadsMax: number;
   readonly #workers = new Set<Worker>();
-  readonly #idle: Worker[] = [];
+  readonly #idleWorkers: Worker[] = [];
   readonly #queue: PendingRun[] = [];
-  readonly #busy = new Map<Worker, PendingRun>();
+  readonly #activeRuns = new Map<Worker, PendingRun>();
 
   /** @param threads maximum number of threads, which are started on demand */
   constructor(threads: number) {
-    this.#threads = Math.max(1, threads);
+    this.#threadsMax = Math.max(1, threads);
   }
 
   /**
@@ -59,7 +59,7 @@ export class SimulationPool {
   run(order: Order, onNews: (news: News) => void = () => {}): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       this.#queue.push({ order, onNews, resolve, reject });
-      this.#next();
+      this.#startNextRun();
     });
   }
 
@@ -69,13 +69,13 @@ export class SimulationPool {
     await Promise.all([...this.#workers].map((worker) => worker.terminate()));
   }
 
-  #next(): void {
+  #startNextRun(): void {
     const pendingRun = this.#queue[0];
     if (pendingRun === undefined) return;
-    const worker = this.#idle.pop() ?? (this.#workers.size < this.#threads ? this.#startThread() : undefined);
+    const worker = this.#idleWorkers.pop() ?? (this.#workers.size < this.#threadsMax ? this.#startThread() : undefined);
     if (worker === undefined) return;
     this.#queue.shift();
-    this.#busy.set(worker, pendingRun);
+    this.#activeRuns.set(worker, pendingRun);
     worker.postMessage(pendingRun.order);
   }
 
@@ -92,19 +92,19 @@ export class SimulationPool {
 
   #onMessage(worker: Worker, message: ThreadMessage): void {
     if (message.type === 'news') {
-      this.#busy.get(worker)?.onNews(message);
+      this.#activeRuns.get(worker)?.onNews(message);
       return;
     }
     const pendingRun = this.#release(worker);
-    this.#idle.push(worker);
+    this.#idleWorkers.push(worker);
     if (message.type === 'done') pendingRun?.resolve(message.outcome);
     else pendingRun?.reject(Object.assign(new Error(message.message), { code: message.code }));
-    this.#next();
+    this.#startNextRun();
   }
 
   #release(worker: Worker): PendingRun | undefined {
-    const pendingRun = this.#busy.get(worker);
-    this.#busy.delete(worker);
+    const pendingRun = this.#activeRuns.get(worker);
+    this.#activeRuns.delete(worker);
     return pendingRun;
   }
 }

@@ -28,13 +28,13 @@ const run = async (scenario: Scenario, onEntry: (entry: TraceEntry) => void): Pr
       },
     });
   } catch (error) {
-    const what = errorText(error);
-    const violations = [{ promise: noErrorsInvariant, what, node: '*', atMs }];
+    const message = errorText(error);
+    const violations = [{ promise: noErrorsInvariant, what: message, node: '*', atMs }];
     return { scenario, violations, traceHash: '', entries, elections: 0, epoch: 0, virtualMs: atMs };
   }
 };
 
-const reportProgress = (news: News): void => send({ type: 'news', ...news });
+const reportProgress = (progress: News): void => send({ type: 'news', ...progress });
 
 const createProgressReporter = (): ((entry: TraceEntry) => void) => {
   let reportedMs = 0;
@@ -47,12 +47,12 @@ const createProgressReporter = (): ((entry: TraceEntry) => void) => {
 
 const runAndShrink = async (scenario: Scenario, mayShrink: boolean): Promise<Outcome> => {
   const result = await run(scenario, createProgressReporter());
-  const promise = result.violations[0]?.promise;
-  if (promise === undefined || !mayShrink) return { result };
+  const invariant = result.violations[0]?.promise;
+  if (invariant === undefined || !mayShrink) return { result };
   const { virtualMs } = result;
   reportProgress({ virtualMs, failed: { result } });
   const failsTheSameWay = async (candidate: Scenario): Promise<boolean> =>
-    (await run(candidate, () => {})).violations.some((one) => one.promise === promise);
+    (await run(candidate, () => {})).violations.some((violation) => violation.promise === invariant);
   const shortest = await shrink(scenario, failsTheSameWay, (smaller) => {
     reportProgress({ virtualMs, failed: { result, shortest: smaller } });
   });
@@ -76,9 +76,9 @@ const runWithTrace = async ({
   return { result };
 };
 
-const execute = async (order: Order): Promise<void> => {
+const execute = async (task: Order): Promise<void> => {
   try {
-    const outcome = order.type === 'run' ? await runAndShrink(order.scenario, order.shrink) : await runWithTrace(order);
+    const outcome = task.type === 'run' ? await runAndShrink(task.scenario, task.shrink) : await runWithTrace(task);
     send({ type: 'done', outcome });
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : undefined;
@@ -86,4 +86,4 @@ const execute = async (order: Order): Promise<void> => {
   }
 };
 
-parentPort?.on('message', (order: Order) => void execute(order));
+parentPort?.on('message', (task: Order) => void execute(task));

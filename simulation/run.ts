@@ -56,14 +56,14 @@ export const runScenario = async (input: Scenario, options: RunOptions = {}): Pr
 };
 
 const buildRunResult = (cluster: SimulatedCluster, watch: Watch, scenario: Scenario, virtualMs: number): RunResult => {
-  const running = cluster.nodes.filter((node) => cluster.isRunning(node));
+  const runningNodes = cluster.nodes.filter((node) => cluster.isRunning(node));
   return {
     scenario,
     violations: watch.violations,
     traceHash: watch.trace.hash(),
     entries: watch.trace.length,
     elections: watch.terms.size,
-    epoch: Math.max(0, ...running.map((node) => cluster.epochNow(node))),
+    epoch: Math.max(0, ...runningNodes.map((node) => cluster.epochNow(node))),
     virtualMs,
   };
 };
@@ -90,7 +90,7 @@ export class Faults {
     this.#cluster = cluster;
     this.#watch = watch;
     this.#steps = faults
-      .flatMap((fault, i) => this.#stepsOf(fault, i * 2))
+      .flatMap((fault, i) => this.#startAndEndSteps(fault, i * 2))
       .sort((a, b) => a.atMs - b.atMs || a.order - b.order);
   }
 
@@ -106,7 +106,7 @@ export class Faults {
     await clock.advance(Math.max(0, startMs + untilMs - clock.elapsed()));
   }
 
-  #stepsOf(fault: Fault, order: number): readonly FaultStep[] {
+  #startAndEndSteps(fault: Fault, order: number): readonly FaultStep[] {
     let end = noop;
     const begin = (): void => {
       end = this.#start(fault);
@@ -119,14 +119,14 @@ export class Faults {
   #start(fault: Fault): Lift {
     const { trace } = this.#watch;
     trace.fault(fault, 'begins');
-    const lift = this.#begin(fault);
+    const endFault = this.#inject(fault);
     return () => {
       trace.fault(fault, 'ends');
-      lift();
+      endFault();
     };
   }
 
-  #begin(fault: Fault): Lift {
+  #inject(fault: Fault): Lift {
     const { network } = this.#cluster;
     switch (fault.type) {
       case 'partition':
@@ -145,11 +145,11 @@ export class Faults {
         return new Interrupt(fault, this.#cluster, this.#watch.trace, (injectedFault) => this.#start(injectedFault))
           .end;
       default:
-        return this.#beginOnNode(fault);
+        return this.#injectOnNode(fault);
     }
   }
 
-  #beginOnNode(fault: Extract<Fault, { readonly node: string }>): Lift {
+  #injectOnNode(fault: Extract<Fault, { readonly node: string }>): Lift {
     const cluster = this.#cluster;
     const { node } = fault;
     switch (fault.type) {

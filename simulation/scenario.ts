@@ -25,7 +25,7 @@ const startTimeSchema = z
   .describe('Start time, in ms after the start of the run.');
 const durationSchema = z.number().positive().max(durationMaxMs).describe('Duration in ms.');
 const probabilitySchema = z.number().min(0).max(1);
-const delay = z.number().nonnegative().max(durationMaxMs);
+const delaySchema = z.number().nonnegative().max(durationMaxMs);
 const defineFaultSchema = <T extends string, S extends z.ZodRawShape>(type: T, shape: S) =>
   z.strictObject({ type: z.literal(type), atMs: startTimeSchema, ...shape });
 
@@ -65,12 +65,17 @@ export const faultSchema = z.discriminatedUnion('type', [
   defineFaultSchema('oneWay', { from: nodeListSchema, to: nodeListSchema, forMs: durationSchema }),
   defineFaultSchema('network', {
     loss: probabilitySchema.optional(),
-    delayMs: delay.optional(),
-    jitterMs: delay.optional(),
+    delayMs: delaySchema.optional(),
+    jitterMs: delaySchema.optional(),
     duplication: probabilitySchema.optional(),
     forMs: durationSchema,
   }),
-  defineFaultSchema('slowLink', { from: nodeNameSchema, to: nodeNameSchema, delayMs: delay, forMs: durationSchema }),
+  defineFaultSchema('slowLink', {
+    from: nodeNameSchema,
+    to: nodeNameSchema,
+    delayMs: delaySchema,
+    forMs: durationSchema,
+  }),
   /** Blocks the event loop of a node. */
   defineFaultSchema('stall', { node: nodeNameSchema, forMs: durationSchema }),
   /** Suspends the machine that a node runs on. */
@@ -112,15 +117,15 @@ export const scenarioSchema = z.strictObject({
   network: z
     .strictObject({
       loss: probabilitySchema.default(0),
-      delayMs: delay.default(0),
-      jitterMs: delay.default(0),
+      delayMs: delaySchema.default(0),
+      jitterMs: delaySchema.default(0),
       duplication: probabilitySchema.default(0),
     })
     .prefault({}),
   clocks: z
     .strictObject({
       /** Maximum initial error of a wall clock, in ms. */
-      skewMs: delay.default(0),
+      skewMs: delaySchema.default(0),
       /** Maximum frequency error of an oscillator, in parts per million. */
       driftPpm: z.number().nonnegative().max(driftPpmMax).default(0),
     })
@@ -147,25 +152,25 @@ export const nodesOf = ({ validators, devices }: Pick<Scenario, 'validators' | '
 ];
 
 /** Returns the nodes that a fault refers to. */
-export const named = (one: Fault): readonly string[] => {
-  switch (one.type) {
+export const named = (fault: Fault): readonly string[] => {
+  switch (fault.type) {
     case 'partition':
-      return one.groups.flat();
+      return fault.groups.flat();
     case 'oneWay':
-      return [...one.from, ...one.to];
+      return [...fault.from, ...fault.to];
     case 'slowLink':
-      return [one.from, one.to];
+      return [fault.from, fault.to];
     case 'network':
     case 'serverDown':
     case 'interrupt':
       return [];
     default:
-      return [one.node];
+      return [fault.node];
   }
 };
 
 /** Returns the time at which a fault ends, in ms after the start of the run. */
-export const endOf = (one: Fault): number => one.atMs + ('forMs' in one ? one.forMs : 0);
+export const endOf = (fault: Fault): number => fault.atMs + ('forMs' in fault ? fault.forMs : 0);
 
 /**
  * Validates a scenario and fills in defaults.
@@ -175,25 +180,28 @@ export const parseScenario = (input: unknown): Scenario => {
   const parsed = scenarioSchema.safeParse(input);
   if (!parsed.success) {
     const issue = parsed.error.issues[0];
-    const unknown = issue?.code === 'unrecognized_keys' ? issue.keys.slice(0, 1) : [];
-    const field = [...(issue?.path ?? []), ...unknown].join('.');
-    throw new ScenarioError(field, unknown.length > 0 ? 'expected no such field' : (issue?.message ?? 'invalid'));
+    const unknownKeys = issue?.code === 'unrecognized_keys' ? issue.keys.slice(0, 1) : [];
+    const field = [...(issue?.path ?? []), ...unknownKeys].join('.');
+    throw new ScenarioError(field, unknownKeys.length > 0 ? 'expected no such field' : (issue?.message ?? 'invalid'));
   }
   const { threshold = 1, validators } = parsed.data;
   if (threshold > validators)
     throw new ScenarioError('threshold', `expected at most ${validators}, the number of validators`);
-  const known = new Set(nodesOf(parsed.data));
-  for (const [i, one] of parsed.data.faults.entries()) {
-    const unknown = named(one).find((name) => !known.has(name));
-    if (unknown !== undefined)
-      throw new ScenarioError(`faults.${i}`, `there is no '${unknown}'; expected one of ${[...known].join(', ')}`);
+  const nodeNames = new Set(nodesOf(parsed.data));
+  for (const [i, fault] of parsed.data.faults.entries()) {
+    const unknownNode = named(fault).find((name) => !nodeNames.has(name));
+    if (unknownNode !== undefined)
+      throw new ScenarioError(
+        `faults.${i}`,
+        `there is no '${unknownNode}'; expected one of ${[...nodeNames].join(', ')}`,
+      );
   }
   return parsed.data;
 };
 
 /** Returns the faults delayed by `byMs`. */
 export const later = (faults: readonly Fault[], byMs: number): readonly Fault[] =>
-  faults.map((one) => ({ ...one, atMs: one.atMs + byMs }));
+  faults.map((fault) => ({ ...fault, atMs: fault.atMs + byMs }));
 
 /** Repeats the faults `times` times, at intervals of `everyMs`. */
 export const repeat = (faults: readonly Fault[], everyMs: number, times: number): readonly Fault[] =>

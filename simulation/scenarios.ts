@@ -51,7 +51,7 @@ const nodeForRound = (stage: Stage, round: number): string => {
 };
 
 /** Returns the last device, or the last validator if there are no devices. */
-const lastNodeOf = (stage: Stage): string => nodesOf(stage).at(-1) ?? 'validator-1';
+const lastNode = (stage: Stage): string => nodesOf(stage).at(-1) ?? 'validator-1';
 
 const partitionMs = minuteMs;
 
@@ -59,10 +59,10 @@ type FaultInput = NonNullable<ScenarioInput['faults']>;
 
 const isolateNodeFault = (stage: Stage, round: number, atMs: number): FaultInput[number] => {
   const isolatedNode = nodeForRound(stage, round);
-  const others = nodesOf(stage).filter((node) => node !== isolatedNode);
+  const otherNodes = nodesOf(stage).filter((node) => node !== isolatedNode);
   // A single node cannot be partitioned from others, so it is disconnected from the server instead.
-  if (others.length === 0) return { type: 'disconnect', atMs, node: isolatedNode, forMs: partitionMs };
-  return { type: 'partition', atMs, groups: [[isolatedNode], others], forMs: partitionMs };
+  if (otherNodes.length === 0) return { type: 'disconnect', atMs, node: isolatedNode, forMs: partitionMs };
+  return { type: 'partition', atMs, groups: [[isolatedNode], otherNodes], forMs: partitionMs };
 };
 
 const disconnectionMs = 4 * minuteMs;
@@ -124,7 +124,7 @@ export const namedScenarios: readonly NamedScenario[] = [
       faults: faultStartTimes(stage, disconnectionMs + minuteMs, disconnectionMs).map((atMs) => ({
         type: 'disconnect',
         atMs,
-        node: lastNodeOf(stage),
+        node: lastNode(stage),
         forMs: disconnectionMs,
       })),
     }),
@@ -172,7 +172,7 @@ export const namedScenarios: readonly NamedScenario[] = [
     shows:
       'A device goes silent, then sends forged, replayed, conflicting and false messages: other nodes are unaffected.',
     usual: { ...defaultStage, validators: 3 },
-    happens: (stage) => traitorFaults(stage, lastNodeOf(stage)),
+    happens: (stage) => traitorFaults(stage, lastNode(stage)),
   },
   {
     name: 'traitor-head',
@@ -213,14 +213,14 @@ export interface StagingOptions extends Partial<Stage> {
  * @throws ScenarioError if the name is unknown or an option is invalid
  */
 export const scenarioNamed = (name: string, options: StagingOptions = {}): Scenario => {
-  const found = namedScenarios.find((one) => one.name === name);
-  if (found === undefined) {
-    const known = namedScenarios.map((one) => one.name).join(', ');
-    throw new ScenarioError('name', `there is no scenario '${name}'; expected one of ${known}`);
+  const scenario = namedScenarios.find((candidate) => candidate.name === name);
+  if (scenario === undefined) {
+    const names = namedScenarios.map((candidate) => candidate.name).join(', ');
+    throw new ScenarioError('name', `there is no scenario '${name}'; expected one of ${names}`);
   }
   const { seed = 1, preset = 'field', ...size } = options;
-  const stage = { ...found.usual, ...size };
-  return parseScenario({ ...stage, name, seed, preset, ...found.happens(validateStage(stage)) });
+  const stage = { ...scenario.usual, ...size };
+  return parseScenario({ ...stage, name, seed, preset, ...scenario.happens(validateStage(stage)) });
 };
 
 /**
@@ -257,16 +257,16 @@ export const soak = ({ hours, partitionEveryMs, partitionForMs, ...cluster }: So
     clocks: { skewMs: 2_000, driftPpm: 40 },
   });
   const nodes = nodesOf(scenario);
-  const nth = (i: number): string => nodes[i % nodes.length] ?? '';
+  const nodeAt = (i: number): string => nodes[i % nodes.length] ?? '';
   const faults = Array.from({ length: Math.floor((hours * hourMs) / partitionEveryMs) }, (_, round): Fault[] => {
     const atMs = (round + 1) * partitionEveryMs - partitionForMs;
-    const isolatedNode = nth(round);
+    const isolatedNode = nodeAt(round);
     const groups = [[isolatedNode], nodes.filter((node) => node !== isolatedNode)];
-    const cutOff: Fault = { type: 'partition', atMs, groups, forMs: partitionForMs };
-    if (round % partitionsPerCrash !== partitionsPerCrash - 1) return [cutOff];
-    const node = nth(Math.floor(round / partitionsPerCrash) + 1);
+    const partition: Fault = { type: 'partition', atMs, groups, forMs: partitionForMs };
+    if (round % partitionsPerCrash !== partitionsPerCrash - 1) return [partition];
+    const node = nodeAt(Math.floor(round / partitionsPerCrash) + 1);
     const forMs = 1.5 * partitionForMs;
-    return [cutOff, { type: 'crash', atMs: atMs + partitionForMs / 2, node, forMs, disk: 'keep' }];
+    return [partition, { type: 'crash', atMs: atMs + partitionForMs / 2, node, forMs, disk: 'keep' }];
   });
   return { ...scenario, faults: faults.flat() };
 };

@@ -69,7 +69,9 @@ export interface ProtocolStep {
 export const isWriteStep = (name: string): boolean => name.startsWith('write:');
 
 export const stepOfWrite = (node: string, keys: readonly string[]): ProtocolStep => {
-  const prefix = storeKeyPrefixes.find((one) => keys.some((key) => key === one || key.startsWith(`${one}.`)));
+  const prefix = storeKeyPrefixes.find((candidate) =>
+    keys.some((key) => key === candidate || key.startsWith(`${candidate}.`)),
+  );
   return { name: `write:${prefix ?? keys[0]}`, from: node, to: node };
 };
 

@@ -171,12 +171,12 @@ export class TraceReader {
   readonly file: string;
   readonly header: TraceHeader;
   /** Offset of the first record. */
-  readonly #from: number;
+  readonly #firstRecordOffset: number;
 
   private constructor(file: string, header: TraceHeader, from: number) {
     this.file = file;
     this.header = header;
-    this.#from = from;
+    this.#firstRecordOffset = from;
   }
 
   /**
@@ -184,9 +184,9 @@ export class TraceReader {
    * @throws TraceDamagedError, TraceTruncatedError, or the system error if the file does not exist
    */
   static async open(file: string): Promise<TraceReader> {
-    for await (const raw of readRawLines(file, 0, headerBytesMax)) {
-      const header = parseHeader(file, raw);
-      return new TraceReader(file, header, Buffer.byteLength(raw.text) + 1);
+    for await (const rawLine of readRawLines(file, 0, headerBytesMax)) {
+      const header = parseHeader(file, rawLine);
+      return new TraceReader(file, header, Buffer.byteLength(rawLine.text) + 1);
     }
     throw new TraceTruncatedError(file, 1, 'expected a header');
   }
@@ -198,29 +198,29 @@ export class TraceReader {
   async *records(start?: Pick<TraceLine, 'line' | 'offset'>): AsyncGenerator<TraceLine> {
     const { file } = this;
     let line = start?.line ?? 2;
-    for await (const raw of readRawLines(file, start?.offset ?? this.#from, lineBytesMax)) {
-      if (raw.text.length > lineBytesMax) throw new TraceDamagedError(file, line, 'expected a shorter line');
-      if (!raw.isComplete) throw new TraceTruncatedError(file, line, 'expected the rest of this line');
-      yield { line, offset: raw.offset, text: raw.text, record: parseRecord(file, line, raw.text) };
+    for await (const rawLine of readRawLines(file, start?.offset ?? this.#firstRecordOffset, lineBytesMax)) {
+      if (rawLine.text.length > lineBytesMax) throw new TraceDamagedError(file, line, 'expected a shorter line');
+      if (!rawLine.isComplete) throw new TraceTruncatedError(file, line, 'expected the rest of this line');
+      yield { line, offset: rawLine.offset, text: rawLine.text, record: parseRecord(file, line, rawLine.text) };
       line += 1;
     }
     this.#checkLength(line - 2);
   }
 
-  #checkLength(found: number): void {
+  #checkLength(recordCount: number): void {
     const { entries, violations } = this.header;
     const expected = entries + violations;
-    if (found < expected)
-      throw new TraceTruncatedError(this.file, found + 2, `expected ${expected} records, found ${found}`);
-    if (found > expected)
+    if (recordCount < expected)
+      throw new TraceTruncatedError(this.file, recordCount + 2, `expected ${expected} records, found ${recordCount}`);
+    if (recordCount > expected)
       throw new TraceDamagedError(this.file, expected + 2, `expected no more than ${expected} records`);
   }
 }
 
-const parseHeader = (file: string, raw: RawLine): TraceHeader => {
-  if (raw.text.length > headerBytesMax) throw new TraceDamagedError(file, 1, 'expected a shorter header');
-  if (!raw.isComplete) throw new TraceTruncatedError(file, 1, 'expected the rest of the header');
-  const parsed = headerSchema.safeParse(parseJsonLine(file, 1, raw.text));
+const parseHeader = (file: string, rawLine: RawLine): TraceHeader => {
+  if (rawLine.text.length > headerBytesMax) throw new TraceDamagedError(file, 1, 'expected a shorter header');
+  if (!rawLine.isComplete) throw new TraceTruncatedError(file, 1, 'expected the rest of the header');
+  const parsed = headerSchema.safeParse(parseJsonLine(file, 1, rawLine.text));
   if (!parsed.success)
     throw new TraceDamagedError(file, 1, `invalid trace header: ${describeFirstIssue(parsed.error)}`);
   try {
@@ -256,14 +256,14 @@ const readRawLines = async function* (file: string, from: number, bytesMax: numb
     let rest: Buffer = Buffer.alloc(0);
     let offset = from;
     for await (const block of readBlocks(handle, from)) {
-      const found = rest.length === 0 ? block : Buffer.concat([rest, block]);
+      const buffer = rest.length === 0 ? block : Buffer.concat([rest, block]);
       let start = 0;
-      for (let end = found.indexOf(newlineByte); end >= 0; end = found.indexOf(newlineByte, start)) {
-        yield { offset, text: found.toString('utf8', start, end), isComplete: true };
+      for (let end = buffer.indexOf(newlineByte); end >= 0; end = buffer.indexOf(newlineByte, start)) {
+        yield { offset, text: buffer.toString('utf8', start, end), isComplete: true };
         offset += end + 1 - start;
         start = end + 1;
       }
-      rest = found.subarray(start);
+      rest = buffer.subarray(start);
       if (rest.length > bytesMax) break;
     }
     if (rest.length > 0) yield { offset, text: rest.toString(), isComplete: false };

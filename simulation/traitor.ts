@@ -43,8 +43,8 @@ interface CapturedMessage {
 export class Traitor {
   readonly #options: TraitorOptions;
   readonly #identity: NodeIdentity;
-  readonly #received: CapturedMessage[] = [];
-  readonly #stopped = new AbortController();
+  readonly #capturedMessages: CapturedMessage[] = [];
+  readonly #stopController = new AbortController();
   #isAttacking = false;
 
   constructor(options: TraitorOptions) {
@@ -52,18 +52,18 @@ export class Traitor {
     this.#options = options;
     this.#identity = createNodeIdentity({ ...node, cluster, memberSeed: node.member.seed, kexSecret: node.kex.secret });
     if (deed === 'forge' || deed === 'replay')
-      every(clock, attackIntervalMs, () => this.#attack(), this.#stopped.signal);
+      every(clock, attackIntervalMs, () => this.#attack(), this.#stopController.signal);
   }
 
   end(): void {
-    this.#stopped.abort();
+    this.#stopController.abort();
   }
 
   overhear({ subject, data }: InTransit): void {
-    const topic = topicOf(subject);
+    const topic = parseTopic(subject);
     if (topic === undefined) return;
-    this.#received.push({ topic, data });
-    if (this.#received.length > replaysMax) this.#received.shift();
+    this.#capturedMessages.push({ topic, data });
+    if (this.#capturedMessages.length > replaysMax) this.#capturedMessages.shift();
   }
 
   /** Alters or drops a message sent by this node. */
@@ -74,11 +74,11 @@ export class Traitor {
       case 'silence':
         return undefined;
       case 'lie':
-        return topicOf(subject) === undefined
+        return parseTopic(subject) === undefined
           ? falsifyTermInJson(data, this.#options.random)
           : this.#alterAndSign(data, this.#createFalsifier());
       case 'equivocate':
-        return topicOf(subject) !== undefined && isOddNumberedNode(to)
+        return parseTopic(subject) !== undefined && isOddNumberedNode(to)
           ? this.#alterAndSign(data, this.#createFalsifier())
           : data;
       default:
@@ -88,12 +88,14 @@ export class Traitor {
 
   #attack(): void {
     const { deed, random, say } = this.#options;
-    const one = this.#received[Math.floor(random.fraction() * this.#received.length)];
-    if (one === undefined) return;
+    const capture = this.#capturedMessages[Math.floor(random.fraction() * this.#capturedMessages.length)];
+    if (capture === undefined) return;
     this.#isAttacking = true;
     say(
-      one.topic,
-      deed === 'replay' ? one.data : (this.#alterAndSign(one.data, (message) => advanceSequence(message)) ?? one.data),
+      capture.topic,
+      deed === 'replay'
+        ? capture.data
+        : (this.#alterAndSign(capture.data, (message) => advanceSequence(message)) ?? capture.data),
     );
     this.#isAttacking = false;
   }
@@ -112,11 +114,11 @@ export class Traitor {
 
   #createFalsifier(): (message: RadioMessage) => object {
     const { random } = this.#options;
-    const byMs = falseOffsetsMs[Math.floor(random.fraction() * falseOffsetsMs.length)] ?? 0;
+    const offsetMs = falseOffsetsMs[Math.floor(random.fraction() * falseOffsetsMs.length)] ?? 0;
     const rounds = Math.floor(random.fraction() * falseTermRoundsMax);
     return (message) => ({
-      ...('timestampMs' in message ? { timestampMs: message.timestampMs + byMs } : {}),
-      ...('receiveTimeMs' in message ? { receiveTimeMs: message.receiveTimeMs + byMs } : {}),
+      ...('timestampMs' in message ? { timestampMs: message.timestampMs + offsetMs } : {}),
+      ...('receiveTimeMs' in message ? { receiveTimeMs: message.receiveTimeMs + offsetMs } : {}),
       ...('term' in message ? { term: message.term + rounds * termsPerRound } : {}),
       ...('epoch' in message && rounds % 2 === 0 ? { epoch: message.epoch + (rounds % 8) } : {}),
     });
@@ -133,7 +135,7 @@ const advanceSequence = (message: RadioMessage): object => ({
 const isOddNumberedNode = (name: string): boolean => Number(name.slice(-1)) % 2 === 1;
 
 /** Extracts the topic, which is the last two tokens of `say.<node>.<topic>` or `tell.<to>.<from>.<topic>`. */
-const topicOf = (subject: string): Topic | undefined => {
+const parseTopic = (subject: string): Topic | undefined => {
   const topic = subject.split('.').slice(-2).join('.');
   return topic in topics ? (topic as Topic) : undefined;
 };

@@ -11,6 +11,7 @@ import { Trace, type TraceEntry } from './trace.ts';
 
 /** A violation of an invariant. */
 export interface Violation {
+  /** The invariant, stated as a sentence. */
   readonly promise: string;
   /** A description of what was observed. */
   readonly what: string;
@@ -53,13 +54,13 @@ const checksPerEpoch = 10;
 /** Polls a liveness invariant. Its check may send requests, which complete only while virtual time advances. */
 class LivenessCheck {
   readonly #watcher: Watcher;
-  readonly report: (what: string) => void;
+  readonly report: (description: string) => void;
   #isChecking = false;
   missing: string | undefined = 'the first check did not finish';
   /** Number of consecutive checks that failed. */
   failures = 0;
 
-  constructor(watcher: Watcher, report: (what: string) => void) {
+  constructor(watcher: Watcher, report: (description: string) => void) {
     this.#watcher = watcher;
     this.report = report;
   }
@@ -85,7 +86,7 @@ export class Watch {
   readonly terms = new Set<number>();
   readonly #cluster: SimulatedCluster;
   readonly #watchers: readonly Watcher[];
-  readonly #goals: LivenessCheck[] = [];
+  readonly #livenessChecks: LivenessCheck[] = [];
   readonly #traitors = new Set<string>();
 
   /** @param cluster a cluster whose nodes have not been started */
@@ -103,7 +104,7 @@ export class Watch {
     this.#watchers = watched.map(({ promise, watch }) => {
       const report = this.#reporter(promise);
       const watcher = watch(view, report);
-      if (watcher.missing !== undefined) this.#goals.push(new LivenessCheck(watcher, report));
+      if (watcher.missing !== undefined) this.#livenessChecks.push(new LivenessCheck(watcher, report));
       return watcher;
     });
     for (const { heard } of this.#watchers) if (heard !== undefined) cluster.listen(heard);
@@ -111,7 +112,7 @@ export class Watch {
 
   startAll(): void {
     for (const node of this.#cluster.nodes) this.start(node);
-    this.#scheduleLook();
+    this.#schedulePeriodicCheck();
   }
 
   /** Starts or restarts a node and monitors it. */
@@ -127,15 +128,15 @@ export class Watch {
   async awaitRecovery(): Promise<void> {
     const { clock, parameters } = this.#cluster;
     const deadlineMs = clock.elapsed() + recoveryMs(parameters);
-    const isRecovered = (): boolean => this.#goals.every(({ missing }) => missing === undefined);
+    const isRecovered = (): boolean => this.#livenessChecks.every(({ missing }) => missing === undefined);
     for (const watcher of this.#watchers) watcher.healed?.();
     while (!isRecovered() && clock.elapsed() < deadlineMs) {
-      for (const goal of this.#goals) void goal.check();
+      for (const livenessCheck of this.#livenessChecks) void livenessCheck.check();
       await clock.advance(parameters.epochDurationMs / checksPerEpoch);
     }
     // Some invariants fail briefly at each epoch change. They are not reported if another invariant is stuck.
-    const stuckGoals = this.#goals.filter(({ failures }) => failures >= checksPerEpoch);
-    for (const { missing, report } of stuckGoals.length > 0 ? stuckGoals : this.#goals)
+    const stuckChecks = this.#livenessChecks.filter(({ failures }) => failures >= checksPerEpoch);
+    for (const { missing, report } of stuckChecks.length > 0 ? stuckChecks : this.#livenessChecks)
       if (missing !== undefined) report(missing);
   }
 
@@ -144,8 +145,9 @@ export class Watch {
     for (const watcher of this.#watchers) watcher.end?.();
   }
 
-  #reporter(promise: string): (what: string, node?: string) => void {
-    return (what, node = '*') => this.violations.push({ promise, what, node, atMs: this.trace.nowMs() });
+  #reporter(promise: string): (description: string, node?: string) => void {
+    return (description, node = '*') =>
+      this.violations.push({ promise, what: description, node, atMs: this.trace.nowMs() });
   }
 
   #onEntry(entry: TraceEntry): void {
@@ -164,10 +166,10 @@ export class Watch {
     });
   }
 
-  #scheduleLook(): void {
+  #schedulePeriodicCheck(): void {
     this.#cluster.clock.after(lookEveryMs, () => {
       for (const watcher of this.#watchers) watcher.look?.();
-      this.#scheduleLook();
+      this.#schedulePeriodicCheck();
     });
   }
 }

@@ -9,7 +9,7 @@ import { crcOf } from '../../storage/entries.ts';
 import type { Store, StoreValue } from '../../storage/store.ts';
 import type { BlockRange } from './chain.ts';
 import { ByteCache } from './sync/byteCache.ts';
-import { type BlockSegment, joinSegments, sizeOf, splitSegment } from './sync/segment.ts';
+import { type BlockSegment, joinSegments, segmentBytes, splitSegment } from './sync/segment.ts';
 
 /** Small blocks are appended to the last entry until it reaches this size. */
 const mergedBytesMax = 32_768;
@@ -44,14 +44,14 @@ const isBulkLocation = (value: StoreValue | undefined): value is BulkLocation =>
   typeof value === 'object' && value !== null && 'at' in value && 'crc' in value;
 
 /** Returns the height after the last block of an entry. */
-const endOf = (start: number, headers: Uint8Array): number => start + headers.length / blockHeaderBytes;
+const heightAfter = (start: number, headers: Uint8Array): number => start + headers.length / blockHeaderBytes;
 
 export class BlockEntries {
   readonly #store: Store;
   readonly #prefix: string;
   /** The first height of each entry, in ascending order. */
   readonly #starts: number[];
-  readonly #cache = new ByteCache<number, BlockSegment>(cachedBytesMax, sizeOf);
+  readonly #cache = new ByteCache<number, BlockSegment>(cachedBytesMax, segmentBytes);
   /** The offset in the bulk file for the next large range. */
   #bulkEnd: number;
   /** Whether all entries have been read since startup, and none has been found missing or corrupt. */
@@ -63,7 +63,7 @@ export class BlockEntries {
     this.#prefix = prefix;
     const starts = store.keys(`${prefix}.blocks.`).map((key) => Number(key.slice(-heightDigits)));
     this.#starts = starts.filter((start) => start >= begin);
-    for (const start of starts) if (start < begin) store.delete(this.#keyOf(start));
+    for (const start of starts) if (start < begin) store.delete(this.#entryKey(start));
     this.#bulkEnd = Number(store.get(`${prefix}.bulk`) ?? 0);
     this.areChecked = starts.length === 0;
   }
@@ -82,11 +82,13 @@ export class BlockEntries {
     const entries: BlockEntry[] = [];
     let start = from;
     for (const segment of parts) {
-      const before = entries.length === 0 ? this.#findMergeableEntry(start, sizeOf(segment)) : undefined;
+      const mergeTarget = entries.length === 0 ? this.#findMergeableEntry(start, segmentBytes(segment)) : undefined;
       entries.push(
-        before === undefined ? { start, segment } : { ...before, segment: joinSegments(before.segment, segment) },
+        mergeTarget === undefined
+          ? { start, segment }
+          : { ...mergeTarget, segment: joinSegments(mergeTarget.segment, segment) },
       );
-      start = endOf(start, segment.headers);
+      start = heightAfter(start, segment.headers);
     }
     return { entries, ...this.#encode(entries) };
   }
@@ -96,8 +98,8 @@ export class BlockEntries {
     const start = this.#starts.at(-1);
     if (start === undefined || bytes > mergedBytesMax) return undefined;
     const segment = this.#cache.get(start) ?? this.#read(start);
-    if (segment === undefined || endOf(start, segment.headers) !== from) return undefined;
-    return sizeOf(segment) + bytes <= mergedBytesMax ? { start, segment } : undefined;
+    if (segment === undefined || heightAfter(start, segment.headers) !== from) return undefined;
+    return segmentBytes(segment) + bytes <= mergedBytesMax ? { start, segment } : undefined;
   }
 
   /**
@@ -110,12 +112,12 @@ export class BlockEntries {
     let end = this.#bulkEnd;
     for (const { start, segment } of entries) {
       const { headers, payloads } = segment;
-      const isLong = bulk !== undefined && sizeOf(segment) > mergedBytesMax;
+      const isLarge = bulk !== undefined && segmentBytes(segment) > mergedBytesMax;
       const location = { at: end, headerBytes: headers.length, payloadBytes: payloads.length };
-      values[this.#keyOf(start)] = isLong ? { ...location, crc: crcOf(headers, payloads) } : { headers, payloads };
-      if (!isLong) continue;
+      values[this.#entryKey(start)] = isLarge ? { ...location, crc: crcOf(headers, payloads) } : { headers, payloads };
+      if (!isLarge) continue;
       parts.push(headers, payloads);
-      end += sizeOf(segment);
+      end += segmentBytes(segment);
     }
     if (parts.length === 0) return { values, bulkEnd: end };
     bulk?.write(this.#bulkEnd, parts);
@@ -126,10 +128,10 @@ export class BlockEntries {
   commit({ entries, bulkEnd }: PreparedEntries): void {
     this.#bulkEnd = bulkEnd;
     for (const { start, segment } of entries) {
-      const before = floorIndex(this.#starts, start);
-      if (this.#starts[before] !== start) this.#starts.splice(before + 1, 0, start);
+      const index = floorIndex(this.#starts, start);
+      if (this.#starts[index] !== start) this.#starts.splice(index + 1, 0, start);
       // Cache a small entry, because the next block will be appended to it.
-      if (sizeOf(segment) <= mergedBytesMax) this.#cache.set(start, segment);
+      if (segmentBytes(segment) <= mergedBytesMax) this.#cache.set(start, segment);
       else this.#cache.delete(start);
     }
   }
@@ -140,7 +142,7 @@ export class BlockEntries {
   }
 
   clear(): void {
-    for (const start of this.#starts.splice(0)) this.#store.delete(this.#keyOf(start));
+    for (const start of this.#starts.splice(0)) this.#store.delete(this.#entryKey(start));
     this.#cache.clear();
     this.#bulkEnd = 0;
   }
@@ -149,11 +151,11 @@ export class BlockEntries {
 
   /** Returns the entry that contains a block, or undefined if it is missing or corrupt. */
   find(height: number): BlockEntry | undefined {
-    const start = this.#startOf(height);
+    const start = this.#findEntryStart(height);
     const cached = this.#cache.get(start);
     if (cached !== undefined) return { start, segment: cached };
     const segment = this.#read(start);
-    if (segment === undefined || height >= endOf(start, segment.headers)) {
+    if (segment === undefined || height >= heightAfter(start, segment.headers)) {
       this.areChecked = false;
       return undefined;
     }
@@ -166,10 +168,12 @@ export class BlockEntries {
    * that the checksum can be verified.
    */
   findHeaders(height: number): { readonly start: number; readonly headers: Uint8Array } | undefined {
-    const start = this.#startOf(height);
-    const stored = this.areChecked && !this.#cache.has(start) ? this.#store.get(this.#keyOf(start)) : undefined;
-    const headers = isBulkLocation(stored) ? this.#store.bulk?.read(stored.at, stored.headerBytes) : undefined;
-    if (headers !== undefined && height < endOf(start, headers)) return { start, headers };
+    const start = this.#findEntryStart(height);
+    const storedValue = this.areChecked && !this.#cache.has(start) ? this.#store.get(this.#entryKey(start)) : undefined;
+    const headers = isBulkLocation(storedValue)
+      ? this.#store.bulk?.read(storedValue.at, storedValue.headerBytes)
+      : undefined;
+    if (headers !== undefined && height < heightAfter(start, headers)) return { start, headers };
     const entry = this.find(height);
     return entry && { start, headers: entry.segment.headers };
   }
@@ -180,7 +184,7 @@ export class BlockEntries {
   *findLost({ from: begin, to }: BlockRange): Generator<BlockRange | undefined> {
     let end = to;
     for (const start of this.#starts.toReversed()) {
-      const from = endOf(start, this.#read(start)?.headers ?? new Uint8Array());
+      const from = heightAfter(start, this.#read(start)?.headers ?? new Uint8Array());
       yield from <= end ? { from, to: end } : undefined;
       end = start - 1;
     }
@@ -188,19 +192,23 @@ export class BlockEntries {
   }
 
   #read(start: number): BlockSegment | undefined {
-    const stored = this.#store.get(this.#keyOf(start));
-    if (isSegment(stored)) return stored;
-    if (!isBulkLocation(stored)) return undefined;
-    const bytes = this.#store.bulk?.read(stored.at, stored.headerBytes + stored.payloadBytes) ?? new Uint8Array();
-    const segment = { headers: bytes.subarray(0, stored.headerBytes), payloads: bytes.subarray(stored.headerBytes) };
-    return crcOf(segment.headers, segment.payloads) === stored.crc ? segment : undefined;
+    const storedValue = this.#store.get(this.#entryKey(start));
+    if (isSegment(storedValue)) return storedValue;
+    if (!isBulkLocation(storedValue)) return undefined;
+    const bytes =
+      this.#store.bulk?.read(storedValue.at, storedValue.headerBytes + storedValue.payloadBytes) ?? new Uint8Array();
+    const segment = {
+      headers: bytes.subarray(0, storedValue.headerBytes),
+      payloads: bytes.subarray(storedValue.headerBytes),
+    };
+    return crcOf(segment.headers, segment.payloads) === storedValue.crc ? segment : undefined;
   }
 
-  #startOf(height: number): number {
+  #findEntryStart(height: number): number {
     return this.#starts[floorIndex(this.#starts, height)] ?? 0;
   }
 
-  #keyOf(start: number): string {
+  #entryKey(start: number): string {
     return `${this.#prefix}.blocks.${String(start).padStart(heightDigits, '0')}`;
   }
 }

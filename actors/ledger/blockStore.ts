@@ -100,15 +100,15 @@ export class BlockStore {
    */
   append(segments: readonly BlockSegment[], { end, entries = {} }: AppendOptions = {}): void {
     const last = segments.at(-1)?.headers.slice(-blockHeaderBytes) ?? new Uint8Array();
-    const added = this.#entries.prepare(this.height + 1, segments);
-    this.#store.putAll({ ...entries, ...added.values, ...this.#endValues(last, end) });
-    this.#entries.commit(added);
+    const newEntries = this.#entries.prepare(this.height + 1, segments);
+    this.#store.putAll({ ...entries, ...newEntries.values, ...this.#chainTipValues(last, end) });
+    this.#entries.commit(newEntries);
     this.#last = headerAt(last);
-    this.#proven = provenOf(end) ?? this.#proven;
+    this.#proven = toProvenHeader(end) ?? this.#proven;
   }
 
-  #endValues(last: Uint8Array, end: ChainTip | undefined): Readonly<Record<string, StoreValue>> {
-    const proven = provenOf(end);
+  #chainTipValues(last: Uint8Array, end: ChainTip | undefined): Readonly<Record<string, StoreValue>> {
+    const proven = toProvenHeader(end);
     return {
       [`${this.#prefix}.last`]: last,
       ...(proven === undefined ? {} : { [`${this.#prefix}.proven`]: encodeProven(proven) }),
@@ -125,13 +125,13 @@ export class BlockStore {
     const { header } = tip;
     this.#store.putAll({
       ...entries,
-      ...this.#endValues(encodeHeader(header), tip),
+      ...this.#chainTipValues(encodeHeader(header), tip),
       [`${this.#prefix}.first`]: header.height + 1,
       [`${this.#prefix}.bulk`]: 0,
     });
     this.#begin = header.height + 1;
     this.#last = header;
-    this.#proven = provenOf(tip);
+    this.#proven = toProvenHeader(tip);
     this.#entries.clear();
   }
 
@@ -145,17 +145,17 @@ export class BlockStore {
   // ── Reading ───────────────────────────────────────────────────────────────
 
   /**
-   * Returns up to `max` concatenated headers from `from` to at most `to`.
+   * Returns up to `countMax` concatenated headers from `from` to at most `to`.
    * @throws MissingBlockError
    */
-  headers(from: number, to: number, max: number): Uint8Array {
+  headers(from: number, to: number, countMax: number): Uint8Array {
     const parts: Uint8Array[] = [];
-    const end = Math.min(to, from + max - 1, this.height);
-    for (let next = from; next <= end; ) {
-      const { start, headers } = this.#entries.findHeaders(next) ?? throwMissingBlock(next);
+    const end = Math.min(to, from + countMax - 1, this.height);
+    for (let height = from; height <= end; ) {
+      const { start, headers } = this.#entries.findHeaders(height) ?? throwMissingBlock(height);
       const upTo = Math.min(end, start + headers.length / blockHeaderBytes - 1);
-      parts.push(headers.subarray((next - start) * blockHeaderBytes, (upTo - start + 1) * blockHeaderBytes));
-      next = upTo + 1;
+      parts.push(headers.subarray((height - start) * blockHeaderBytes, (upTo - start + 1) * blockHeaderBytes));
+      height = upTo + 1;
     }
     return concatParts(parts);
   }
@@ -167,18 +167,18 @@ export class BlockStore {
   payloads(from: number, to: number, bytesMax: number): Uint8Array {
     const parts: Uint8Array[] = [];
     let remainingBytes = bytesMax;
-    for (let next = from; next <= Math.min(to, this.height) && remainingBytes >= 0; ) {
-      const { start, segment } = this.#entries.find(next) ?? throwMissingBlock(next);
-      const row = new HeaderBatch(segment.headers);
-      let first = 0;
-      for (let i = 0; i < next - start; i++) first += row.payloadBytes(i);
-      let end = first;
-      for (; next <= to && next < start + row.count; next++) {
-        remainingBytes -= row.payloadBytes(next - start);
-        if (remainingBytes < 0 && next > from) break;
-        end += row.payloadBytes(next - start);
+    for (let height = from; height <= Math.min(to, this.height) && remainingBytes >= 0; ) {
+      const { start, segment } = this.#entries.find(height) ?? throwMissingBlock(height);
+      const batch = new HeaderBatch(segment.headers);
+      let startOffset = 0;
+      for (let i = 0; i < height - start; i++) startOffset += batch.payloadBytes(i);
+      let end = startOffset;
+      for (; height <= to && height < start + batch.count; height++) {
+        remainingBytes -= batch.payloadBytes(height - start);
+        if (remainingBytes < 0 && height > from) break;
+        end += batch.payloadBytes(height - start);
       }
-      parts.push(segment.payloads.subarray(first, end));
+      parts.push(segment.payloads.subarray(startOffset, end));
     }
     return concatParts(parts);
   }
@@ -188,14 +188,14 @@ export class BlockStore {
    * @throws MissingBlockError
    */
   read(from: number, to: number): readonly Block[] {
-    const row = new HeaderBatch(this.headers(from, to, headersMax));
-    const payloads = this.payloads(from, from + row.count - 1, replyBytesMax);
+    const batch = new HeaderBatch(this.headers(from, to, headersMax));
+    const payloads = this.payloads(from, from + batch.count - 1, replyBytesMax);
     const blocks: Block[] = [];
-    for (let at = 0; blocks.length < row.count; ) {
-      const end = at + row.payloadBytes(blocks.length);
+    for (let offset = 0; blocks.length < batch.count; ) {
+      const end = offset + batch.payloadBytes(blocks.length);
       if (end > payloads.length) break;
-      blocks.push({ header: headerAt(row.bytes, blocks.length), payload: payloads.subarray(at, end) });
-      at = end;
+      blocks.push({ header: headerAt(batch.bytes, blocks.length), payload: payloads.subarray(offset, end) });
+      offset = end;
     }
     return blocks;
   }
@@ -231,9 +231,9 @@ export class BlockStore {
   }
 
   repair(from: number, segment: BlockSegment): void {
-    const found = this.#entries.prepare(from, [segment]);
-    this.#store.putAll(found.values);
-    this.#entries.commit(found);
+    const repairedEntries = this.#entries.prepare(from, [segment]);
+    this.#store.putAll(repairedEntries.values);
+    this.#entries.commit(repairedEntries);
   }
 
   /** Prunes the history up to this height, because no peer has those blocks any more. */
@@ -244,7 +244,7 @@ export class BlockStore {
   }
 }
 
-const provenOf = ({ header, proof }: Partial<ChainTip> = {}): ProvenHeader | undefined =>
+const toProvenHeader = ({ header, proof }: Partial<ChainTip> = {}): ProvenHeader | undefined =>
   header === undefined || proof === undefined ? undefined : { header, proof };
 
 const throwMissingBlock = (height: number): never => {

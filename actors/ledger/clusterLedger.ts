@@ -57,7 +57,7 @@ export class ClusterLedger {
     const { identity, store } = world;
     this.state = new KeyValueMachine(store);
     const link: PeerLink = {
-      discover: () => this.others(),
+      discover: () => this.otherValidators(),
       ask: async (peer, question, options) => {
         // Checked against the wrong first set, an honest peer's proofs would get it banned.
         if (this.context.blocks.height === 0 && !this.#originSources.has(peer))
@@ -102,8 +102,8 @@ export class ClusterLedger {
         return leader?.name === from && leader.term === termOfView(view);
       },
       validate: (block, set) => validateBlock(world, this.state, set, block),
-      applyDecided: (decided) =>
-        applyAnnounced(this.context, decided, (proven, payload) =>
+      applyDecided: (decision) =>
+        applyAnnounced(this.context, decision, (proven, payload) =>
           this.#learnSet(proven, validatorsInEntries(decodeDelta(payload))),
         ),
       fellBehind,
@@ -120,7 +120,7 @@ export class ClusterLedger {
     });
   }
 
-  others(): readonly string[] {
+  otherValidators(): readonly string[] {
     const { facts, identity } = this.#world;
     return (facts.get(membersFact)?.validators ?? []).flatMap(({ name }) => (name === identity.name ? [] : [name]));
   }
@@ -134,8 +134,8 @@ export class ClusterLedger {
     if (!this.voter.participates) return true;
     const view = Math.max(this.voter.nextView, term * viewsPerTerm);
     if (!this.#isBlockDue() || termOfView(view) !== term) return false;
-    const decided = await this.#proposer.decide(view);
-    if (decided !== undefined) this.#world.log.info('block_decided', { height: decided.block.header.height });
+    const decision = await this.#proposer.decide(view);
+    if (decision !== undefined) this.#world.log.info('block_decided', { height: decision.block.header.height });
     // A block from an interrupted round lacks the changes since then.
     return this.#isBlockDue();
   }
@@ -197,8 +197,10 @@ export class ClusterLedger {
 
   /** The membership whose validators sign the first block. */
   get origin(): SignedSnapshot {
-    const stored = this.#world.store.get(originKey);
-    return stored === undefined ? currentMembership(this.#world) : verifyReceivedMembership(this.#world, stored);
+    const storedEnvelope = this.#world.store.get(originKey);
+    return storedEnvelope === undefined
+      ? currentMembership(this.#world)
+      : verifyReceivedMembership(this.#world, storedEnvelope);
   }
 
   /**
@@ -212,12 +214,13 @@ export class ClusterLedger {
       const { envelope } = await askVerb(bus, name, 'ledger.origin', {}, { timeoutMs: config.peerTimeoutMs });
       this.#receivedOrigins.set(name, verifyReceivedMembership(this.#world, envelope));
     };
-    await Promise.race([Promise.allSettled(this.others().map(ask)), delay(clock, originWaitMs, signal)]);
-    const found = [...this.#receivedOrigins.values()];
+    await Promise.race([Promise.allSettled(this.otherValidators().map(ask)), delay(clock, originWaitMs, signal)]);
+    const receivedOrigins = [...this.#receivedOrigins.values()];
     const { origin } = this;
-    const first = found.reduce((a, b) => (b.snapshot.seq < a.snapshot.seq ? b : a), origin);
-    if (first !== origin || store.get(originKey) === undefined) store.put(originKey, first.envelope as StoreValue);
-    sets.begin(ledgerValidatorsOf(first.snapshot));
+    const oldestOrigin = receivedOrigins.reduce((a, b) => (b.snapshot.seq < a.snapshot.seq ? b : a), origin);
+    if (oldestOrigin !== origin || store.get(originKey) === undefined)
+      store.put(originKey, oldestOrigin.envelope as StoreValue);
+    sets.begin(ledgerValidatorsOf(oldestOrigin.snapshot));
     for (const name of this.#receivedOrigins.keys()) this.#originSources.add(name);
   }
 }

@@ -57,8 +57,8 @@ const computeChangedEntries = (
 ): Map<string, Uint8Array | null> => {
   const changes = new Map<string, Uint8Array | null>();
   const put = (key: string, value: Uint8Array): void => {
-    const known = state.get(key);
-    if (known === undefined || !equalBytes(known, value)) changes.set(key, value);
+    const currentValue = state.get(key);
+    if (currentValue === undefined || !equalBytes(currentValue, value)) changes.set(key, value);
   };
   const leader = world.facts.get(leaderFact);
   if (leader != null) put('head', encode({ name: leader.name, term: leader.term }));
@@ -72,20 +72,20 @@ const computeChangedEntries = (
   );
   if (changes.has('membership')) {
     // Parsing gives the fields a fixed order, because all validators must produce the same bytes.
-    const signed = encode(envelopeSchema.parse(envelope));
-    if (signed.length <= envelopeBytesMax) changes.set('membership.envelope', signed);
+    const envelopeBytes = encode(envelopeSchema.parse(envelope));
+    if (envelopeBytes.length <= envelopeBytesMax) changes.set('membership.envelope', envelopeBytes);
   }
   const epoch = currentEpoch(world) ?? 0;
-  for (const [matId, of] of revocations.of(world).known.entries(epoch).slice(0, revocationsMax)) {
-    if (state.get(revokedPrefix + matId) === undefined) changes.set(revokedPrefix + matId, encode(of));
+  for (const [matId, tokenEpoch] of revocations.of(world).known.entries(epoch).slice(0, revocationsMax)) {
+    if (state.get(revokedPrefix + matId) === undefined) changes.set(revokedPrefix + matId, encode(tokenEpoch));
   }
   return changes;
 };
 
 /** Returns the keys of revocations that no validator needs any more. */
 const expiredRevocationKeys = (world: NodeActorWorld, state: KeyValueMachine): readonly string[] => {
-  const { known } = revocations.of(world);
-  return state.keys(revokedPrefix).filter((key) => !known.has(key.slice(revokedPrefix.length)));
+  const { known: revocationList } = revocations.of(world);
+  return state.keys(revokedPrefix).filter((key) => !revocationList.has(key.slice(revokedPrefix.length)));
 };
 
 export const draftBlock = (
@@ -111,8 +111,8 @@ export const draftBlock = (
 
 /** Checks whether the last block was drafted in the current epoch. */
 export const hasBlockInEpoch = (world: NodeActorWorld, state: KeyValueMachine): boolean => {
-  const recorded = state.get('epoch');
-  return recorded !== undefined && Number(fromUtf8(recorded)) === currentEpoch(world);
+  const epochEntry = state.get('epoch');
+  return epochEntry !== undefined && Number(fromUtf8(epochEntry)) === currentEpoch(world);
 };
 
 const validatorsSchema = z.array(z.object({ name: z.string(), key: z.string() }));
@@ -147,10 +147,10 @@ export const validateBlock = (
     const fault = findContentFault(world, state, delta);
     if (fault !== undefined) return fault;
     // `findContentFault` has verified that the leader has the same membership.
-    const next = nextValidatorSet(set, ledgerValidatorsOf(currentMembership(world).snapshot));
+    const nextSet = nextValidatorSet(set, ledgerValidatorsOf(currentMembership(world).snapshot));
     // Validators learn a new set from the block's entries, so the block must list it.
-    const isListed = next === set || delta.has('validators');
-    return isListed && equalBytes(next.hash, header.nextSet) ? undefined : 'wrong_validators';
+    const isListed = nextSet === set || delta.has('validators');
+    return isListed && equalBytes(nextSet.hash, header.nextSet) ? undefined : 'wrong_validators';
   } catch (error) {
     if (error instanceof IsochronError) return 'malformed';
     throw error;
@@ -163,11 +163,13 @@ export const validateBlock = (
  */
 const findContentFault = (world: NodeActorWorld, state: KeyValueMachine, delta: StateDelta): string | undefined => {
   const changes = computeChangedEntries(world, state, currentMembership(world));
-  const { known } = revocations.of(world);
+  const { known: revocationList } = revocations.of(world);
   for (const [key, value] of delta) {
     const expected = changes.get(key);
     const isRevocation = key.startsWith(revokedPrefix);
-    if (isRevocation && (value === null) === known.has(key.slice(revokedPrefix.length))) return 'other_revocations';
+    // A block may add only a revocation that this validator has, and delete only one that it no longer has.
+    if (isRevocation && (value === null) === revocationList.has(key.slice(revokedPrefix.length)))
+      return 'other_revocations';
     if (isRevocation || key === 'epoch') continue;
     if (value == null || expected == null || !equalBytes(value, expected)) return `other_${key.split('.')[0]}`;
   }

@@ -26,9 +26,9 @@ import type { BlockSegment } from './sync/segment.ts';
 const buildSegment = (
   headers: readonly BlockHeader[],
   blocks: readonly Uint8Array[],
-  before: Uint8Array,
+  previousHash: Uint8Array,
 ): BlockSegment => {
-  let parent = before;
+  let parent = previousHash;
   const encodedHeaders = headers.map((header) => {
     const encoded = encodeHeader({ ...header, parent });
     parent = blockHash(encoded);
@@ -47,7 +47,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
   readonly #context: SyncContext;
   readonly format: BlockFormat;
   /** Announced blocks that are waiting for the database to catch up. */
-  readonly #announced: { readonly peer: PeerId; readonly block: Uint8Array }[] = [];
+  readonly #bufferedBlocks: { readonly peer: PeerId; readonly block: Uint8Array }[] = [];
 
   constructor(context: SyncContext, format: BlockFormat) {
     this.#context = context;
@@ -61,7 +61,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
    */
   async verifyChainTip(bytes: Uint8Array, peer: PeerId, signal: AbortSignal): Promise<ChainTip> {
     const { blocks, feed } = this.#context;
-    const known = Math.max(blocks.height, feed?.height ?? 0);
+    const localHeight = Math.max(blocks.height, feed?.height ?? 0);
     let rawBlocks = decodeBlocks(bytes);
     for (let from: number | undefined; ; ) {
       const [header] = readConsecutive(this.format, rawBlocks, from);
@@ -73,9 +73,9 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
         return { header };
       }
       // The database is already past this block, and may know different validators by now.
-      if (header.height > blocks.height && header.height <= known) throw new PeerUnavailableError('unknown');
-      if (header.height <= known + 1) throw blockNotFinalError(header.height);
-      from = Math.floor((known + header.height) / 2);
+      if (header.height > blocks.height && header.height <= localHeight) throw new PeerUnavailableError('unknown');
+      if (header.height <= localHeight + 1) throw blockNotFinalError(header.height);
+      from = Math.floor((localHeight + header.height) / 2);
       rawBlocks = decodeBlocks(await requestFromPeer(this.#context, peer, { want: 'blocks', from, to: from }, signal));
     }
   }
@@ -88,10 +88,11 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
   apply(rawBlocks: readonly Uint8Array[]): 'applied' | 'known' | 'ahead' {
     const { height } = this.#context.blocks;
     const headers = readConsecutive(this.format, rawBlocks);
-    const [first, last] = [headers[0]?.height ?? 0, headers.at(-1)?.height ?? 0];
-    if (last <= height) return 'known';
-    if (first > height + 1) return 'ahead';
-    if (!this.isFinal(rawBlocks)) throw blockNotFinalError(last);
+    const firstHeight = headers[0]?.height ?? 0;
+    const lastHeight = headers.at(-1)?.height ?? 0;
+    if (lastHeight <= height) return 'known';
+    if (firstHeight > height + 1) return 'ahead';
+    if (!this.isFinal(rawBlocks)) throw blockNotFinalError(lastHeight);
     this.append(headers, rawBlocks);
     return 'applied';
   }
@@ -99,14 +100,14 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
   /** @throws ConflictError if these final blocks do not extend the local chain, LocalFaultError */
   append(headers: readonly BlockHeader[], rawBlocks: readonly Uint8Array[]): void {
     const { blocks } = this.#context;
-    const missing = headers.filter(({ height }) => height > blocks.height);
-    const [next] = missing;
+    const newHeaders = headers.filter(({ height }) => height > blocks.height);
+    const [next] = newHeaders;
     if (next === undefined) return;
     const { last, link } = blocks;
     if (last !== undefined && !equalBytes(next.parent, last.payloadRoot)) {
       haltOnConflict(this.#context, last.height, next.parent, last.payloadRoot);
     }
-    applySegments(this.#context, [buildSegment(missing, rawBlocks.slice(-missing.length), link.hash)]);
+    applySegments(this.#context, [buildSegment(newHeaders, rawBlocks.slice(-newHeaders.length), link.hash)]);
   }
 
   /**
@@ -144,8 +145,8 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
    */
   announce(peer: PeerId, block: Uint8Array): boolean {
     if (this.#context.feed?.isBehind !== true) return this.apply([block]) !== 'ahead';
-    const bytes = this.#announced.reduce((sum, one) => sum + one.block.length, block.length);
-    if (bytes <= announcedBytesMax) this.#announced.push({ peer, block });
+    const bytes = this.#bufferedBlocks.reduce((sum, announcement) => sum + announcement.block.length, block.length);
+    if (bytes <= announcedBytesMax) this.#bufferedBlocks.push({ peer, block });
     // If the database rejects the blocks, the next poll reports why.
     this.applyBufferedBlocks().catch(() => {});
     return false;
@@ -153,10 +154,10 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
 
   async applyBufferedBlocks(): Promise<void> {
     const { feed } = this.#context;
-    while (this.#announced.length > 0) {
+    while (this.#bufferedBlocks.length > 0) {
       await feed?.catchUp();
       if (feed?.isBehind) return;
-      const next = this.#announced.shift();
+      const next = this.#bufferedBlocks.shift();
       if (next === undefined) return;
       try {
         this.apply([next.block]);
@@ -255,14 +256,15 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
    */
   async #fetchBelow(range: BlockRange, hash: Uint8Array | undefined, signal: AbortSignal) {
     for (;;) {
-      const all = await this.#fetch(range, signal);
-      let expected = hash;
-      const mismatchedRange = all.findLast(({ headers }) => {
-        const matches = expected !== undefined && equalBytes(headers.at(-1)?.payloadRoot ?? noStateRoot, expected);
-        expected = headers[0]?.parent;
+      const replies = await this.#fetch(range, signal);
+      let expectedHash = hash;
+      const mismatchedRange = replies.findLast(({ headers }) => {
+        const matches =
+          expectedHash !== undefined && equalBytes(headers.at(-1)?.payloadRoot ?? noStateRoot, expectedHash);
+        expectedHash = headers[0]?.parent;
         return !matches;
       });
-      if (mismatchedRange === undefined) return all;
+      if (mismatchedRange === undefined) return replies;
       handlePeerError(
         this.#context,
         mismatchedRange.peer,

@@ -45,8 +45,8 @@ export class PeerUnavailableError extends IsochronError {
 
 /** A reply was useless but not provably malicious. The peer's score is lowered. */
 export class UselessReplyError extends IsochronError {
-  constructor(what: string, cause?: unknown) {
-    super('SYNC_REPLY_USELESS', 502, what, { cause });
+  constructor(message: string, cause?: unknown) {
+    super('SYNC_REPLY_USELESS', 502, message, { cause });
   }
 }
 
@@ -66,8 +66,11 @@ export class TooFewPeersError extends IsochronError {
 /** No peer can currently serve a range of blocks. */
 export class NoPeerError extends IsochronError {
   constructor({ from, to }: BlockRange, { text, cause }: Partial<PeersFault> = {}) {
-    const why = text === undefined ? '' : `: ${text}`;
-    super('NO_SYNC_PEER', 503, `no peer can serve blocks ${from} to ${to} now${why}`, { cause, details: { from, to } });
+    const suffix = text === undefined ? '' : `: ${text}`;
+    super('NO_SYNC_PEER', 503, `no peer can serve blocks ${from} to ${to} now${suffix}`, {
+      cause,
+      details: { from, to },
+    });
   }
 }
 

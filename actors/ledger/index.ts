@@ -78,6 +78,8 @@ export {
   SyncStateValidator,
   type ValidationResult,
 } from './library.ts';
+export type { DownloadProgress, DownloadStatistics } from './sync/bandwidth.ts';
+export { SyncPerformanceMonitor } from './sync/monitor.ts';
 export {
   type PeerHealth,
   type PeerPerformance,
@@ -85,10 +87,7 @@ export {
   SyncPeerManager,
 } from './sync/peers.ts';
 export {
-  type DownloadProgress,
-  type DownloadStatistics,
   type ProgressTrend,
-  SyncPerformanceMonitor,
   type SyncProgress,
   SyncProgressTracker,
 } from './sync/progress.ts';

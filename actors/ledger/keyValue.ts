@@ -1,7 +1,7 @@
 /**
  * The state machine for chains whose payloads are deltas of a key-value state, such as the cluster's own ledger. A
  * small state is held in memory. For a large state, memory holds only the disk locations of the entries, so memory use
- * stays flat and write amplification is low. Trade-off: older versions cannot read a large state.
+ * stays flat and write amplification is low. Trade-off: version 0.2 cannot read a large state.
  */
 import {
   decodeDelta,
@@ -16,7 +16,7 @@ import type { FrozenState, StateMachine } from './chain.ts';
 import { LocalFaultError } from './errors.ts';
 import { ByteCache } from './sync/byteCache.ts';
 
-/** A state up to this size is stored as one entry per bucket, which older versions can read. */
+/** A state up to this size is stored as one entry per bucket, which version 0.2 can read. */
 const smallStateBytes = 4_194_304;
 /** A bucket up to this size is stored as one entry, whatever the size of the state. */
 const smallBucketBytes = 16_384;
@@ -36,12 +36,12 @@ const isBucketDirectory = (value: StoreValue | undefined): value is BucketDirect
 
 /** The on-disk layout of everything except small buckets. */
 interface DiskLayout {
-  readonly large: ReadonlyMap<number, readonly Piece[]>;
+  readonly largeBuckets: ReadonlyMap<number, readonly Piece[]>;
   /** Pieces of earlier states that a snapshot still needs, with their bucket indices. */
-  readonly old: readonly (readonly [index: number, piece: Piece])[];
+  readonly retainedPieces: readonly { readonly index: number; readonly piece: Piece }[];
   /** IDs of unused entries, which new pieces overwrite. */
-  readonly unused: readonly number[];
-  readonly next: number;
+  readonly freeIds: readonly number[];
+  readonly nextId: number;
 }
 
 export class KeyValueMachine implements StateMachine {
@@ -61,20 +61,25 @@ export class KeyValueMachine implements StateMachine {
     this.#prefix = prefix;
     this.#state = new KeyValueState(undefined, (piece) => this.#read(piece));
     const ids = store.keys(`${prefix}.piece.`).map((key) => Number(key.slice(`${prefix}.piece.`.length)));
-    const unused = new Set(ids);
-    const large = new Map<number, readonly Piece[]>();
+    const freeIds = new Set(ids);
+    const largeBuckets = new Map<number, readonly Piece[]>();
     for (const key of store.keys(`${prefix}.state.`)) {
       const bucket = store.get(key);
       if (bucket instanceof Uint8Array) this.#state.change(decodeDelta(bucket));
       // A bucket with a lost piece is treated as empty. The root is then wrong, which reveals the loss.
-      if (!isBucketDirectory(bucket) || !bucket.pieces.every(({ id }) => unused.delete(id))) continue;
+      if (!isBucketDirectory(bucket) || !bucket.pieces.every(({ id }) => freeIds.delete(id))) continue;
       const index = Number(key.slice(-indexDigits));
       const pieces = bucket.pieces.map((piece) => ({ ...piece, bytes: undefined }));
-      large.set(index, pieces);
+      largeBuckets.set(index, pieces);
       this.#state.adopt(index, pieces, bucket.leaf);
     }
     this.#state.takeChangedBuckets();
-    this.#disk = { large, old: [], unused: [...unused], next: ids.reduce((a, b) => Math.max(a, b), 0) + 1 };
+    this.#disk = {
+      largeBuckets,
+      retainedPieces: [],
+      freeIds: [...freeIds],
+      nextId: ids.reduce((a, b) => Math.max(a, b), 0) + 1,
+    };
   }
 
   get root(): Uint8Array {
@@ -115,62 +120,64 @@ export class KeyValueMachine implements StateMachine {
     this.#releaseWrittenPieces();
     this.#previousDisk = this.#disk;
     const entries: Record<string, StoreValue> = {};
-    const large = new Map(this.#disk.large);
-    const old = [...this.#disk.old];
-    const written: Piece[] = [];
+    const largeBuckets = new Map(this.#disk.largeBuckets);
+    const retainedPieces = [...this.#disk.retainedPieces];
+    const newPieces: Piece[] = [];
     for (const index of this.#state.takeChangedBuckets()) {
       const pieces = this.#state.piecesOf(index);
-      const before = large.get(index);
-      for (const piece of before ?? []) if (!pieces.includes(piece)) old.push([index, piece]);
-      if (before === undefined && this.#isSmall(pieces)) {
-        entries[this.#keyOf(index)] = this.#state.encoded(index);
+      const previousPieces = largeBuckets.get(index);
+      for (const piece of previousPieces ?? []) if (!pieces.includes(piece)) retainedPieces.push({ index, piece });
+      if (previousPieces === undefined && this.#isSmall(pieces)) {
+        entries[this.#bucketKey(index)] = this.#state.encoded(index);
         continue;
       }
-      written.push(...pieces.filter(({ id }) => id === undefined));
-      large.set(index, pieces);
+      newPieces.push(...pieces.filter(({ id }) => id === undefined));
+      largeBuckets.set(index, pieces);
     }
-    this.#disk = { ...this.#disk, large, ...this.#collectGarbage(old) };
-    Object.assign(entries, this.#allocate(written));
-    for (const index of large.keys()) {
-      if (large.get(index) !== this.#previousDisk.large.get(index))
-        entries[this.#keyOf(index)] = this.#directoryOf(index);
+    this.#disk = { ...this.#disk, largeBuckets, ...this.#collectGarbage(retainedPieces) };
+    Object.assign(entries, this.#allocate(newPieces));
+    for (const index of largeBuckets.keys()) {
+      if (largeBuckets.get(index) !== this.#previousDisk.largeBuckets.get(index))
+        entries[this.#bucketKey(index)] = this.#buildDirectory(index);
     }
-    this.#writtenPieces = written;
+    this.#writtenPieces = newPieces;
     return entries;
   }
 
   freeze(): FrozenState {
-    const frozen = new KeyValueState(this.#state);
-    this.#frozenStates.add(frozen);
+    const frozenState = new KeyValueState(this.#state);
+    this.#frozenStates.add(frozenState);
     return {
-      chunk: (firstBucket, bytesMax, bucketsMax) => frozen.chunk(firstBucket, bytesMax, bucketsMax),
-      leaves: () => frozen.leaves,
-      release: () => void this.#frozenStates.delete(frozen),
+      chunk: (firstBucket, bytesMax, bucketsMax) => frozenState.chunk(firstBucket, bytesMax, bucketsMax),
+      leaves: () => frozenState.leaves,
+      release: () => void this.#frozenStates.delete(frozenState),
     };
   }
 
   /** Restores chunk by chunk. Large buckets are written to disk immediately, before anything refers to them. */
   restore(chunks: Iterable<StateChunk>): void {
     this.#releaseWrittenPieces();
-    const [before, disk] = [this.#state, this.#disk];
+    const previousState = this.#state;
+    const disk = this.#disk;
     this.#undoRestore = () => {
-      this.#state = before;
+      this.#state = previousState;
       this.#disk = disk;
       this.#previousDisk = undefined;
       this.#writtenPieces = [];
     };
     const state = new KeyValueState(undefined, (piece) => this.#read(piece));
     // Buckets that are now empty must not keep their old entries on disk.
-    for (let i = 0; i < totalBuckets; i++) if (before.piecesOf(i).length > 0) state.adopt(i, [], state.leafOf(i));
+    for (let i = 0; i < totalBuckets; i++)
+      if (previousState.piecesOf(i).length > 0) state.adopt(i, [], state.leafOf(i));
     this.#state = state;
     try {
       for (const { entries } of chunks) {
         state.change(entries);
         if (state.bytes <= smallStateBytes) continue;
-        const large = [...groupByBucket(entries).keys()]
+        const largeBuckets = [...groupByBucket(entries).keys()]
           .map((i) => state.piecesOf(i))
-          .filter((all) => !this.#isSmall(all));
-        this.#writtenPieces = large.flat().filter(({ id }) => id === undefined);
+          .filter((pieces) => !this.#isSmall(pieces));
+        this.#writtenPieces = largeBuckets.flat().filter(({ id }) => id === undefined);
         this.#store.putAll(this.#allocate(this.#writtenPieces));
         this.#releaseWrittenPieces();
       }
@@ -208,30 +215,30 @@ export class KeyValueMachine implements StateMachine {
 
   /** Assigns entry IDs to new pieces, and returns the entries to store. */
   #allocate(pieces: readonly Piece[]): Readonly<Record<string, StoreValue>> {
-    const unused = [...this.#disk.unused];
-    let { next } = this.#disk;
+    const freeIds = [...this.#disk.freeIds];
+    let { nextId } = this.#disk;
     const entries: Record<string, StoreValue> = {};
     for (const piece of pieces) {
-      piece.id = unused.pop() ?? next++;
+      piece.id = freeIds.pop() ?? nextId++;
       entries[this.#pieceKey(piece)] = piece.bytes ?? new Uint8Array();
     }
-    this.#disk = { ...this.#disk, unused, next };
+    this.#disk = { ...this.#disk, freeIds, nextId };
     return entries;
   }
 
   /** Splits old pieces into those that a snapshot still needs and those whose entries can be reused. */
-  #collectGarbage(all: DiskLayout['old']): Pick<DiskLayout, 'old' | 'unused'> {
-    const old: DiskLayout['old'][number][] = [];
-    const unused = [...this.#disk.unused];
-    for (const [index, piece] of all) {
-      const isNeeded = [...this.#frozenStates].some((frozen) => frozen.piecesOf(index).includes(piece));
-      if (isNeeded) old.push([index, piece]);
-      else if (piece.id !== undefined) unused.push(piece.id);
+  #collectGarbage(oldPieces: DiskLayout['retainedPieces']): Pick<DiskLayout, 'retainedPieces' | 'freeIds'> {
+    const retainedPieces: DiskLayout['retainedPieces'][number][] = [];
+    const freeIds = [...this.#disk.freeIds];
+    for (const { index, piece } of oldPieces) {
+      const isNeeded = [...this.#frozenStates].some((frozenState) => frozenState.piecesOf(index).includes(piece));
+      if (isNeeded) retainedPieces.push({ index, piece });
+      else if (piece.id !== undefined) freeIds.push(piece.id);
     }
-    return { old, unused };
+    return { retainedPieces, freeIds };
   }
 
-  #directoryOf(index: number): BucketDirectory {
+  #buildDirectory(index: number): BucketDirectory {
     const pieces = this.#state.piecesOf(index).map(({ id = 0, first, length }) => ({ id, first, length }));
     return { leaf: this.#state.leafOf(index), pieces };
   }
@@ -246,7 +253,7 @@ export class KeyValueMachine implements StateMachine {
     return bytes;
   }
 
-  #keyOf(index: number): string {
+  #bucketKey(index: number): string {
     return `${this.#prefix}.state.${String(index).padStart(indexDigits, '0')}`;
   }
 

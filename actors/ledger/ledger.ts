@@ -105,23 +105,23 @@ const defineLedger = (getLedger: GetLedger) =>
     }),
     hears: (world) => {
       let epoch = -1;
-      let reachable: readonly string[] = [];
+      let reachableValidators: readonly string[] = [];
       return [
         hears(presenceFact, ({ connected }) => {
-          const before = reachable;
-          reachable = getLedger(world)
-            .others()
+          const previouslyReachable = reachableValidators;
+          reachableValidators = getLedger(world)
+            .otherValidators()
             .filter((name) => connected.includes(name));
-          if (reachable.every((name) => before.includes(name))) return undefined;
+          if (reachableValidators.every((name) => previouslyReachable.includes(name))) return undefined;
           world.actor('sync').send({ type: 'peer.returned' });
           return { type: 'validator.ready' };
         }),
         hears(leaderFact, (leader) =>
           leader?.self ? { type: 'leadership.won', term: leader.term } : { type: 'leadership.lost' },
         ),
-        hears(clockFact, (now) => {
-          if (now.epoch === epoch || now.head === null) return undefined;
-          epoch = now.epoch;
+        hears(clockFact, (clusterClock) => {
+          if (clusterClock.epoch === epoch || clusterClock.head === null) return undefined;
+          epoch = clusterClock.epoch;
           return { type: 'epoch.started' };
         }),
       ];
@@ -131,7 +131,8 @@ const defineLedger = (getLedger: GetLedger) =>
       'ledger.fetch': (_snapshot, { from, payload }) => {
         const ledger = getLedger(world);
         // A validator of any release asks for the chain tip just before it resumes voting.
-        if (payload.want === 'head' && ledger.others().includes(from)) world.self.send({ type: 'validator.ready' });
+        if (payload.want === 'head' && ledger.otherValidators().includes(from))
+          world.self.send({ type: 'validator.ready' });
         return ledger.context.supplier.answer(from, payload);
       },
       'ledger.recover': (_snapshot, request) => {

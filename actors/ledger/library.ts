@@ -34,8 +34,8 @@ import {
 import type { Clock } from '../../timing/clock.ts';
 import type { BlockRange, PeerId } from './chain.ts';
 import { NoPeerError, SyncArgumentError } from './errors.ts';
+import { Downloads } from './sync/bandwidth.ts';
 import type { SyncPeerManager } from './sync/peers.ts';
-import { Downloads } from './sync/progress.ts';
 
 // ── Downloads ───────────────────────────────────────────────────────────────
 
@@ -80,7 +80,7 @@ export class DownloadCoordinator extends Downloads {
   /** @throws NoPeerError, SyncArgumentError */
   assign(range: BlockRange): TaskId {
     requireRange(range);
-    const peer = this.#peers.choose((one) => this.#peers.hasBlocks(one, range));
+    const peer = this.#peers.choose((candidate) => this.#peers.hasBlocks(candidate, range));
     if (peer === undefined) throw new NoPeerError(range);
     return this.assignBlockRange(peer, range);
   }
@@ -158,7 +158,7 @@ export type ValidationResult =
 
 const valid: ValidationResult = { isValid: true };
 const invalid = (reason: ValidationReason, height: number): ValidationResult => ({ isValid: false, reason, height });
-const resultOf = (reason: ValidationReason | undefined, height: number): ValidationResult =>
+const toValidationResult = (reason: ValidationReason | undefined, height: number): ValidationResult =>
   reason === undefined ? valid : invalid(reason, height);
 
 export class SyncBlockValidator {
@@ -177,12 +177,15 @@ export class SyncBlockValidator {
     const { height, payloadBytes, payloadRoot } = header;
     if (height < 1) return invalid('wrong_height', height);
     if (payload.length !== payloadBytes || payloadBytes > payloadBytesMax) return invalid('wrong_length', height);
-    return resultOf(equalBytes(sha256(payload), payloadRoot) ? undefined : 'wrong_payload', height);
+    return toValidationResult(equalBytes(sha256(payload), payloadRoot) ? undefined : 'wrong_payload', height);
   }
 
   /** Checks that the validators have finalised the block. The signatures are in the proof, not in the block. */
   validateBlockSignatures({ header }: Block, proof: CommitProof): ValidationResult {
-    return resultOf(findProofFault(this.#chain, { header, proof }, this.#sets, this.#recoveries), header.height);
+    return toValidationResult(
+      findProofFault(this.#chain, { header, proof }, this.#sets, this.#recoveries),
+      header.height,
+    );
   }
 
   /** Checks that a block may follow its parent. `parent` is undefined for the first block of the chain. */
@@ -191,9 +194,9 @@ export class SyncBlockValidator {
     const isKnown = proposer === unlistedProposerIndex || this.#sets(set)?.validators[proposer] !== undefined;
     if (!isKnown) return invalid('wrong_proposer', height);
     if (parent === undefined) {
-      return resultOf(equalBytes(header.parent, originOf(this.#chain)) ? undefined : 'wrong_origin', height);
+      return toValidationResult(equalBytes(header.parent, originOf(this.#chain)) ? undefined : 'wrong_origin', height);
     }
-    return this.validateHeaderRow([parent.header, header]);
+    return this.validateHeaderChain([parent.header, header]);
   }
 
   validateBlockSequence(blocks: readonly Block[]): readonly ValidationResult[] {
@@ -203,7 +206,7 @@ export class SyncBlockValidator {
   /** Checks that the blocks are intact and that each is the parent of the next. */
   validateBlockChain(blocks: readonly Block[]): ValidationResult {
     const fault = this.validateBlockSequence(blocks).find(({ isValid }) => !isValid);
-    return fault ?? this.validateHeaderRow(blocks.map(({ header }) => header));
+    return fault ?? this.validateHeaderChain(blocks.map(({ header }) => header));
   }
 
   /** Checks only the payload, for a block whose hash is already known to be final. */
@@ -214,25 +217,25 @@ export class SyncBlockValidator {
   /** Checks, for each header, that it follows the previous one. */
   validateBlockHeadersOnly(headers: readonly BlockHeader[]): readonly ValidationResult[] {
     return headers.map((header, i) => {
-      const before = headers[i - 1];
-      return before === undefined ? valid : this.validateHeaderRow([before, header]);
+      const previousHeader = headers[i - 1];
+      return previousHeader === undefined ? valid : this.validateHeaderChain([previousHeader, header]);
     });
   }
 
-  private validateHeaderRow(headers: readonly BlockHeader[]): ValidationResult {
+  private validateHeaderChain(headers: readonly BlockHeader[]): ValidationResult {
     const last = headers.at(-1);
     if (last === undefined) return valid;
-    const gap = headers.findIndex(({ height }, i) => height > (headers[i - 1]?.height ?? height) + 1);
-    if (gap > 0) return invalid('missing_block', (headers[gap - 1]?.height ?? 0) + 1);
-    const row = new HeaderBatch(concatBytes(...headers.map(encodeHeader)));
-    const fault = findHeaderChainFault(row, { height: last.height, hash: blockHash(last) }, this.#sets);
+    const gapIndex = headers.findIndex(({ height }, i) => height > (headers[i - 1]?.height ?? height) + 1);
+    if (gapIndex > 0) return invalid('missing_block', (headers[gapIndex - 1]?.height ?? 0) + 1);
+    const batch = new HeaderBatch(concatBytes(...headers.map(encodeHeader)));
+    const fault = findHeaderChainFault(batch, { height: last.height, hash: blockHash(last) }, this.#sets);
     return fault === undefined ? valid : invalid(fault.reason, fault.height);
   }
 }
 
 export class SyncStateValidator {
   validateStateRoot({ header }: Block, stateRoot: Uint8Array): ValidationResult {
-    return resultOf(equalBytes(header.stateRoot, stateRoot) ? undefined : 'wrong_state', header.height);
+    return toValidationResult(equalBytes(header.stateRoot, stateRoot) ? undefined : 'wrong_state', header.height);
   }
 
   /** Checks that applying `toBlock` to its parent's key-value state produces its state root. */
@@ -245,17 +248,17 @@ export class SyncStateValidator {
     if (!chunks.every((chunk) => isChunkValid(header.stateRoot, chunk))) return invalid('wrong_state', header.height);
     const state = new KeyValueState();
     for (const { entries } of chunks) state.apply(entries);
-    return resultOf(equalBytes(state.root, header.stateRoot) ? undefined : 'incomplete', header.height);
+    return toValidationResult(equalBytes(state.root, header.stateRoot) ? undefined : 'incomplete', header.height);
   }
 
   validateSnapshotIntegrity({ header }: Pick<Block, 'header'>, chunk: StateChunk): ValidationResult {
-    return resultOf(isChunkValid(header.stateRoot, chunk) ? undefined : 'wrong_state', header.height);
+    return toValidationResult(isChunkValid(header.stateRoot, chunk) ? undefined : 'wrong_state', header.height);
   }
 
   /** Checks that applying a delta to a state produces a header's state root. The state is not modified. */
   validateStateDelta(delta: StateDelta, base: KeyValueState, header: Pick<BlockHeader, 'height' | 'stateRoot'>) {
-    const after = new KeyValueState(base);
-    after.apply(delta);
-    return resultOf(equalBytes(after.root, header.stateRoot) ? undefined : 'wrong_state', header.height);
+    const nextState = new KeyValueState(base);
+    nextState.apply(delta);
+    return toValidationResult(equalBytes(nextState.root, header.stateRoot) ? undefined : 'wrong_state', header.height);
   }
 }

@@ -29,9 +29,9 @@ type Chain = Pick<SyncContext, 'chain' | 'blocks' | 'sets'>;
 
 /** Returns the reason why an authorisation does not apply under this membership, or undefined if it does. */
 const findMismatch = (voters: RecoveryVoters, set: ValidatorSet, membership: Snapshot): string | undefined => {
-  const current = ledgerValidatorsOf(membership);
-  if (!needsRecovery(set, current)) return 'its validators still have a quorum';
-  if (!equalBytes(voters.hash, new ValidatorSet(set.number, current).hash))
+  const currentValidators = ledgerValidatorsOf(membership);
+  if (!needsRecovery(set, currentValidators)) return 'its validators still have a quorum';
+  if (!equalBytes(voters.hash, new ValidatorSet(set.number, currentValidators).hash))
     return 'the authorisation does not list the current validators';
   const { generation = 0, peerId } = voters.adminProof;
   const isRevoked = generation < (membership.adminProof.generation ?? 0) || membership.revoked?.includes(peerId);
@@ -59,9 +59,9 @@ export const activeRecovery = (
   { blocks, sets }: Chain,
   set: ValidatorSet,
 ): RecoveryVoters | undefined => {
-  const stored = world.store.get(recoveryKey);
-  if (!(stored instanceof Uint8Array)) return undefined;
-  const voters = sets.recoveryVoters(stored, set, blocks.height + 1);
+  const authorisation = world.store.get(recoveryKey);
+  if (!(authorisation instanceof Uint8Array)) return undefined;
+  const voters = sets.recoveryVoters(authorisation, set, blocks.height + 1);
   return voters && findMismatch(voters, set, currentMembership(world).snapshot) === undefined ? voters : undefined;
 };
 

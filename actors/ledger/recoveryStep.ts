@@ -22,7 +22,7 @@ export type RecoveryStep =
 
 /**
  * Returns the status of a validator that is voting, or the reason why it is not ready.
- * @throws RecoveryError if it runs an earlier release, which could not verify the recovered chain
+ * @throws RecoveryError if it runs version 0.5 or earlier, which could not verify the recovered chain
  */
 const fetchReadyStatus = async (bus: Bus, name: string): Promise<LedgerStatus | string> => {
   let status: LedgerStatus;
@@ -45,12 +45,12 @@ const syncLaggingValidators = async (
   names: readonly string[],
   statuses: readonly LedgerStatus[],
 ): Promise<void> => {
-  const highest = Math.max(...statuses.map(({ height }) => height));
-  const lagging = names.filter((_, index) => {
+  const highestHeight = Math.max(...statuses.map(({ height }) => height));
+  const laggingNames = names.filter((_, index) => {
     const status = statuses[index];
-    return status?.state === 'inStep' && status.height < highest && status.nextSet?.needsRecovery === true;
+    return status?.state === 'inStep' && status.height < highestHeight && status.nextSet?.needsRecovery === true;
   });
-  await Promise.all(lagging.map((name) => askVerb(bus, name, 'ledger.start', {}).catch(ignoreIsochronError)));
+  await Promise.all(laggingNames.map((name) => askVerb(bus, name, 'ledger.start', {}).catch(ignoreIsochronError)));
 };
 
 /**
@@ -64,17 +64,17 @@ export const nextRecoveryStep = async (bus: Bus, membership: Snapshot): Promise<
   if (reason !== undefined) return { type: 'wait', reason };
   const statuses = replies.filter((reply) => typeof reply !== 'string');
   await syncLaggingValidators(bus, names, statuses);
-  const [first] = statuses;
+  const [firstStatus] = statuses;
   const tips = new Set(statuses.map(({ hash, nextSet }) => JSON.stringify([hash, nextSet])));
-  if (first?.nextSet == null || tips.size > 1)
+  if (firstStatus?.nextSet == null || tips.size > 1)
     return { type: 'wait', reason: 'the validators do not have the same last block and membership' };
-  const set = new ValidatorSet(first.nextSet.number, validatorsWithKeys(first.nextSet.keys));
+  const set = new ValidatorSet(firstStatus.nextSet.number, validatorsWithKeys(firstStatus.nextSet.keys));
   const voters = ledgerValidatorsOf(membership);
-  if (needsRecovery(set, voters) !== first.nextSet.needsRecovery)
+  if (needsRecovery(set, voters) !== firstStatus.nextSet.needsRecovery)
     return {
       type: 'wait',
       reason: 'the validators have a different membership; if it has just changed, repeat the command',
     };
-  if (!first.nextSet.needsRecovery) return { type: 'done', height: first.height };
-  return { type: 'authorise', plan: { chain: membership.clusterId, set, afterHeight: first.height, voters } };
+  if (!firstStatus.nextSet.needsRecovery) return { type: 'done', height: firstStatus.height };
+  return { type: 'authorise', plan: { chain: membership.clusterId, set, afterHeight: firstStatus.height, voters } };
 };

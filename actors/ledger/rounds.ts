@@ -77,6 +77,7 @@ export class RoundError extends IsochronError {
 interface Proposal {
   readonly block: Block;
   readonly bytes: Uint8Array;
+  /** The block's prepare certificate from an earlier view, if it is being proposed again. */
   readonly justify?: Uint8Array;
 }
 
@@ -98,8 +99,8 @@ export class Proposer {
     const set = sets.following(blocks.last);
     if (set === undefined) throw new RoundError('BEHIND', 'the validator set for the next block is not known yet');
     const voters = recovery?.(set) ?? set;
-    const all = electors(voters);
-    const locks = await collectReplies(all, { step: 'lock', view });
+    const roundElectors = electors(voters);
+    const locks = await collectReplies(roundElectors, { step: 'lock', view });
     this.#requireLocks(voters, height, locks);
     const proposal = this.#findUndecided(locks, set) ?? this.#draftProposal(view, set);
     if (proposal === undefined) return undefined;
@@ -108,14 +109,14 @@ export class Proposer {
     const ballot = { set: header.set, view, height: header.height, block: blockHash(header) };
     const prepared = await this.#collectVotes(
       voters,
-      all,
+      roundElectors,
       { step: 'prepare', view, block: bytes, ...(justify === undefined ? {} : { justify }) },
       { ...ballot, phase: 'prepare' },
     );
     const request = { step: 'commit', certificate: encodeCertificate(prepared) } as const;
-    const committed = await this.#collectVotes(voters, all, request, { ...ballot, phase: 'commit' });
+    const committed = await this.#collectVotes(voters, roundElectors, request, { ...ballot, phase: 'commit' });
     const proven: ProvenHeader = { header, proof: { kind: 'double', prepared, committed } };
-    await collectReplies(all, { step: 'decided', block: bytes, proof: encodeProven(proven) });
+    await collectReplies(roundElectors, { step: 'decided', block: bytes, proof: encodeProven(proven) });
     return { block, proven };
   }
 
@@ -128,12 +129,12 @@ export class Proposer {
   #requireLocks(set: ValidatorSet, height: number, replies: readonly ElectorReply[]): void {
     const { blocks, fellBehind } = this.#options;
     if (blocks.height !== height) throw new RoundError('BEHIND', 'a block arrived during the round');
-    const upToDate = replies.filter(({ reply }) => reply.height <= height);
-    if (upToDate.length < replies.length) {
+    const upToDateReplies = replies.filter(({ reply }) => reply.height <= height);
+    if (upToDateReplies.length < replies.length) {
       fellBehind();
-      if (!isQuorum(set, upToDate)) throw new RoundError('BEHIND', 'other validators have more blocks');
+      if (!isQuorum(set, upToDateReplies)) throw new RoundError('BEHIND', 'other validators have more blocks');
     }
-    requireQuorum(set, upToDate, 'are reachable');
+    requireQuorum(set, upToDateReplies, 'are reachable');
   }
 
   /** Returns the undecided block with the latest certificate, because other validators may have seen it committed. */
@@ -151,7 +152,8 @@ export class Proposer {
     const { certificate: justify, block: bytes } = reply;
     if (!(justify instanceof Uint8Array && bytes instanceof Uint8Array)) return undefined;
     try {
-      const [certificate, block] = [decodeCertificate(justify), decodeBlock(bytes)];
+      const certificate = decodeCertificate(justify);
+      const block = decodeBlock(bytes);
       const isValid =
         block.header.height === blocks.height + 1 && isPrepared(this.#options, certificate, block.header, set);
       return isValid ? { block, bytes, justify, view: certificate.view } : undefined;
@@ -194,14 +196,16 @@ export class Proposer {
     ballot: Ballot,
   ): Promise<Certificate> {
     const { chain } = this.#options;
-    const voteOf = ({ index, reply: { signature } }: ElectorReply): Vote => ({
+    const toVote = ({ index, reply: { signature } }: ElectorReply): Vote => ({
       ballot,
       voter: index,
       signature: signature instanceof Uint8Array ? signature : new Uint8Array(),
     });
-    const valid = (await collectReplies(electors, request)).filter((answer) => isVoteValid(chain, voteOf(answer), set));
-    requireQuorum(set, valid, `voted to ${ballot.phase}`);
-    const certificate = certify(ballot, valid.map(voteOf), set);
+    const validReplies = (await collectReplies(electors, request)).filter((result) =>
+      isVoteValid(chain, toVote(result), set),
+    );
+    requireQuorum(set, validReplies, `voted to ${ballot.phase}`);
+    const certificate = certify(ballot, validReplies.map(toVote), set);
     return set instanceof RecoveryVoters ? { ...certificate, recovery: set.authorisation } : certificate;
   }
 }
@@ -210,9 +214,9 @@ const isQuorum = (set: ValidatorSet, replies: readonly ElectorReply[]): boolean 
   set.isQuorum(replies.reduce((sum, { index }) => sum + (set.validators[index]?.power ?? 0), 0));
 
 /** @throws RoundError */
-const requireQuorum = (set: ValidatorSet, replies: readonly ElectorReply[], what: string): void => {
+const requireQuorum = (set: ValidatorSet, replies: readonly ElectorReply[], description: string): void => {
   if (isQuorum(set, replies)) return;
-  throw new RoundError('NO_QUORUM', `only ${replies.length} of ${set.validators.length} validators ${what}`);
+  throw new RoundError('NO_QUORUM', `only ${replies.length} of ${set.validators.length} validators ${description}`);
 };
 
 interface ElectorReply {
@@ -225,8 +229,8 @@ const collectReplies = async (
   request: RoundRequest,
 ): Promise<readonly ElectorReply[]> => {
   const replies = await Promise.allSettled(electors.map((elector) => elector.ask(request)));
-  return replies.flatMap((answer, i) => {
+  return replies.flatMap((result, i) => {
     const index = electors[i]?.index ?? -1;
-    return answer.status === 'fulfilled' && answer.value.refused === undefined ? [{ index, reply: answer.value }] : [];
+    return result.status === 'fulfilled' && result.value.refused === undefined ? [{ index, reply: result.value }] : [];
   });
 };

@@ -36,15 +36,20 @@ export class KnownSets {
   readonly #proofCache: { readonly bytes: Uint8Array; readonly proven: ProvenHeader }[] = [];
 
   /**
-   * @param first the trusted set that signs block 1, or undefined for a chain with its own signatures
+   * @param firstValidators the trusted set that signs block 1, or undefined for a chain with its own signatures
    * @param trust the key that recoveries must trace back to; without it, no recovery is accepted
    */
-  constructor(store: Store, first: readonly LedgerValidator[] | undefined, prefix = 'ledger', trust?: RecoveryTrust) {
+  constructor(
+    store: Store,
+    firstValidators: readonly LedgerValidator[] | undefined,
+    prefix = 'ledger',
+    trust?: RecoveryTrust,
+  ) {
     this.#trust = trust;
     this.#store = store;
     this.#prefix = prefix;
-    this.#sets = first === undefined ? [] : [new ValidatorSet(0, first)];
-    if (first === undefined) return;
+    this.#sets = firstValidators === undefined ? [] : [new ValidatorSet(0, firstValidators)];
+    if (firstValidators === undefined) return;
     for (let next = this.#read(1); next !== undefined; next = this.#read(this.#sets.length)) this.#append(next);
   }
 
@@ -53,14 +58,15 @@ export class KnownSets {
    * dropped, because they may have passed verification by chance. For example, if only one validator has a new key, the
    * others' votes are still a quorum.
    */
-  begin(first: readonly LedgerValidator[]): void {
-    const set = new ValidatorSet(0, first);
+  begin(firstValidators: readonly LedgerValidator[]): void {
+    const set = new ValidatorSet(0, firstValidators);
     if (this.#sets[0] !== undefined && equalBytes(this.#sets[0].hash, set.hash)) return;
-    for (const { number } of this.#sets.splice(0)) this.#store.delete(this.#keyOf(number));
+    for (const { number } of this.#sets.splice(0)) this.#store.delete(this.#storeKey(number));
     this.#changes.length = 0;
     this.#sets.push(set);
   }
 
+  /** Whether the newest set has only one validator. */
   get isSole(): boolean {
     return this.#sets.at(-1)?.validators.length === 1;
   }
@@ -92,8 +98,9 @@ export class KnownSets {
     }
   };
 
+  /** Returns the cached result if this encoded proof has already been verified. */
   proved(bytes: Uint8Array): ProvenHeader | undefined {
-    return this.#proofCache.find((one) => equalBytes(one.bytes, bytes))?.proven;
+    return this.#proofCache.find((entry) => equalBytes(entry.bytes, bytes))?.proven;
   }
 
   noteProved(bytes: Uint8Array, proven: ProvenHeader): void {
@@ -101,6 +108,7 @@ export class KnownSets {
     if (this.#proofCache.length > proofCacheMax) this.#proofCache.shift();
   }
 
+  /** Encodes the set changes that follow a set number, as many as fit in a reply. */
   after(number: number): Uint8Array {
     return encodeSetChanges(this.#changes.slice(number, number + changesMax));
   }
@@ -113,7 +121,7 @@ export class KnownSets {
     if (change.set.number < this.#sets.length) return undefined;
     const fault = findSetChangeFault(chain, change, this.lookup, this.recoveryVoters);
     if (fault !== undefined) return fault;
-    this.#store.put(this.#keyOf(change.set.number), encodeSetChanges([change]));
+    this.#store.put(this.#storeKey(change.set.number), encodeSetChanges([change]));
     this.#append(change);
     return undefined;
   }
@@ -124,11 +132,11 @@ export class KnownSets {
   }
 
   #read(number: number): SetChange | undefined {
-    const bytes = this.#store.get(this.#keyOf(number));
+    const bytes = this.#store.get(this.#storeKey(number));
     return bytes instanceof Uint8Array ? decodeSetChanges(bytes)[0] : undefined;
   }
 
-  #keyOf(number: number): string {
+  #storeKey(number: number): string {
     return `${this.#prefix}.set.${number}`;
   }
 }

@@ -40,7 +40,8 @@ interface VoterOptions {
    * Applies a decided block if it extends the local chain.
    * @throws IsochronError if its proof is invalid
    */
-  readonly applyDecided: (decided: Announced) => 'applied' | 'known' | 'ahead';
+  readonly applyDecided: (decision: Announced) => 'applied' | 'known' | 'ahead';
+  /** Called when a request shows that this validator is missing blocks. */
   readonly fellBehind: () => void;
 }
 
@@ -101,7 +102,7 @@ export class Voter {
     if (!this.participates) return this.#reject('away');
     switch (request.step) {
       case 'lock':
-        return this.#promise(from, request.view);
+        return this.#promiseView(from, request.view);
       case 'prepare':
         return this.#prepare(from, request);
       case 'commit':
@@ -113,10 +114,10 @@ export class Voter {
     return { height: this.#options.blocks.height, refused };
   }
 
-  #promise(from: string, view: number): RoundReply {
+  #promiseView(from: string, view: number): RoundReply {
     if (!this.#options.isLeader(from, view)) return this.#reject('not_the_head');
     if (view <= Math.max(this.#votingState.view, this.#votingState.voted)) return this.#reject('old_view');
-    this.#write({ ...this.#votingState, view });
+    this.#persist({ ...this.#votingState, view });
     const { height } = this.#options.blocks;
     const { lock } = this;
     return lock === undefined ? { height } : { height, ...lock };
@@ -131,13 +132,13 @@ export class Voter {
   }
 
   #prepare(from: string, { view, block: bytes, justify }: Extract<RoundRequest, { step: 'prepare' }>): RoundReply {
-    const { isLeader: isLeaderOfView } = this.#options;
-    if (!isLeaderOfView(from, view)) return this.#reject('not_the_head');
+    const { isLeader } = this.#options;
+    if (!isLeader(from, view)) return this.#reject('not_the_head');
     if (view < this.#votingState.view || view <= this.#votingState.voted) return this.#reject('old_view');
     const block = decodeBlock(bytes);
     const fault = this.#findFault(block, view, justify);
     if (fault !== undefined) return this.#reject(fault);
-    this.#write({ ...this.#votingState, view, voted: view });
+    this.#persist({ ...this.#votingState, view, voted: view });
     this.#candidate = { block, bytes };
     return this.#vote({
       phase: 'prepare',
@@ -179,14 +180,14 @@ export class Voter {
   #mayVoteFor(header: BlockHeader, certifiedView: number): boolean {
     const { lock } = this;
     if (lock === undefined) return true;
-    const locked = decodeCertificate(lock.certificate);
-    return equalBytes(locked.block, blockHash(header)) || certifiedView > locked.view;
+    const lockCertificate = decodeCertificate(lock.certificate);
+    return equalBytes(lockCertificate.block, blockHash(header)) || certifiedView > lockCertificate.view;
   }
 
   #commit(from: string, certificate: Certificate): RoundReply {
-    const { blocks, sets, isLeader: isLeaderOfView } = this.#options;
+    const { blocks, sets, isLeader } = this.#options;
     const { view, block, height } = certificate;
-    if (!isLeaderOfView(from, view)) return this.#reject('not_the_head');
+    if (!isLeader(from, view)) return this.#reject('not_the_head');
     if (view < this.#votingState.view) return this.#reject('old_view');
     const candidate = this.#candidate;
     if (candidate === undefined || !equalBytes(blockHash(candidate.block.header), block))
@@ -195,7 +196,7 @@ export class Voter {
     const set = sets.following(blocks.last);
     if (set === undefined || !isPrepared(this.#options, certificate, candidate.block.header, set))
       return this.#reject('bad_certificate');
-    this.#write({
+    this.#persist({
       ...this.#votingState,
       view,
       lock: { certificate: encodeCertificate(certificate), block: candidate.bytes },
@@ -204,9 +205,9 @@ export class Voter {
   }
 
   /** Applies a decided block. While blocks are missing, it only triggers a sync. */
-  #handleDecided(decided: Announced): RoundReply {
-    const { blocks, applyDecided: applyDecidedBlock, fellBehind } = this.#options;
-    if (!this.participates || applyDecidedBlock(decided) === 'ahead') fellBehind();
+  #handleDecided(decision: Announced): RoundReply {
+    const { blocks, applyDecided, fellBehind } = this.#options;
+    if (!this.participates || applyDecided(decision) === 'ahead') fellBehind();
     return { height: blocks.height };
   }
 
@@ -216,7 +217,7 @@ export class Voter {
   }
 
   /** Persists the voting state before the reply is sent, because a validator that forgets a vote could vote twice. */
-  #write(votingState: VotingState): void {
+  #persist(votingState: VotingState): void {
     this.#options.store.put(votesKey, { ...votingState });
     this.#votingState = votingState;
   }

@@ -38,7 +38,7 @@ export const indexedMembers = (snapshot: Snapshot): Members => {
   return members;
 };
 
-const trustOptionsOf = ({ config, identity }: SnapshotWorld) => ({
+const trustOptions = ({ config, identity }: SnapshotWorld) => ({
   systemKey: config.systemKey,
   clusterId: identity.cluster,
 });
@@ -48,7 +48,7 @@ const readStoredSnapshot = (world: SnapshotWorld): SignedSnapshot | undefined =>
   const envelope = world.store.get(snapshotKey);
   if (envelope === undefined) return undefined;
   try {
-    return { envelope, snapshot: verifySnapshot(envelope, trustOptionsOf(world)) };
+    return { envelope, snapshot: verifySnapshot(envelope, trustOptions(world)) };
   } catch (error) {
     if (!(error instanceof MembershipError)) throw error;
     world.log.warn('membership_ignored', { reason: error.message });
@@ -61,24 +61,26 @@ const readStoredSnapshot = (world: SnapshotWorld): SignedSnapshot | undefined =>
  * @throws MembershipError if neither is valid
  */
 export const loadSnapshot = (world: SnapshotWorld): SignedSnapshot => {
-  const stored = currentMemo.of(world) ?? readStoredSnapshot(world);
-  const opened = loadNewerSnapshot(world, stored);
-  currentMemo.set(world, opened);
-  return opened;
+  const storedSnapshot = currentMemo.of(world) ?? readStoredSnapshot(world);
+  const newestSnapshot = loadNewerSnapshot(world, storedSnapshot);
+  currentMemo.set(world, newestSnapshot);
+  return newestSnapshot;
 };
 
 /**
  * Returns the newer of the stored snapshot and the one in the membership file.
  * @throws MembershipError if the file is invalid and no snapshot is stored
  */
-const loadNewerSnapshot = (world: SnapshotWorld, stored: SignedSnapshot | undefined): SignedSnapshot => {
+const loadNewerSnapshot = (world: SnapshotWorld, storedSnapshot: SignedSnapshot | undefined): SignedSnapshot => {
   const envelope = world.config.membership;
   try {
-    const snapshot = verifySnapshot(envelope, trustOptionsOf(world));
-    return stored === undefined || compareSnapshots(snapshot, stored.snapshot) > 0 ? { envelope, snapshot } : stored;
+    const snapshot = verifySnapshot(envelope, trustOptions(world));
+    return storedSnapshot === undefined || compareSnapshots(snapshot, storedSnapshot.snapshot) > 0
+      ? { envelope, snapshot }
+      : storedSnapshot;
   } catch (error) {
-    if (stored === undefined || !(error instanceof MembershipError)) throw error;
-    return stored;
+    if (storedSnapshot === undefined || !(error instanceof MembershipError)) throw error;
+    return storedSnapshot;
   }
 };
 
@@ -94,14 +96,14 @@ export const adoptSnapshot = (
   from: 'admin' | 'member',
 ): SignedSnapshot | undefined => {
   const current = currentMemo.of(world)?.snapshot;
-  const snapshot = verifySuccessor(envelope, { ...trustOptionsOf(world), nowMs: clusterNow(world) }, current);
+  const snapshot = verifySuccessor(envelope, { ...trustOptions(world), nowMs: clusterNow(world) }, current);
   if (current !== undefined) {
     if (from === 'admin') assertBuiltOn(snapshot, current);
     if (!isSuccessor(snapshot, current)) return undefined;
   }
-  const signed: Envelope = envelopeSchema.parse(envelope);
-  world.store.put(snapshotKey, signed);
-  const adopted = { envelope: signed, snapshot };
-  currentMemo.set(world, adopted);
-  return adopted;
+  const parsedEnvelope: Envelope = envelopeSchema.parse(envelope);
+  world.store.put(snapshotKey, parsedEnvelope);
+  const signedSnapshot = { envelope: parsedEnvelope, snapshot };
+  currentMemo.set(world, signedSnapshot);
+  return signedSnapshot;
 };

@@ -23,21 +23,22 @@ import { memo } from '../../runtime/world/memory.ts';
 import { presenceFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { currentSnapshot, indexedMembers } from './currentSnapshot.ts';
+import { pingIntervalMs } from './peerTable.ts';
 
 // ── Detection by other nodes ──
 
 interface Responder {
   machine: DuplicateMachine;
   /** Number of pings that had been sent when this machine first replied. */
-  readonly knownSince: number;
+  readonly knownSincePing: number;
   /** Number of the last ping that it replied to. */
-  lastAnswer: number;
+  lastAnsweredPing: number;
 }
 
 /** The recent pings to one member, and the machines that replied. */
 interface PingedMember {
-  questions: readonly number[];
-  readonly answered: Map<string, Responder>;
+  recentPings: readonly number[];
+  readonly responders: Map<string, Responder>;
 }
 
 /** A machine is considered gone after this many unanswered pings. */
@@ -46,35 +47,36 @@ const missedPingsMax = 2;
 /** Tracks which machines reply under each member name. */
 export class DuplicateDetector {
   #pingCount = 0;
-  readonly #pinged = new Map<string, PingedMember>();
+  readonly #pingedMembers = new Map<string, PingedMember>();
 
   /** Records a new ping to a member and returns its number. */
   recordPing(name: string): number {
-    const pinged = this.#pinged.get(name) ?? { questions: [], answered: new Map() };
-    this.#pinged.set(name, pinged);
-    pinged.questions = [...pinged.questions.slice(-missedPingsMax), ++this.#pingCount];
-    for (const [start, { lastAnswer }] of pinged.answered)
-      if (lastAnswer < (pinged.questions[0] ?? 0)) pinged.answered.delete(start);
+    const member = this.#pingedMembers.get(name) ?? { recentPings: [], responders: new Map() };
+    this.#pingedMembers.set(name, member);
+    member.recentPings = [...member.recentPings.slice(-missedPingsMax), ++this.#pingCount];
+    for (const [start, { lastAnsweredPing }] of member.responders)
+      if (lastAnsweredPing < (member.recentPings[0] ?? 0)) member.responders.delete(start);
     return this.#pingCount;
   }
 
   recordReply(name: string, machine: DuplicateMachine, ping: number): void {
-    const responders = this.#pinged.get(name)?.answered;
-    const known = responders?.get(machine.start);
-    if (known === undefined) responders?.set(machine.start, { machine, knownSince: this.#pingCount, lastAnswer: ping });
+    const responders = this.#pingedMembers.get(name)?.responders;
+    const responder = responders?.get(machine.start);
+    if (responder === undefined)
+      responders?.set(machine.start, { machine, knownSincePing: this.#pingCount, lastAnsweredPing: ping });
     else {
-      known.machine = machine;
-      known.lastAnswer = Math.max(known.lastAnswer, ping);
+      responder.machine = machine;
+      responder.lastAnsweredPing = Math.max(responder.lastAnsweredPing, ping);
     }
   }
 
   /** Returns the names to ping again, to learn whether there are still two machines and which one has stopped. */
   unresolved(): readonly string[] {
     const names: string[] = [];
-    for (const [name, { answered, questions }] of this.#pinged) {
-      if (answered.size < 2) continue;
-      const lastPing = questions.at(-1) ?? 0;
-      const hasMissingReply = [...answered.values()].some(({ lastAnswer }) => lastAnswer < lastPing);
+    for (const [name, { responders, recentPings }] of this.#pingedMembers) {
+      if (responders.size < 2) continue;
+      const lastPing = recentPings.at(-1) ?? 0;
+      const hasMissingReply = [...responders.values()].some(({ lastAnsweredPing }) => lastAnsweredPing < lastPing);
       const activeCount = this.of(name).filter(({ isStopped }) => !isStopped).length;
       if (hasMissingReply || activeCount !== 1) names.push(name);
     }
@@ -86,7 +88,7 @@ export class DuplicateDetector {
    * The next ping decides.
    */
   mayBeTwo(name: string): boolean {
-    return (this.#pinged.get(name)?.answered.size ?? 0) > 1 && this.of(name).length === 0;
+    return (this.#pingedMembers.get(name)?.responders.size ?? 0) > 1 && this.of(name).length === 0;
   }
 
   /**
@@ -94,18 +96,18 @@ export class DuplicateDetector {
    * before a ping that both answered were running at the same time, regardless of message delays and clock errors.
    */
   of(name: string): readonly DuplicateMachine[] {
-    const all = [...(this.#pinged.get(name)?.answered.values() ?? [])];
+    const responders = [...(this.#pingedMembers.get(name)?.responders.values() ?? [])];
     const overlap = (a: Responder, b: Responder): boolean =>
-      a !== b && Math.max(a.knownSince, b.knownSince) < Math.min(a.lastAnswer, b.lastAnswer);
-    return all
-      .filter((one) => all.some((other) => overlap(one, other)))
+      a !== b && Math.max(a.knownSincePing, b.knownSincePing) < Math.min(a.lastAnsweredPing, b.lastAnsweredPing);
+    return responders
+      .filter((responder) => responders.some((rival) => overlap(responder, rival)))
       .map(({ machine }) => machine)
       .sort((a, b) => (a.start < b.start ? -1 : 1));
   }
 
   /** Returns every name that is used by several machines. */
   all(): readonly { readonly name: string; readonly machines: readonly DuplicateMachine[] }[] {
-    return [...this.#pinged.keys()]
+    return [...this.#pingedMembers.keys()]
       .map((name) => ({ name, machines: this.of(name) }))
       .filter(({ machines }) => machines.length > 0);
   }
@@ -113,7 +115,7 @@ export class DuplicateDetector {
   /** Removes names that are no longer members. */
   retainMembers(names: readonly string[]): void {
     const members = new Set(names);
-    for (const name of this.#pinged.keys()) if (!members.has(name)) this.#pinged.delete(name);
+    for (const name of this.#pingedMembers.keys()) if (!members.has(name)) this.#pingedMembers.delete(name);
   }
 }
 
@@ -130,10 +132,8 @@ const goneAfterMs = 30_000;
  * stop the old one.
  */
 const handOverMs = 30_000;
-/** Interval between pings. Each member pings the others round-robin. */
-const pingIntervalMs = 2_000;
 
-const goneAfterMsOf = (world: Pick<NodeActorWorld, 'memory'>): number =>
+const goneTimeoutMs = (world: Pick<NodeActorWorld, 'memory'>): number =>
   goneAfterMs + pingIntervalMs * (currentSnapshot(world)?.snapshot.members.length ?? 0);
 
 /** Each member's latest report of the machines that use this node's name. */
@@ -148,19 +148,21 @@ const duplicateReports = memo(
  * its peers, so it accepts all reports.
  */
 const reportedMachines = (world: DuplicateWorld): readonly DuplicateMachine[] => {
-  const all = duplicateReports.of(world);
-  for (const [name, { atMs }] of all) if (world.clock.elapsed() - atMs > goneAfterMsOf(world)) all.delete(name);
+  const reports = duplicateReports.of(world);
+  for (const [name, { atMs }] of reports) if (world.clock.elapsed() - atMs > goneTimeoutMs(world)) reports.delete(name);
   // This runs for every ping, so the usual case must not scan the members.
-  if (all.size === 0) return [];
+  if (reports.size === 0) return [];
   const connected = new Set(world.facts.get(presenceFact)?.connected);
-  const roles = currentSnapshot(world)?.snapshot.members ?? [];
-  const validators = roles.filter(({ name, role }) => role === 'validator' && connected.has(name));
+  const members = currentSnapshot(world)?.snapshot.members ?? [];
+  const validators = members.filter(({ name, role }) => role === 'validator' && connected.has(name));
   const voters = validators.length > 0 ? validators.map(({ name }) => name) : [...connected];
   const isStopped = whyStopped(world) !== undefined;
-  const machines = new Map([...all.values()].flatMap((one) => one.machines.map((machine) => [machine.start, machine])));
+  const machines = new Map(
+    [...reports.values()].flatMap((report) => report.machines.map((machine) => [machine.start, machine])),
+  );
   return [...machines.values()].filter(({ start }) => {
-    const names = [...all].flatMap(([name, one]) =>
-      one.machines.some((other) => other.start === start) ? [name] : [],
+    const names = [...reports].flatMap(([name, report]) =>
+      report.machines.some((machine) => machine.start === start) ? [name] : [],
     );
     return isStopped || 2 * names.filter((name) => voters.includes(name)).length > voters.length;
   });
@@ -183,7 +185,7 @@ interface StopState {
   /** When this machine stopped, on the monotonic clock. */
   readonly sinceMs: number;
   /** When the other machine was last reported, on the monotonic clock. */
-  readonly heardMs: number;
+  readonly lastReportedMs: number;
 }
 
 const stopState = memo('presence.stopped', (): StopState | undefined => undefined);
@@ -243,39 +245,45 @@ const matchesMembership = (world: DuplicateWorld): boolean => {
 /** Decides whether this machine continues, given a member's report of the machines that use its name. */
 export const resolveDuplicate = (world: DuplicateWorld, from: string, machines: readonly DuplicateMachine[]): void => {
   const { bus, clock } = world;
-  const own = ownMachine(world);
-  if (own === undefined) return;
+  const thisMachine = ownMachine(world);
+  if (thisMachine === undefined) return;
   if (machines.length === 0) duplicateReports.of(world).delete(from);
   else duplicateReports.of(world).set(from, { machines, atMs: clock.elapsed() });
-  const others = reportedMachines(world).filter(({ start }) => start !== own.start);
-  const before = stopState.of(world);
-  if (others.length === 0) {
-    if (before === undefined || clock.elapsed() - before.heardMs <= goneAfterMsOf(world)) return;
+  const otherMachines = reportedMachines(world).filter(({ start }) => start !== thisMachine.start);
+  const previousStop = stopState.of(world);
+  if (otherMachines.length === 0) {
+    if (previousStop === undefined || clock.elapsed() - previousStop.lastReportedMs <= goneTimeoutMs(world)) return;
     bus.answerOnly(undefined);
     // The other machine has gone. A brief overlap was a planned replacement, so this machine resumes. After a long
     // overlap, an operator must decide which machine is the right one.
-    if (own.isMeant && before.heardMs - before.sinceMs < handOverMs) stopState.set(world, undefined);
-    else if (!before.reason.endsWith(goneText)) stopState.set(world, { ...before, reason: before.reason + goneText });
+    if (thisMachine.isMeant && previousStop.lastReportedMs - previousStop.sinceMs < handOverMs)
+      stopState.set(world, undefined);
+    else if (!previousStop.reason.endsWith(goneText))
+      stopState.set(world, { ...previousStop, reason: previousStop.reason + goneText });
     return;
   }
-  const first = others.reduce(preferredMachine, own);
-  const reason = first === own ? undefined : stopReason(world.identity.name, own, first);
-  const heardMs = Math.max(...[...duplicateReports.of(world).values()].map(({ atMs }) => atMs));
-  stopState.set(world, reason === undefined ? undefined : { reason, sinceMs: before?.sinceMs ?? heardMs, heardMs });
+  const winner = otherMachines.reduce(preferredMachine, thisMachine);
+  const reason = winner === thisMachine ? undefined : stopReason(world.identity.name, thisMachine, winner);
+  const lastReportedMs = Math.max(...[...duplicateReports.of(world).values()].map(({ atMs }) => atMs));
+  stopState.set(
+    world,
+    reason === undefined ? undefined : { reason, sinceMs: previousStop?.sinceMs ?? lastReportedMs, lastReportedMs },
+  );
   bus.answerOnly(reason === undefined ? undefined : methodsWhileStopped);
 };
 
 const goneText = '; the other machine has disconnected, so restart this machine if it should take over';
 
-const stopReason = (name: string, own: DuplicateMachine, other: DuplicateMachine): string => {
-  const why = own.isMeant ? 'it connected first' : 'the membership lists that machine';
-  return `${other.place} is also running as ${name} and ${why}, so this machine is inactive`;
+const stopReason = (name: string, thisMachine: DuplicateMachine, winner: DuplicateMachine): string => {
+  const cause = thisMachine.isMeant ? 'it connected first' : 'the membership lists that machine';
+  return `${winner.place} is also running as ${name} and ${cause}, so this machine is inactive`;
 };
 
 /** Resumes this machine at an operator's request. Returns the reason if it cannot resume, or undefined. */
 export const tryResume = (world: DuplicateWorld): string | undefined => {
-  const before = stopState.of(world);
-  if (before === undefined || world.clock.elapsed() - before.heardMs <= goneAfterMsOf(world)) return before?.reason;
+  const previousStop = stopState.of(world);
+  if (previousStop === undefined || world.clock.elapsed() - previousStop.lastReportedMs <= goneTimeoutMs(world))
+    return previousStop?.reason;
   stopState.set(world, undefined);
   lastReportedStopReason.set(world, undefined);
   return undefined;

@@ -16,7 +16,7 @@
  * - Its ledger vote, from the next block (`nextSet` in actors/ledger/content.ts).
  * - The storage key for share deliveries. The others re-encrypt the shares (actors/delivery/keys.ts).
  *
- * While nodes of an older version are running, the token key and route secret remain until `mat redeal`. `revoke` also
+ * While nodes before version 0.4 are running, the token key and route secret remain until `mat redeal`. `revoke` also
  * bans the member's keys permanently, and changes the route secret immediately if JetStream keeps its quorum.
  *
  * The removed node's own service endpoint stays open, but no longer gets time, keys or tokens from the cluster. A
@@ -27,14 +27,20 @@ import { membershipMachine } from '../../machines/membership.ts';
 import { ignoreIsochronError } from '../../protocol/errors.ts';
 import { formatRfc3339Nano } from '../../protocol/membership/envelope.ts';
 import { mayBeNewer, snapshotSummaryOf } from '../../protocol/membership/successor.ts';
-import { Members, MembershipError, type Snapshot } from '../../protocol/membership/types.ts';
+import { MembershipError, type Snapshot } from '../../protocol/membership/types.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import type { AnswersOf } from '../../runtime/core/define.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { every } from '../../timing/waiting.ts';
 import { clusterNow, membersFact, presenceFact, replacedFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { adoptSnapshot, currentSnapshot, indexedMembers, loadSnapshot, type SignedSnapshot } from './currentSnapshot.ts';
+import {
+  adoptSnapshot,
+  currentSnapshot,
+  indexedMembers,
+  loadSnapshot,
+  type SignedSnapshot,
+} from './currentSnapshot.ts';
 import { takeStopChange, tryResume } from './duplicateNodes.ts';
 import { fetchFrom, handleOffer, handlePush, type SnapshotReceiver } from './snapshotUpdates.ts';
 
@@ -76,7 +82,7 @@ export const membership = defineNodeActor({
 
   answers: (world): AnswersOf<typeof membershipMachine> => ({
     'membership.get': () => ({ envelope: currentSnapshot(world)?.envelope ?? world.config.membership }),
-    'membership.status': ({ context }) => statusOf(world, context.snapshot, context.reason),
+    'membership.status': ({ context }) => buildStatus(world, context.snapshot, context.reason),
     'membership.push': (_, request) => handlePush(createSnapshotReceiver(world), request),
     'membership.offer': (_, request) => handleOffer(createSnapshotReceiver(world), request),
   }),
@@ -100,29 +106,34 @@ const createSnapshotReceiver = (world: NodeActorWorld): SnapshotReceiver => ({
  * @throws MembershipError, StoreError
  */
 const adopt = (world: NodeActorWorld, envelope: unknown, from: 'admin' | 'member'): boolean => {
-  const before = currentSnapshot(world);
-  const adopted = adoptSnapshot(world, envelope, from);
-  if (adopted !== undefined) announce(world, adopted, before);
-  return adopted !== undefined;
+  const previousSnapshot = currentSnapshot(world);
+  const newSnapshot = adoptSnapshot(world, envelope, from);
+  if (newSnapshot !== undefined) announce(world, newSnapshot, previousSnapshot);
+  return newSnapshot !== undefined;
 };
 
 /** Announces a newly adopted snapshot to other nodes, the log and the statechart. */
-const announce = (world: NodeActorWorld, adopted: SignedSnapshot, before: SignedSnapshot | undefined): void => {
+const announce = (
+  world: NodeActorWorld,
+  newSnapshot: SignedSnapshot,
+  previousSnapshot: SignedSnapshot | undefined,
+): void => {
   const { log, self } = world;
-  const { snapshot } = adopted;
+  const { snapshot } = newSnapshot;
   // Removed members must learn of their removal before their server rejects them.
-  const removedNames = nonClientNames(before?.snapshot ?? { members: [] }).filter(
+  const removedNames = nonClientNames(previousSnapshot?.snapshot ?? { members: [] }).filter(
     (name) => name !== world.identity.name && indexedMembers(snapshot).byName(name) === undefined,
   );
   for (const name of [...removedNames, ...gossipTargets(world, nonClientNames(snapshot)), 'host'])
-    offerTo(world, name, adopted);
+    offerTo(world, name, newSnapshot);
   log.info('membership_changed', { seq: snapshot.seq, members: snapshot.members.length, removed: removedNames.length });
-  self.send({ type: 'snapshot.taken', snapshot, isMember: isListed(world, adopted) });
+  self.send({ type: 'snapshot.taken', snapshot, isMember: isListed(world, newSnapshot) });
 };
 
 /** Checks whether the snapshot lists this node with its current key. */
 const isListed = ({ identity }: NodeActorWorld, localSnapshot: SignedSnapshot | undefined): boolean =>
-  localSnapshot !== undefined && indexedMembers(localSnapshot.snapshot).byName(identity.name)?.peerId === identity.peerId;
+  localSnapshot !== undefined &&
+  indexedMembers(localSnapshot.snapshot).byName(identity.name)?.peerId === identity.peerId;
 
 // ── Spreading a snapshot ──
 
@@ -186,7 +197,7 @@ const gossipTargets = ({ identity, random }: NodeActorWorld, names: readonly str
     .filter((name) => name !== identity.name);
 };
 
-/** Offers a snapshot to a node. A missing reply is harmless: the node is down, or too old to support the request. */
+/** Offers a snapshot to a node. A missing reply is harmless: the node is down, or runs version 0.1, which lacks the request. */
 const offerTo = (world: NodeActorWorld, name: string, { snapshot }: SignedSnapshot): void =>
   void askVerb(world.bus, name, 'membership.offer', snapshotSummaryOf(snapshot)).catch(ignoreIsochronError);
 
@@ -202,7 +213,7 @@ const nsPerMs = 1_000_000n;
 const hasPassed = (timeNs: bigint | undefined, world: StatusWorld): boolean =>
   timeNs !== undefined && BigInt(Math.floor(clusterNow(world))) * nsPerMs >= timeNs;
 
-const stateOf = (
+const membershipHealth = (
   world: StatusWorld,
   { expiresAtNs, members }: Snapshot,
   online: number,
@@ -237,7 +248,7 @@ const absentMembers = (world: StatusWorld, snapshot: Snapshot): readonly string[
  * Builds the membership status.
  * @param current the current snapshot, or null if this node is not a member, in which case `reason` says why
  */
-const statusOf = (world: StatusWorld, current: Snapshot | null, reason: string | null): Status => {
+const buildStatus = (world: StatusWorld, current: Snapshot | null, reason: string | null): Status => {
   const localSnapshot = currentSnapshot(world)?.snapshot;
   const absent = current === null ? [] : absentMembers(world, current);
   const members = current?.members.length ?? 0;
@@ -245,15 +256,15 @@ const statusOf = (world: StatusWorld, current: Snapshot | null, reason: string |
   return {
     ...(current === null
       ? { state: 'unconfigured', reason: reason ?? 'the membership is being verified' }
-      : stateOf(world, current, online)),
+      : membershipHealth(world, current, online)),
     online,
     members,
     absent: absent.slice(0, absentMax),
-    snapshot: localSnapshot === undefined ? null : detailsOf(localSnapshot),
+    snapshot: localSnapshot === undefined ? null : describeSnapshot(localSnapshot),
   };
 };
 
-const detailsOf = (snapshot: Snapshot) => ({
+const describeSnapshot = (snapshot: Snapshot) => ({
   ...snapshotSummaryOf(snapshot),
   expiresAt: snapshot.expiresAtNs === undefined ? null : formatRfc3339Nano(snapshot.expiresAtNs),
   adminUntil: formatRfc3339Nano(snapshot.adminProof.validToNs),

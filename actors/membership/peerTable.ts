@@ -3,10 +3,12 @@ import type { PeerState, PeerStatusReport } from '../../protocol/membership/verb
 import { memo } from '../../runtime/world/memory.ts';
 import type { Store, StoreValue } from '../../storage/store.ts';
 
+/** Interval between ping rounds. Each member pings the others round-robin. */
+export const pingIntervalMs = 2_000;
 /** A member whose event loop lags by more than this is busy. The `loop_busy` log event uses the same threshold. */
 const busyLagMs = 200;
 /** A member is considered hung after this many consecutive unanswered pings. A single ping may simply be lost. */
-const unansweredMax = 2;
+const missedPingsMax = 2;
 const peerTableKey = 'presence.seen';
 
 /** Simultaneous readings of this node's two clocks. */
@@ -19,14 +21,15 @@ export interface ClockReadings {
 interface PeerStatus {
   state: PeerState;
   sinceMs: number;
+  /** Wall-clock time of the member's last response, for reports. */
   heardMs: number | null;
   /** Monotonic time of the member's last response. Until it responds, this is the time at which tracking began. */
-  heardAtMs: number;
+  lastResponseAtMs: number;
   /** Sequence number of the member's last heartbeat. */
   count: number;
-  unanswered: number;
+  missedPings: number;
   /** The member's state before it became `unknown`. */
-  before: { readonly state: PeerState; readonly sinceMs: number } | undefined;
+  lastKnown: { readonly state: PeerState; readonly sinceMs: number } | undefined;
 }
 
 const connectedStates: ReadonlySet<PeerState> = new Set(['here', 'busy']);
@@ -40,10 +43,10 @@ export class PeerTable {
   version = 0;
 
   /** Adds new members as unknown, and removes those that have left the membership. */
-  trackMembers(names: readonly string[], at: ClockReadings): void {
+  trackMembers(names: readonly string[], clocks: ClockReadings): void {
     const members = new Set(names);
     for (const name of this.#peers.keys()) if (!members.has(name)) this.#peers.delete(name);
-    for (const name of names) if (!this.#peers.has(name)) this.#peers.set(name, unknownPeer(at));
+    for (const name of names) if (!this.#peers.has(name)) this.#peers.set(name, unknownPeer(clocks));
     this.version++;
   }
 
@@ -68,46 +71,46 @@ export class PeerTable {
   }
 
   /** Returns the next heartbeat's sequence number. It follows the clock, so that it also increases across restarts. */
-  nextCount(clusterMs: number): number {
+  nextSequenceNumber(clusterMs: number): number {
     this.#heartbeatSeq = Math.max(this.#heartbeatSeq + 1, Math.floor(clusterMs));
     return this.#heartbeatSeq;
   }
 
   /** Returns the sequence number of a member's last heartbeat, or 0 before the first. */
-  countOf(name: string): number {
+  lastSequenceNumber(name: string): number {
     return this.#peers.get(name)?.count ?? 0;
   }
 
   /** Records a heartbeat or a ping reply from a member. */
-  recordResponse(name: string, lateMs: number, at: ClockReadings, count?: number): void {
+  recordResponse(name: string, lateMs: number, clocks: ClockReadings, count?: number): void {
     const peer = this.#peers.get(name);
     if (peer === undefined) return;
-    peer.heardMs = at.nowMs;
-    peer.heardAtMs = at.elapsedMs;
-    peer.unanswered = 0;
+    peer.heardMs = clocks.nowMs;
+    peer.lastResponseAtMs = clocks.elapsedMs;
+    peer.missedPings = 0;
     if (count !== undefined) peer.count = count;
-    this.#setState(peer, lateMs > busyLagMs ? 'busy' : 'here', at);
+    this.#setState(peer, lateMs > busyLagMs ? 'busy' : 'here', clocks);
   }
 
   /**
    * Records a ping timeout. A member that has been silent for `goneMs` is marked as gone even if a server still lists
    * it, because that server must have missed the disconnect.
    */
-  recordTimeout(name: string, at: ClockReadings, goneMs: number): void {
+  recordTimeout(name: string, clocks: ClockReadings, goneMs: number): void {
     const peer = this.#peers.get(name);
-    if (peer === undefined || ++peer.unanswered < unansweredMax) return;
-    this.#setState(peer, at.elapsedMs - peer.heardAtMs > goneMs ? 'gone' : 'hung', at);
+    if (peer === undefined || ++peer.missedPings < missedPingsMax) return;
+    this.#setState(peer, clocks.elapsedMs - peer.lastResponseAtMs > goneMs ? 'gone' : 'hung', clocks);
   }
 
   /** Records that the bus has no connection under this name. */
-  markGone(name: string, at: ClockReadings): void {
+  markGone(name: string, clocks: ClockReadings): void {
     const peer = this.#peers.get(name);
-    if (peer !== undefined) this.#setState(peer, 'gone', at);
+    if (peer !== undefined) this.#setState(peer, 'gone', clocks);
   }
 
   /** Marks all members as unknown, because this node has lost its own connection. */
-  markAllUnknown(at: ClockReadings): void {
-    for (const peer of this.#peers.values()) this.#setState(peer, 'unknown', at);
+  markAllUnknown(clocks: ClockReadings): void {
+    for (const peer of this.#peers.values()) this.#setState(peer, 'unknown', clocks);
   }
 
   isConnected(name: string): boolean {
@@ -118,14 +121,16 @@ export class PeerTable {
   /** Returns the members whose state is unknown, that missed a ping, or that have been silent for too long. */
   suspects(silenceMsMax: number, { elapsedMs }: ClockReadings): readonly string[] {
     return this.#namesWhere(
-      ({ state, unanswered, heardAtMs }) =>
-        state === 'unknown' || (state !== 'gone' && (unanswered > 0 || elapsedMs - heardAtMs > silenceMsMax)),
+      ({ state, missedPings, lastResponseAtMs }) =>
+        state === 'unknown' || (state !== 'gone' && (missedPings > 0 || elapsedMs - lastResponseAtMs > silenceMsMax)),
     );
   }
 
   /** Returns the members that are not gone but have been silent for too long. */
   silentMembers(silenceMsMax: number, { elapsedMs }: ClockReadings): readonly string[] {
-    return this.#namesWhere(({ state, heardAtMs }) => state !== 'gone' && elapsedMs - heardAtMs > silenceMsMax);
+    return this.#namesWhere(
+      ({ state, lastResponseAtMs }) => state !== 'gone' && elapsedMs - lastResponseAtMs > silenceMsMax,
+    );
   }
 
   #namesWhere(predicate: (peer: PeerStatus) => boolean): readonly string[] {
@@ -147,21 +152,22 @@ export class PeerTable {
   /** Changes a member's state. If it returns to the state it had before `unknown`, the original start time is kept. */
   #setState(peer: PeerStatus, state: PeerState, { nowMs }: ClockReadings): void {
     if (peer.state === state) return;
-    const { before } = peer;
-    if (state === 'unknown') peer.before = { state: peer.state, sinceMs: peer.sinceMs };
-    peer.sinceMs = peer.state === 'unknown' && before?.state === state ? before.sinceMs : nowMs;
+    const { lastKnown } = peer;
+    if (state === 'unknown') peer.lastKnown = { state: peer.state, sinceMs: peer.sinceMs };
+    peer.sinceMs = peer.state === 'unknown' && lastKnown?.state === state ? lastKnown.sinceMs : nowMs;
     peer.state = state;
     this.version++;
   }
 
   /**
    * Persists the table as one small entry.
+   * @param marginMs added to the sequence number, to cover the heartbeats that are sent before the next save
    * @throws StoreError
    */
   save(store: Pick<Store, 'put'>, marginMs: number): void {
     const members = Object.fromEntries(
       [...this.#peers].map(([name, peer]) => {
-        const { state, sinceMs } = (peer.state === 'unknown' && peer.before) || peer;
+        const { state, sinceMs } = (peer.state === 'unknown' && peer.lastKnown) || peer;
         return [
           name,
           [state, Math.round(sinceMs), peer.heardMs === null ? null : Math.round(peer.heardMs), peer.count],
@@ -172,24 +178,24 @@ export class PeerTable {
   }
 
   /** Loads the table saved by an earlier process. A corrupt entry is treated as missing. */
-  load(store: Pick<Store, 'get'>, at: ClockReadings): void {
-    const { count, members } = recordOf(store.get(peerTableKey));
+  load(store: Pick<Store, 'get'>, clocks: ClockReadings): void {
+    const { count, members } = asRecord(store.get(peerTableKey));
     if (typeof count === 'number') this.#heartbeatSeq = count;
-    for (const [name, value] of Object.entries(recordOf(members))) {
-      const [state, sinceMs, heardMs, last] = Array.isArray(value) ? value : [];
-      if (typeof sinceMs !== 'number' || typeof last !== 'number') continue;
-      const before = { state: state as PeerState, sinceMs };
+    for (const [name, value] of Object.entries(asRecord(members))) {
+      const [state, sinceMs, heardMs, lastHeartbeatSeq] = Array.isArray(value) ? value : [];
+      if (typeof sinceMs !== 'number' || typeof lastHeartbeatSeq !== 'number') continue;
+      const lastKnown = { state: state as PeerState, sinceMs };
       this.#peers.set(name, {
-        ...unknownPeer(at),
-        count: last,
+        ...unknownPeer(clocks),
+        count: lastHeartbeatSeq,
         heardMs: typeof heardMs === 'number' ? heardMs : null,
-        before,
+        lastKnown,
       });
     }
   }
 }
 
-const recordOf = (value: StoreValue | undefined): Readonly<Record<string, StoreValue>> =>
+const asRecord = (value: StoreValue | undefined): Readonly<Record<string, StoreValue>> =>
   typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array)
     ? (value as Readonly<Record<string, StoreValue>>)
     : {};
@@ -198,18 +204,18 @@ const unknownPeer = ({ nowMs, elapsedMs }: ClockReadings): PeerStatus => ({
   state: 'unknown',
   sinceMs: nowMs,
   heardMs: null,
-  heardAtMs: elapsedMs,
+  lastResponseAtMs: elapsedMs,
   count: 0,
-  unanswered: 0,
-  before: undefined,
+  missedPings: 0,
+  lastKnown: undefined,
 });
 
 /** The node's peer table, which outlives the presence actor. */
 export const peerTable = memo(
   'presence.sightings',
   ({ clock, store }: { readonly clock: { now(): number; elapsed(): number }; readonly store: Store }) => {
-    const all = new PeerTable();
-    all.load(store, { nowMs: clock.now(), elapsedMs: clock.elapsed() });
-    return all;
+    const table = new PeerTable();
+    table.load(store, { nowMs: clock.now(), elapsedMs: clock.elapsed() });
+    return table;
   },
 );

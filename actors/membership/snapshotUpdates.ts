@@ -31,7 +31,7 @@ export interface SnapshotReceiver {
 
 /**
  * Handles a snapshot pushed by an administrator.
- * @throws the errors of `Follower.take`
+ * @throws the errors of `SnapshotReceiver.take`
  */
 export const handlePush = (
   { log, present, take }: SnapshotReceiver,
@@ -40,10 +40,10 @@ export const handlePush = (
   const { from, payload } = request;
   audit(log, request, {});
   try {
-    const taken = take(payload.envelope, 'admin');
+    const isAdopted = take(payload.envelope, 'admin');
     const seq = present()?.seq ?? 0;
-    log.info('apply_snapshot_push', { from, seq, taken });
-    return { taken, seq, knows: extensionFields };
+    log.info('apply_snapshot_push', { from, seq, taken: isAdopted });
+    return { taken: isAdopted, seq, knows: extensionFields };
   } catch (error) {
     const code = error instanceof IsochronError ? error.code : 'INTERNAL';
     log.warn('refuse_snapshot_push', { from, code, reason: error instanceof Error ? error.message : '' });
@@ -53,27 +53,27 @@ export const handlePush = (
 
 /** Handles a snapshot offered by a node. */
 export const handleOffer = (
-  follower: SnapshotReceiver,
+  receiver: SnapshotReceiver,
   { from, payload }: BusRequest<SnapshotSummary>,
 ): VerbReply<'membership.offer'> => {
-  const wanted = mayBeNewer(payload, follower.present());
-  if (wanted) void fetchFrom(follower, from, payload);
-  return { wanted };
+  const isNewer = mayBeNewer(payload, receiver.present());
+  if (isNewer) void fetchFrom(receiver, from, payload);
+  return { wanted: isNewer };
 };
 
 /**
  * Fetches a snapshot from the nodes that offered it. The first node is tried twice, because a server that is reloading
  * may drop a reply.
  */
-export const fetchFrom = async (follower: SnapshotReceiver, name: string, { hash }: SnapshotSummary): Promise<void> => {
-  const { holders } = follower;
-  const known = holders.get(hash);
-  if (known !== undefined) return void known.push(name);
+export const fetchFrom = async (receiver: SnapshotReceiver, name: string, { hash }: SnapshotSummary): Promise<void> => {
+  const { holders } = receiver;
+  const pendingSources = holders.get(hash);
+  if (pendingSources !== undefined) return void pendingSources.push(name);
   const names = [name, name];
   holders.set(hash, names);
   try {
     // More names may be appended during the loop.
-    for (const one of names) if (await tryFetch(follower, one)) break;
+    for (const source of names) if (await tryFetch(receiver, source)) break;
   } finally {
     holders.delete(hash);
   }

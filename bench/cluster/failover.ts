@@ -13,30 +13,30 @@ const failoverWithinMs = 30_000;
 const settledWithinMs = 60_000;
 
 interface Round {
-  readonly tookMs: number;
-  readonly backMs: number;
-  readonly ledAgainMs: number;
+  readonly failoverMs: number;
+  readonly restartMs: number;
+  readonly leadingAgainMs: number;
 }
 
 /** Counts invariant violations: two leaders in one term, or a decreasing epoch. */
 class InvariantChecker {
-  broken = 0;
-  readonly #heads = new Map<number, string>();
+  violations = 0;
+  readonly #leaders = new Map<number, string>();
   readonly #epochs = new Map<string, number>();
 
   observe(
     node: string,
     { term, clusterHead, epoch }: { term: number; clusterHead: string | null; epoch: number },
   ): void {
-    const known = this.#heads.get(term);
-    if (clusterHead !== null && known !== undefined && known !== clusterHead) this.broken += 1;
-    if (clusterHead !== null) this.#heads.set(term, clusterHead);
-    if (epoch < (this.#epochs.get(node) ?? 0)) this.broken += 1;
+    const knownLeader = this.#leaders.get(term);
+    if (clusterHead !== null && knownLeader !== undefined && knownLeader !== clusterHead) this.violations += 1;
+    if (clusterHead !== null) this.#leaders.set(term, clusterHead);
+    if (epoch < (this.#epochs.get(node) ?? 0)) this.violations += 1;
     this.#epochs.set(node, epoch);
   }
 }
 
-const look = async (cluster: RealCluster, checker: InvariantChecker) => {
+const pollEpochs = async (cluster: RealCluster, checker: InvariantChecker) => {
   const replies = await Promise.all(cluster.nodes.map((node) => cluster.epoch(node)));
   for (const [i, reply] of replies.entries()) {
     if (reply !== undefined) checker.observe(cluster.nodes[i] ?? '', reply);
@@ -45,37 +45,37 @@ const look = async (cluster: RealCluster, checker: InvariantChecker) => {
 };
 
 /** Waits until all nodes follow the highest-priority validator, so that no further election is due. */
-const settled = (cluster: RealCluster, checker: InvariantChecker, preferred: string) =>
+const waitUntilSettled = (cluster: RealCluster, checker: InvariantChecker, preferred: string) =>
   cluster.until(
     'a settled cluster',
     async () => {
-      const replies = await look(cluster, checker);
-      const agreed = replies.every((reply) => reply?.synchronized && reply.clusterHead === preferred);
-      return agreed ? replies[0] : undefined;
+      const replies = await pollEpochs(cluster, checker);
+      const doAllAgree = replies.every((reply) => reply?.synchronized && reply.clusterHead === preferred);
+      return doAllAgree ? replies[0] : undefined;
     },
     settledWithinMs,
   );
 
-const killOnce = async (cluster: RealCluster, checker: InvariantChecker, head: string): Promise<Round> => {
-  const before = (await settled(cluster, checker, head))?.term ?? 0;
-  const pid = await cluster.pidOf(head);
-  if (pid === undefined) throw new Error(`${head} has no process`);
+const killOnce = async (cluster: RealCluster, checker: InvariantChecker, leader: string): Promise<Round> => {
+  const previousTerm = (await waitUntilSettled(cluster, checker, leader))?.term ?? 0;
+  const pid = await cluster.pidOf(leader);
+  if (pid === undefined) throw new Error(`${leader} has no process`);
   const killedMs = cluster.clock.elapsed();
   process.kill(pid, 'SIGKILL');
-  const since = () => cluster.clock.elapsed() - killedMs;
-  const others = cluster.nodes.filter((node) => node !== head);
+  const msSinceKill = () => cluster.clock.elapsed() - killedMs;
+  const survivors = cluster.nodes.filter((node) => node !== leader);
   const failedOver = async () => {
-    const replies = await Promise.all(others.map((node) => cluster.epoch(node)));
-    for (const [i, reply] of replies.entries()) if (reply !== undefined) checker.observe(others[i] ?? '', reply);
-    return replies.some((reply) => reply?.synchronized && reply.term > before) ? since() : undefined;
+    const replies = await Promise.all(survivors.map((node) => cluster.epoch(node)));
+    for (const [i, reply] of replies.entries()) if (reply !== undefined) checker.observe(survivors[i] ?? '', reply);
+    return replies.some((reply) => reply?.synchronized && reply.term > previousTerm) ? msSinceKill() : undefined;
   };
-  const isBack = async () => ((await cluster.epoch(head)) === undefined ? undefined : since());
-  const [tookMs, backMs] = await Promise.all([
+  const isBack = async () => ((await cluster.epoch(leader)) === undefined ? undefined : msSinceKill());
+  const [failoverMs, restartMs] = await Promise.all([
     cluster.until('a beacon of a higher term', failedOver, failoverWithinMs),
     cluster.until('the killed node', isBack, failoverWithinMs),
   ]);
-  await settled(cluster, checker, head);
-  return { tookMs, backMs, ledAgainMs: since() };
+  await waitUntilSettled(cluster, checker, leader);
+  return { failoverMs, restartMs, leadingAgainMs: msSinceKill() };
 };
 
 export const failoverBench: Bench = {
@@ -84,31 +84,31 @@ export const failoverBench: Bench = {
     const cluster = await startCluster();
     const checker = new InvariantChecker();
     const rounds: Round[] = [];
-    const head = cluster.nodes.filter((node) => node.startsWith('validator')).at(-1) ?? '';
+    const leader = cluster.nodes.filter((node) => node.startsWith('validator')).at(-1) ?? '';
     try {
       for (let kill = 1; kill <= kills; kill += 1) {
-        const round = await killOnce(cluster, checker, head);
+        const round = await killOnce(cluster, checker, leader);
         rounds.push(round);
-        say(`kill ${kill}/${kills}: ${Math.round(round.tookMs)} ms, back after ${Math.round(round.backMs)} ms`);
+        say(`kill ${kill}/${kills}: ${Math.round(round.failoverMs)} ms, back after ${Math.round(round.restartMs)} ms`);
       }
     } finally {
       await cluster.stop();
     }
-    const took = rounds.map(({ tookMs }) => tookMs);
-    const ledAgain = rounds.map(({ ledAgainMs }) => ledAgainMs);
+    const failoverTimes = rounds.map(({ failoverMs }) => failoverMs);
+    const leadershipTimes = rounds.map(({ leadingAgainMs }) => leadingAgainMs);
     return {
       name: 'failover',
       machine: machine(),
       figures: {
-        'kill to accepted beacon': figure('ms', took),
-        'kill to node back': figureOf('ms', rounds, ({ backMs }) => backMs),
-        'kill to leading again': figure('ms', ledAgain),
+        'kill to accepted beacon': figure('ms', failoverTimes),
+        'kill to node back': figureOf('ms', rounds, ({ restartMs }) => restartMs),
+        'kill to leading again': figure('ms', leadershipTimes),
       },
       bars: [
-        bar('failover p50', quantile(took, 0.5), 'ms', '<=', 2_000),
-        bar('failover p99', quantile(took, 0.99), 'ms', '<=', 5_000),
-        bar('earliest lead again', Math.min(...ledAgain), 'ms', '>=', labParameters.holdDownMs),
-        bar('broken promises', checker.broken, '', '<=', 0),
+        bar('failover p50', quantile(failoverTimes, 0.5), 'ms', '<=', 2_000),
+        bar('failover p99', quantile(failoverTimes, 0.99), 'ms', '<=', 5_000),
+        bar('earliest lead again', Math.min(...leadershipTimes), 'ms', '>=', labParameters.holdDownMs),
+        bar('broken promises', checker.violations, '', '<=', 0),
       ],
     };
   },

@@ -18,7 +18,7 @@ const mb = 1e6;
 const ticksPerSecond = 100;
 
 /** Returns the resident memory and total CPU time of a process. It works only on Linux. */
-const usageOf = (pid: number): { readonly rssMb: number; readonly cpuS: number } => {
+const readUsage = (pid: number): { readonly rssMb: number; readonly cpuS: number } => {
   try {
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -31,7 +31,7 @@ const usageOf = (pid: number): { readonly rssMb: number; readonly cpuS: number }
   }
 };
 
-const pidsOf = async (cluster: RealCluster): Promise<readonly number[]> => {
+const fetchNodePids = async (cluster: RealCluster): Promise<readonly number[]> => {
   const pids = await Promise.all(cluster.nodes.map((node) => cluster.pidOf(node)));
   return pids.map((pid) => pid ?? Number.NaN);
 };
@@ -40,7 +40,7 @@ const pidsOf = async (cluster: RealCluster): Promise<readonly number[]> => {
  * Returns the largest difference between cluster clocks. The offsets are comparable because all nodes share one
  * machine.
  */
-const skewOf = async (cluster: RealCluster): Promise<number | undefined> => {
+const measureSkew = async (cluster: RealCluster): Promise<number | undefined> => {
   const replies = await Promise.all(cluster.nodes.map((node) => cluster.epoch(node)));
   const offsets = replies.flatMap((reply) => (reply?.synchronized ? [reply.offsetMs] : []));
   return offsets.length === cluster.nodes.length ? Math.max(...offsets) - Math.min(...offsets) : undefined;
@@ -52,21 +52,21 @@ export const idleBench: Bench = {
     const cluster = await startCluster();
     try {
       await delay(cluster.clock, settleMs);
-      const pids = await pidsOf(cluster);
-      const before = pids.map(usageOf);
+      const pids = await fetchNodePids(cluster);
+      const usageBefore = pids.map(readUsage);
       const startMs = cluster.clock.elapsed();
       say(`measuring ${cluster.nodes.length} nodes for ${measureMs / 1_000} s`);
       await delay(cluster.clock, measureMs);
       const seconds = (cluster.clock.elapsed() - startMs) / 1_000;
-      const after = pids.map(usageOf);
-      const cpu = after.map(({ cpuS }, i) => (100 * (cpuS - (before[i]?.cpuS ?? 0))) / seconds);
-      const rss = after.map(({ rssMb }) => rssMb);
+      const usageAfter = pids.map(readUsage);
+      const cpu = usageAfter.map(({ cpuS }, i) => (100 * (cpuS - (usageBefore[i]?.cpuS ?? 0))) / seconds);
+      const rss = usageAfter.map(({ rssMb }) => rssMb);
       // Skew is measured afterwards, because its requests use CPU time.
       say('measuring skew');
       const skews: number[] = [];
       const endMs = cluster.clock.elapsed() + measureMs;
       while (cluster.clock.elapsed() < endMs) {
-        const skew = await skewOf(cluster);
+        const skew = await measureSkew(cluster);
         if (skew !== undefined) skews.push(skew);
         await delay(cluster.clock, pollIntervalMs);
       }

@@ -21,10 +21,10 @@ const verifications = 60;
 const validatorCount = 3;
 const deviceCount = 27;
 const pushes = 20;
-const withinMs = 20_000;
+const adoptionTimeoutMs = 20_000;
 
 /** Returns the duration of each verification in ms. The first third is discarded as warm-up. */
-const verifying = async (): Promise<readonly number[]> => {
+const measureVerification = async (): Promise<readonly number[]> => {
   const random = createRandom();
   const { membership, system } = await generateClusterMaterial({
     cluster: 'bench',
@@ -46,7 +46,9 @@ const verifying = async (): Promise<readonly number[]> => {
 const adoptionTimes = ({ dir, nodes }: RealCluster, seq: number): readonly number[] =>
   nodes.flatMap((name) => {
     const log = readFileSync(join(clusterPaths(dir).logs, `${name}.ndjson`), 'utf8');
-    const line = log.split('\n').find((one) => one.includes('"membership_changed"') && one.includes(`"seq":${seq},`));
+    const line = log
+      .split('\n')
+      .find((text) => text.includes('"membership_changed"') && text.includes(`"seq":${seq},`));
     return line === undefined ? [] : [Number((JSON.parse(line) as { readonly time: number }).time)];
   });
 
@@ -58,14 +60,16 @@ const pushOnce = async (cluster: RealCluster): Promise<readonly number[]> => {
   const { envelope, snapshot } = signNextMembership({ files, present, admin, nowMs: cluster.clock.now() }, {});
   const startMs = cluster.clock.now();
   await askVerb(cluster.bus, 'validator-1', 'membership.push', { envelope, by: 'bench' });
-  const all = async () => {
+  const allAdoptionTimes = async () => {
     const times = adoptionTimes(cluster, snapshot.seq);
     return times.length === cluster.nodes.length ? times : undefined;
   };
-  return (await cluster.until(`snapshot ${snapshot.seq} on all nodes`, all, withinMs)).map((time) => time - startMs);
+  return (await cluster.until(`snapshot ${snapshot.seq} on all nodes`, allAdoptionTimes, adoptionTimeoutMs)).map(
+    (time) => time - startMs,
+  );
 };
 
-const pushing = async (say: (line: string) => void): Promise<readonly number[]> => {
+const measurePushes = async (say: (line: string) => void): Promise<readonly number[]> => {
   const root = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   const dir = join(root, 'bench');
   execFileSync(process.execPath, [
@@ -80,7 +84,7 @@ const pushing = async (say: (line: string) => void): Promise<readonly number[]> 
   const cluster = await startCluster(dir);
   try {
     const samples: number[] = [];
-    for (let at = 0; at < pushes; at++) {
+    for (let push = 0; push < pushes; push++) {
       const times = await pushOnce(cluster);
       say(`the last of ${times.length} nodes after ${Math.round(Math.max(...times))} ms`);
       samples.push(...times);
@@ -94,18 +98,18 @@ const pushing = async (say: (line: string) => void): Promise<readonly number[]> 
 
 export const membershipBench: Bench = {
   run: async (_args, say): Promise<BenchReport> => {
-    const verified = await verifying();
-    const taken = await pushing(say);
+    const verificationTimes = await measureVerification();
+    const adoptionDelays = await measurePushes(say);
     return {
       name: 'membership',
       machine: machine({}),
       figures: {
-        'a snapshot of 1 000 members verified': figure('ms', verified),
-        'a new one taken by 30 nodes': figure('ms', taken),
+        'a snapshot of 1 000 members verified': figure('ms', verificationTimes),
+        'a new one taken by 30 nodes': figure('ms', adoptionDelays),
       },
       bars: [
-        bar('a snapshot of 1 000 members verified', median(verified), 'ms', '<=', 10),
-        bar('a new one taken by 30 nodes, p99', quantile(taken, 0.99), 'ms', '<=', 2_000),
+        bar('a snapshot of 1 000 members verified', median(verificationTimes), 'ms', '<=', 10),
+        bar('a new one taken by 30 nodes, p99', quantile(adoptionDelays, 0.99), 'ms', '<=', 2_000),
       ],
     };
   },

@@ -18,18 +18,18 @@ const memberCount = 1_000;
 const intervalMs = 30_000;
 const pingCount = intervalMs / 2_000;
 const rounds = 7;
-const askedNode = 'validator-1';
+const measuredNode = 'validator-1';
 
 interface Peer {
   readonly bus: Bus;
   readonly bytes: Uint8Array;
 }
 
-const peerOf = (cluster: SimulatedCluster, { mac, member, name }: NodeMaterial): Peer => {
+const connectPeer = (cluster: SimulatedCluster, { mac, member, name }: NodeMaterial): Peer => {
   const timestampMs = Math.floor(cluster.clock.now());
-  const here = { type: 'presence', from: mac, count: timestampMs, timestampMs, lateMs: 0, missing: [] } as const;
+  const heartbeat = { type: 'presence', from: mac, count: timestampMs, timestampMs, lateMs: 0, missing: [] } as const;
   const { sign } = createSigner(decodeNkeySeed(member.seed));
-  return { bus: cluster.connect(name), bytes: signMessage(here, 'sim', sign) };
+  return { bus: cluster.connect(name), bytes: signMessage(heartbeat, 'sim', sign) };
 };
 
 /** Returns the CPU time that `work` uses, in ms. */
@@ -40,13 +40,15 @@ export const cpuTimeMs = async (work: () => Promise<void>): Promise<number> => {
   return (system + user) / 1_000;
 };
 
-const round = async (cluster: SimulatedCluster): Promise<number> => {
-  const peers = cluster.material.nodes.filter(({ name }) => name !== askedNode).map((node) => peerOf(cluster, node));
+const measureRound = async (cluster: SimulatedCluster): Promise<number> => {
+  const peers = cluster.material.nodes
+    .filter(({ name }) => name !== measuredNode)
+    .map((node) => connectPeer(cluster, node));
   await cluster.clock.settle();
   const spentMs = await cpuTimeMs(async () => {
     for (const { bus, bytes } of peers) bus.say('presence.here', bytes);
     await cluster.clock.settle();
-    for (const { bus } of peers.slice(0, pingCount)) void bus.ask(askedNode, 'presence.ping', {});
+    for (const { bus } of peers.slice(0, pingCount)) void bus.ask(measuredNode, 'presence.ping', {});
     await cluster.clock.settle();
   });
   const drained = Promise.all(peers.map(({ bus }) => bus.drain()));
@@ -63,20 +65,20 @@ export const presenceBench: Bench = {
       validators: validatorCount,
       devices: deviceCount,
     });
-    cluster.start(askedNode);
-    const shares: number[] = [];
-    for (let at = 0; at <= rounds; at++) {
+    cluster.start(measuredNode);
+    const corePercentages: number[] = [];
+    for (let roundIndex = 0; roundIndex <= rounds; roundIndex++) {
       await cluster.clock.advance(intervalMs);
-      const spentMs = await round(cluster);
+      const spentMs = await measureRound(cluster);
       say(`${Math.round(spentMs)} ms of CPU time for the messages of ${memberCount} members`);
       // The first round is a warm-up.
-      if (at > 0) shares.push((100 * spentMs) / intervalMs);
+      if (roundIndex > 0) corePercentages.push((100 * spentMs) / intervalMs);
     }
     return {
       name: 'presence',
       machine: machine({}),
-      figures: { 'processor for 1 000 members': figure('% of a core', shares) },
-      bars: [bar('processor for 1 000 members', median(shares), '% of a core', '<=', 1)],
+      figures: { 'processor for 1 000 members': figure('% of a core', corePercentages) },
+      bars: [bar('processor for 1 000 members', median(corePercentages), '% of a core', '<=', 1)],
     };
   },
 };

@@ -12,10 +12,10 @@ import type { EpochReply } from '../../protocol/time/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { delay } from '../../timing/waiting.ts';
+import { pollUntil } from '../../timing/waiting.ts';
 import { BenchError } from '../report.ts';
 
-interface Ready {
+interface ReadyMessage {
   readonly dir: string;
   readonly nats: string;
   readonly nodes: readonly string[];
@@ -39,10 +39,10 @@ export interface RealCluster {
   tree(): Promise<TreeNode>;
   pidOf(node: string): Promise<number | undefined>;
   /**
-   * Polls `look` until it returns a value.
+   * Polls `check` until it returns a value.
    * @throws BenchError after `withinMs`
    */
-  until<T>(what: string, look: () => Promise<T | undefined>, withinMs: number): Promise<T>;
+  until<T>(description: string, check: () => Promise<T | undefined>, withinMs: number): Promise<T>;
   stop(): Promise<void>;
 }
 
@@ -55,18 +55,18 @@ export const main: string = join(root, import.meta.url.endsWith('.ts') ? 'dist' 
  * @param dir a directory created by `init`; without it, a cluster of two validators and a device is created
  */
 export const startCluster = async (dir?: string): Promise<RealCluster> => {
-  const state = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
-  const env = { ...process.env, XDG_STATE_HOME: state };
+  const stateDirectory = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
+  const env = { ...process.env, XDG_STATE_HOME: stateDirectory };
   // The temporary cluster of a plain `up` also runs radios and synced folders, which would distort the figures.
-  const plain = join(state, 'cluster');
+  const defaultDirectory = join(stateDirectory, 'cluster');
   if (dir === undefined)
-    execFileSync(process.execPath, [main, 'init', plain, '--validators', '2', '--devices', '1'], { env });
-  const up = spawn(process.execPath, [main, 'up', dir ?? plain, '--json'], {
+    execFileSync(process.execPath, [main, 'init', defaultDirectory, '--validators', '2', '--devices', '1'], { env });
+  const hostProcess = spawn(process.execPath, [main, 'up', dir ?? defaultDirectory, '--json'], {
     env,
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const clock = createClock();
-  const ready = await readyWithin(clock, up, readyWithinMs);
+  const ready = await waitUntilReady(clock, hostProcess, readyWithinMs);
   const config = JSON.parse(readFileSync(join(ready.dir, 'isochron.json'), 'utf8')) as { cluster: string };
   const seed = readFileSync(join(ready.dir, 'keys', 'operator.nk'), 'utf8').trim();
   const bus = await connectNats({
@@ -86,7 +86,7 @@ export const startCluster = async (dir?: string): Promise<RealCluster> => {
     dir: ready.dir,
     cluster: config.cluster,
     login: { server: ready.nats, seed },
-    pid: up.pid ?? 0,
+    pid: hostProcess.pid ?? 0,
     epoch: (node) =>
       bus.ask(node, 'epoch.get', {}, { timeoutMs: 500 }).then(
         (reply) => reply as EpochReply,
@@ -94,38 +94,36 @@ export const startCluster = async (dir?: string): Promise<RealCluster> => {
       ),
     tree,
     pidOf: async (node) => (await tree()).children.find(({ id }) => id === node)?.pid ?? undefined,
-    until: async (what, look, withinMs) => {
-      const endMs = clock.elapsed() + withinMs;
-      for (;;) {
-        const found = await look();
-        if (found !== undefined) return found;
-        if (clock.elapsed() > endMs) throw new BenchError(`timed out after ${withinMs} ms waiting for ${what}`);
-        await delay(clock, pollMs);
-      }
+    until: async (description, check, withinMs) => {
+      const result = await pollUntil(clock, check, { intervalMs: pollMs, timeoutMs: withinMs });
+      if (result === undefined) throw new BenchError(`timed out after ${withinMs} ms waiting for ${description}`);
+      return result;
     },
     stop: async () => {
       await bus.drain();
-      if (up.exitCode === null && up.signalCode === null) {
-        const exited = new Promise((resolve) => up.once('exit', resolve));
-        up.kill('SIGTERM');
+      if (hostProcess.exitCode === null && hostProcess.signalCode === null) {
+        const exited = new Promise((resolve) => hostProcess.once('exit', resolve));
+        hostProcess.kill('SIGTERM');
         await exited;
       }
-      rmSync(state, { recursive: true, force: true });
+      rmSync(stateDirectory, { recursive: true, force: true });
     },
   };
 };
 
-const readyLine = (up: ChildProcess): Promise<Ready> =>
+const readReadyLine = (hostProcess: ChildProcess): Promise<ReadyMessage> =>
   new Promise((resolve, reject) => {
-    if (up.stdout === null) throw new BenchError('up has no output');
-    createInterface(up.stdout).once('line', (line) => resolve(JSON.parse(line) as Ready));
-    up.once('exit', (code) => reject(new BenchError(`isochron up exited with code ${code} before it was ready`)));
+    if (hostProcess.stdout === null) throw new BenchError('up has no output');
+    createInterface(hostProcess.stdout).once('line', (line) => resolve(JSON.parse(line) as ReadyMessage));
+    hostProcess.once('exit', (code) =>
+      reject(new BenchError(`isochron up exited with code ${code} before it was ready`)),
+    );
   });
 
-const readyWithin = async (clock: Clock, up: ChildProcess, limitMs: number): Promise<Ready> => {
-  const timer = clock.after(limitMs, () => up.kill('SIGTERM'));
+const waitUntilReady = async (clock: Clock, hostProcess: ChildProcess, limitMs: number): Promise<ReadyMessage> => {
+  const timer = clock.after(limitMs, () => hostProcess.kill('SIGTERM'));
   try {
-    return await readyLine(up);
+    return await readReadyLine(hostProcess);
   } finally {
     clock.cancel(timer);
   }

@@ -34,7 +34,7 @@ const hypercoreBlocksMax = 20_000;
 const rounds = 3;
 /** No round starts after this time, so that the benchmark also finishes on a busy machine. */
 const lastRoundMs = 60_000;
-const announced = 300;
+const announcedBlocks = 300;
 
 const startServer = async (directory: string) => {
   const seeds: Record<string, string> = {};
@@ -58,17 +58,17 @@ class Participant {
    * Runs a task in the process.
    * @throws BenchError if the task fails or the process exits
    */
-  ask<T extends Task>(task: T, order: Parameters<Tasks[T]>[0]): Promise<Awaited<ReturnType<Tasks[T]>>> {
+  ask<T extends Task>(task: T, options: Parameters<Tasks[T]>[0]): Promise<Awaited<ReturnType<Tasks[T]>>> {
     return new Promise((resolve, reject) => {
-      const ended = (code: number | null): void =>
+      const onExit = (code: number | null): void =>
         reject(new BenchError(`the process for ${task} exited with code ${code}`));
-      this.#process.once('exit', ended);
-      this.#process.once('message', (word: ParticipantReply) => {
-        this.#process.off('exit', ended);
-        if ('error' in word) reject(new BenchError(`${task}: ${word.error}`));
-        else resolve(word.result as Awaited<ReturnType<Tasks[T]>>);
+      this.#process.once('exit', onExit);
+      this.#process.once('message', (reply: ParticipantReply) => {
+        this.#process.off('exit', onExit);
+        if ('error' in reply) reject(new BenchError(`${task}: ${reply.error}`));
+        else resolve(reply.result as Awaited<ReturnType<Tasks[T]>>);
       });
-      this.#process.send({ task, order });
+      this.#process.send({ task, order: options });
     });
   }
 
@@ -86,51 +86,62 @@ export const ledgerBench: Bench = {
     const { server, seeds } = await startServer(directory);
     const options = { cluster, suppliers, server: `127.0.0.1:${server.port}`, seeds, peers, blocks };
     const coreOptions = { peers, blocks: Math.min(blocks, hypercoreBlocksMax) };
-    const guests: Participant[] = [];
-    const guest = (): Participant => {
-      guests.push(new Participant());
-      return guests.at(-1) as Participant;
+    const participants: Participant[] = [];
+    const startParticipant = (): Participant => {
+      participants.push(new Participant());
+      return participants.at(-1) as Participant;
     };
-    const own: Timing[] = [];
+    const isochron: Timing[] = [];
     const hypercore: Timing[] = [];
     const memory: number[] = [];
     const startedMs = performance.now();
     try {
-      const [supplier, coreSupplier] = [guest(), guest()];
+      const supplier = startParticipant();
+      const coreSupplier = startParticipant();
       await supplier.ask('supply', { ...options, directory: join(directory, 'supplier') });
       const core = await coreSupplier.ask('supplyHypercore', { ...coreOptions, directory: join(directory, 'core') });
       /** Syncs the whole chain into an empty directory, in a new process. */
       const sync = async (isProfiled: boolean) => {
-        const client = guest();
-        const place = join(directory, `client-${guests.length}`);
-        const synced = await client.ask('sync', { ...options, directory: place, isProfiled });
-        return { ...synced, client, end: () => end(client, place) };
+        const client = startParticipant();
+        const clientDirectory = join(directory, `client-${participants.length}`);
+        const syncResult = await client.ask('sync', { ...options, directory: clientDirectory, isProfiled });
+        return { ...syncResult, client, end: () => end(client, clientDirectory) };
       };
-      const end = (client: Participant, place: string): void => {
+      const end = (client: Participant, clientDirectory: string): void => {
         client.close();
-        rmSync(place, { recursive: true, force: true });
+        rmSync(clientDirectory, { recursive: true, force: true });
       };
       const profiled = await sync(true);
       profiled.end();
-      while (own.length === 0 || (own.length < rounds && performance.now() - startedMs < lastRoundMs)) {
-        const synced = await sync(false);
-        synced.end();
-        own.push(perBlock(synced, blocks));
-        memory.push(synced.memoryMb);
-        const client = guest();
-        const place = join(directory, `copy-${guests.length}`);
-        const copied = await client.ask('syncHypercore', { ...coreOptions, ...core, directory: place });
-        hypercore.push(perBlock(copied, coreOptions.blocks));
-        end(client, place);
-        const [ownRate, coreRate] = [own, hypercore].map((all) => Math.round(1 / (all.at(-1)?.seconds ?? 0)));
-        say(`round ${own.length}/${rounds}: ${ownRate}/s, hypercore ${coreRate}/s`);
+      while (isochron.length === 0 || (isochron.length < rounds && performance.now() - startedMs < lastRoundMs)) {
+        const syncResult = await sync(false);
+        syncResult.end();
+        isochron.push(perBlock(syncResult, blocks));
+        memory.push(syncResult.memoryMb);
+        const client = startParticipant();
+        const clientDirectory = join(directory, `copy-${participants.length}`);
+        const hypercoreTiming = await client.ask('syncHypercore', {
+          ...coreOptions,
+          ...core,
+          directory: clientDirectory,
+        });
+        hypercore.push(perBlock(hypercoreTiming, coreOptions.blocks));
+        end(client, clientDirectory);
+        const lastRate = (timings: readonly Timing[]): number => Math.round(1 / (timings.at(-1)?.seconds ?? 0));
+        say(`round ${isochron.length}/${rounds}: ${lastRate(isochron)}/s, hypercore ${lastRate(hypercore)}/s`);
       }
       const { client } = await sync(false);
-      const applied = client.ask('follow', announced);
-      await supplier.ask('announce', announced);
-      return report(blocks, { own, hypercore, memory, delays: await applied, choosing: profiled.choosingShare });
+      const applied = client.ask('follow', announcedBlocks);
+      await supplier.ask('announce', announcedBlocks);
+      return report(blocks, {
+        isochron,
+        hypercore,
+        memory,
+        delays: await applied,
+        peerSelectionShare: profiled.peerSelectionShare,
+      });
     } finally {
-      for (const one of guests) one.close();
+      for (const participant of participants) participant.close();
       await server.stop();
       rmSync(directory, { recursive: true, force: true });
     }
@@ -142,33 +153,36 @@ const perBlock = ({ seconds, cpuSeconds }: Timing, blocks: number): Timing => ({
   cpuSeconds: cpuSeconds / blocks,
 });
 
-interface Measured {
+interface Measurements {
   /** The time per block in each round. */
-  readonly own: readonly Timing[];
+  readonly isochron: readonly Timing[];
   readonly hypercore: readonly Timing[];
   readonly memory: readonly number[];
   readonly delays: readonly number[];
-  readonly choosing: number;
+  readonly peerSelectionShare: number;
 }
 
-const report = (blocks: number, { own, hypercore, memory, delays, choosing }: Measured): BenchReport => {
-  const rate = (all: readonly Timing[]) => all.map(({ seconds }) => 1 / seconds);
-  const cpu = (all: readonly Timing[]) => all.map(({ cpuSeconds }) => 1e6 * cpuSeconds);
-  const times = median(own.map(({ seconds }, i) => (hypercore[i]?.seconds ?? Number.NaN) / seconds));
+const report = (
+  blocks: number,
+  { isochron, hypercore, memory, delays, peerSelectionShare }: Measurements,
+): BenchReport => {
+  const rate = (timings: readonly Timing[]) => timings.map(({ seconds }) => 1 / seconds);
+  const cpu = (timings: readonly Timing[]) => timings.map(({ cpuSeconds }) => 1e6 * cpuSeconds);
+  const speedup = median(isochron.map(({ seconds }, i) => (hypercore[i]?.seconds ?? Number.NaN) / seconds));
   return {
     name: 'ledger',
     machine: machine({ blocks: String(blocks) }),
     figures: {
-      'blocks of 1 KiB on disk': figure('/s', rate(own)),
+      'blocks of 1 KiB on disk': figure('/s', rate(isochron)),
       'blocks of 1 KiB on disk, hypercore': figure('/s', rate(hypercore)),
-      'processor time of a block': figure('µs', cpu(own)),
+      'processor time of a block': figure('µs', cpu(isochron)),
       'processor time of a block, hypercore': figure('µs', cpu(hypercore)),
       'from announcement to disk': figure('ms', delays),
       'memory of the process': figure('MB', memory),
     },
     bars: [
-      bar('blocks on disk', median(rate(own)), '/s', '>=', 80_000),
-      bar('blocks on disk / hypercore', times, '×', '>=', 11),
+      bar('blocks on disk', median(rate(isochron)), '/s', '>=', 80_000),
+      bar('blocks on disk / hypercore', speedup, '×', '>=', 11),
       bar('choosing, assigning and scoring peers', 100 * choosing, '% of the time', '<=', 5),
       bar('from announcement to disk, p50', quantile(delays, 0.5), 'ms', '<=', 5),
       bar('from announcement to disk, p99', quantile(delays, 0.99), 'ms', '<=', 25),

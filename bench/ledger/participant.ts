@@ -31,7 +31,7 @@ const blockBytes = 1_024;
 const filler = new Uint8Array(blockBytes).fill(0x5a);
 
 /** Returns a distinct payload for each height. */
-const payloadOf = (height: number): Uint8Array => {
+const createPayload = (height: number): Uint8Array => {
   const payload = filler.slice();
   new DataView(payload.buffer).setUint32(0, height);
   return payload;
@@ -40,7 +40,7 @@ const payloadOf = (height: number): Uint8Array => {
 // ── The bus ───────────────────────────────────────────────────────────────────
 
 /** Topic of the message that announces a block. */
-const newBlock = 'bench.block';
+const newBlockTopic = 'bench.block';
 
 export interface ConnectionOptions {
   readonly cluster: string;
@@ -63,7 +63,7 @@ const connect = (node: string, { cluster, server, seeds }: ConnectionOptions): P
     seed: seeds[node] ?? '',
   });
 
-const linkOf = (bus: Bus, suppliers: readonly string[]): PeerLink => ({
+const createLink = (bus: Bus, suppliers: readonly string[]): PeerLink => ({
   discover: () => suppliers,
   ask: (peer, question, options) => askVerb(bus, peer, 'ledger.fetch', question, { ...options, format: 'cbor' }),
 });
@@ -83,21 +83,27 @@ let onApplied = (_height: number): void => {};
 /** Reads the system-wide monotonic clock, which is comparable between processes. */
 const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 
-const supply = async (place: ChainOptions & ConnectionOptions): Promise<void> => {
-  mkdirSync(place.directory, { recursive: true });
-  const made = new TestChain({ chain: chainName, hasState: false, store: openStore(join(place.directory, 'chain')) });
-  made.extend(place.blocks, payloadOf);
-  for (const name of place.suppliers) {
-    bus = await connect(name, place);
-    bus.answer('ledger.fetch', ({ from, payload }) => made.supplier.answer(`${name}:${from}`, payload as Question));
+const supply = async (options: ChainOptions & ConnectionOptions): Promise<void> => {
+  mkdirSync(options.directory, { recursive: true });
+  const servedChain = new TestChain({
+    chain: chainName,
+    hasState: false,
+    store: openStore(join(options.directory, 'chain')),
+  });
+  servedChain.extend(options.blocks, createPayload);
+  for (const name of options.suppliers) {
+    bus = await connect(name, options);
+    bus.answer('ledger.fetch', ({ from, payload }) =>
+      servedChain.supplier.answer(`${name}:${from}`, payload as Question),
+    );
     await bus.flush();
   }
-  chain = made;
+  chain = servedChain;
 };
 
 export interface Synced extends Timing {
   /** Fraction of the CPU time spent on peer selection. */
-  readonly choosingShare: number;
+  readonly peerSelectionShare: number;
   readonly memoryMb: number;
 }
 
@@ -107,36 +113,37 @@ export interface Timing {
   readonly cpuSeconds: number;
 }
 
-const spent = async (work: () => Promise<void>): Promise<Timing> => {
-  const [startedMs, before] = [performance.now(), process.cpuUsage()];
+const measure = async (work: () => Promise<void>): Promise<Timing> => {
+  const startedMs = performance.now();
+  const before = process.cpuUsage();
   await work();
   const { user, system } = process.cpuUsage(before);
   return { seconds: (performance.now() - startedMs) / 1_000, cpuSeconds: (user + system) / 1e6 };
 };
 
-const sync = async (place: ChainOptions & ConnectionOptions & { readonly isProfiled: boolean }): Promise<Synced> => {
-  mkdirSync(place.directory, { recursive: true });
-  bus = await connect('client', place);
+const sync = async (options: ChainOptions & ConnectionOptions & { readonly isProfiled: boolean }): Promise<Synced> => {
+  mkdirSync(options.directory, { recursive: true });
+  bus = await connect('client', options);
   const { validators } = new TestChain({ chain: chainName, hasState: false });
-  const opened = await createSyncManager({
+  const syncManager = await createSyncManager({
     chain: chainName,
     validators,
-    link: linkOf(bus, place.suppliers),
-    store: join(place.directory, 'blocks'),
-    onApplied: (top) => onApplied(top),
+    link: createLink(bus, options.suppliers),
+    store: join(options.directory, 'blocks'),
+    onApplied: (appliedHeight) => onApplied(appliedHeight),
   });
-  manager = opened;
-  let choosingShare = 0;
-  const took = await spent(async () => {
-    if (place.isProfiled) choosingShare = await profiled(() => opened.startSync());
-    else await opened.startSync();
+  manager = syncManager;
+  let peerSelectionShare = 0;
+  const timing = await measure(async () => {
+    if (options.isProfiled) peerSelectionShare = await profilePeerSelection(() => syncManager.startSync());
+    else await syncManager.startSync();
   });
-  const { height } = opened.context.blocks;
-  if (height !== place.blocks) throw new Error(`only ${height} blocks were synced`);
-  return { choosingShare, ...took, memoryMb: (process.resourceUsage().maxRSS * kilobyte) / bytesPerMb };
+  const { height } = syncManager.context.blocks;
+  if (height !== options.blocks) throw new Error(`only ${height} blocks were synced`);
+  return { peerSelectionShare, ...timing, memoryMb: (process.resourceUsage().maxRSS * kilobyte) / bytesPerMb };
 };
 
-const chainOf = (): TestChain => {
+const requireChain = (): TestChain => {
   if (chain === undefined) throw new Error('this process is not serving a chain');
   return chain;
 };
@@ -144,8 +151,8 @@ const chainOf = (): TestChain => {
 /** Creates and announces blocks one at a time. */
 const announce = async (count: number): Promise<void> => {
   for (let i = 0; i < count; i++) {
-    const { block, proof } = chainOf().extend(1, payloadOf).announcement();
-    bus?.tell('client', newBlock, { atMs: nowMs(), block, proof }, { format: 'cbor' });
+    const { block, proof } = requireChain().extend(1, createPayload).announcement();
+    bus?.tell('client', newBlockTopic, { atMs: nowMs(), block, proof }, { format: 'cbor' });
     await new Promise((resolve) => setTimeout(resolve, pauseMs + 2 * pauseMs * Math.random()));
   }
 };
@@ -153,19 +160,19 @@ const announce = async (count: number): Promise<void> => {
 /** Returns the time in ms from the announcement of each block until it was on disk. */
 const follow = async (count: number): Promise<readonly number[]> => {
   const delays: number[] = [];
-  const waiting: { readonly height: number; readonly atMs: number }[] = [];
-  const opened = manager as SyncManager;
-  let height = opened.context.blocks.height;
+  const pendingBlocks: { readonly height: number; readonly atMs: number }[] = [];
+  const syncManager = manager as SyncManager;
+  let height = syncManager.context.blocks.height;
   return new Promise((resolve) => {
-    onApplied = (top) => {
-      while ((waiting[0]?.height ?? Number.POSITIVE_INFINITY) <= top)
-        delays.push(nowMs() - (waiting.shift()?.atMs ?? 0));
+    onApplied = (appliedHeight) => {
+      while ((pendingBlocks[0]?.height ?? Number.POSITIVE_INFINITY) <= appliedHeight)
+        delays.push(nowMs() - (pendingBlocks.shift()?.atMs ?? 0));
       if (delays.length >= count) resolve(delays);
     };
-    bus?.receive(newBlock, ({ payload }) => {
+    bus?.receive(newBlockTopic, ({ payload }) => {
       const announced = payload as Announced & { readonly atMs: number };
-      waiting.push({ height: ++height, atMs: announced.atMs });
-      opened.noteNewBlock({ ...announced, from: 'supplier-1' });
+      pendingBlocks.push({ height: ++height, atMs: announced.atMs });
+      syncManager.noteNewBlock({ ...announced, from: 'supplier-1' });
     });
   });
 };
@@ -173,16 +180,16 @@ const follow = async (count: number): Promise<readonly number[]> => {
 // ── CPU profiling ──
 
 /** The source files that implement peer selection. */
-const choosing = /\/actors\/ledger\/sync\/(peers|progress|bandwidth|monitor)\.ts$/;
-const idle = new Set(['(idle)', '(root)', '(program)']);
+const peerSelectionFiles = /\/actors\/ledger\/sync\/(peers|progress|bandwidth|monitor)\.ts$/;
+const idleFrames = new Set(['(idle)', '(root)', '(program)']);
 
 /** Maps a function in the bundle to its source file. */
-const sourceOf = ({ url, lineNumber, columnNumber }: Runtime.CallFrame): string => {
+const sourceFile = ({ url, lineNumber, columnNumber }: Runtime.CallFrame): string => {
   const entry = findSourceMap(url)?.findEntry(lineNumber, columnNumber);
   return entry !== undefined && 'originalSource' in entry ? entry.originalSource : url;
 };
 
-const profiled = async (work: () => Promise<void>): Promise<number> => {
+const profilePeerSelection = async (work: () => Promise<void>): Promise<number> => {
   const session = new Session();
   session.connect();
   await session.post('Profiler.enable');
@@ -193,18 +200,21 @@ const profiled = async (work: () => Promise<void>): Promise<number> => {
   const byId = new Map(
     profile.nodes.map(({ id, callFrame }) => [
       id,
-      { isIdle: idle.has(callFrame.functionName), isChoosing: choosing.test(sourceOf(callFrame)) },
+      {
+        isIdle: idleFrames.has(callFrame.functionName),
+        isPeerSelection: peerSelectionFiles.test(sourceFile(callFrame)),
+      },
     ]),
   );
-  let all = 0;
-  let chosen = 0;
+  let sampleCount = 0;
+  let selectionSamples = 0;
   for (const id of profile.samples ?? []) {
-    const found = byId.get(id);
-    if (found === undefined || found.isIdle) continue;
-    all++;
-    if (found.isChoosing) chosen++;
+    const frame = byId.get(id);
+    if (frame === undefined || frame.isIdle) continue;
+    sampleCount++;
+    if (frame.isPeerSelection) selectionSamples++;
   }
-  return all === 0 ? 0 : chosen / all;
+  return sampleCount === 0 ? 0 : selectionSamples / sampleCount;
 };
 
 // ── Hypercore ─────────────────────────────────────────────────────────────────
@@ -221,11 +231,11 @@ interface Core {
 }
 type Hypercore = new (directory: string, key?: Buffer) => Core;
 
-const coresBatch = 1_000;
+const hypercoreBatchSize = 1_000;
 
 const openCore = async ({ peers, directory }: ChainOptions, key?: Buffer): Promise<Core> => {
-  const loaded = createRequire(peers)('hypercore') as Hypercore;
-  const core = new loaded(directory, key);
+  const coreClass = createRequire(peers)('hypercore') as Hypercore;
+  const core = new coreClass(directory, key);
   await core.ready();
   return core;
 };
@@ -236,11 +246,11 @@ const connectCore = (core: Core, socket: Socket, isInitiator: boolean): void => 
   socket.pipe(core.replicate(isInitiator)).pipe(socket);
 };
 
-const supplyHypercore = async (place: ChainOptions): Promise<{ readonly key: string; readonly port: number }> => {
-  const core = await openCore(place);
-  for (let next = 0; next < place.blocks; next += coresBatch) {
-    const count = Math.min(coresBatch, place.blocks - next);
-    await core.append(Array.from({ length: count }, (_, i) => payloadOf(next + i + 1)));
+const supplyHypercore = async (options: ChainOptions): Promise<{ readonly key: string; readonly port: number }> => {
+  const core = await openCore(options);
+  for (let next = 0; next < options.blocks; next += hypercoreBatchSize) {
+    const count = Math.min(hypercoreBatchSize, options.blocks - next);
+    await core.append(Array.from({ length: count }, (_, i) => createPayload(next + i + 1)));
   }
   const server = createServer((socket) => connectCore(core, socket, false));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -248,17 +258,17 @@ const supplyHypercore = async (place: ChainOptions): Promise<{ readonly key: str
 };
 
 const syncHypercore = async (
-  place: ChainOptions & { readonly key: string; readonly port: number },
+  options: ChainOptions & { readonly key: string; readonly port: number },
 ): Promise<Timing> => {
-  const core = await openCore(place, Buffer.from(place.key, 'hex'));
-  const took = await spent(async () => {
-    connectCore(core, connectTcp(place.port, '127.0.0.1'), true);
-    while (core.length < place.blocks) await core.update({ wait: true });
-    await core.download({ start: 0, end: place.blocks }).done();
+  const core = await openCore(options, Buffer.from(options.key, 'hex'));
+  const timing = await measure(async () => {
+    connectCore(core, connectTcp(options.port, '127.0.0.1'), true);
+    while (core.length < options.blocks) await core.update({ wait: true });
+    await core.download({ start: 0, end: options.blocks }).done();
   });
-  const last = await (core as unknown as { get(index: number): Promise<Uint8Array> }).get(place.blocks - 1);
+  const last = await (core as unknown as { get(index: number): Promise<Uint8Array> }).get(options.blocks - 1);
   if (last.length !== blockBytes) throw new Error('the last block was not replicated');
-  return took;
+  return timing;
 };
 
 // ── Tasks ──
@@ -269,10 +279,10 @@ export type Task = keyof Tasks;
 export type ParticipantReply = { readonly result: unknown } | { readonly error: string };
 
 process.on('message', async ({ task, order }: { readonly task: Task; readonly order: never }) => {
-  const answer = (word: ParticipantReply): void => void process.send?.(word);
+  const sendReply = (reply: ParticipantReply): void => void process.send?.(reply);
   try {
-    answer({ result: await tasks[task](order) });
+    sendReply({ result: await tasks[task](order) });
   } catch (error) {
-    answer({ error: error instanceof Error ? (error.stack ?? error.message) : String(error) });
+    sendReply({ error: error instanceof Error ? (error.stack ?? error.message) : String(error) });
   }
 });

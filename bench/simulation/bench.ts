@@ -7,7 +7,7 @@ import { runScenario } from '../../simulation/run.ts';
 import { parseScenario, type ScenarioInput } from '../../simulation/scenario.ts';
 import { type Bench, bar, figure, machine, median } from '../report.ts';
 
-interface Kind {
+interface Workload {
   readonly name: string;
   readonly cluster: Pick<ScenarioInput, 'preset' | 'validators' | 'devices'>;
   readonly minutes: number;
@@ -15,7 +15,7 @@ interface Kind {
   readonly minSpeed: number;
 }
 
-const kinds: readonly Kind[] = [
+const workloads: readonly Workload[] = [
   { name: '3 nodes, field', cluster: { preset: 'field' }, minutes: 120, minSpeed: 1_000 },
   { name: '3 nodes, lab', cluster: { preset: 'lab' }, minutes: 20, minSpeed: 200 },
   { name: '30 nodes, field', cluster: { preset: 'field', validators: 5, devices: 25 }, minutes: 12, minSpeed: 100 },
@@ -24,7 +24,7 @@ const kinds: readonly Kind[] = [
 const minuteMs = 60_000;
 const roundsDefault = 5;
 
-const scenarioOf = ({ cluster, minutes, name }: Kind) =>
+const buildScenario = ({ cluster, minutes, name }: Workload) =>
   parseScenario({
     ...cluster,
     name,
@@ -34,10 +34,10 @@ const scenarioOf = ({ cluster, minutes, name }: Kind) =>
   });
 
 /** Returns the virtual duration of a run divided by its CPU time. */
-const speedOf = async (kind: Kind): Promise<number> => {
+const measureSpeed = async (workload: Workload): Promise<number> => {
   const before = process.cpuUsage();
-  const { virtualMs, violations } = await runScenario(scenarioOf(kind));
-  if (violations.length > 0) throw new Error(`${kind.name}: ${violations[0]?.promise}`);
+  const { virtualMs, violations } = await runScenario(buildScenario(workload));
+  if (violations.length > 0) throw new Error(`${workload.name}: ${violations[0]?.promise}`);
   const { user, system } = process.cpuUsage(before);
   return virtualMs / ((user + system) / 1_000);
 };
@@ -45,17 +45,21 @@ const speedOf = async (kind: Kind): Promise<number> => {
 export const simBench: Bench = {
   run: async (args, say) => {
     const rounds = args.includes('--quick') ? 1 : roundsDefault;
-    const speeds = new Map<Kind, number[]>(kinds.map((kind) => [kind, []]));
+    const speeds = new Map<Workload, number[]>(workloads.map((workload) => [workload, []]));
     for (let round = 0; round < rounds; round++) {
-      for (const kind of kinds) speeds.get(kind)?.push(await speedOf(kind));
+      for (const workload of workloads) speeds.get(workload)?.push(await measureSpeed(workload));
       say(`sim: ${round + 1}/${rounds}`);
     }
-    const measured = kinds.map((kind) => ({ kind, speeds: speeds.get(kind) ?? [] }));
+    const results = workloads.map((workload) => ({ kind: workload, speeds: speeds.get(workload) ?? [] }));
     return {
       name: 'sim',
       machine: machine(),
-      figures: Object.fromEntries(measured.map(({ kind, speeds }) => [kind.name, figure('× real time', speeds)])),
-      bars: measured.map(({ kind, speeds }) => bar(kind.name, median(speeds), '× real time', '>=', kind.minSpeed)),
+      figures: Object.fromEntries(
+        results.map(({ kind: workload, speeds }) => [workload.name, figure('× real time', speeds)]),
+      ),
+      bars: results.map(({ kind: workload, speeds }) =>
+        bar(workload.name, median(speeds), '× real time', '>=', workload.minSpeed),
+      ),
     };
   },
 };

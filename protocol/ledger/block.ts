@@ -267,57 +267,57 @@ type SetHashLookup = (number: number) => { readonly hash: Uint8Array } | undefin
  * valid. In that case, they are all as final as `last` and need no certificates of their own.
  */
 export const findHeaderChainFault = (
-  row: HeaderBatch,
+  headers: HeaderBatch,
   last: { height: number; hash: Uint8Array },
   sets: SetHashLookup,
 ) => {
-  let expected = last.hash;
+  let expectedHash = last.hash;
   let { height } = last;
-  for (let i = row.count - 1; i >= 0; i--, height--) {
-    if (!isSameHash(blockHash(headerBytesAt(row.bytes, i)), expected)) return fault('wrong_hash', height);
-    if (row.height(i) !== height) return fault('wrong_height', height);
+  for (let i = headers.count - 1; i >= 0; i--, height--) {
+    if (!isSameHash(blockHash(headerBytesAt(headers.bytes, i)), expectedHash)) return fault('wrong_hash', height);
+    if (headers.height(i) !== height) return fault('wrong_height', height);
     // Both headers of this pair are now known to be authentic.
-    const stepFault = i + 1 < row.count ? findSuccessorFault(row, i + 1, sets) : undefined;
+    const stepFault = i + 1 < headers.count ? findSuccessorFault(headers, i + 1, sets) : undefined;
     if (stepFault !== undefined) return fault(stepFault, height + 1);
-    expected = row.parent(i);
+    expectedHash = headers.parent(i);
   }
-  return row.isWellFormed() ? undefined : fault('malformed', height);
+  return headers.isWellFormed() ? undefined : fault('malformed', height);
 };
 
 const fault = (reason: ChainFault, height: number): HeaderFault => ({ reason, height });
 
 /** Checks the rules that link a header to its predecessor. */
-const findSuccessorFault = (row: HeaderBatch, i: number, sets: SetHashLookup): ChainFault | undefined => {
-  if (row.view(i) <= row.view(i - 1)) return 'wrong_view';
-  const set = row.set(i);
-  const before = row.set(i - 1);
-  if (set !== before && set !== before + 1) return 'wrong_set';
+const findSuccessorFault = (headers: HeaderBatch, i: number, sets: SetHashLookup): ChainFault | undefined => {
+  if (headers.view(i) <= headers.view(i - 1)) return 'wrong_view';
+  const set = headers.set(i);
+  const previousSet = headers.set(i - 1);
+  if (set !== previousSet && set !== previousSet + 1) return 'wrong_set';
   const knownSet = sets(set);
   if (knownSet === undefined) return 'unknown_set';
-  return isSameHash(knownSet.hash, row.nextSet(i - 1)) ? undefined : 'wrong_set';
+  return isSameHash(knownSet.hash, headers.nextSet(i - 1)) ? undefined : 'wrong_set';
 };
 
 /** Checks that the first header follows the given block. */
-export const findLinkFault = (row: HeaderBatch, before: BlockLink): HeaderFault | undefined => {
-  if (row.count === 0) return undefined;
-  const height = before.height + 1;
-  if (row.height(0) !== height) return fault('wrong_height', height);
-  if (!isSameHash(row.parent(0), before.hash)) return fault('wrong_parent', height);
-  return row.view(0) > before.view ? undefined : fault('wrong_view', height);
+export const findLinkFault = (headers: HeaderBatch, previousBlock: BlockLink): HeaderFault | undefined => {
+  if (headers.count === 0) return undefined;
+  const height = previousBlock.height + 1;
+  if (headers.height(0) !== height) return fault('wrong_height', height);
+  if (!isSameHash(headers.parent(0), previousBlock.hash)) return fault('wrong_parent', height);
+  return headers.view(0) > previousBlock.view ? undefined : fault('wrong_view', height);
 };
 
 /**
  * Verifies concatenated payloads against their headers. Each payload is verified independently, so a fault can always
  * be blamed on its sender.
  */
-export const findPayloadFault = (row: HeaderBatch, payloads: Uint8Array): HeaderFault | undefined => {
-  let at = 0;
-  for (let i = 0; i < row.count; i++) {
-    const end = at + row.payloadBytes(i);
-    if (end > payloads.length) return fault('wrong_length', row.height(i));
-    if (!isSameHash(sha256(payloads.subarray(at, end)), row.payloadRoot(i)))
-      return fault('wrong_payload', row.height(i));
-    at = end;
+export const findPayloadFault = (headers: HeaderBatch, payloads: Uint8Array): HeaderFault | undefined => {
+  let offset = 0;
+  for (let i = 0; i < headers.count; i++) {
+    const end = offset + headers.payloadBytes(i);
+    if (end > payloads.length) return fault('wrong_length', headers.height(i));
+    if (!isSameHash(sha256(payloads.subarray(offset, end)), headers.payloadRoot(i)))
+      return fault('wrong_payload', headers.height(i));
+    offset = end;
   }
-  return at === payloads.length ? undefined : fault('wrong_length', row.height(row.count - 1));
+  return offset === payloads.length ? undefined : fault('wrong_length', headers.height(headers.count - 1));
 };

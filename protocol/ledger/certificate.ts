@@ -166,10 +166,10 @@ export const encodeCertificate = (certificate: Certificate): Uint8Array => {
   return concatBytes(...prefix, ballotBytes(certificate), Uint8Array.of(signers.length), signers, ...signatures);
 };
 
-const phaseOf = (found: number, offset: number): Phase => {
-  if (found === phases.prepare) return 'prepare';
-  if (found === phases.commit) return 'commit';
-  throw new WireError('WIRE_FIELD', 'phase', offset, `${found}, expected 1 or 2`);
+const decodePhase = (code: number, offset: number): Phase => {
+  if (code === phases.prepare) return 'prepare';
+  if (code === phases.commit) return 'commit';
+  throw new WireError('WIRE_FIELD', 'phase', offset, `${code}, expected 1 or 2`);
 };
 
 const isSigner = (signers: Uint8Array, index: number): boolean =>
@@ -182,7 +182,7 @@ const signerIndexes = (signers: Uint8Array): readonly number[] =>
 export const readCertificate = (reader: WireReader): Certificate => {
   const first = reader.u8('phase');
   const recovery = first === recoveryMarker ? reader.bytes(reader.u32('recovery'), 'recovery') : undefined;
-  const phase = phaseOf(recovery === undefined ? first : reader.u8('phase'), reader.offset - 1);
+  const phase = decodePhase(recovery === undefined ? first : reader.u8('phase'), reader.offset - 1);
   const ballot = {
     phase,
     set: reader.u32('set'),
@@ -264,16 +264,20 @@ export const findCertificateFault = (
   recoveries?: RecoveryLookup,
 ): ProofFault | undefined => {
   const { recovery, height } = certificate;
-  const regular = sets(certificate.set);
-  const set = regular && recovery ? recoveries?.(recovery, regular, height) : regular;
+  const regularSet = sets(certificate.set);
+  const set = regularSet && recovery ? recoveries?.(recovery, regularSet, height) : regularSet;
   if (set === undefined) return 'unknown_set';
   const voters = signerIndexes(certificate.signers);
   if (voters.some((voter) => set.validators[voter] === undefined)) return 'bad_signer';
   // Check the quorum first, so that a certificate with too few votes costs no signature verification.
   if (!set.isQuorum(voters.reduce((sum, voter) => sum + (set.validators[voter]?.power ?? 0), 0))) return 'no_quorum';
-  const signed = votedBytes(chain, certificate);
+  const signedMessage = votedBytes(chain, certificate);
   const isSigned = (voter: number, i: number): boolean =>
-    ed25519Verify(set.validators[voter]?.key ?? signed, signed, certificate.signatures[i] ?? signed);
+    ed25519Verify(
+      set.validators[voter]?.key ?? signedMessage,
+      signedMessage,
+      certificate.signatures[i] ?? signedMessage,
+    );
   return voters.every(isSigned) ? undefined : 'bad_signature';
 };
 
@@ -295,7 +299,7 @@ export const findProofFault = (
 ): ProofFault | undefined => {
   const { prepared } = proof;
   const { view } = prepared;
-  const second = proof.kind === 'double' ? proof.committed : proof.childPrepared;
+  const secondCertificate = proof.kind === 'double' ? proof.committed : proof.childPrepared;
   return (
     findBallotFault(prepared, header, 'prepare', view) ??
     (proof.kind === 'double'
@@ -303,7 +307,7 @@ export const findProofFault = (
       : (findChildFault(header, proof.child, view) ??
         findBallotFault(proof.childPrepared, proof.child, 'prepare', view + 1))) ??
     findCertificateFault(chain, prepared, sets, recoveries) ??
-    findCertificateFault(chain, second, sets, recoveries)
+    findCertificateFault(chain, secondCertificate, sets, recoveries)
   );
 };
 

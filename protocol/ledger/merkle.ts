@@ -27,11 +27,11 @@ export class MerkleTree {
   }
 
   get root(): Uint8Array {
-    return this.#at(1);
+    return this.#hashAt(1);
   }
 
   leaf(index: number): Uint8Array {
-    return this.#at(this.leaves + index);
+    return this.#hashAt(this.leaves + index);
   }
 
   /** Replaces leaves and recomputes each affected ancestor once. */
@@ -44,7 +44,7 @@ export class MerkleTree {
     while (!level.has(0) && level.size > 0) {
       const parents = new Set<number>();
       for (const node of level) {
-        this.#nodes[node] = nodeHash(this.#at(2 * node), this.#at(2 * node + 1));
+        this.#nodes[node] = nodeHash(this.#hashAt(2 * node), this.#hashAt(2 * node + 1));
         parents.add(node >> 1);
       }
       level = parents;
@@ -54,11 +54,11 @@ export class MerkleTree {
   /** Returns the sibling hashes on the path to the root from the subtree of `size` leaves that starts at `first`. */
   proof(first: number, size: number): readonly Uint8Array[] {
     const siblings: Uint8Array[] = [];
-    for (let node = (this.leaves + first) / size; node > 1; node >>= 1) siblings.push(this.#at(node ^ 1));
+    for (let node = (this.leaves + first) / size; node > 1; node >>= 1) siblings.push(this.#hashAt(node ^ 1));
     return siblings;
   }
 
-  #at(node: number): Uint8Array {
+  #hashAt(node: number): Uint8Array {
     const hash = this.#nodes[node];
     if (hash === undefined) throw new RangeError(`no node ${node} in a tree of ${this.leaves} leaves`);
     return hash;
@@ -81,10 +81,10 @@ export const isInTree = (
   { subtree, index, siblings }: { subtree: Uint8Array; index: number; siblings: readonly Uint8Array[] },
 ): boolean => {
   let hash = subtree;
-  let at = index;
+  let position = index;
   for (const sibling of siblings) {
-    hash = at % 2 === 0 ? nodeHash(hash, sibling) : nodeHash(sibling, hash);
-    at = Math.floor(at / 2);
+    hash = position % 2 === 0 ? nodeHash(hash, sibling) : nodeHash(sibling, hash);
+    position = Math.floor(position / 2);
   }
-  return at === 0 && equalBytes(hash, root);
+  return position === 0 && equalBytes(hash, root);
 };

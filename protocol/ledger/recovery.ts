@@ -42,16 +42,16 @@ export const validatorsWithKeys = (keys: readonly string[]): readonly LedgerVali
   keys.map((key) => ({ key: fromHex(key), power: 1 }));
 
 /** Returns the voting power that these validators have in a set. */
-const powerIn = (set: ValidatorSet, validators: readonly LedgerValidator[]): number =>
+const votingPower = (set: ValidatorSet, validators: readonly LedgerValidator[]): number =>
   validators.reduce((sum, { key }) => sum + (set.validators[set.indexOf(key)]?.power ?? 0), 0);
 
 /** Checks whether the current validators hold too few of a set's keys to commit a block. */
 export const needsRecovery = (set: ValidatorSet, current: readonly LedgerValidator[]): boolean =>
-  !set.isQuorum(powerIn(set, current));
+  !set.isQuorum(votingPower(set, current));
 
 /** Checks whether a set could have committed a block without any of these voters. */
 export const needsSystemKey = (set: ValidatorSet, voters: readonly LedgerValidator[]): boolean =>
-  set.isQuorum(powerIn(set, set.validators) - powerIn(set, voters));
+  set.isQuorum(votingPower(set, set.validators) - votingPower(set, voters));
 
 export interface RecoveryFields {
   readonly chain: string;
@@ -76,9 +76,9 @@ export const signRecovery = (fields: RecoveryFields, signers: readonly [Signer, 
     admin_proof: fields.adminProof,
   };
   const signWith = (signer: Signer) => signEnvelope(recoveryPayloadType, utf8(JSON.stringify(json)), signer);
-  const [admin, ...others] = signers;
+  const [admin, ...cosigners] = signers;
   const envelope = signWith(admin);
-  return { ...envelope, signatures: [envelope, ...others.map(signWith)].flatMap(({ signatures }) => signatures) };
+  return { ...envelope, signatures: [envelope, ...cosigners.map(signWith)].flatMap(({ signatures }) => signatures) };
 };
 
 /** Encodes an authorisation in the form that certificates carry. */

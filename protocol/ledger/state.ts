@@ -28,7 +28,8 @@ export interface StateChunk {
   readonly entries: StateDelta;
 }
 
-const bucketOf = (key: string): number => {
+/** Returns the first ten bits of the key's hash. */
+const bucketIndex = (key: string): number => {
   const hash = sha256(utf8(key));
   return ((hash[0] ?? 0) << 2) | ((hash[1] ?? 0) >> 6);
 };
@@ -55,15 +56,15 @@ export const encodeDelta = (delta: StateDelta): Uint8Array => {
 
 const readEntries = (reader: WireReader, end: number): StateDelta => {
   const entries = new Map<string, Uint8Array | null>();
-  let last = '';
+  let previousKey = '';
   while (reader.offset < end) {
     const { offset } = reader;
     const key = fromUtf8(reader.bytes(reader.u8('key'), 'key'), 'key');
-    if (!keyPattern.test(key) || key <= last)
+    if (!keyPattern.test(key) || key <= previousKey)
       throw new WireError('WIRE_FIELD', 'key', offset, 'invalid key, or keys not in ascending order');
     const length = reader.u32('value');
     entries.set(key, length === deletedMarker ? null : reader.bytes(length, 'value').slice());
-    last = key;
+    previousKey = key;
   }
   return entries;
 };
@@ -96,12 +97,12 @@ const partBytesMax = 655_360;
 /** Marks a partial chunk. No complete chunk starts with this bucket number. */
 const partialChunkMarker = 0xff;
 
-/** Encodes part of an oversized chunk: `0xffff, chunk length u32`, followed by the bytes from offset `at`. */
-export const encodePart = (chunk: Uint8Array, at: number): Uint8Array =>
+/** Encodes part of an oversized chunk: `0xffff, chunk length u32`, followed by the bytes from `offset`. */
+export const encodePart = (chunk: Uint8Array, offset: number): Uint8Array =>
   concatBytes(
     Uint8Array.of(partialChunkMarker, partialChunkMarker),
     u32Bytes(chunk.length),
-    chunk.subarray(at, at + partBytesMax),
+    chunk.subarray(offset, offset + partBytesMax),
   );
 
 /**
@@ -120,22 +121,22 @@ export const decodePart = (bytes: Uint8Array): { readonly length: number; readon
 
 /** Computes the hashes of a chunk's buckets. */
 export const hashBuckets = ({ firstBucket, bucketCount, entries }: Omit<StateChunk, 'siblings'>) => {
-  const found = groupByBucket(entries);
+  const entriesByBucket = groupByBucket(entries);
   return Array.from({ length: bucketCount }, (_, i) => {
-    const bucket = found.get(firstBucket + i);
+    const bucket = entriesByBucket.get(firstBucket + i);
     return bucket === undefined ? emptyLeaf : leafHash(encodeDelta(bucket));
   });
 };
 
 export const groupByBucket = (entries: StateDelta): ReadonlyMap<number, StateDelta> => {
-  const found = new Map<number, Map<string, Uint8Array | null>>();
+  const entriesByBucket = new Map<number, Map<string, Uint8Array | null>>();
   for (const [key, value] of entries) {
-    const index = bucketOf(key);
-    const bucket = found.get(index);
-    if (bucket === undefined) found.set(index, new Map([[key, value]]));
+    const index = bucketIndex(key);
+    const bucket = entriesByBucket.get(index);
+    if (bucket === undefined) entriesByBucket.set(index, new Map([[key, value]]));
     else bucket.set(key, value);
   }
-  return found;
+  return entriesByBucket;
 };
 
 /**
@@ -179,10 +180,10 @@ export interface Piece {
 const pieceBytesMax = 16_384;
 
 /** Returns the end offset of the encoded entry that starts at `start`. */
-const endOf = (bytes: Uint8Array, start: number): number => {
-  const at = start + 1 + (bytes[start] ?? 0);
-  const low = ((bytes[at + 1] ?? 0) << 16) | ((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0);
-  return at + 4 + (bytes[at] ?? 0) * 0x100_0000 + low;
+const entryEnd = (bytes: Uint8Array, start: number): number => {
+  const offset = start + 1 + (bytes[start] ?? 0);
+  const lowBytes = ((bytes[offset + 1] ?? 0) << 16) | ((bytes[offset + 2] ?? 0) << 8) | (bytes[offset + 3] ?? 0);
+  return offset + 4 + (bytes[offset] ?? 0) * 0x100_0000 + lowBytes;
 };
 
 const keyAt = (bytes: Uint8Array, start: number): string =>
@@ -192,13 +193,13 @@ const keyAt = (bytes: Uint8Array, start: number): string =>
  * Finds the entry for a key, searching from `start`. If there is none, returns an empty range at the insertion point.
  */
 const findEntry = (bytes: Uint8Array, key: string, start = 0): { readonly start: number; readonly end: number } => {
-  let at = start;
-  while (at < bytes.length) {
-    const found = keyAt(bytes, at);
-    if (found >= key) return { start: at, end: found === key ? endOf(bytes, at) : at };
-    at = endOf(bytes, at);
+  let offset = start;
+  while (offset < bytes.length) {
+    const entryKey = keyAt(bytes, offset);
+    if (entryKey >= key) return { start: offset, end: entryKey === key ? entryEnd(bytes, offset) : offset };
+    offset = entryEnd(bytes, offset);
   }
-  return { start: at, end: at };
+  return { start: offset, end: offset };
 };
 
 type StateEntry = readonly [key: string, value: Uint8Array | null];
@@ -206,26 +207,32 @@ type StateEntry = readonly [key: string, value: Uint8Array | null];
 /** Applies changes, which must be sorted by key, to encoded entries. */
 const applyChanges = (bytes: Uint8Array, changes: readonly StateEntry[]): Uint8Array => {
   const parts: Uint8Array[] = [];
-  let at = 0;
+  let offset = 0;
   for (const change of changes) {
-    const { start, end } = findEntry(bytes, change[0], at);
-    parts.push(bytes.subarray(at, start), ...(change[1] === null ? [] : encodeEntry(change)));
-    at = end;
+    const { start, end } = findEntry(bytes, change[0], offset);
+    parts.push(bytes.subarray(offset, start), ...(change[1] === null ? [] : encodeEntry(change)));
+    offset = end;
   }
-  return concatBytes(...parts, bytes.subarray(at));
+  return concatBytes(...parts, bytes.subarray(offset));
 };
 
 const splitIntoPieces = (bytes: Uint8Array): readonly Piece[] => {
   const pieces: Piece[] = [];
   for (let start = 0; start < bytes.length; ) {
-    let end = endOf(bytes, start);
-    while (end < bytes.length && endOf(bytes, end) - start <= pieceBytesMax) end = endOf(bytes, end);
+    let end = entryEnd(bytes, start);
+    while (end < bytes.length && entryEnd(bytes, end) - start <= pieceBytesMax) end = entryEnd(bytes, end);
     const part = start === 0 && end === bytes.length ? bytes : bytes.slice(start, end);
     pieces.push({ first: keyAt(bytes, start), length: part.length, bytes: part, id: undefined });
     start = end;
   }
   return pieces;
 };
+
+interface Bucket {
+  readonly index: number;
+  readonly pieces: readonly Piece[];
+  readonly leaf: Uint8Array;
+}
 
 export type LoadPiece = (piece: Piece) => Uint8Array;
 
@@ -262,7 +269,7 @@ export class KeyValueState {
   }
 
   get(key: string): Uint8Array | undefined {
-    const piece = this.#buckets[bucketOf(key)]?.findLast(({ first }) => first <= key);
+    const piece = this.#buckets[bucketIndex(key)]?.findLast(({ first }) => first <= key);
     if (piece === undefined) return undefined;
     const bytes = this.#read(piece);
     const { start, end } = findEntry(bytes, key);
@@ -273,7 +280,7 @@ export class KeyValueState {
     const keys: string[] = [];
     for (const piece of this.#buckets.flat()) {
       const bytes = this.#read(piece);
-      for (let at = 0; at < bytes.length; at = endOf(bytes, at)) keys.push(keyAt(bytes, at));
+      for (let offset = 0; offset < bytes.length; offset = entryEnd(bytes, offset)) keys.push(keyAt(bytes, offset));
     }
     return keys.filter((key) => key.startsWith(prefix)).sort();
   }
@@ -291,17 +298,22 @@ export class KeyValueState {
    */
   change(delta: StateDelta): () => void {
     for (const key of delta.keys()) checkKey(key);
-    const after = [...groupByBucket(delta)].map(([index, changes]) => {
+    const newBuckets = [...groupByBucket(delta)].map(([index, changes]) => {
       const pieces = this.#applyChanges(this.piecesOf(index), [...changes].sort(byKey));
-      return [index, pieces, leafHash(...pieces.map((piece) => this.#read(piece)))] as const;
+      return { index, pieces, leaf: leafHash(...pieces.map((piece) => this.#read(piece))) };
     });
-    const before = after.map(([index]) => [index, this.piecesOf(index), this.#tree.leaf(index)] as const);
-    this.#replace(after);
-    return () => this.#replace(before);
+    const oldBuckets = newBuckets.map(({ index }) => ({
+      index,
+      pieces: this.piecesOf(index),
+      leaf: this.#tree.leaf(index),
+    }));
+    this.#replace(newBuckets);
+    return () => this.#replace(oldBuckets);
   }
 
+  /** Sets a bucket whose hash is already known, without reading its pieces. */
   adopt(index: number, pieces: readonly Piece[], leaf: Uint8Array): void {
-    this.#replace([[index, pieces, leaf]]);
+    this.#replace([{ index, pieces, leaf }]);
   }
 
   piecesOf(index: number): readonly Piece[] {
@@ -332,9 +344,9 @@ export class KeyValueState {
   /** Returns the largest subtree within these limits that starts at `firstBucket`. It contains at least one bucket. */
   chunk(firstBucket: number, bytesMax: number, bucketsMax = totalBuckets): StateChunk {
     let bucketCount = 1;
-    let bytes = this.#lengthOf(firstBucket, 1);
+    let bytes = this.#bucketBytes(firstBucket, 1);
     while (firstBucket % (2 * bucketCount) === 0 && 2 * bucketCount <= bucketsMax) {
-      bytes += this.#lengthOf(firstBucket + bucketCount, bucketCount);
+      bytes += this.#bucketBytes(firstBucket + bucketCount, bucketCount);
       if (bytes > bytesMax) break;
       bucketCount *= 2;
     }
@@ -351,31 +363,32 @@ export class KeyValueState {
 
   #applyChanges(pieces: readonly Piece[], changes: readonly StateEntry[]): readonly Piece[] {
     if (pieces.length === 0) return splitIntoPieces(applyChanges(new Uint8Array(), changes));
-    return changes.reduce((all, change) => this.#applyChange(all, change), pieces);
+    return changes.reduce((result, change) => this.#applyChange(result, change), pieces);
   }
 
   #applyChange(pieces: readonly Piece[], change: StateEntry): readonly Piece[] {
     const [key] = change;
-    const before = pieces.findLastIndex(({ first }) => first <= key);
+    const precedingIndex = pieces.findLastIndex(({ first }) => first <= key);
     // An oversized piece holds a single entry, so other keys go into a neighbouring piece.
     const canHoldKey = ({ first, length }: Piece): boolean => length <= pieceBytesMax || first === key;
-    const at = [before, before + 1].find((i) => pieces[i] !== undefined && canHoldKey(pieces[i])) ?? -1;
-    const piece = pieces[at];
+    const pieceIndex =
+      [precedingIndex, precedingIndex + 1].find((i) => pieces[i] !== undefined && canHoldKey(pieces[i])) ?? -1;
+    const piece = pieces[pieceIndex];
     if (piece === undefined)
-      return pieces.toSpliced(before + 1, 0, ...splitIntoPieces(applyChanges(new Uint8Array(), [change])));
-    return pieces.toSpliced(at, 1, ...splitIntoPieces(applyChanges(this.#read(piece), [change])));
+      return pieces.toSpliced(precedingIndex + 1, 0, ...splitIntoPieces(applyChanges(new Uint8Array(), [change])));
+    return pieces.toSpliced(pieceIndex, 1, ...splitIntoPieces(applyChanges(this.#read(piece), [change])));
   }
 
-  #replace(changes: readonly (readonly [index: number, pieces: readonly Piece[], leaf: Uint8Array])[]): void {
-    for (const [index, pieces] of changes) {
+  #replace(changes: readonly Bucket[]): void {
+    for (const { index, pieces } of changes) {
       this.#bytes += totalLength(pieces) - totalLength(this.piecesOf(index));
       this.#buckets[index] = pieces;
       this.#changedBuckets.add(index);
     }
-    this.#tree.setAll(new Map(changes.map(([index, , leaf]) => [index, leaf])));
+    this.#tree.setAll(new Map(changes.map(({ index, leaf }) => [index, leaf])));
   }
 
-  #lengthOf(first: number, count: number): number {
+  #bucketBytes(first: number, count: number): number {
     return this.#buckets.slice(first, first + count).reduce((sum, pieces) => sum + totalLength(pieces), 0);
   }
 }

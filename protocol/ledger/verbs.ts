@@ -6,11 +6,11 @@ import { strategies } from './config.ts';
 
 const height = z.int().min(0);
 /** Declares a byte field. Its content is validated when it is decoded. */
-const bytesField = (what: string) =>
+const bytesField = (description: string) =>
   z
     .unknown()
     .describe(
-      `${what}, as bytes (docs/wire.md, section 8). Requires a CBOR request.`,
+      `${description}, as bytes (docs/wire.md, section 8). Requires a CBOR request.`,
     ) as unknown as z.ZodType<Uint8Array>;
 
 // ── Catching up ─────────────────────────────────────────────────────────────

@@ -59,9 +59,9 @@ interface OpenedEnvelope {
  */
 export const openEnvelope = (envelope: Envelope): OpenedEnvelope => {
   const payload = fromBase64(envelope.payload, 'payload');
-  const signed = preAuthEncoding(envelope.payloadType, payload);
+  const signedBytes = preAuthEncoding(envelope.payloadType, payload);
   const isValid = ({ keyid, sig }: Envelope['signatures'][number]): boolean =>
-    ed25519Verify(decodeNkeyPublic(keyid, 'keyid'), signed, fromBase64(sig, 'sig'));
+    ed25519Verify(decodeNkeyPublic(keyid, 'keyid'), signedBytes, fromBase64(sig, 'sig'));
   return { payload, signers: envelope.signatures.filter(isValid).map(({ keyid }) => keyid) };
 };
 
@@ -85,19 +85,19 @@ const rfc3339Pattern = /^(\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2})(?:\.(\d{1,9}))?Z$
  */
 export const parseRfc3339Nano = (text: string, field = 'time'): bigint => {
   const [, seconds, fraction = ''] = rfc3339Pattern.exec(text) ?? [];
-  const at = new Date(`${seconds}.000Z`);
+  const date = new Date(`${seconds}.000Z`);
   // `Date` rolls 30 February over into March, so compare the result with the input.
-  if (seconds === undefined || Number.isNaN(at.getTime()) || !at.toISOString().startsWith(seconds))
+  if (seconds === undefined || Number.isNaN(date.getTime()) || !date.toISOString().startsWith(seconds))
     throw new TimeTextError(field);
-  return BigInt(at.getTime()) * 1_000_000n + BigInt(fraction.padEnd(9, '0'));
+  return BigInt(date.getTime()) * 1_000_000n + BigInt(fraction.padEnd(9, '0'));
 };
 
 /** Formats like Go, without trailing zeros in the fraction. @throws TimeTextError outside the years 0–9999. */
 export const formatRfc3339Nano = (timeNs: bigint): string => {
   const fraction = ((timeNs % 1_000_000_000n) + 1_000_000_000n) % 1_000_000_000n;
-  const at = new Date(Number((timeNs - fraction) / 1_000_000n));
-  if (Number.isNaN(at.getTime()) || at.getUTCFullYear() < 0 || at.getUTCFullYear() > 9999)
+  const date = new Date(Number((timeNs - fraction) / 1_000_000n));
+  if (Number.isNaN(date.getTime()) || date.getUTCFullYear() < 0 || date.getUTCFullYear() > 9999)
     throw new TimeTextError('time');
   const digits = fraction.toString().padStart(9, '0').replace(/0+$/, '');
-  return `${at.toISOString().slice(0, 19)}${digits === '' ? '' : `.${digits}`}Z`;
+  return `${date.toISOString().slice(0, 19)}${digits === '' ? '' : `.${digits}`}Z`;
 };

@@ -74,17 +74,18 @@ export const decodeJoinRequest = (text: string): JoinRequest => {
   const [, payloadText = '', signatureText = ''] = linePattern.exec(unwrapPastedText(text)) ?? [];
   if (payloadText === '' || payloadText.length > lineLengthMax)
     throw new JoinRequestError('join request', `expected ${prefix}…, as printed by isochron join`);
-  const [payload, signature] = decodeParts(payloadText, `${signatureText}==`);
+  const payload = decodePart(payloadText);
+  const signature = decodePart(`${signatureText}==`);
   const fields = parseFields(payload);
-  const member = withJoinErrors(() => memberOf(fields));
+  const member = withJoinErrors(() => parseMember(fields));
   if (!ed25519Verify(member.peerKey, preAuthEncoding(payloadType, payload), signature))
     throw new JoinRequestError('join request', 'its signature does not match: copy the whole line again');
   return { clusterId: fields.cluster_id, systemKey: fields.system_key, member };
 };
 
-const decodeParts = (payload: string, signature: string): readonly [payload: Uint8Array, signature: Uint8Array] => {
+const decodePart = (text: string): Uint8Array => {
   try {
-    return [fromBase64(payload), fromBase64(signature)];
+    return fromBase64(text);
   } catch (cause) {
     throw incompleteError(cause);
   }
@@ -106,7 +107,7 @@ const parseFields = (payload: Uint8Array): z.infer<typeof joinRequestSchema> => 
   throw new JoinRequestError(issue?.path.join('.') || 'join request', issue?.message ?? 'invalid', parsed.error);
 };
 
-const memberOf = (fields: z.infer<typeof joinRequestSchema>): JoinRequest['member'] => {
+const parseMember = (fields: z.infer<typeof joinRequestSchema>): JoinRequest['member'] => {
   decodeNkeyPublic(fields.nats_key, 'nats_key');
   decodeNkeyPublic(fields.system_key, 'system_key');
   return {

@@ -54,16 +54,16 @@ export const parseMultiaddr = (text: string): ServerAddress | DnsaddrReferral =>
   const parts = toAsciiDomains(text.trim()).replace(/\/+$/, '').split('/');
   const [root, kind = '', rawHost = '', ...rest] = parts;
   const host = rawHost.toLowerCase().replace(/\.$/, '');
-  const at = rest.findIndex((part) => part === 'p2p' || part === 'ipfs');
-  const node = at < 0 ? undefined : rest[at + 1];
-  const path = at < 0 ? rest : rest.slice(0, at);
-  if (root !== '' || (at >= 0 && (node === undefined || rest.length > at + 2)))
+  const peerIdIndex = rest.findIndex((part) => part === 'p2p' || part === 'ipfs');
+  const node = peerIdIndex < 0 ? undefined : rest[peerIdIndex + 1];
+  const path = peerIdIndex < 0 ? rest : rest.slice(0, peerIdIndex);
+  if (root !== '' || (peerIdIndex >= 0 && (node === undefined || rest.length > peerIdIndex + 2)))
     throw new AddressError(text, expectedFormat);
   if (kind === 'dnsaddr' && path.length === 0 && isDomain(host)) return { domain: host, node };
   const ambiguity = octalAddressProblem(host);
   if (ambiguity !== undefined) throw new AddressError(text, ambiguity);
   if (!hostPatterns[hostKindByProtocol[kind] ?? '']?.test(host)) throw new AddressError(text, expectedFormat);
-  return { url: urlOf(text, kind === 'ip6' ? `[${host}]` : host, path), node };
+  return { url: buildServerUrl(text, kind === 'ip6' ? `[${host}]` : host, path), node };
 };
 
 /** Checks whether the text is a bootstrap address: a multiaddr, or a domain that lists multiaddrs. */
@@ -87,7 +87,11 @@ export const toServerUrls = (address: string): readonly string[] => {
 const isDomain = (text: string): boolean => text.length <= domainLengthMax && hostPatterns.dns?.test(text) === true;
 const domainLengthMax = 253;
 
-const urlOf = (text: string, host: string, [transport, port = '', ...upperProtocols]: readonly string[]): string => {
+const buildServerUrl = (
+  text: string,
+  host: string,
+  [transport, port = '', ...upperProtocols]: readonly string[],
+): string => {
   const scheme =
     schemes[upperProtocols.filter((part, i) => part !== 'sni' && upperProtocols[i - 1] !== 'sni').join('/')];
   const isPort = /^\d{1,5}$/.test(port) && Number(port) >= 1 && Number(port) <= portMax;

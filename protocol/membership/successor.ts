@@ -46,19 +46,19 @@ export const nextRank = (current: SnapshotFields): number => {
 
 /** @throws MembershipError when there is no such member */
 export const memberNamed = ({ members }: SnapshotFields, name: string): Member => {
-  const member = members.find((one) => one.name === name);
+  const member = members.find((candidate) => candidate.name === name);
   if (member !== undefined) return member;
-  const known = members.map((one) => one.name).join(', ');
-  throw new MembershipError('MEMBERSHIP_UNKNOWN_MEMBER', 'members', `expected a member name: ${known}`);
+  const memberNames = members.map((candidate) => candidate.name).join(', ');
+  throw new MembershipError('MEMBERSHIP_UNKNOWN_MEMBER', 'members', `expected a member name: ${memberNames}`);
 };
 
 /** @throws MembershipError if no member is a validator */
 const assertHasValidator = (members: readonly Member[], leaving?: string): void => {
   if (members.some(({ role }) => role === 'validator')) return;
-  const who = leaving === undefined ? 'the membership has no validator' : `${leaving} is the last validator`;
-  const why =
+  const problem = leaving === undefined ? 'the membership has no validator' : `${leaving} is the last validator`;
+  const advice =
     'the cluster needs a validator to keep time, admit devices and deliver shares; add another validator first';
-  throw new MembershipError('MEMBERSHIP_NO_VALIDATOR', 'members', `${who}: ${why}`);
+  throw new MembershipError('MEMBERSHIP_NO_VALIDATOR', 'members', `${problem}: ${advice}`);
 };
 
 export const withMember = ({ members }: SnapshotFields, member: Member): MemberChanges => ({
@@ -70,9 +70,9 @@ export const withMember = ({ members }: SnapshotFields, member: Member): MemberC
  * @throws MembershipError for an unknown name or the last validator
  */
 export const withoutMember = (current: SnapshotFields, name: string): MemberChanges => {
-  const removed = memberNamed(current, name);
-  const members = current.members.filter((one) => one !== removed);
-  if (removed.role === 'validator') assertHasValidator(members, name);
+  const removedMember = memberNamed(current, name);
+  const members = current.members.filter((candidate) => candidate !== removedMember);
+  if (removedMember.role === 'validator') assertHasValidator(members, name);
   return { members, rankMax: rankMaxOf(current) };
 };
 
@@ -93,7 +93,7 @@ export const withRevokedMember = (current: SnapshotFields, name: string): Member
 export const withUpdatedMember = (current: SnapshotFields, member: Member, isRevoked = false): MemberChanges => {
   const { natsKey, peerId } = memberNamed(current, member.name);
   return {
-    members: current.members.map((one) => (one.name === member.name ? member : one)),
+    members: current.members.map((candidate) => (candidate.name === member.name ? member : candidate)),
     rankMax: rankMaxOf(current),
     ...(isRevoked ? { revoked: [...(current.revoked ?? []), peerId, natsKey] } : {}),
   };
@@ -122,21 +122,22 @@ const comparableFields = (member: Member): Readonly<Record<string, string>> => (
 });
 
 const changedFields = (before: Member, after: Member): readonly string[] => {
-  const [previous, updated] = [comparableFields(before), comparableFields(after)];
+  const previous = comparableFields(before);
+  const updated = comparableFields(after);
   return Object.keys(updated).filter((field) => updated[field] !== previous[field]);
 };
 
 /** Computes the changes that an administrator should review before signing. */
 export const diffMemberships = (before: SnapshotFields, after: SnapshotFields): MembershipDiff => {
-  const known = new Map(before.members.map((member) => [member.name, member]));
+  const previousMembers = new Map(before.members.map((member) => [member.name, member]));
   const names = new Set(after.members.map(({ name }) => name));
   const revokedBefore = new Set(before.revoked);
   const commonMembers = after.members.flatMap((member) => {
-    const previous = known.get(member.name);
+    const previous = previousMembers.get(member.name);
     return previous === undefined ? [] : [{ name: member.name, fields: changedFields(previous, member) }];
   });
   return {
-    added: after.members.filter(({ name }) => !known.has(name)),
+    added: after.members.filter(({ name }) => !previousMembers.has(name)),
     removed: before.members.filter(({ name }) => !names.has(name)),
     changed: commonMembers.filter(({ fields }) => fields.length > 0),
     revoked: (after.revoked ?? []).filter((key) => !revokedBefore.has(key)),
@@ -152,9 +153,9 @@ type ComparableSnapshot = Pick<Snapshot, 'issuedAtNs' | 'hash' | 'members' | 're
   readonly adminProof: Pick<Snapshot['adminProof'], 'generation'>;
 };
 
-const generationOf = ({ adminProof }: Pick<ComparableSnapshot, 'adminProof'>): number => adminProof.generation ?? 0;
+const adminGeneration = ({ adminProof }: Pick<ComparableSnapshot, 'adminProof'>): number => adminProof.generation ?? 0;
 
-const revokedCountOf = ({ revoked = [] }: Pick<ComparableSnapshot, 'revoked'>): number => revoked.length;
+const countRevokedKeys = ({ revoked = [] }: Pick<ComparableSnapshot, 'revoked'>): number => revoked.length;
 
 /**
  * Returns a positive number if `a` supersedes `b`. The criteria, in order, are: a later administrator generation, more
@@ -162,8 +163,8 @@ const revokedCountOf = ({ revoked = [] }: Pick<ComparableSnapshot, 'revoked'>): 
  * time so that an administrator who missed one cannot undo it. Fewer members win so that a removal is not lost.
  */
 export const compareSnapshots = (a: ComparableSnapshot, b: ComparableSnapshot): number =>
-  generationOf(a) - generationOf(b) ||
-  revokedCountOf(a) - revokedCountOf(b) ||
+  adminGeneration(a) - adminGeneration(b) ||
+  countRevokedKeys(a) - countRevokedKeys(b) ||
   Number(a.issuedAtNs > b.issuedAtNs) - Number(a.issuedAtNs < b.issuedAtNs) ||
   a.weight - b.weight ||
   b.members.length - a.members.length ||
@@ -178,13 +179,13 @@ export const isSuccessor = (next: Snapshot, current: Snapshot): boolean => {
   if (equalBytes(next.hash, current.hash) && next.weight <= current.weight) return false;
   assertSameEpochs(next, current);
   if (compareSnapshots(next, current) > 0) return true;
-  if (generationOf(next) < generationOf(current))
+  if (adminGeneration(next) < adminGeneration(current))
     throw new MembershipError(
       'ADMIN_PROOF_REVOKED',
       'admin_proof.generation',
       'the administrators have changed since it was signed',
     );
-  if (revokedCountOf(next) < revokedCountOf(current)) throw missingRevocationsError(current);
+  if (countRevokedKeys(next) < countRevokedKeys(current)) throw missingRevocationsError(current);
   const currentText = `the current snapshot is ${current.seq}, issued at ${formatRfc3339Nano(current.issuedAtNs)}`;
   if (next.issuedAtNs === current.issuedAtNs) throw new MembershipError('MEMBERSHIP_FORKED', 'issued_at', currentText);
   throw new MembershipError('MEMBERSHIP_ROLLED_BACK', 'issued_at', `older than expected: ${currentText}`);
@@ -195,10 +196,10 @@ export const isSuccessor = (next: Snapshot, current: Snapshot): boolean => {
  * belong to different clusters.
  */
 const assertSameEpochs = (next: Snapshot, current: Snapshot): void => {
-  for (const [field, updated, previous] of [
-    ['genesis_ms', next.genesisMs, current.genesisMs],
-    ['delta_t_ms', next.deltaTMs, current.deltaTMs],
-  ] as const)
+  for (const { field, updated, previous } of [
+    { field: 'genesis_ms', updated: next.genesisMs, previous: current.genesisMs },
+    { field: 'delta_t_ms', updated: next.deltaTMs, previous: current.deltaTMs },
+  ])
     if (updated !== previous)
       throw new MembershipError(
         'MEMBERSHIP_WRONG_CLUSTER',
@@ -216,7 +217,7 @@ const assertSameEpochs = (next: Snapshot, current: Snapshot): void => {
 export const assertBuiltOn = (next: Snapshot, current: Snapshot): void => {
   if (equalBytes(next.hash, current.hash)) return;
   assertHasValidator(next.members);
-  if (generationOf(next) > generationOf(current)) return;
+  if (adminGeneration(next) > adminGeneration(current)) return;
   if (next.prevHash !== undefined && next.seq <= current.seq)
     throw new MembershipError(
       'MEMBERSHIP_FORKED',

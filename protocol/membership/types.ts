@@ -91,7 +91,10 @@ const memberSchema = z.object({
 });
 export type MemberJson = z.infer<typeof memberSchema>;
 
-/** Membership fields that older nodes ignore. A node lists those it supports in its reply to `membership.push`. */
+/**
+ * Membership fields that nodes before version 0.4 may ignore. A node lists those it supports in its reply to
+ * `membership.push`.
+ */
 export type ExtensionField = 'logins' | 'token_shares' | 'routes';
 export const extensionFields: ExtensionField[] = ['logins', 'token_shares', 'routes'];
 

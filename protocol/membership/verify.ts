@@ -74,7 +74,7 @@ export const verifySnapshot = (envelope: unknown, expected: SnapshotExpectations
   }
   const adminProof = verifyAdminProof(json.admin_proof, { systemKey: expected.systemKey });
   const weight = signers.includes(expected.systemKey) ? 2 : 1;
-  const snapshot = { ...snapshotOf(json, adminProof), hash: sha256(payload), weight };
+  const snapshot = { ...parseSnapshot(json, adminProof), hash: sha256(payload), weight };
   assertIssuer(snapshot);
   assertCurrent(snapshot, expected.nowMs === undefined ? snapshot.issuedAtNs : msToNs(expected.nowMs));
   return snapshot;
@@ -170,15 +170,15 @@ const assertCurrent = ({ adminProof, expiresAtNs, issuedAtNs }: Snapshot, nowNs:
 const openTypedEnvelope = (
   envelope: unknown,
   payloadType: string,
-  invalid: MembershipErrorCode,
-  wrongType: MembershipErrorCode,
+  invalidCode: MembershipErrorCode,
+  wrongTypeCode: MembershipErrorCode,
 ) => {
   const parsed = envelopeSchema.safeParse(envelope);
-  if (!parsed.success) throw schemaError(parsed.error, invalid, 'envelope');
+  if (!parsed.success) throw schemaError(parsed.error, invalidCode, 'envelope');
   const parsedEnvelope: Envelope = parsed.data;
   if (parsedEnvelope.payloadType !== payloadType)
-    throw new MembershipError(wrongType, 'payloadType', `expected ${payloadType}`);
-  return withMembershipErrors(invalid, 'envelope', () => openEnvelope(parsedEnvelope));
+    throw new MembershipError(wrongTypeCode, 'payloadType', `expected ${payloadType}`);
+  return withMembershipErrors(invalidCode, 'envelope', () => openEnvelope(parsedEnvelope));
 };
 
 /** Converts a parser's error into a membership error that identifies the field. */
@@ -231,9 +231,9 @@ const readSnapshot = (payload: Uint8Array): SnapshotJson => {
   return parsed.data;
 };
 
-const snapshotOf = (json: SnapshotJson, adminProof: AdminProof): Omit<Snapshot, 'hash' | 'weight'> =>
+const parseSnapshot = (json: SnapshotJson, adminProof: AdminProof): Omit<Snapshot, 'hash' | 'weight'> =>
   withMembershipErrors('MEMBERSHIP_PAYLOAD_INVALID', 'payload', () => {
-    const members = json.members.map(memberOf);
+    const members = json.members.map(parseMember);
     const revoked = json.revoked ?? [];
     assertUniqueMembers(members);
     assertNoneRevoked(members, json.issuer_peer_id, revoked);
@@ -251,13 +251,13 @@ const snapshotOf = (json: SnapshotJson, adminProof: AdminProof): Omit<Snapshot, 
       ...(revoked.length === 0 ? {} : { revoked }),
       ...(typeof json.rank_max === 'number' ? { rankMax: json.rank_max } : {}),
       ...(json.logins ? { logins: validateLogins(json.logins, members, revoked) } : {}),
-      ...(json.token_shares ? { tokenShares: sharesOf(json.token_shares) } : {}),
-      ...(json.settings ? { settings: settingsOf(json.settings) } : {}),
+      ...(json.token_shares ? { tokenShares: parseTokenShares(json.token_shares) } : {}),
+      ...(json.settings ? { settings: parseSettings(json.settings) } : {}),
       adminProof,
     };
   });
 
-const settingsOf = ({ ca, certificates, ...settings }: NonNullable<SnapshotJson['settings']>): Settings => ({
+const parseSettings = ({ ca, certificates, ...settings }: NonNullable<SnapshotJson['settings']>): Settings => ({
   ...settings,
   ca: ca ?? undefined,
   ...(certificates ? { certificates } : {}),
@@ -274,26 +274,26 @@ const validateLogins = (logins: Logins, members: readonly Member[], revoked: rea
   return { operator: logins.operator, viewer: logins.viewer };
 };
 
-const sharesOf = ({ routes, sealed, template }: NonNullable<SnapshotJson['token_shares']>): TokenShares => ({
+const parseTokenShares = ({ routes, sealed, template }: NonNullable<SnapshotJson['token_shares']>): TokenShares => ({
   template: fromBase64(template, 'token_shares.template'),
-  sealed: sealedOf(sealed),
-  ...(routes ? { routes: sealedOf(routes) } : {}),
+  sealed: parseSealedValues(sealed),
+  ...(routes ? { routes: parseSealedValues(routes) } : {}),
 });
 
-const sealedOf = (sealed: Readonly<Record<string, string>>): ReadonlyMap<string, Uint8Array> =>
+const parseSealedValues = (sealed: Readonly<Record<string, string>>): ReadonlyMap<string, Uint8Array> =>
   new Map(Object.entries(sealed).map(([name, text]) => [name, fromBase64(text, `token_shares.${name}`)]));
 
-const memberOf = (json: MemberJson, index: number): Member => {
-  const at = `members.${index}`;
-  decodeNkeyPublic(json.nats_key, `${at}.nats_key`);
+const parseMember = (json: MemberJson, index: number): Member => {
+  const path = `members.${index}`;
+  decodeNkeyPublic(json.nats_key, `${path}.nats_key`);
   return {
     name: json.name,
     role: json.role,
     peerId: json.peer_id,
-    peerKey: decodeNkeyPublic(json.peer_id, `${at}.peer_id`),
+    peerKey: decodeNkeyPublic(json.peer_id, `${path}.peer_id`),
     natsKey: json.nats_key,
-    kexKey: fromHex(json.kex_key, 32, `${at}.kex_key`),
-    mac: parseMac(json.mac, `${at}.mac`),
+    kexKey: fromHex(json.kex_key, 32, `${path}.kex_key`),
+    mac: parseMac(json.mac, `${path}.mac`),
     ...(json.rank === null || json.rank === undefined ? {} : { rank: json.rank }),
     addresses: json.addresses,
   };
@@ -301,48 +301,52 @@ const memberOf = (json: MemberJson, index: number): Member => {
 
 // ── Member list rules ──
 
-type UniqueField = readonly [code: MembershipErrorCode, field: string, of: (member: Member) => string | undefined];
+interface UniqueField {
+  readonly code: MembershipErrorCode;
+  readonly field: string;
+  readonly read: (member: Member) => string | undefined;
+}
 
 const uniqueFields: readonly UniqueField[] = [
-  ['MEMBERSHIP_DUPLICATE_NAME', 'name', (member) => member.name],
-  ['MEMBERSHIP_DUPLICATE_MAC', 'mac', (member) => toHex(member.mac)],
-  ['MEMBERSHIP_DUPLICATE_RANK', 'rank', (member) => member.rank?.toString()],
-  ['MEMBERSHIP_DUPLICATE_PEER', 'peer_id', (member) => member.peerId],
-  ['MEMBERSHIP_DUPLICATE_NATS_KEY', 'nats_key', (member) => member.natsKey],
-  ['MEMBERSHIP_DUPLICATE_KEX_KEY', 'kex_key', (member) => toHex(member.kexKey)],
+  { code: 'MEMBERSHIP_DUPLICATE_NAME', field: 'name', read: (member) => member.name },
+  { code: 'MEMBERSHIP_DUPLICATE_MAC', field: 'mac', read: (member) => toHex(member.mac) },
+  { code: 'MEMBERSHIP_DUPLICATE_RANK', field: 'rank', read: (member) => member.rank?.toString() },
+  { code: 'MEMBERSHIP_DUPLICATE_PEER', field: 'peer_id', read: (member) => member.peerId },
+  { code: 'MEMBERSHIP_DUPLICATE_NATS_KEY', field: 'nats_key', read: (member) => member.natsKey },
+  { code: 'MEMBERSHIP_DUPLICATE_KEX_KEY', field: 'kex_key', read: (member) => toHex(member.kexKey) },
 ];
 
-const assertUnique = (members: readonly Member[], [code, field, keyOf]: UniqueField): void => {
-  const seen = new Set<string>();
+const assertUnique = (members: readonly Member[], { code, field, read }: UniqueField): void => {
+  const seenValues = new Set<string>();
   for (const [index, member] of members.entries()) {
-    const value = keyOf(member);
+    const value = read(member);
     if (value === undefined) continue;
-    if (seen.has(value))
+    if (seenValues.has(value))
       throw new MembershipError(code, `members.${index}.${field}`, `${value} occurs twice`, { value });
-    seen.add(value);
+    seenValues.add(value);
   }
 };
 
 const assertMember = (member: Member, index: number, peerIds: ReadonlySet<string>): void => {
-  const at = `members.${index}`;
+  const path = `members.${index}`;
   if (reservedNames.has(member.name)) {
-    throw new MembershipError('MEMBERSHIP_NAME_RESERVED', `${at}.name`, `${member.name} is reserved`, {
+    throw new MembershipError('MEMBERSHIP_NAME_RESERVED', `${path}.name`, `${member.name} is reserved`, {
       value: member.name,
     });
   }
   if (member.role === 'validator' && member.rank === undefined) {
-    throw new MembershipError('MEMBERSHIP_RANK_MISSING', `${at}.rank`, `validator ${member.name} has no rank`);
+    throw new MembershipError('MEMBERSHIP_RANK_MISSING', `${path}.rank`, `validator ${member.name} has no rank`);
   }
   if (member.role !== 'validator' && member.rank !== undefined) {
     throw new MembershipError(
       'MEMBERSHIP_RANK_NOT_VALIDATOR',
-      `${at}.rank`,
+      `${path}.rank`,
       `${member.name} is a ${member.role}; only validators have a rank`,
     );
   }
   // NATS authentication signs any nonce that the server sends, so that key must never also sign messages.
   if (peerIds.has(member.natsKey)) {
-    throw new MembershipError('MEMBERSHIP_SHARED_KEY', `${at}.nats_key`, 'is also a member key; use separate keys', {
+    throw new MembershipError('MEMBERSHIP_SHARED_KEY', `${path}.nats_key`, 'is also a member key; use separate keys', {
       value: member.natsKey,
     });
   }

@@ -13,7 +13,7 @@ interface SupervisorContext {
  */
 export const restartBudget: Invariant = {
   promise: 'a supervisor never exceeds its restart budget',
-  watch: ({ nowMs }, broken) => {
+  watch: ({ nowMs }, reportViolation) => {
     const restarts = new Map<string, number[]>();
     return {
       handled: ({ node, actor, incarnation, context }) => {
@@ -25,9 +25,12 @@ export const restartBudget: Invariant = {
           .filter(({ type, next }) => type === 'report' && next === 'restart')
           .map(() => nowMs());
         if (restartsNow.length === 0) return;
-        const recent = [...(restarts.get(key) ?? []), ...restartsNow].filter((atMs) => nowMs() - atMs <= periodMs);
-        restarts.set(key, recent);
-        if (recent.length > intensity) broken(`${actor} restarted ${recent.length} times in ${periodMs} ms`, node);
+        const recentRestarts = [...(restarts.get(key) ?? []), ...restartsNow].filter(
+          (atMs) => nowMs() - atMs <= periodMs,
+        );
+        restarts.set(key, recentRestarts);
+        if (recentRestarts.length > intensity)
+          reportViolation(`${actor} restarted ${recentRestarts.length} times in ${periodMs} ms`, node);
       },
     };
   },
@@ -36,7 +39,7 @@ export const restartBudget: Invariant = {
 /** A restarted actor never receives a message that its previous incarnation handled or crashed on. */
 export const oneIncarnation: Invariant = {
   promise: 'no message is handled by two incarnations',
-  watch: (_run, broken) => {
+  watch: (_run, reportViolation) => {
     const handledBy = new WeakMap<object, Map<string, number>>();
     return {
       handled: ({ node, actor, incarnation, event }) => {
@@ -45,10 +48,13 @@ export const oneIncarnation: Invariant = {
         const id = `${node}/${actor}`;
         const incarnations = handledBy.get(event) ?? new Map<string, number>();
         handledBy.set(event, incarnations);
-        const before = incarnations.get(id);
+        const previousIncarnation = incarnations.get(id);
         incarnations.set(id, incarnation);
-        if (before !== undefined && before !== incarnation)
-          broken(`${actor} handled '${event.type}' in incarnations ${before} and ${incarnation}`, node);
+        if (previousIncarnation !== undefined && previousIncarnation !== incarnation)
+          reportViolation(
+            `${actor} handled '${event.type}' in incarnations ${previousIncarnation} and ${incarnation}`,
+            node,
+          );
       },
     };
   },
@@ -66,13 +72,13 @@ const fullestMailbox = (tree: Tree): Tree =>
 /** A flood of messages cannot exhaust a node's memory. */
 export const boundedMailboxes: Invariant<OutsideView> = {
   promise: 'every mailbox is bounded',
-  watch: ({ cluster }, broken) => ({
+  watch: ({ cluster }, reportViolation) => ({
     look: () => {
       for (const node of cluster.nodes) {
         const tree = cluster.tree(node);
-        const worst = tree && fullestMailbox(tree);
-        if (worst !== undefined && worst.mailbox > defaultMailbox.capacity)
-          broken(`${worst.mailbox} messages are queued for ${worst.id}`, node);
+        const fullestActor = tree && fullestMailbox(tree);
+        if (fullestActor !== undefined && fullestActor.mailbox > defaultMailbox.capacity)
+          reportViolation(`${fullestActor.mailbox} messages are queued for ${fullestActor.id}`, node);
       }
     },
   }),
@@ -80,9 +86,9 @@ export const boundedMailboxes: Invariant<OutsideView> = {
 
 export const nobodyGivesUp: Invariant = {
   promise: 'no node gives up',
-  watch: ({ cluster }, broken) => ({
+  watch: ({ cluster }, reportViolation) => ({
     end: () => {
-      for (const failure of cluster.failures) broken(failure);
+      for (const failure of cluster.failures) reportViolation(failure);
     },
   }),
 };

@@ -63,8 +63,8 @@ export interface Watcher {
 export interface Invariant<View = RunView> {
   /** The guarantee, stated as a sentence. */
   readonly promise: string;
-  /** Starts monitoring a run. On a violation, call `broken` with a description of what was observed. */
-  readonly watch: (run: View, broken: (what: string, node?: string) => void) => Watcher;
+  /** Starts monitoring a run. On a violation, call `reportViolation` with a description of what was observed. */
+  readonly watch: (run: View, reportViolation: (description: string, node?: string) => void) => Watcher;
 }
 
 /** Interval between calls of `Watcher.look`, in virtual ms. */

@@ -21,8 +21,8 @@ export const localApiOf = (cluster: SimulatedCluster, node: string) => {
 };
 
 /** Number of `look` calls between rounds, around faults and at other times. A round costs milliseconds of CPU time. */
-const looksPerRound = 3;
-const looksPerQuietRound = 120;
+const checksPerRound = 3;
+const checksPerQuietRound = 120;
 /** A slower message can make a node fall back to its cached keys. */
 const messageDelayMsMax = 100;
 
@@ -48,42 +48,51 @@ interface Round {
 }
 
 /** Requests keys as the client library does, in turn without a measurement, with a vector and with agreed bits. */
-const deriveOverNats = async ({ cluster, device, number }: Round, wanted: KeyRequest): Promise<KeyMaterialReply> => {
-  const featureVector = Array.from({ length: cluster.parameters.subcarrierCount }, (_, at) => Math.sin(at + number));
+const deriveOverNats = async (
+  { cluster, device, number }: Round,
+  keyRequest: KeyRequest,
+): Promise<KeyMaterialReply> => {
+  const featureVector = Array.from({ length: cluster.parameters.subcarrierCount }, (_, index) =>
+    Math.sin(index + number),
+  );
   const measurements = [{ features: { count: 8, bits: 'Wg==' } }, { featureVector }, {}];
-  const request = { ...wanted, ...measurements[number % measurements.length] };
+  const request = { ...keyRequest, ...measurements[number % measurements.length] };
   return (await cluster.ask('any', 'keys.derive', request, device)) as KeyMaterialReply;
 };
 
 /** Returns a description of the first disagreement, if any. */
 const runRound = async (round: Round): Promise<string | undefined> => {
   const { cluster, device, isClean, number, validators } = round;
-  const wanted = { deviceMac: toHex(cluster.member(device).mac), epoch: cluster.epochNow(device) };
-  const earlier = number % 2 === 0 ? await localApiOf(cluster, device).generate_or_get_key_material(wanted) : undefined;
+  const keyRequest = { deviceMac: toHex(cluster.member(device).mac), epoch: cluster.epochNow(device) };
+  const earlierKeys =
+    number % 2 === 0 ? await localApiOf(cluster, device).generate_or_get_key_material(keyRequest) : undefined;
   // A delayed round must not replace keys in the middle of the next round.
-  if (earlier !== undefined && !isClean()) return undefined;
-  const derived = await deriveOverNats(round, wanted);
+  if (earlierKeys !== undefined && !isClean()) return undefined;
+  const derivedKeys = await deriveOverNats(round, keyRequest);
   if (!isClean()) return undefined;
   const hasSentFeatures = number % 3 === 0;
-  if (earlier !== undefined && !hasSentFeatures && earlier.pseudonym !== derived.pseudonym)
+  if (earlierKeys !== undefined && !hasSentFeatures && earlierKeys.pseudonym !== derivedKeys.pseudonym)
     return 'a repeated request returned different keys';
-  const own = await localApiOf(cluster, device).get_key_material(wanted);
-  if (own.pseudonym !== derived.pseudonym) return 'its local API and its client library returned different keys';
-  const first = earlier ?? own;
+  const deviceKeys = await localApiOf(cluster, device).get_key_material(keyRequest);
+  if (deviceKeys.pseudonym !== derivedKeys.pseudonym)
+    return 'its local API and its client library returned different keys';
+  const firstKeys = earlierKeys ?? deviceKeys;
   const compare = async (validator: string): Promise<string | undefined> => {
     const api = localApiOf(cluster, validator);
-    if ((await api.get_key_material(wanted)).sessionKey !== own.sessionKey)
+    if ((await api.get_key_material(keyRequest)).sessionKey !== deviceKeys.sessionKey)
       return `${validator} returned different keys`;
-    const found = await api.get_key_material({ pseudonym: first.pseudonym });
-    return found.sessionKey === first.sessionKey ? undefined : `${validator} returned different keys for its pseudonym`;
+    const keysByPseudonym = await api.get_key_material({ pseudonym: firstKeys.pseudonym });
+    return keysByPseudonym.sessionKey === firstKeys.sessionKey
+      ? undefined
+      : `${validator} returned different keys for its pseudonym`;
   };
   return (await Promise.all(validators.map(compare))).find((problem) => problem !== undefined);
 };
 
 export const keysAgree: Invariant = {
   promise: 'under one leader, the applications on a device and on every validator get the same keys',
-  watch: ({ cluster, nowMs, operator, settleMs, traitors }, broken) => {
-    let looks = 0;
+  watch: ({ cluster, nowMs, operator, settleMs, traitors }, reportViolation) => {
+    let checkCount = 0;
     let rounds = 0;
     let lastFaultMs = 0;
     let lastDelayMs = -1;
@@ -101,7 +110,7 @@ export const keysAgree: Invariant = {
         return cluster.nodes.every((node) => cluster.epochNow(node) <= lastEpoch);
       };
       const problem = await runRound({ cluster, number, device, validators, isClean }).catch(errorText);
-      if (problem !== undefined && isClean()) broken(problem, device);
+      if (problem !== undefined && isClean()) reportViolation(problem, device);
     };
     return {
       entry: (entry) => {
@@ -113,8 +122,8 @@ export const keysAgree: Invariant = {
         if (subject.startsWith('_INBOX.') || subject.includes('.keys.')) lastDelayMs = nowMs();
       },
       look: () => {
-        const period = nowMs() - lastFaultMs > settleMs ? looksPerQuietRound : looksPerRound;
-        if (++looks % period === 0) void startRound();
+        const period = nowMs() - lastFaultMs > settleMs ? checksPerQuietRound : checksPerRound;
+        if (++checkCount % period === 0) void startRound();
       },
     };
   },

@@ -12,7 +12,7 @@ const acceptedLeader = (entry: TraceEntry): { readonly name: string; readonly te
 
 export const oneHeadATerm: Invariant<OutsideView> = {
   promise: 'no two heads are accepted in one term',
-  watch: (_run, broken) => {
+  watch: (_run, reportViolation) => {
     const leaders = new Map<number, string>();
     return {
       entry: (entry) => {
@@ -21,7 +21,7 @@ export const oneHeadATerm: Invariant<OutsideView> = {
         const firstLeader = leaders.get(leader.term);
         if (firstLeader === undefined) leaders.set(leader.term, leader.name);
         else if (firstLeader !== leader.name)
-          broken(`${firstLeader} and ${leader.name} in term ${leader.term}`, entry.node);
+          reportViolation(`${firstLeader} and ${leader.name} in term ${leader.term}`, entry.node);
       },
     };
   },
@@ -31,9 +31,11 @@ type Groups = readonly (readonly string[])[];
 
 /** Describes each side of a partition whose running validators do not agree on a leader from that side. */
 const findLeaderDisagreements = (cluster: SimulatedCluster, groups: Groups): readonly string[] => {
-  const isValidator = new Set(cluster.material.nodes.flatMap(({ role, name }) => (role === 'validator' ? [name] : [])));
+  const validatorNames = new Set(
+    cluster.material.nodes.flatMap(({ role, name }) => (role === 'validator' ? [name] : [])),
+  );
   return groups.flatMap((group) => {
-    const validators = group.filter((name) => isValidator.has(name) && cluster.isRunning(name));
+    const validators = group.filter((name) => validatorNames.has(name) && cluster.isRunning(name));
     const leaders = new Set(validators.map((name) => cluster.facts(name).get(leaderFact)?.name ?? 'nobody'));
     const [leader = ''] = leaders;
     if (validators.length === 0 || (leaders.size === 1 && validators.includes(leader))) return [];
@@ -44,7 +46,7 @@ const findLeaderDisagreements = (cluster: SimulatedCluster, groups: Groups): rea
 /** This invariant is checked at the end of each partition that was the only active fault for at least `settleMs`. */
 export const oneHeadASide: Invariant = {
   promise: 'some time after a partition there is one head among the validators that reach each other',
-  watch: ({ cluster, nowMs, settleMs, traitors }, broken) => {
+  watch: ({ cluster, nowMs, settleMs, traitors }, reportViolation) => {
     const { beaconTimeoutMs, electionTimeoutMs } = cluster.parameters;
     /** Packet loss alone can disrupt a healthy side for this long. */
     const interruptionMs = beaconTimeoutMs + electionTimeoutMs;
@@ -55,7 +57,7 @@ export const oneHeadASide: Invariant = {
     const check = (): void => {
       const isSettled = activeFaults === 1 && traitors.size === 0 && nowMs() - changedMs >= settleMs;
       if (!isSettled || nowMs() - agreedAtMs < interruptionMs) return;
-      for (const what of findLeaderDisagreements(cluster, groups)) broken(what);
+      for (const description of findLeaderDisagreements(cluster, groups)) reportViolation(description);
     };
     return {
       look: () => {
@@ -75,7 +77,7 @@ export const oneHeadASide: Invariant = {
 };
 
 interface RecoveryProblem {
-  readonly what: string;
+  readonly description: string;
   readonly node?: string;
 }
 
@@ -86,10 +88,10 @@ const recoveryProblems = (cluster: SimulatedCluster): readonly RecoveryProblem[]
   const leaders = new Set(validators.map(({ name }) => cluster.facts(name).get(leaderFact)?.name ?? 'nobody'));
   const problems: RecoveryProblem[] = [];
   if (leaders.size !== 1 || leaders.has('nobody'))
-    problems.push({ what: `the validators follow ${[...leaders].join(' and ')}` });
+    problems.push({ description: `the validators follow ${[...leaders].join(' and ')}` });
   for (const { name } of nodes) {
-    if (!cluster.isRunning(name)) problems.push({ what: 'is not running', node: name });
-    else if (!cluster.isSynchronized(name)) problems.push({ what: 'is not synchronised', node: name });
+    if (!cluster.isRunning(name)) problems.push({ description: 'is not running', node: name });
+    else if (!cluster.isSynchronized(name)) problems.push({ description: 'is not synchronised', node: name });
   }
   return problems;
 };
@@ -97,7 +99,7 @@ const recoveryProblems = (cluster: SimulatedCluster): readonly RecoveryProblem[]
 /** This invariant is checked before each fault and at the end of the run. */
 export const everyoneIsBack: Invariant = {
   promise: 'some time after all faults there is one head, and everybody knows the time',
-  watch: ({ cluster, nowMs, settleMs }, broken) => {
+  watch: ({ cluster, nowMs, settleMs }, reportViolation) => {
     const { beaconTimeoutMs, electionTimeoutMs } = cluster.parameters;
     /** Packet loss alone can disrupt a healthy cluster for this long. */
     const interruptionMs = beaconTimeoutMs + electionTimeoutMs;
@@ -106,7 +108,7 @@ export const everyoneIsBack: Invariant = {
     let completeAtMs = Number.NEGATIVE_INFINITY;
     const check = (): void => {
       if (activeFaults > 0 || nowMs() - quietSinceMs < settleMs || nowMs() - completeAtMs < interruptionMs) return;
-      for (const { what, node } of recoveryProblems(cluster)) broken(what, node);
+      for (const { description, node } of recoveryProblems(cluster)) reportViolation(description, node);
     };
     return {
       look: () => {

@@ -9,19 +9,19 @@ import type { Invariant } from './invariant.ts';
  */
 export const blocksAreFinal: Invariant = {
   promise: 'a committed ledger block is never replaced',
-  watch: ({ cluster, operator }, broken) => {
-    const committed = new Map<number, string>();
+  watch: ({ cluster, operator }, reportViolation) => {
+    const committedHashes = new Map<number, string>();
     const record = (node: string, height: number, hash: string): void => {
-      const known = committed.get(height) ?? hash;
-      committed.set(height, known);
-      if (known !== hash) broken(`block ${height} was ${known}, and is now ${hash}`, node);
+      const committedHash = committedHashes.get(height) ?? hash;
+      committedHashes.set(height, committedHash);
+      if (committedHash !== hash) reportViolation(`block ${height} was ${committedHash}, and is now ${hash}`, node);
     };
     const inspect = (): void => {
       for (const node of operator.validators.filter((name) => cluster.isRunning(name))) {
-        const last = cluster.store(node).get('ledger.last');
-        if (!(last instanceof Uint8Array)) continue;
-        const { height, parent } = headerAt(last);
-        record(node, height, toHex(blockHash(last)));
+        const lastHeader = cluster.store(node).get('ledger.last');
+        if (!(lastHeader instanceof Uint8Array)) continue;
+        const { height, parent } = headerAt(lastHeader);
+        record(node, height, toHex(blockHash(lastHeader)));
         record(node, height - 1, toHex(parent));
       }
     };

@@ -34,10 +34,10 @@ const operationPeriods = { revocation: 3, token: 4, membership: 5 } as const;
 /** Lists each node's value, or returns undefined if all values are equal. */
 const describeDisagreement = (
   nodes: readonly string[],
-  valueAt: (node: string, at: number) => unknown,
+  valueAt: (node: string, index: number) => unknown,
 ): string | undefined => {
   const values = nodes.map(valueAt);
-  return new Set(values).size === 1 ? undefined : nodes.map((node, at) => `${node}: ${values[at]}`).join(', ');
+  return new Set(values).size === 1 ? undefined : nodes.map((node, index) => `${node}: ${values[index]}`).join(', ');
 };
 
 const latestEpoch = (cluster: SimulatedCluster): number =>
@@ -51,7 +51,7 @@ const leaderIsElected: Invariant = {
       if (!leaders.some((leader) => leader?.self)) return 'no validator is the leader';
       return describeDisagreement(
         validators,
-        (_, at) => `${leaders[at]?.name ?? 'no leader'} in term ${leaders[at]?.term ?? 0}`,
+        (_, index) => `${leaders[index]?.name ?? 'no leader'} in term ${leaders[index]?.term ?? 0}`,
       );
     },
   }),
@@ -87,7 +87,7 @@ const keysRotate: Invariant = {
       missing: () => {
         const epoch = latestEpoch(cluster);
         if (epoch <= healedInEpoch) return `no epoch has begun after epoch ${healedInEpoch}`;
-        const node = cluster.nodes.find((one) => lacksKeys(one, epoch));
+        const node = cluster.nodes.find((name) => lacksKeys(name, epoch));
         return node && `${node} lacks the keys for epoch ${epoch}`;
       },
     };
@@ -134,16 +134,16 @@ const revocationsSpread: Invariant = {
   promise: 'after all faults, a revocation reaches every validator',
   watch: ({ cluster, operator }) => {
     const getRevokedIds = createRevoker(cluster, operator);
-    const knownTo = (node: string) => revocations.of(cluster.world(node)).known;
+    const revocationList = (node: string) => revocations.of(cluster.world(node)).known;
     return {
       ...repeatDuringFaults(operationPeriods.revocation, () => operator.revoke()),
       missing: async () => {
         const id = (await getRevokedIds()).at(-1) ?? '';
-        const unawareValidator = operator.validators.find((node) => !knownTo(node).has(id));
+        const unawareValidator = operator.validators.find((node) => !revocationList(node).has(id));
         if (unawareValidator !== undefined) return `${unawareValidator} has not received the latest revocation`;
         // Revocations made during the faults did not reach every validator by broadcast, so this checks gossip.
         const epoch = latestEpoch(cluster);
-        return describeDisagreement(operator.validators, (node) => `${knownTo(node).count(epoch)} revocations`);
+        return describeDisagreement(operator.validators, (node) => `${revocationList(node).count(epoch)} revocations`);
       },
     };
   },
@@ -157,7 +157,7 @@ const membershipChanges: Invariant = {
       ...repeatDuringFaults(operationPeriods.membership, () => operator.changeMembership()),
       missing: async () => {
         seq ??= await operator.changeMembership();
-        const node = cluster.nodes.find((one) => currentSnapshot(cluster.world(one))?.snapshot.seq !== seq);
+        const node = cluster.nodes.find((name) => currentSnapshot(cluster.world(name))?.snapshot.seq !== seq);
         return node && `${node} does not have membership ${seq}`;
       },
     };
@@ -184,7 +184,7 @@ const ledgerGrows: Invariant = {
           return `${validators[nonVoterIndex]} is not voting: ${statuses[nonVoterIndex]?.reason ?? statuses[nonVoterIndex]?.state}`;
         const mismatch = describeDisagreement(
           validators,
-          (_, at) => `block ${statuses[at]?.height} ${statuses[at]?.hash}`,
+          (_, index) => `block ${statuses[index]?.height} ${statuses[index]?.hash}`,
         );
         if (mismatch !== undefined || hasGrown) return mismatch;
         const height = statuses[0]?.height ?? 0;

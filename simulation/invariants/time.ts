@@ -35,7 +35,8 @@ const extractBeacon = ({ subject, data }: InTransit): Beacon | undefined => {
   if (!subject.endsWith('.beacon.beacon') && !subject.endsWith('.resync.reply')) return undefined;
   try {
     const message = decodeMessage(data);
-    return message.type === 'beacon' ? message : message.type === 'sync_reply' ? message.beacon : undefined;
+    if (message.type === 'beacon') return message;
+    return message.type === 'sync_reply' ? message.beacon : undefined;
   } catch {
     return undefined;
   }
@@ -44,10 +45,10 @@ const extractBeacon = ({ subject, data }: InTransit): Beacon | undefined => {
 /** A node takes the time from a beacon only after checking its signature, age and sequence number. */
 export const acceptedBeacons: Invariant = {
   promise: 'a beacon is accepted only if it is signed, fresh and newer',
-  watch: ({ cluster, traitors, nowMs }, broken) => {
+  watch: ({ cluster, traitors, nowMs }, reportViolation) => {
     const { beaconFreshnessMs, beaconTimeoutMs } = cluster.parameters;
-    const sent = new Map<string, SentBeacon>();
-    const last = new Map<string, Beacon>();
+    const sentBeacons = new Map<string, SentBeacon>();
+    const lastBeacons = new Map<string, Beacon>();
     /**
      * Returns the maximum age of a beacon. A beacon in a reply may be older, because the nonce proves that the reply is
      * fresh.
@@ -61,36 +62,38 @@ export const acceptedBeacons: Invariant = {
     const isFreshFromNewLeader = (
       node: string,
       { beacon, baseMs, samples }: AcceptedBeacon,
-      before: Beacon | undefined,
+      previousBeacon: Beacon | undefined,
     ): boolean =>
-      before !== undefined &&
-      (beacon.term > before.term || samples?.length === 0) &&
+      previousBeacon !== undefined &&
+      (beacon.term > previousBeacon.term || samples?.length === 0) &&
       Math.abs((cluster.clockOf(node)?.elapsed() ?? 0) + baseMs - beacon.timestampMs) <= beaconFreshnessMs;
     const checkAccepted = (node: string, accepted: AcceptedBeacon, type: string): void => {
       const { beacon, head: leader } = accepted;
-      const origin = sent.get(beaconKey(beacon));
-      const before = last.get(node);
-      last.set(node, beacon);
+      const origin = sentBeacons.get(beaconKey(beacon));
+      const previousBeacon = lastBeacons.get(node);
+      lastBeacons.set(node, beacon);
       if (leader === node) return;
       if (origin?.from !== leader && !traitors.has(leader))
-        broken(`accepted a beacon from ${leader} that ${leader} never sent`, node);
+        reportViolation(`accepted a beacon from ${leader} that ${leader} never sent`, node);
       else if (
         origin !== undefined &&
         nowMs() - origin.atMs > windowMs(type) &&
-        !isFreshFromNewLeader(node, accepted, before)
+        !isFreshFromNewLeader(node, accepted, previousBeacon)
       )
-        broken(`a beacon from ${leader} was ${Math.round(nowMs() - origin.atMs)} ms old`, node);
-      const isStale = before !== undefined && (beacon.term - before.term || beacon.beaconSeq - before.beaconSeq) <= 0;
-      if (isStale) broken(`a beacon from ${leader} was not newer than the previous one`, node);
+        reportViolation(`a beacon from ${leader} was ${Math.round(nowMs() - origin.atMs)} ms old`, node);
+      const isStale =
+        previousBeacon !== undefined &&
+        (beacon.term - previousBeacon.term || beacon.beaconSeq - previousBeacon.beaconSeq) <= 0;
+      if (isStale) reportViolation(`a beacon from ${leader} was not newer than the previous one`, node);
     };
     return {
       entry: ({ node, type }) => {
-        if (type === 'started') last.delete(node);
+        if (type === 'started') lastBeacons.delete(node);
       },
       heard: (message) => {
         const beacon = extractBeacon(message);
-        if (beacon === undefined || sent.has(beaconKey(beacon))) return;
-        sent.set(beaconKey(beacon), { from: message.from, atMs: nowMs() });
+        if (beacon === undefined || sentBeacons.has(beaconKey(beacon))) return;
+        sentBeacons.set(beaconKey(beacon), { from: message.from, atMs: nowMs() });
       },
       handled: ({ node, actor, event, context }) => {
         if (actor !== 'epoch') return;
@@ -100,7 +103,7 @@ export const acceptedBeacons: Invariant = {
           baseMs,
           samples,
         } = context as { readonly [K in keyof AcceptedBeacon]: AcceptedBeacon[K] | null };
-        if (beacon === null || leader === null || baseMs === null || beacon === last.get(node)) return;
+        if (beacon === null || leader === null || baseMs === null || beacon === lastBeacons.get(node)) return;
         checkAccepted(node, { beacon, head: leader, baseMs, samples }, event.type);
       },
     };
@@ -114,39 +117,42 @@ export const acceptedBeacons: Invariant = {
  * disk left the value only in memory.
  */
 class DiskTracker {
-  readonly #full = new Set<string>();
-  readonly #outdated = new Set<string>();
+  readonly #fullDisks = new Set<string>();
+  readonly #outdatedDisks = new Set<string>();
 
   /** Returns whether the fault may make the node lose its epoch and term. */
   onFault(node: string, fault: Fault, phase: 'begins' | 'ends'): boolean {
     if (fault.type === 'fullDisk') {
-      if (phase === 'begins') this.#full.add(node);
-      else this.#full.delete(node);
-      this.#outdated.add(node);
+      if (phase === 'begins') this.#fullDisks.add(node);
+      else this.#fullDisks.delete(node);
+      this.#outdatedDisks.add(node);
     }
-    return (fault.type === 'crash' || fault.type === 'keyLoss') && (fault.disk !== 'keep' || this.#outdated.has(node));
+    return (
+      (fault.type === 'crash' || fault.type === 'keyLoss') && (fault.disk !== 'keep' || this.#outdatedDisks.has(node))
+    );
   }
 
   /** Records that the node has a new value, which it persists unless its disk is full. */
   onNewValue(node: string): void {
-    if (!this.#full.has(node)) this.#outdated.delete(node);
+    if (!this.#fullDisks.has(node)) this.#outdatedDisks.delete(node);
   }
 }
 
-const neverDecreases = (what: 'epoch' | 'term', promise: string): Invariant<OutsideView> => ({
+const neverDecreases = (field: 'epoch' | 'term', promise: string): Invariant<OutsideView> => ({
   promise,
-  watch: (_run, broken) => {
-    const highest = new Map<string, number>();
+  watch: (_run, reportViolation) => {
+    const highestValues = new Map<string, number>();
     const disks = new DiskTracker();
     return {
       entry: (entry) => {
-        if (entry.type === 'fault' && disks.onFault(entry.node, entry.value, entry.phase)) highest.delete(entry.node);
+        if (entry.type === 'fault' && disks.onFault(entry.node, entry.value, entry.phase))
+          highestValues.delete(entry.node);
         if (entry.type !== 'clock') return;
-        const known = highest.get(entry.node) ?? 0;
-        const value = entry.value[what];
-        if (value < known) broken(`${known}, then ${value}`, entry.node);
-        if (value > known) disks.onNewValue(entry.node);
-        highest.set(entry.node, Math.max(known, value));
+        const highestValue = highestValues.get(entry.node) ?? 0;
+        const value = entry.value[field];
+        if (value < highestValue) reportViolation(`${highestValue}, then ${value}`, entry.node);
+        if (value > highestValue) disks.onNewValue(entry.node);
+        highestValues.set(entry.node, Math.max(highestValue, value));
       },
     };
   },
@@ -166,25 +172,25 @@ const clockErrorMaxMs = 10_000;
 
 export const followersAgree: Invariant<OutsideView> = {
   promise: 'synchronised nodes that follow one head agree on the epoch within the tolerance',
-  watch: ({ cluster, traitors }, broken) => {
+  watch: ({ cluster, traitors }, reportViolation) => {
     const { epochTolerance } = cluster.parameters;
-    const latest = new Map<string, { readonly epoch: number; readonly term: number }>();
+    const latestClocks = new Map<string, { readonly epoch: number; readonly term: number }>();
     return {
       entry: (entry) => {
-        if (entry.type === 'fault' || entry.type === 'silent') latest.delete(entry.node);
+        if (entry.type === 'fault' || entry.type === 'silent') latestClocks.delete(entry.node);
         if (entry.type !== 'clock') return;
-        latest.delete(entry.node);
+        latestClocks.delete(entry.node);
         const { epoch, head: leader, synchronized, term } = entry.value;
         // Agreement is not expected with large clock errors, or under a Byzantine leader, which can send each node a
         // different epoch.
         if (cluster.clockErrorMs > clockErrorMaxMs) return;
         if (!synchronized || leader === null || traitors.has(leader) || traitors.has(entry.node)) return;
-        latest.set(entry.node, { epoch, term });
-        for (const [node, other] of latest) {
-          const differs = other.term === term && Math.abs(other.epoch - epoch) > epochTolerance;
-          // A node that died during a write still has an entry in `latest`.
+        latestClocks.set(entry.node, { epoch, term });
+        for (const [node, otherClock] of latestClocks) {
+          const differs = otherClock.term === term && Math.abs(otherClock.epoch - epoch) > epochTolerance;
+          // A node that died during a write still has an entry in `latestClocks`.
           if (differs && cluster.isRunning?.(node) !== false)
-            broken(`${entry.node} is in epoch ${epoch}, ${node} in ${other.epoch}`, entry.node);
+            reportViolation(`${entry.node} is in epoch ${epoch}, ${node} in ${otherClock.epoch}`, entry.node);
         }
       },
     };
@@ -200,7 +206,7 @@ export const followersAgree: Invariant<OutsideView> = {
 export const soonResynchronized: Invariant = {
   promise:
     'a node that has been in holdover for too long resynchronises within one beacon interval of receiving a beacon',
-  watch: ({ cluster, nowMs, traitors }, broken) => {
+  watch: ({ cluster, nowMs, traitors }, reportViolation) => {
     const { beaconIntervalMs, answerTimeoutMs } = cluster.parameters;
     const withinMs = beaconIntervalMs + answerTimeoutMs;
     /** The time at which each node first received a beacon after its holdover expired. */
@@ -210,7 +216,8 @@ export const soonResynchronized: Invariant = {
     const check = (node: string, sinceMs: number): void => {
       if (receivedAtMs.get(node) !== sinceMs) return;
       receivedAtMs.delete(node);
-      if (isResyncing(node)) broken(`received a beacon ${withinMs} ms ago and is still not synchronised`, node);
+      if (isResyncing(node))
+        reportViolation(`received a beacon ${withinMs} ms ago and is still not synchronised`, node);
     };
     return {
       entry: ({ type }) => {
@@ -240,7 +247,7 @@ interface TimeRequestEvent {
 
 export const refusedReplays: Invariant = {
   promise: 'a replayed nonce is refused',
-  watch: ({ cluster }, broken) => {
+  watch: ({ cluster }, reportViolation) => {
     // Nodes remember a nonce for all epochs in which an old message could be accepted.
     const nonceRetentionEpochs = 2 * keyRetentionEpochs(cluster.parameters) + 1;
     /** The epoch in which each node accepted each request. A restart clears the node's entries. */
@@ -252,13 +259,13 @@ export const refusedReplays: Invariant = {
       handled: ({ node, actor, event }) => {
         if (actor !== 'epoch' || event.type !== 'time.requested') return;
         const { from, nonce } = event as TimeRequestEvent;
-        const own = accepted.get(node);
+        const nodeNonces = accepted.get(node);
         const key = `${from} ${toHex(nonce)}`;
         const epoch = cluster.epochNow(node);
-        const before = own?.get(key);
-        if (before !== undefined && epoch - before < nonceRetentionEpochs)
-          broken(`answered ${from} twice for one nonce`, node);
-        own?.set(key, epoch);
+        const acceptedInEpoch = nodeNonces?.get(key);
+        if (acceptedInEpoch !== undefined && epoch - acceptedInEpoch < nonceRetentionEpochs)
+          reportViolation(`answered ${from} twice for one nonce`, node);
+        nodeNonces?.set(key, epoch);
       },
     };
   },

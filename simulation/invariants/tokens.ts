@@ -15,23 +15,24 @@ import type { Invariant } from './invariant.ts';
 /** Old keys stay valid while their epoch is tolerated, and are then deleted from memory and disk. */
 export const keysEnd: Invariant = {
   promise: 'no node has the keys of an epoch that is no longer tolerated',
-  watch: ({ cluster }, broken) => {
+  watch: ({ cluster }, reportViolation) => {
     const retainedEpochs = keyRetentionEpochs(cluster.parameters);
     /** Each node's epoch at the previous check. Nodes need a moment to delete old keys after an epoch begins. */
-    const epochBefore = new Map<string, number>();
+    const previousEpochs = new Map<string, number>();
     return {
       entry: ({ node, type }) => {
-        if (type === 'started' && node !== undefined) epochBefore.delete(node);
+        if (type === 'started' && node !== undefined) previousEpochs.delete(node);
       },
       look: () => {
         for (const node of cluster.nodes) {
           if (!cluster.isRunning(node)) continue;
           const world = cluster.world(node);
           const epochs = [...keyring.of(world).epochs(), ...storedEpochs(world.store)];
-          const oldest = Math.min(...epochs);
-          const now = epochBefore.get(node) ?? 0;
-          if (oldest < now - retainedEpochs) broken(`it has keys of epoch ${oldest} in epoch ${now}`, node);
-          epochBefore.set(node, cluster.facts(node).get(clockFact)?.epoch ?? 0);
+          const oldestEpoch = Math.min(...epochs);
+          const previousEpoch = previousEpochs.get(node) ?? 0;
+          if (oldestEpoch < previousEpoch - retainedEpochs)
+            reportViolation(`it has keys of epoch ${oldestEpoch} in epoch ${previousEpoch}`, node);
+          previousEpochs.set(node, cluster.facts(node).get(clockFact)?.epoch ?? 0);
         }
       },
     };
@@ -48,11 +49,11 @@ const runningValidators = (cluster: SimulatedCluster): readonly string[] =>
     .map(({ name }) => name);
 
 /** Returns a node's epoch and cluster time (Unix ms), or undefined before its first synchronisation. */
-const clusterTimeOf = (cluster: SimulatedCluster, node: string): { epoch: number; nowMs: number } | undefined => {
-  const known = cluster.facts(node).get(clockFact);
+const readClusterTime = (cluster: SimulatedCluster, node: string): { epoch: number; nowMs: number } | undefined => {
+  const clusterClock = cluster.facts(node).get(clockFact);
   const elapsedMs = cluster.clockOf(node)?.elapsed();
-  if (known === undefined || known.head === null || elapsedMs === undefined) return undefined;
-  return { epoch: known.epoch, nowMs: elapsedMs + known.baseMs };
+  if (clusterClock === undefined || clusterClock.head === null || elapsedMs === undefined) return undefined;
+  return { epoch: clusterClock.epoch, nowMs: elapsedMs + clusterClock.baseMs };
 };
 
 /** Issues tokens on behalf of validators with a signing threshold of 1, and retains those that may still be valid. */
@@ -75,9 +76,9 @@ class TestTokens {
   }
 
   /** Creates the token that a validator would issue now. Returns undefined if the validator could not issue one. */
-  make(by: string): Mat | undefined {
-    const time = clusterTimeOf(this.#cluster, by);
-    const issuer = this.#cluster.material.nodes.find(({ name }) => name === by);
+  make(validator: string): Mat | undefined {
+    const time = readClusterTime(this.#cluster, validator);
+    const issuer = this.#cluster.material.nodes.find(({ name }) => name === validator);
     if (time === undefined || issuer === undefined || this.#sign === undefined) return undefined;
     const { epochTolerance, matRegion, matTtlMs } = this.#cluster.parameters;
     const matId = new Uint8Array(idBytes);
@@ -94,8 +95,8 @@ class TestTokens {
     } as const;
     const mat = decodeMat(signMessage(fields, 'sim', this.#sign));
     // Tokens are retained for two epochs after they expire, to catch a validator that still accepts one.
-    const oldest = time.epoch - epochTolerance - 2;
-    if (mat !== undefined) this.#liveTokens = [...this.#liveTokens, mat].filter(({ epoch }) => epoch >= oldest);
+    const oldestEpoch = time.epoch - epochTolerance - 2;
+    if (mat !== undefined) this.#liveTokens = [...this.#liveTokens, mat].filter(({ epoch }) => epoch >= oldestEpoch);
     return mat;
   }
 }
@@ -110,7 +111,7 @@ const checksPerToken = 3;
 /** Returns why a validator with the given time must reject a token, or undefined if it may accept it. */
 const expiryReason = (
   { epoch, issuedAtMs, ttlMs }: Mat,
-  time: ReturnType<typeof clusterTimeOf>,
+  time: ReturnType<typeof readClusterTime>,
   epochTolerance: number,
 ): string | undefined => {
   if (time === undefined) return 'without knowing the time';
@@ -122,20 +123,20 @@ const expiryReason = (
 /** Expiry limits how long a stolen token can be used. */
 export const tokensEnd: Invariant = {
   promise: 'no validator accepts a token after its end, or outside the tolerated epochs',
-  watch: ({ cluster }, broken) => {
+  watch: ({ cluster }, reportViolation) => {
     const tokens = new TestTokens(cluster);
     let callCount = 0;
     return {
       look: () => {
         const validators = runningValidators(cluster);
-        const by = validators[callCount % validators.length];
-        if (callCount++ % checksPerToken === 0 && by !== undefined) tokens.make(by);
+        const validator = validators[callCount % validators.length];
+        if (callCount++ % checksPerToken === 0 && validator !== undefined) tokens.make(validator);
         for (const node of validators) {
-          const time = clusterTimeOf(cluster, node);
+          const time = readClusterTime(cluster, node);
           for (const mat of tokens.live) {
             const reason = expiryReason(mat, time, cluster.parameters.epochTolerance);
             if (reason !== undefined && cluster.judge(node, mat.bytes) === 'ok')
-              broken(`accepted a token ${reason}`, node);
+              reportViolation(`accepted a token ${reason}`, node);
           }
         }
       },
@@ -161,19 +162,19 @@ interface RevokedToken {
 /** A partitioned validator may accept a revoked token until the epoch ends, so only fault-free periods are checked. */
 export const revokedStaysRevoked: Invariant = {
   promise: 'no validator accepts a revoked token after four rounds of gossip',
-  watch: ({ cluster, nowMs, settleMs, traitors }, broken) => {
+  watch: ({ cluster, nowMs, settleMs, traitors }, reportViolation) => {
     const tokens = new TestTokens(cluster);
     const spreadMs = gossipRoundsMax * cluster.parameters.gossipIntervalMs;
-    let revoked: readonly RevokedToken[] = [];
+    let revokedTokens: readonly RevokedToken[] = [];
     let callCount = 0;
     let lastFaultMs = 0;
-    const revoke = (by: string): void => {
-      const mat = tokens.make(by);
+    const revoke = (validator: string): void => {
+      const mat = tokens.make(validator);
       if (mat === undefined) return;
-      const done = cluster.ask(by, 'mat.revoke', { matId: toHex(mat.matId) });
-      done.then(
+      const revocation = cluster.ask(validator, 'mat.revoke', { matId: toHex(mat.matId) });
+      revocation.then(
         () => {
-          revoked = [...revoked, { bytes: mat.bytes, atMs: nowMs() }].slice(-gossipRoundsMax);
+          revokedTokens = [...revokedTokens, { bytes: mat.bytes, atMs: nowMs() }].slice(-gossipRoundsMax);
         },
         // If the revocation failed, there is nothing to check.
         () => undefined,
@@ -188,17 +189,17 @@ export const revokedStaysRevoked: Invariant = {
       look: () => {
         const isQuiet = nowMs() - lastFaultMs > settleMs && cluster.network.loss <= lossMax && traitors.size === 0;
         if (!isQuiet) {
-          revoked = [];
+          revokedTokens = [];
           return;
         }
         const validators = runningValidators(cluster);
-        for (const { bytes, atMs } of revoked) {
+        for (const { bytes, atMs } of revokedTokens) {
           if (nowMs() - atMs < spreadMs) continue;
           for (const node of validators)
-            if (cluster.judge(node, bytes) === 'ok') broken('accepted a revoked token', node);
+            if (cluster.judge(node, bytes) === 'ok') reportViolation('accepted a revoked token', node);
         }
-        const by = validators[callCount % validators.length];
-        if (callCount++ % checksPerRevocation === 0 && by !== undefined) revoke(by);
+        const validator = validators[callCount % validators.length];
+        if (callCount++ % checksPerRevocation === 0 && validator !== undefined) revoke(validator);
       },
     };
   },

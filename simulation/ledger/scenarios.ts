@@ -100,9 +100,11 @@ export const createTestSyncManager = async (chain: TestChain, options: TestSyncO
 export const assertSyncConsistency = (manager: SyncManager, expectedHeight: number): void => {
   const { blocks } = manager.context;
   if (blocks.height < expectedHeight) throw new Error(`height ${blocks.height}, expected ${expectedHeight}`);
-  const all = Array.from({ length: blocks.height - blocks.first + 1 }, (_, i) => manager.block(blocks.first + i));
-  const presentBlocks = all.filter((block) => block !== undefined);
-  if (presentBlocks.length !== all.length || !manager.verifyBlockChain(presentBlocks))
+  const storedBlocks = Array.from({ length: blocks.height - blocks.first + 1 }, (_, i) =>
+    manager.block(blocks.first + i),
+  );
+  const presentBlocks = storedBlocks.filter((block) => block !== undefined);
+  if (presentBlocks.length !== storedBlocks.length || !manager.verifyBlockChain(presentBlocks))
     throw new Error('the chain has a gap');
   if (!manager.verifyStateConsistency()) throw new Error('the state does not match the last block');
 };

@@ -6,7 +6,7 @@
 import { BlockStore } from '../../actors/ledger/blockStore.ts';
 import type { Announced, PeerId, PeerLink } from '../../actors/ledger/chain.ts';
 import { KeyValueMachine } from '../../actors/ledger/keyValue.ts';
-import { PeerLimiters } from '../../actors/ledger/sync/progress.ts';
+import { PeerLimiters } from '../../actors/ledger/sync/bandwidth.ts';
 import { Supplier } from '../../actors/ledger/sync/supplier.ts';
 import { KnownSets } from '../../actors/ledger/validatorSets.ts';
 import { concatBytes } from '../../protocol/bytes.ts';
@@ -107,9 +107,9 @@ export class TestChain {
    * Appends blocks and proves the last one. `payload` builds the payload for a height, by default a small state change.
    */
   extend(count: number, payload = defaultPayload): this {
-    const last = this.blocks.height + count;
-    while (this.blocks.height < last)
-      this.#append(Math.min(blocksPerWrite, last - this.blocks.height), payload, this.sets.newest);
+    const lastHeight = this.blocks.height + count;
+    while (this.blocks.height < lastHeight)
+      this.#append(Math.min(blocksPerWrite, lastHeight - this.blocks.height), payload, this.sets.newest);
     this.blocks.prove(this.proven());
     this.supplier.noteProven();
     return this;
@@ -155,7 +155,7 @@ export class TestChain {
     return certify(ballot, votes, set);
   }
 
-  #append(count: number, payload: (height: number) => Uint8Array, next: ValidatorSet): void {
+  #append(count: number, payload: (height: number) => Uint8Array, nextSet: ValidatorSet): void {
     const headers: Uint8Array[] = [];
     const payloads: Uint8Array[] = [];
     const set = this.sets.newest;
@@ -175,7 +175,7 @@ export class TestChain {
         parent,
         payloadRoot: sha256(content),
         stateRoot: this.state?.root ?? noStateRoot,
-        nextSet: next.hash,
+        nextSet: nextSet.hash,
       };
       const encoded = encodeHeader(header);
       parent = blockHash(encoded);
@@ -223,7 +223,7 @@ export const createTestNetwork = (
   peers: Readonly<Record<PeerId, TestPeer>>,
   bytesPerSecond = 0,
 ): TestNetwork => {
-  const meters = new PeerLimiters(clock, bytesPerSecond);
+  const limiters = new PeerLimiters(clock, bytesPerSecond);
   const network: TestNetwork = {
     peers: new Map(Object.entries(peers)),
     cut: new Set(),
@@ -232,11 +232,11 @@ export const createTestNetwork = (
     discover: () => [...network.peers.keys()],
     ask: async (peer, request, { signal }) => {
       network.asked.push({ peer, question: request, atMs: clock.elapsed() });
-      const answer = network.peers.get(peer);
-      if (answer === undefined || network.cut.has(peer)) return new Promise(() => {});
-      const reply = await answer(request, 'me');
-      meters.of(peer).take(reply.bytes?.length ?? 0);
-      await delay(clock, network.delayMs + meters.of(peer).waitMs(), signal);
+      const handleRequest = network.peers.get(peer);
+      if (handleRequest === undefined || network.cut.has(peer)) return new Promise(() => {});
+      const reply = await handleRequest(request, 'me');
+      limiters.of(peer).take(reply.bytes?.length ?? 0);
+      await delay(clock, network.delayMs + limiters.of(peer).waitMs(), signal);
       return network.cut.has(peer) ? new Promise(() => {}) : reply;
     },
   };
@@ -253,13 +253,13 @@ type Misbehaviour = (reply: Reply, request: Question, chain: TestChain) => Reply
 
 /** Creates a misbehaviour that alters the bytes of replies to one kind of request. */
 const tamperWith =
-  (wanted: Question['want'], change: (bytes: Uint8Array, chain: TestChain) => Uint8Array): Misbehaviour =>
+  (requestKind: Question['want'], change: (bytes: Uint8Array, chain: TestChain) => Uint8Array): Misbehaviour =>
   ({ bytes, ...reply }, { want }, chain) =>
-    want === wanted ? { ...reply, bytes: change(bytes ?? new Uint8Array(1), chain) } : { ...reply, bytes };
+    want === requestKind ? { ...reply, bytes: change(bytes ?? new Uint8Array(1), chain) } : { ...reply, bytes };
 
 const flipMiddleBit = (bytes: Uint8Array): Uint8Array => {
-  const at = bytes.length >> 1;
-  return bytes.with(at, (bytes[at] ?? 0) ^ 1);
+  const index = bytes.length >> 1;
+  return bytes.with(index, (bytes[index] ?? 0) ^ 1);
 };
 
 /** The malicious behaviours, each of which transforms an honest reply. */

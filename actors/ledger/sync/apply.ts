@@ -21,14 +21,14 @@ import { type BlockSegment, blocksAbove } from './segment.ts';
 
 /**
  * Applies an announced block if it extends the local chain.
- * @param decided called before the block is applied
+ * @param onVerified called before the block is applied
  * @returns `ahead` if earlier blocks are missing
  * @throws PeerFaultError or WireError if the block is not proven, LocalFaultError
  */
 export const applyAnnounced = (
   context: SyncContext,
   { block: bytes, proof }: Announced,
-  decided: (proven: ProvenHeader, payload: Uint8Array) => void = () => {},
+  onVerified: (proven: ProvenHeader, payload: Uint8Array) => void = () => {},
 ): 'applied' | 'known' | 'ahead' => {
   const { chain, blocks, sets } = context;
   const proven = decodeProven(proof);
@@ -41,7 +41,7 @@ export const applyAnnounced = (
   if (!equalBytes(blockHash(block.header), blockHash(header))) {
     throw new PeerFaultError('bad_blocks', `the proof is for a different block at height ${header.height}`);
   }
-  decided(proven, block.payload);
+  onVerified(proven, block.payload);
   applySegments(context, [{ headers: bytes.subarray(0, blockHeaderBytes), payloads: block.payload }], proven);
   return 'applied';
 };
@@ -57,22 +57,24 @@ type ApplyContext = Pick<
  * @throws LocalFaultError if the state differs from the one that the chain agreed on, or the disk fails. Nothing
  * changes in that case.
  */
-export const applySegments = (context: ApplyContext, given: readonly BlockSegment[], end?: ChainTip): void => {
+export const applySegments = (context: ApplyContext, allSegments: readonly BlockSegment[], end?: ChainTip): void => {
   const { blocks, state, supplier, monitor, clock, progress } = context;
   const { height } = blocks;
-  const segments = given.map((segment) => blocksAbove(segment, height)).filter(({ headers }) => headers.length > 0);
-  const first = segments[0];
-  if (first === undefined) return;
-  const linkFault = findLinkFault(new HeaderBatch(first.headers), blocks.link);
+  const segments = allSegments
+    .map((segment) => blocksAbove(segment, height))
+    .filter(({ headers }) => headers.length > 0);
+  const firstSegment = segments[0];
+  if (firstSegment === undefined) return;
+  const linkFault = findLinkFault(new HeaderBatch(firstSegment.headers), blocks.link);
   if (linkFault !== undefined)
     throw new LocalFaultError(`block ${linkFault.height} does not follow the last local block`);
   const startedMs = clock.elapsed();
-  const undo: (() => void)[] = [];
+  const undoSteps: (() => void)[] = [];
   try {
-    if (state !== undefined) for (const segment of segments) executeBlocks(state, segment, undo);
+    if (state !== undefined) for (const segment of segments) executeBlocks(state, segment, undoSteps);
     blocks.append(segments, { end, entries: state?.takeChanges() ?? {} });
   } catch (cause) {
-    for (const revert of undo.reverse()) revert();
+    for (const revert of undoSteps.reverse()) revert();
     if (cause instanceof LocalFaultError) throw cause;
     throw new LocalFaultError(`blocks cannot be applied: ${errorText(cause)}`, cause);
   }
@@ -88,20 +90,20 @@ export const applySegments = (context: ApplyContext, given: readonly BlockSegmen
 const executeBlocks = (
   state: NonNullable<SyncContext['state']>,
   { headers, payloads }: BlockSegment,
-  undo: (() => void)[],
+  undoSteps: (() => void)[],
 ): void => {
   const { count } = new HeaderBatch(headers);
-  let at = 0;
+  let offset = 0;
   for (let i = 0; i < count; i++) {
     const header = headerAt(headers, i);
-    const end = at + header.payloadBytes;
-    undo.push(state.apply(payloads.subarray(at, end), header));
+    const end = offset + header.payloadBytes;
+    undoSteps.push(state.apply(payloads.subarray(offset, end), header));
     if (!equalBytes(state.root, header.stateRoot)) {
-      const why = equalBytes(header.stateRoot, noStateRoot)
+      const reason = equalBytes(header.stateRoot, noStateRoot)
         ? 'cannot be verified: `state` needs a `stateRoot` in the block, but `database` does not'
         : 'differs from the one that the chain agreed on';
-      throw new LocalFaultError(`the state after block ${header.height} ${why}`);
+      throw new LocalFaultError(`the state after block ${header.height} ${reason}`);
     }
-    at = end;
+    offset = end;
   }
 };

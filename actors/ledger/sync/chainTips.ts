@@ -40,16 +40,16 @@ export const findTarget = async (context: SyncContext, read: ReadTip, signal: Ab
   await peers.discoverSyncPeers();
   peers.rotateSyncPeers();
   const polledPeers = peers.selectOptimalPeers(peersToPoll(context));
-  const tipOf = async (peer: PeerId) => {
+  const requestTip = async (peer: PeerId) => {
     const tip = await requestProvenBlock(context, { peer, question: { want: 'head' }, read }, signal);
     // A custom-format chain is verified in steps, and a later step may prove a lower height. Keep the highest one.
-    const known = context.format === undefined ? 0 : peers.headOf(peer);
-    if (typeof tip === 'object') peers.noteRange(peer, { head: Math.max(known, tip.header.height) });
+    const previousHeight = context.format === undefined ? 0 : peers.headOf(peer);
+    if (typeof tip === 'object') peers.noteRange(peer, { head: Math.max(previousHeight, tip.header.height) });
     return tip;
   };
-  const replies = await Promise.all(polledPeers.map(tipOf));
+  const replies = await Promise.all(polledPeers.map(requestTip));
   signal.throwIfAborted();
-  const tips = replies.filter((answer) => answer !== undefined);
+  const tips = replies.filter((reply) => reply !== undefined);
   const proven = [...new Set(tips.filter((tip) => tip !== 'none'))];
   for (const tip of proven) if (tip.proof !== undefined) checkForConflicts(context, tip, proven);
   const target = proven.reduce<ChainTip | undefined>(
@@ -96,15 +96,15 @@ export const verifyProvenBlock = async (
   signal: AbortSignal,
 ): Promise<ProvenHeader> => {
   const { chain, sets, blocks } = context;
-  const known = sets.proved(bytes);
-  if (known !== undefined) return known;
+  const cachedProof = sets.proved(bytes);
+  if (cachedProof !== undefined) return cachedProof;
   const proven = decodeProven(bytes);
   const { header, proof } = proven;
   // The local chain tip already has a proof, so another one need not be verified.
   if (blocks.proven !== undefined && equalBytes(blockHash(header), blockHash(blocks.proven.header)))
     return blocks.proven;
-  const last = proof.kind === 'consecutive' ? proof.child.set : header.set;
-  while (sets.newest.number < last) await fetchValidatorSets(context, peer, signal);
+  const lastSetNumber = proof.kind === 'consecutive' ? proof.child.set : header.set;
+  while (sets.newest.number < lastSetNumber) await fetchValidatorSets(context, peer, signal);
   const fault = findProofFault(chain, proven, sets.lookup, sets.recoveryVoters);
   if (fault !== undefined) throw new PeerFaultError('bad_proof', `${fault} at height ${header.height}`);
   sets.noteProved(bytes, proven);
@@ -113,29 +113,39 @@ export const verifyProvenBlock = async (
 
 const fetchValidatorSets = async (context: SyncContext, peer: PeerId, signal: AbortSignal): Promise<void> => {
   const { chain, sets } = context;
-  const known = sets.newest.number;
-  const changes = decodeSetChanges(await requestFromPeer(context, peer, { want: 'sets', after: known }, signal));
+  const newestSetNumber = sets.newest.number;
+  const changes = decodeSetChanges(
+    await requestFromPeer(context, peer, { want: 'sets', after: newestSetNumber }, signal),
+  );
   for (const change of changes) {
     const fault = sets.learn(chain, change);
     if (fault !== undefined) throw new PeerFaultError('bad_proof', `${fault} for validator set ${change.set.number}`);
   }
-  if (sets.newest.number === known) throw new PeerFaultError('bad_proof', `no proof for validator set ${known + 1}`);
+  if (sets.newest.number === newestSetNumber)
+    throw new PeerFaultError('bad_proof', `no proof for validator set ${newestSetNumber + 1}`);
 };
 
 /**
  * Checks a proven block for conflicts with the local chain and with other peers' blocks.
  * @throws ConflictError
  */
-export const checkForConflicts = (context: SyncContext, proven: ChainTip, others: readonly ChainTip[] = []): void => {
+export const checkForConflicts = (
+  context: SyncContext,
+  proven: ChainTip,
+  otherTips: readonly ChainTip[] = [],
+): void => {
   const { height } = proven.header;
   const hash = blockHash(proven.header);
   const localHeader = context.blocks.headerAt(height);
-  const known = [...(localHeader === undefined ? [] : [{ header: localHeader }]), ...others];
-  const other = known.find(({ header }) => header.height === height && !equalBytes(blockHash(header), hash));
-  if (other !== undefined) haltOnConflict(context, height, evidenceOf(proven), evidenceOf(other));
+  const finalTips = [...(localHeader === undefined ? [] : [{ header: localHeader }]), ...otherTips];
+  const conflictingTip = finalTips.find(
+    ({ header }) => header.height === height && !equalBytes(blockHash(header), hash),
+  );
+  if (conflictingTip !== undefined)
+    haltOnConflict(context, height, encodeEvidence(proven), encodeEvidence(conflictingTip));
 };
 
-export const evidenceOf = ({ header, proof }: ChainTip): Uint8Array =>
+export const encodeEvidence = ({ header, proof }: ChainTip): Uint8Array =>
   proof === undefined ? encodeHeader(header) : encodeProven({ header, proof });
 
 /** The store key for the proofs of two final blocks at one height. They identify the validators that signed both. */
@@ -144,10 +154,10 @@ export const evidenceKey = 'ledger.conflict';
 export const haltOnConflict = (
   { store, log }: SyncContext,
   height: number,
-  one: Uint8Array,
-  other: Uint8Array,
+  evidence: Uint8Array,
+  conflictingEvidence: Uint8Array,
 ): never => {
-  store.put(evidenceKey, { height, one, other });
+  store.put(evidenceKey, { height, one: evidence, other: conflictingEvidence });
   log.error('ledger_conflict', { height });
   throw new ConflictError(height);
 };

@@ -1,6 +1,6 @@
 /**
  * The sync context that all stages share. An application provides its own peer link, state and consensus. For the
- * cluster's own ledger, `../ledger.ts` provides them.
+ * cluster's own ledger, `../clusterLedger.ts` provides them.
  */
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { errorText } from '../../../protocol/errors.ts';
@@ -16,9 +16,11 @@ import type { BlockFormat, ConsensusLink, Database, PeerLink, StateMachine } fro
 import { blockBytesOf } from '../errors.ts';
 import { KnownSets } from '../validatorSets.ts';
 import { votesKey } from '../voter.ts';
+import { Downloads } from './bandwidth.ts';
 import { DatabaseFeed } from './feed.ts';
+import { SyncPerformanceMonitor } from './monitor.ts';
 import { SyncPeerManager } from './peers.ts';
-import { Downloads, SyncPerformanceMonitor, type SyncProgress, SyncProgressTracker } from './progress.ts';
+import { type SyncProgress, SyncProgressTracker } from './progress.ts';
 import { Supplier } from './supplier.ts';
 
 export interface ChainOptions {
@@ -85,14 +87,14 @@ export interface SyncContext extends Omit<ChainWorld, 'metrics'>, Pick<ChainOpti
 
 /** Wraps an application callback. If it throws, the error is logged once and the sync continues. */
 const guardCallback = <A extends readonly unknown[]>(log: Log, callback: string, call: (...args: A) => void) => {
-  let last = '';
+  let lastError = '';
   return (...args: A): void => {
     try {
       call(...args);
     } catch (cause) {
       const error = errorText(cause);
-      if (error !== last) log.error('callback_failed', { callback, error });
-      last = error;
+      if (error !== lastError) log.error('callback_failed', { callback, error });
+      lastError = error;
     }
   };
 };
@@ -120,7 +122,7 @@ export const createContext = (options: ChainOptions, world: ChainWorld): SyncCon
     deflate: compression?.deflate,
   });
   supplier.noteProven();
-  const report = onProgress && {
+  const progressReports = onProgress && {
     everyMs: config.progressReportIntervalMs,
     to: guardCallback(log, 'onProgress', onProgress),
   };
@@ -143,13 +145,16 @@ export const createContext = (options: ChainOptions, world: ChainWorld): SyncCon
     },
     peers: new SyncPeerManager({ link, clock, random, config, book: { store, now: () => clock.now() } }),
     downloads: new Downloads(clock, config),
-    progress: new SyncProgressTracker(clock, report),
+    progress: new SyncProgressTracker(clock, progressReports),
     monitor: new SyncPerformanceMonitor(config.performanceMonitoring ? metrics : undefined),
   };
 };
 
-export const isStateAtLastBlock = ({ blocks: { last }, state }: Pick<SyncContext, 'blocks' | 'state'>): boolean =>
-  last === undefined || state === undefined || equalBytes(last.stateRoot, state.root);
+export const isStateAtLastBlock = ({
+  blocks: { last: lastError },
+  state,
+}: Pick<SyncContext, 'blocks' | 'state'>): boolean =>
+  lastError === undefined || state === undefined || equalBytes(lastError.stateRoot, state.root);
 
 /** The store key that records whether a validator's ledger is stopped or halted. */
 export const pauseKey = 'ledger.paused';

@@ -9,17 +9,18 @@ const listedPeersMax = 3;
 
 /** Summarises the most recent error of every peer. */
 export const summarizePeerErrors = ({ peers, chain }: Pick<SyncContext, 'peers' | 'chain'>): PeersFault => {
-  const { all } = peers;
-  if (all.length === 0) return { text: 'no known peers', cause: undefined };
-  const texts = new Map<string, PeerId[]>();
-  for (const peer of all) {
-    const [error, banned] = [peers.errorOf(peer), peers.bannedFor(peer)];
-    const fallbackText = banned === undefined ? 'no answer' : `temporarily banned (${banned})`;
+  const { all: peerNames } = peers;
+  if (peerNames.length === 0) return { text: 'no known peers', cause: undefined };
+  const peersByError = new Map<string, PeerId[]>();
+  for (const peer of peerNames) {
+    const error = peers.errorOf(peer);
+    const banReason = peers.bannedFor(peer);
+    const fallbackText = banReason === undefined ? 'no answer' : `temporarily banned (${banReason})`;
     const text = error === undefined ? fallbackText : textWithCause(error);
-    texts.set(text, [...(texts.get(text) ?? []), peer]);
+    peersByError.set(text, [...(peersByError.get(text) ?? []), peer]);
   }
-  const parts = [...texts].slice(0, listedPeersMax).map(([text, names]) => `${formatPeerNames(names)}: ${text}`);
-  const errors = all.map((peer) => peers.errorOf(peer));
+  const parts = [...peersByError].slice(0, listedPeersMax).map(([text, names]) => `${formatPeerNames(names)}: ${text}`);
+  const errors = peerNames.map((peer) => peers.errorOf(peer));
   const areAllFaulty = errors.every((error) => error instanceof PeerFaultError);
   const hint = `. If every peer fails like this, the fault is probably local: check the chain name ('${chain}'), \`validators\` and \`format\``;
   return { text: parts.join('; ') + (areAllFaulty ? hint : ''), cause: errors.find((error) => error !== undefined) };
@@ -30,7 +31,8 @@ export const noPeerError = (context: Pick<SyncContext, 'peers' | 'chain'>, range
 
 /** Formats an error together with its cause. Errors such as `fetch failed` give the reason only in the cause. */
 const textWithCause = (error: unknown): string => {
-  const [text, { cause }] = [errorText(error), Object(error) as { readonly cause?: unknown }];
+  const text = errorText(error);
+  const { cause } = Object(error) as { readonly cause?: unknown };
   return cause === undefined || text.includes(errorText(cause)) ? text : `${text}: ${errorText(cause)}`;
 };
 
@@ -100,12 +102,13 @@ export class FailureTracker {
   }
 
   record(failure: unknown): void {
-    const [before, error] = [errorText(this.last), errorText(failure)];
+    const previousError = errorText(this.last);
+    const error = errorText(failure);
     this.last = failure;
     const { blocks, feed, log } = this.#context;
-    const reached = blocks.height + (feed?.height ?? 0);
-    this.#stalledFailures = reached > this.#lastHeight ? 1 : this.#stalledFailures + 1;
-    this.#lastHeight = reached;
-    if (error !== before && !isTransient(failure, this.#context)) log.error('sync_fault', { error });
+    const combinedHeight = blocks.height + (feed?.height ?? 0);
+    this.#stalledFailures = combinedHeight > this.#lastHeight ? 1 : this.#stalledFailures + 1;
+    this.#lastHeight = combinedHeight;
+    if (error !== previousError && !isTransient(failure, this.#context)) log.error('sync_fault', { error });
   }
 }

@@ -10,7 +10,7 @@ const feedBlocksMax = 512;
 export class DatabaseFeed {
   readonly #database: Database;
   readonly #blocks: BlockStore;
-  #running: Promise<void> | undefined;
+  #activeCatchUp: Promise<void> | undefined;
   /** The height that the database last reported or applied. */
   height = 0;
 
@@ -21,7 +21,7 @@ export class DatabaseFeed {
 
   /** Whether the database is still missing some stored blocks. */
   get isBehind(): boolean {
-    return this.#running !== undefined || this.height < this.#blocks.height;
+    return this.#activeCatchUp !== undefined || this.height < this.#blocks.height;
   }
 
   /**
@@ -29,15 +29,15 @@ export class DatabaseFeed {
    * @throws LocalFaultError if the database fails. The next call retries.
    */
   catchUp(): Promise<void> {
-    this.#running ??= this.#run();
-    return this.#running;
+    this.#activeCatchUp ??= this.#run();
+    return this.#activeCatchUp;
   }
 
   async #run(): Promise<void> {
     try {
       await this.#applyMissing();
     } finally {
-      this.#running = undefined;
+      this.#activeCatchUp = undefined;
     }
   }
 
@@ -50,15 +50,15 @@ export class DatabaseFeed {
       );
     }
     while (this.height < this.#blocks.height) {
-      const next = this.height + 1;
+      const nextHeight = this.height + 1;
       try {
-        const blocks = this.#blocks.read(next, next + feedBlocksMax - 1);
+        const blocks = this.#blocks.read(nextHeight, nextHeight + feedBlocksMax - 1);
         await this.#database.apply(blocks);
         this.height += blocks.length;
       } catch (cause) {
         // The block is missing from local storage. It is fetched again the next time the peers are polled.
         if (cause instanceof MissingBlockError) return;
-        throw new LocalFaultError(`\`database.apply\` failed for block ${next}: ${errorText(cause)}`, cause);
+        throw new LocalFaultError(`\`database.apply\` failed for block ${nextHeight}: ${errorText(cause)}`, cause);
       }
     }
   }
@@ -70,9 +70,10 @@ export class DatabaseFeed {
   async #readHeight(): Promise<number> {
     try {
       const height: unknown = await this.#database.height();
-      const known = Number(height ?? 0);
-      if (!Number.isSafeInteger(known) || known < 0) throw new RangeError(`${String(height)} is not a valid height`);
-      return known;
+      const parsedHeight = Number(height ?? 0);
+      if (!Number.isSafeInteger(parsedHeight) || parsedHeight < 0)
+        throw new RangeError(`${String(height)} is not a valid height`);
+      return parsedHeight;
     } catch (cause) {
       throw new LocalFaultError(`\`database.height\` failed: ${errorText(cause)}`, cause);
     }

@@ -157,8 +157,8 @@ export const verifyReply = <T extends object>(context: SyncContext, reply: PeerR
 };
 
 /**
- * Returns the maximum reply size for a request. A single block may slightly exceed the normal size, and a chunk from an
- * older version may fill a whole message.
+ * Returns the maximum reply size for a request. A single block may slightly exceed the normal size, and a chunk from
+ * version 0.2 may fill a whole message.
  */
 const replySizeLimit = ({ want }: Question): number => (want === 'chunk' ? 1_048_576 : replyBytesMax + 131_072);
 
@@ -166,8 +166,12 @@ const replySizeLimit = ({ want }: Question): number => (want === 'chunk' ? 1_048
  * Sends one request to a peer.
  * @throws PeerFaultError for a malformed reply, PeerUnavailableError, or any error thrown by the link
  */
-export const requestFromPeer = (context: SyncContext, peer: PeerId, question: Question, signal: AbortSignal): Promise<Uint8Array> =>
-  sendRequest(context, peer, question, deriveSignal(signal));
+export const requestFromPeer = (
+  context: SyncContext,
+  peer: PeerId,
+  question: Question,
+  signal: AbortSignal,
+): Promise<Uint8Array> => sendRequest(context, peer, question, deriveSignal(signal));
 
 const sendRequest = async (
   { link, peers, config, clock, inflate }: SyncContext,

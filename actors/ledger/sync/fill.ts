@@ -13,7 +13,7 @@ import type { SyncContext } from './context.ts';
 export type BlockSource = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 
 interface Batch {
-  readonly row: readonly BlockHeader[];
+  readonly headers: readonly BlockHeader[];
   readonly blocks: readonly Uint8Array[];
 }
 
@@ -26,28 +26,34 @@ const bufferedBytesMax = 268_435_456;
  */
 export const importBlocks = async (
   context: SyncContext,
-  formatSync: CustomFormatSync,
+  customFormat: CustomFormatSync,
   source: BlockSource,
 ): Promise<void> => {
   const { config, clock, feed } = context;
   const bufferedBatches: Batch[] = [];
-  for await (const blocks of batchesOf(source, config.blockBatchSize, clock)) {
+  for await (const blocks of splitIntoBatches(source, config.blockBatchSize, clock)) {
     await feed?.catchUp();
-    importBatch(context, formatSync, bufferedBatches, blocks);
+    importBatch(context, customFormat, bufferedBatches, blocks);
   }
   if (bufferedBatches.length > 0) throw notFinalError(bufferedBatches);
   await feed?.catchUp();
 };
 
-async function* batchesOf(source: BlockSource, blocksMax: number, clock: Clock): AsyncGenerator<readonly Uint8Array[]> {
-  let [batch, bytes]: [Uint8Array[], number] = [[], 0];
-  for await (const one of source) {
-    const block = blockBytesOf('blocks', one);
+async function* splitIntoBatches(
+  source: BlockSource,
+  blocksMax: number,
+  clock: Clock,
+): AsyncGenerator<readonly Uint8Array[]> {
+  let batch: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const item of source) {
+    const block = blockBytesOf('blocks', item);
     if (batch.length >= blocksMax || (batch.length > 0 && bytes + block.length > replyBytesMax)) {
       yield batch;
       // Yield to the event loop, so that peers and timers are served.
       await delay(clock, 0);
-      [batch, bytes] = [[], 0];
+      batch = [];
+      bytes = 0;
     }
     batch.push(block);
     bytes += block.length;
@@ -60,31 +66,38 @@ async function* batchesOf(source: BlockSource, blocksMax: number, clock: Clock):
  * since. Without a database, blocks that `isFinal` rejects are buffered until a final descendant arrives.
  */
 const importBatch = (
-  { blocks: known, feed }: SyncContext,
-  formatSync: CustomFormatSync,
+  { blocks: blockStore, feed }: SyncContext,
+  customFormat: CustomFormatSync,
   bufferedBatches: Batch[],
   blocks: readonly Uint8Array[],
 ): void => {
-  const row = readConsecutive(formatSync.format, blocks);
-  const [first, last] = [row[0]?.height ?? 0, row.at(-1)?.height ?? 0];
-  if (last <= known.height && known.last !== undefined) return;
-  if (first < 1 && known.last === undefined) throw new SyncArgumentError('height', firstHeightHint(first));
-  const before = bufferedBatches.at(-1)?.row.at(-1);
-  if (before === undefined && first > known.height + 1)
-    throw new SyncArgumentError('blocks', `block ${known.height + 1} is missing`);
-  if (before !== undefined && !equalBytes(row[0]?.parent ?? noStateRoot, before.payloadRoot))
-    throw new PeerFaultError('bad_blocks', `block ${first} does not follow from block ${before.height}`);
-  bufferedBatches.push({ row, blocks });
-  const unverifiedBlocks = blocks.slice(Math.max(0, (feed?.height ?? 0) - first + 1));
-  if (unverifiedBlocks.length === 0 || formatSync.isFinal(unverifiedBlocks)) {
-    for (const final of bufferedBatches.splice(0)) formatSync.append(final.row, final.blocks);
-  } else if (feed !== undefined || bytesIn(bufferedBatches) > bufferedBytesMax) throw notFinalError(bufferedBatches);
+  const headers = readConsecutive(customFormat.format, blocks);
+  const firstHeight = headers[0]?.height ?? 0;
+  const lastHeight = headers.at(-1)?.height ?? 0;
+  if (lastHeight <= blockStore.height && blockStore.last !== undefined) return;
+  if (firstHeight < 1 && blockStore.last === undefined)
+    throw new SyncArgumentError('height', firstHeightHint(firstHeight));
+  const previousHeader = bufferedBatches.at(-1)?.headers.at(-1);
+  if (previousHeader === undefined && firstHeight > blockStore.height + 1)
+    throw new SyncArgumentError('blocks', `block ${blockStore.height + 1} is missing`);
+  if (previousHeader !== undefined && !equalBytes(headers[0]?.parent ?? noStateRoot, previousHeader.payloadRoot))
+    throw new PeerFaultError('bad_blocks', `block ${firstHeight} does not follow from block ${previousHeader.height}`);
+  bufferedBatches.push({ headers, blocks });
+  const unverifiedBlocks = blocks.slice(Math.max(0, (feed?.height ?? 0) - firstHeight + 1));
+  if (unverifiedBlocks.length === 0 || customFormat.isFinal(unverifiedBlocks)) {
+    for (const batch of bufferedBatches.splice(0)) customFormat.append(batch.headers, batch.blocks);
+  } else if (feed !== undefined || totalPayloadBytes(bufferedBatches) > bufferedBytesMax)
+    throw notFinalError(bufferedBatches);
 };
 
-const bytesIn = (batches: readonly Batch[]): number =>
-  batches.reduce((sum, { row }) => sum + row.reduce((all, { payloadBytes }) => all + payloadBytes, 0), 0);
+const totalPayloadBytes = (batches: readonly Batch[]): number =>
+  batches.reduce(
+    (sum, { headers }) => sum + headers.reduce((batchBytes, { payloadBytes }) => batchBytes + payloadBytes, 0),
+    0,
+  );
 
-const notFinalError = ([first]: readonly Batch[]): PeerFaultError => blockNotFinalError(first?.row.at(-1)?.height);
+const notFinalError = ([firstHeight]: readonly Batch[]): PeerFaultError =>
+  blockNotFinalError(firstHeight?.headers.at(-1)?.height);
 
 const firstHeightHint = (height: number): string =>
   `the first block has height ${height}, expected 1. Add ${1 - height} in \`format.read\`, or pass that block as \`after\` if it is unsigned`;

@@ -7,6 +7,7 @@ import { errorText, ignoreIsochronError } from '../../../protocol/errors.ts';
 import type { SyncConfig } from '../../../protocol/ledger/config.ts';
 import type { Random } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';
+import { backoffMs } from '../../../timing/backoff.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { BlockRange, PeerId, PeerLink } from '../chain.ts';
 import { type BlacklistReason, LocalFaultError } from '../errors.ts';
@@ -32,7 +33,7 @@ class PeerRecord {
   bandwidth: number | undefined;
   /** Moving average of the fraction of useful replies, from 0 to 1. */
   reliability: number | undefined;
-  pending = 0;
+  pendingRequests = 0;
   busyUntilMs = 0;
   bannedUntilMs = 0;
   bans = 0;
@@ -54,8 +55,8 @@ const banMsMax = 86_400_000;
 /** A peer with a lower fraction of useful replies is considered slow. */
 const reliabilityMin = 0.5;
 
-const movingAverage = (old: number | undefined, value: number): number =>
-  old === undefined ? value : old + smoothingFactor * (value - old);
+const movingAverage = (average: number | undefined, value: number): number =>
+  average === undefined ? value : average + smoothingFactor * (value - average);
 
 export interface PeerManagerOptions {
   readonly link: Pick<PeerLink, 'discover'>;
@@ -76,12 +77,12 @@ export class SyncPeerManager {
   readonly #options: PeerManagerOptions;
   readonly #records = new Map<PeerId, PeerRecord>();
   /** Peers that may be asked, unless they are banned or busy. */
-  #listed = new Set<PeerId>();
+  #listedPeers = new Set<PeerId>();
   /** Manually added peers, which remain even if they are not discovered. */
-  readonly #added = new Set<PeerId>();
+  readonly #addedPeers = new Set<PeerId>();
   /** Manually removed peers, which stay excluded even if they are discovered. */
-  readonly #removed = new Set<PeerId>();
-  #active = new Set<PeerId>();
+  readonly #removedPeers = new Set<PeerId>();
+  #activePeers = new Set<PeerId>();
   #rotatedAtMs = 0;
 
   constructor(options: PeerManagerOptions) {
@@ -89,7 +90,7 @@ export class SyncPeerManager {
     const { book: persistence, clock } = options;
     if (persistence === undefined) return;
     const { banned = [], removed = [] } = (persistence.store.get(peersKey) ?? {}) as Partial<StoredPeers>;
-    for (const peer of removed) this.#removed.add(peer);
+    for (const peer of removed) this.#removedPeers.add(peer);
     for (const [peer, untilMs, bans, reason] of banned) {
       const remainingMs = Math.min(Math.max(0, untilMs - persistence.now()), banMsMax);
       this.#records.set(peer, { ...new PeerRecord(), bans, reason, bannedUntilMs: clock.elapsed() + remainingMs });
@@ -98,14 +99,14 @@ export class SyncPeerManager {
 
   /** Discovers peers through the link, and returns those that may be asked now. */
   async discoverSyncPeers(): Promise<readonly PeerId[]> {
-    const found = new Set([...(await this.#discover()), ...this.#added]);
-    this.#listed = new Set([...found].filter((peer) => !this.#removed.has(peer)));
-    for (const [peer, { pending, bans }] of this.#records) {
+    const discoveredPeers = new Set([...(await this.#discover()), ...this.#addedPeers]);
+    this.#listedPeers = new Set([...discoveredPeers].filter((peer) => !this.#removedPeers.has(peer)));
+    for (const [peer, { pendingRequests, bans }] of this.#records) {
       // Keep the record of a banned peer even after it disappears. Otherwise a malicious peer could clear its ban by
       // leaving and rejoining.
-      if (!found.has(peer) && pending === 0 && bans === 0) this.#records.delete(peer);
+      if (!discoveredPeers.has(peer) && pendingRequests === 0 && bans === 0) this.#records.delete(peer);
     }
-    this.#active = new Set([...this.#active].filter((peer) => this.#listed.has(peer)));
+    this.#activePeers = new Set([...this.#activePeers].filter((peer) => this.#listedPeers.has(peer)));
     return this.all.filter((peer) => this.#isUsable(peer));
   }
 
@@ -120,101 +121,102 @@ export class SyncPeerManager {
   }
 
   add(peer: PeerId): void {
-    this.#added.add(peer);
-    this.#listed.add(peer);
-    if (this.#removed.delete(peer)) this.#save();
+    this.#addedPeers.add(peer);
+    this.#listedPeers.add(peer);
+    if (this.#removedPeers.delete(peer)) this.#save();
   }
 
   /** Excludes a peer until it is added again, even if the link still discovers it. */
   remove(peer: PeerId): void {
-    this.#added.delete(peer);
-    this.#listed.delete(peer);
-    this.#active.delete(peer);
-    this.#removed.add(peer);
+    this.#addedPeers.delete(peer);
+    this.#listedPeers.delete(peer);
+    this.#activePeers.delete(peer);
+    this.#removedPeers.add(peer);
     this.#save();
   }
 
   get all(): readonly PeerId[] {
-    return [...this.#listed];
+    return [...this.#listedPeers];
   }
 
   get active(): readonly PeerId[] {
-    return [...this.#active];
+    return [...this.#activePeers];
   }
 
   evaluatePeerQuality(peer: PeerId, averageBandwidth = this.#averageBandwidth()): PeerQuality {
-    const { bandwidth, reliability, pending } = this.#known(peer);
+    const { bandwidth, reliability, pendingRequests } = this.#readRecord(peer);
     const speed = bandwidth ?? averageBandwidth;
-    return { score: (speed * (reliability ?? reliabilityMin)) / (1 + pending), bandwidth, reliability };
+    return { score: (speed * (reliability ?? reliabilityMin)) / (1 + pendingRequests), bandwidth, reliability };
   }
 
   /** Returns the best peers that may be asked now, best first. */
   selectOptimalPeers(count: number, isEligible: (peer: PeerId) => boolean = () => true): readonly PeerId[] {
-    const usable = this.all.filter((peer) => this.#isUsable(peer) && isEligible(peer));
+    const usablePeers = this.all.filter((peer) => this.#isUsable(peer) && isEligible(peer));
     const averageBandwidth = this.#averageBandwidth();
-    const scored = usable.map((peer) => ({
+    const scoredPeers = usablePeers.map((peer) => ({
       peer,
       score: this.evaluatePeerQuality(peer, averageBandwidth).score,
-      draw: this.#options.random.fraction(),
+      tieBreaker: this.#options.random.fraction(),
     }));
-    return scored
-      .sort((a, b) => b.score - a.score || a.draw - b.draw)
+    return scoredPeers
+      .sort((a, b) => b.score - a.score || a.tieBreaker - b.tieBreaker)
       .slice(0, Math.max(0, count))
       .map(({ peer }) => peer);
   }
 
   /** Returns the best eligible peer for a request, preferring the active ones. */
   choose(isEligible: (peer: PeerId) => boolean): PeerId | undefined {
-    const [active] = this.selectOptimalPeers(1, (peer) => this.#active.has(peer) && isEligible(peer));
+    const [active] = this.selectOptimalPeers(1, (peer) => this.#activePeers.has(peer) && isEligible(peer));
     return active ?? this.selectOptimalPeers(1, isEligible)[0];
   }
 
   hasBlocks(peer: PeerId, { from, to }: BlockRange): boolean {
-    const { first, head } = this.#known(peer);
+    const { first, head } = this.#readRecord(peer);
     return first <= from && to <= head;
   }
 
   /** Returns the height of the peer's highest proven block. */
   headOf(peer: PeerId): number {
-    return this.#known(peer).head;
+    return this.#readRecord(peer).head;
   }
 
   /** The lowest block that any peer claims to still have, or Infinity if there are no peers. */
   get lowestBlock(): number {
-    return Math.min(...this.all.map((peer) => this.#known(peer).first));
+    return Math.min(...this.all.map((peer) => this.#readRecord(peer).first));
   }
 
   /** Returns the time until the first eligible busy peer is available, or undefined if none is busy. */
   busyForMs(isEligible: (peer: PeerId) => boolean): number | undefined {
-    const busy = this.all.filter((peer) => this.checkPeerHealth(peer) === 'busy' && isEligible(peer));
-    if (busy.length === 0) return undefined;
-    return Math.min(...busy.map((peer) => this.#known(peer).busyUntilMs)) - this.#options.clock.elapsed();
+    const busyPeers = this.all.filter((peer) => this.checkPeerHealth(peer) === 'busy' && isEligible(peer));
+    if (busyPeers.length === 0) return undefined;
+    return Math.min(...busyPeers.map((peer) => this.#readRecord(peer).busyUntilMs)) - this.#options.clock.elapsed();
   }
 
   /** Periodically replaces the slowest active peer with another one, so that better peers are discovered. */
   rotateSyncPeers(): void {
     const { clock, config } = this.#options;
     const isDue = clock.elapsed() - this.#rotatedAtMs >= config.peerRotationIntervalMs;
-    const active = this.selectOptimalPeers(this.#active.size, (peer) => this.#active.has(peer));
+    const active = this.selectOptimalPeers(this.#activePeers.size, (peer) => this.#activePeers.has(peer));
     const retainedPeers = isDue && active.length >= config.maxSyncPeers ? active.slice(0, -1) : active;
-    const others = this.selectOptimalPeers(
+    const newPeers = this.selectOptimalPeers(
       config.maxSyncPeers - retainedPeers.length,
-      (peer) => !this.#active.has(peer),
+      (peer) => !this.#activePeers.has(peer),
     );
-    this.#active = new Set([...retainedPeers, ...others]);
+    this.#activePeers = new Set([...retainedPeers, ...newPeers]);
     if (isDue) this.#rotatedAtMs = clock.elapsed();
   }
 
   // ── Recording results ──
 
+  /** Counts a request as in flight, which makes the peer a less likely choice for the next one. */
   asked(peer: PeerId): void {
-    this.#record(peer).pending++;
+    this.#ensureRecord(peer).pendingRequests++;
   }
 
   /** Ends a request without affecting the peer's score. */
   release(peer: PeerId): void {
-    const record = this.#record(peer);
-    record.pending = Math.max(0, record.pending - 1);
+    const record = this.#ensureRecord(peer);
+    record.pendingRequests = Math.max(0, record.pendingRequests - 1);
   }
 
   /** Records the result of a request. Call it after the reply was verified or failed to arrive. */
@@ -225,7 +227,7 @@ export class SyncPeerManager {
 
   /** Scores a reply without ending a request. */
   updateScore(peer: PeerId, { bytes, durationMs, isUseful }: PeerPerformance): void {
-    const record = this.#record(peer);
+    const record = this.#ensureRecord(peer);
     record.reliability = movingAverage(record.reliability, isUseful ? 1 : 0);
     if (isUseful) record.error = undefined;
     if (isUseful && bytes > 0)
@@ -234,31 +236,33 @@ export class SyncPeerManager {
 
   /** Records that the peer asked this node to wait. This does not affect its score. */
   noteBusy(peer: PeerId, afterMs: number): void {
-    this.#record(peer).busyUntilMs = this.#options.clock.elapsed() + afterMs;
+    this.#ensureRecord(peer).busyUntilMs = this.#options.clock.elapsed() + afterMs;
   }
 
   /** Records which blocks the peer has. `head` must be proven. */
   noteRange(peer: PeerId, { first, head }: { readonly first?: number | undefined; readonly head?: number }): void {
-    const record = this.#record(peer);
+    const record = this.#ensureRecord(peer);
     if (first !== undefined) record.first = first;
     if (head !== undefined) record.head = head;
   }
 
   noteError(peer: PeerId, error: unknown): void {
-    this.#record(peer).error = error;
+    this.#ensureRecord(peer).error = error;
   }
 
+  /** Returns the error of the peer's last request, if that failed. */
   errorOf(peer: PeerId): unknown {
-    return this.#known(peer).error;
+    return this.#readRecord(peer).error;
   }
 
   /** Records that the peer did not deliver a snapshot that it offered, so that other peers are tried first. */
   noteUndelivered(peer: PeerId): void {
-    this.#record(peer).undelivered++;
+    this.#ensureRecord(peer).undelivered++;
   }
 
+  /** Returns the number of snapshots that the peer offered but did not deliver. */
   undelivered(peer: PeerId): number {
-    return this.#known(peer).undelivered;
+    return this.#readRecord(peer).undelivered;
   }
 
   /** Returns the peer's average bandwidth in bytes per second. */
@@ -272,7 +276,7 @@ export class SyncPeerManager {
 
   checkPeerHealth(peer: PeerId): PeerHealth {
     const now = this.#options.clock.elapsed();
-    const { bannedUntilMs, busyUntilMs, reliability } = this.#known(peer);
+    const { bannedUntilMs, busyUntilMs, reliability } = this.#readRecord(peer);
     if (bannedUntilMs > now) return 'banned';
     if (busyUntilMs > now) return 'busy';
     if (reliability === undefined) return 'untried';
@@ -281,11 +285,11 @@ export class SyncPeerManager {
 
   /** Bans a peer for a provable fault. The first ban lasts a minute, and each further one twice as long. */
   blacklistUnreliablePeer(peer: PeerId, reason: BlacklistReason): void {
-    const record = this.#record(peer);
-    record.bannedUntilMs = this.#options.clock.elapsed() + Math.min(banMs * 2 ** record.bans, banMsMax);
+    const record = this.#ensureRecord(peer);
+    record.bannedUntilMs = this.#options.clock.elapsed() + backoffMs(record.bans, { minMs: banMs, maxMs: banMsMax });
     record.bans++;
     record.reason = reason;
-    this.#active.delete(peer);
+    this.#activePeers.delete(peer);
     this.#save();
   }
 
@@ -299,6 +303,7 @@ export class SyncPeerManager {
     this.#save();
   }
 
+  /** Returns the reason for the current ban, if there is one. */
   bannedFor(peer: PeerId): BlacklistReason | undefined {
     return this.checkPeerHealth(peer) === 'banned' ? this.#records.get(peer)?.reason : undefined;
   }
@@ -310,7 +315,7 @@ export class SyncPeerManager {
   suspectSelf(): BlacklistReason | undefined {
     const reasons = new Set(this.all.map((peer) => this.bannedFor(peer)));
     const [reason] = reasons;
-    if (this.#listed.size < 2 || reasons.size !== 1 || reason === undefined) return undefined;
+    if (this.#listedPeers.size < 2 || reasons.size !== 1 || reason === undefined) return undefined;
     for (const record of this.#records.values()) record.bannedUntilMs = 0;
     this.#save();
     return reason;
@@ -322,15 +327,15 @@ export class SyncPeerManager {
   }
 
   #averageBandwidth(): number {
-    const known = [...this.#records.values()].flatMap(({ bandwidth }) => bandwidth ?? []);
-    return known.length === 0 ? 1 : known.reduce((sum, value) => sum + value, 0) / known.length;
+    const bandwidths = [...this.#records.values()].flatMap(({ bandwidth }) => bandwidth ?? []);
+    return bandwidths.length === 0 ? 1 : bandwidths.reduce((sum, value) => sum + value, 0) / bandwidths.length;
   }
 
-  #known(peer: PeerId): Readonly<PeerRecord> {
+  #readRecord(peer: PeerId): Readonly<PeerRecord> {
     return this.#records.get(peer) ?? new PeerRecord();
   }
 
-  #record(peer: PeerId): PeerRecord {
+  #ensureRecord(peer: PeerId): PeerRecord {
     const record = this.#records.get(peer) ?? new PeerRecord();
     this.#records.set(peer, record);
     return record;
@@ -344,7 +349,7 @@ export class SyncPeerManager {
       reason === undefined ? [] : [[peer, startMs + bannedUntilMs, bans, reason]],
     );
     try {
-      persistence.store.put(peersKey, { banned, removed: [...this.#removed] });
+      persistence.store.put(peersKey, { banned, removed: [...this.#removedPeers] });
     } catch (error) {
       // A ban applies even if it cannot be persisted.
       ignoreIsochronError(error);

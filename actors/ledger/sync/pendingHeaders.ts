@@ -7,7 +7,7 @@ import { blockHash, blockHeaderBytes, findHeaderChainFault, HeaderBatch } from '
 import { headersMax } from '../../../protocol/ledger/verbs.ts';
 import type { BlockRange, ChainTip, PeerId } from '../chain.ts';
 import { PeerFaultError, UselessReplyError } from '../errors.ts';
-import { evidenceOf, haltOnConflict } from './chainTips.ts';
+import { encodeEvidence, haltOnConflict } from './chainTips.ts';
 import type { SyncContext } from './context.ts';
 import { fetchFromPeers, handlePeerError } from './fetch.ts';
 import { workInOrder } from './orderedWork.ts';
@@ -54,7 +54,7 @@ export class PendingHeaders {
     this.#recordFinalHash(target.header.height, blockHash(target.header), target);
     await workInOrder(
       {
-        items: this.#gaps(target.header.height, height),
+        items: this.#missingRanges(target.header.height, height),
         concurrency: headerConcurrency,
         bufferSize: 1,
         work: async (range, workSignal) => ({ range, received: await this.#download(range, workSignal) }),
@@ -78,14 +78,14 @@ export class PendingHeaders {
   }
 
   /** Returns the missing ranges from the highest down, each small enough for one reply. */
-  #gaps(top: number, last: number): readonly BlockRange[] {
+  #missingRanges(targetHeight: number, localHeight: number): readonly BlockRange[] {
     const gaps: BlockRange[] = [];
     const count = Math.ceil(headersMax * this.#context.downloads.share);
-    for (let to = top; to > last; ) {
-      const known = this.#pieces.get(to);
-      const previousPieceEnd = Math.max(last, ...[...this.#pieces.keys()].filter((height) => height < to));
-      const from = known?.from ?? Math.max(previousPieceEnd + 1, to - count + 1);
-      if (known === undefined) gaps.push({ from, to });
+    for (let to = targetHeight; to > localHeight; ) {
+      const piece = this.#pieces.get(to);
+      const previousPieceEnd = Math.max(localHeight, ...[...this.#pieces.keys()].filter((height) => height < to));
+      const from = piece?.from ?? Math.max(previousPieceEnd + 1, to - count + 1);
+      if (piece === undefined) gaps.push({ from, to });
       to = from - 1;
     }
     return gaps;
@@ -121,13 +121,13 @@ export class PendingHeaders {
   #retain(range: BlockRange, headers: HeaderBatch, target: ChainTip): void {
     this.#recordFinalHash(range.from - 1, headers.parent(0), target, headers);
     this.#pieces.set(range.to, { ...range, headers });
-    const inMemory = [...this.#pieces.values()].filter((piece) => piece.headers !== undefined);
-    const highest = inMemory.reduce((a, b) => (b.to > a.to ? b : a));
-    const bytes = inMemory.reduce((sum, piece) => sum + (piece.headers?.bytes.length ?? 0), 0);
-    if (bytes <= this.#memoryBytes || highest.headers === undefined) return;
+    const piecesInMemory = [...this.#pieces.values()].filter((piece) => piece.headers !== undefined);
+    const highestPiece = piecesInMemory.reduce((a, b) => (b.to > a.to ? b : a));
+    const bytes = piecesInMemory.reduce((sum, piece) => sum + (piece.headers?.bytes.length ?? 0), 0);
+    if (bytes <= this.#memoryBytes || highestPiece.headers === undefined) return;
     // Spill the highest piece, because it is needed last.
-    this.#context.store.put(storedKey(highest), highest.headers.bytes);
-    highest.headers = undefined;
+    this.#context.store.put(storedKey(highestPiece), highestPiece.headers.bytes);
+    highestPiece.headers = undefined;
   }
 
   /**
@@ -135,13 +135,13 @@ export class PendingHeaders {
    * @throws ConflictError
    */
   #recordFinalHash(height: number, hash: Uint8Array, target: ChainTip, headers?: HeaderBatch): void {
-    const known = this.#hashes.get(height);
-    if (known !== undefined && !equalBytes(known, hash)) {
+    const finalHash = this.#hashes.get(height);
+    if (finalHash !== undefined && !equalBytes(finalHash, hash)) {
       haltOnConflict(
         this.#context,
         target.header.height,
-        evidenceOf(target),
-        headers?.bytes.slice(0, blockHeaderBytes) ?? known,
+        encodeEvidence(target),
+        headers?.bytes.slice(0, blockHeaderBytes) ?? finalHash,
       );
     }
     this.#hashes.set(height, hash);

@@ -19,21 +19,22 @@ const entriesPerYield = 64;
 export const repairBlocks = async (
   context: SyncContext,
   signal: AbortSignal,
-  repair = (lost: BlockRange, workSignal: AbortSignal) => repairRange(context, lost, workSignal),
+  repair = (lostRange: BlockRange, workSignal: AbortSignal) => repairRange(context, lostRange, workSignal),
 ): Promise<void> => {
   const { blocks, peers, clock, log } = context;
-  let checked = 0;
-  for (const lost of blocks.findLost()) {
-    if (lost === undefined) {
-      if (++checked % entriesPerYield === 0) await delay(clock, 0, signal);
+  let checkedEntries = 0;
+  for (const lostRange of blocks.findLost()) {
+    if (lostRange === undefined) {
+      if (++checkedEntries % entriesPerYield === 0) await delay(clock, 0, signal);
       continue;
     }
-    log.warn('ledger_blocks_lost', { from: lost.from, to: lost.to });
+    log.warn('ledger_blocks_lost', { from: lostRange.from, to: lostRange.to });
     const { lowestBlock } = peers;
-    if (lowestBlock === Number.POSITIVE_INFINITY) throw new NoPeerError(lost);
-    if (lowestBlock <= lost.to) await repair({ from: Math.max(lost.from, lowestBlock), to: lost.to }, signal);
-    if (lowestBlock <= lost.from) continue;
-    blocks.forgetUpTo(Math.min(lost.to, lowestBlock - 1));
+    if (lowestBlock === Number.POSITIVE_INFINITY) throw new NoPeerError(lostRange);
+    if (lowestBlock <= lostRange.to)
+      await repair({ from: Math.max(lostRange.from, lowestBlock), to: lostRange.to }, signal);
+    if (lowestBlock <= lostRange.from) continue;
+    blocks.forgetUpTo(Math.min(lostRange.to, lowestBlock - 1));
     break;
   }
   blocks.noteChecked();

@@ -13,19 +13,26 @@ export interface BlockSegment {
   readonly payloads: Uint8Array;
 }
 
-export const sizeOf = ({ headers, payloads }: BlockSegment): number => headers.length + payloads.length;
+export const segmentBytes = ({ headers, payloads }: BlockSegment): number => headers.length + payloads.length;
 
 /** Splits a segment into parts that fit in one entry, for a store without a bulk file. */
 export const splitSegment = (segment: BlockSegment): readonly BlockSegment[] => {
-  if (sizeOf(segment) <= partBytesMax) return [segment];
-  const row = new HeaderBatch(segment.headers);
+  if (segmentBytes(segment) <= partBytesMax) return [segment];
+  const batch = new HeaderBatch(segment.headers);
   const parts: BlockSegment[] = [];
-  for (let [i, at] = [0, 0]; i < row.count; ) {
-    const [first, begin] = [i, at];
-    do at += row.payloadBytes(i++);
-    while (i < row.count && at - begin + row.payloadBytes(i) + (i + 1 - first) * blockHeaderBytes <= partBytesMax);
-    const headers = segment.headers.subarray(first * blockHeaderBytes, i * blockHeaderBytes);
-    parts.push({ headers, payloads: segment.payloads.subarray(begin, at) });
+  let index = 0;
+  let payloadOffset = 0;
+  while (index < batch.count) {
+    const firstIndex = index;
+    const firstOffset = payloadOffset;
+    let partBytes = 0;
+    do {
+      partBytes += blockHeaderBytes + batch.payloadBytes(index);
+      payloadOffset += batch.payloadBytes(index);
+      index++;
+    } while (index < batch.count && partBytes + blockHeaderBytes + batch.payloadBytes(index) <= partBytesMax);
+    const headers = segment.headers.subarray(firstIndex * blockHeaderBytes, index * blockHeaderBytes);
+    parts.push({ headers, payloads: segment.payloads.subarray(firstOffset, payloadOffset) });
   }
   return parts;
 };
@@ -37,10 +44,10 @@ export const joinSegments = (a: BlockSegment, b: BlockSegment): BlockSegment => 
 
 /** Returns the blocks above `height`, because some may have been announced and applied during the download. */
 export const blocksAbove = (segment: BlockSegment, height: number): BlockSegment => {
-  const row = new HeaderBatch(segment.headers);
-  if (row.count === 0 || row.height(0) > height) return segment;
-  const count = Math.min(row.count, height + 1 - row.height(0));
+  const batch = new HeaderBatch(segment.headers);
+  if (batch.count === 0 || batch.height(0) > height) return segment;
+  const count = Math.min(batch.count, height + 1 - batch.height(0));
   let bytes = 0;
-  for (let i = 0; i < count; i++) bytes += row.payloadBytes(i);
+  for (let i = 0; i < count; i++) bytes += batch.payloadBytes(i);
   return { headers: segment.headers.subarray(count * blockHeaderBytes), payloads: segment.payloads.subarray(bytes) };
 };

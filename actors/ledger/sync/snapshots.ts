@@ -37,22 +37,22 @@ export const findOffers = async (
   const { peers, blocks } = context;
   const byTrust = (a: PeerId, b: PeerId): number => peers.undelivered(a) - peers.undelivered(b);
   const polledPeers = peers.selectOptimalPeers(peers.all.length).toSorted(byTrust).slice(0, peersToPoll(context));
-  const read = async (bytes: Uint8Array, peer: PeerId): Promise<ProvenHeader> => {
+  const verifyOffer = async (bytes: Uint8Array, peer: PeerId): Promise<ProvenHeader> => {
     const proven = await verifyProvenBlock(context, peer, bytes, signal);
     checkForConflicts(context, proven);
     return proven;
   };
   const question = { want: 'snapshot', height } as const;
   const replies = await Promise.all(
-    polledPeers.map((peer) => requestProvenBlock(context, { peer, question, read }, signal)),
+    polledPeers.map((peer) => requestProvenBlock(context, { peer, question, read: verifyOffer }, signal)),
   );
   signal.throwIfAborted();
   const offers = new Map<string, SnapshotOffer>();
   for (const [i, proven] of replies.entries()) {
     if (typeof proven !== 'object' || proven.header.height <= blocks.height) continue;
     const id = toHex(blockHash(proven.header));
-    const all = [...(offers.get(id)?.peers ?? []), polledPeers[i] ?? ''];
-    offers.set(id, { id, proven, peers: all.sort(byTrust) });
+    const offeringPeers = [...(offers.get(id)?.peers ?? []), polledPeers[i] ?? ''];
+    offers.set(id, { id, proven, peers: offeringPeers.sort(byTrust) });
   }
   return [...offers.values()].sort(
     (a, b) =>
@@ -155,7 +155,7 @@ export class SnapshotDownload {
   }
 }
 
-/** Fetches the hashes of all buckets. Returns undefined if all peers are too old to provide them. */
+/** Fetches the hashes of all buckets. Returns undefined if no peer provides them, as in version 0.2. */
 const fetchLeaves = async (context: SyncContext, offer: SnapshotOffer, signal: AbortSignal) => {
   const { height, stateRoot } = offer.proven.header;
   const verify = (bytes: Uint8Array): readonly Uint8Array[] => {
@@ -191,15 +191,16 @@ const fetchChunks = async (
     return bucket + chunk.bucketCount;
   };
   // A small state arrives completely with the first chunk.
-  const region = Math.max(bucketsPerRegion, await fetchNext(0, totalBuckets, signal));
+  const regionSize = Math.max(bucketsPerRegion, await fetchNext(0, totalBuckets, signal));
   staging.dropOtherSnapshots();
   await workInOrder(
     {
-      items: Array.from({ length: Math.ceil(totalBuckets / region) }, (_, i) => i * region),
+      items: Array.from({ length: Math.ceil(totalBuckets / regionSize) }, (_, i) => i * regionSize),
       concurrency: context.config.parallelDownloadLimit,
       bufferSize: 0,
       work: async (start, workSignal) => {
-        for (let next = start; next < start + region; ) next = await fetchNext(next, start + region, workSignal);
+        for (let next = start; next < start + regionSize; )
+          next = await fetchNext(next, start + regionSize, workSignal);
       },
       consume: () => {},
     },
@@ -220,16 +221,17 @@ const fetchChunk = (
   const question = { want: 'chunk', height, ...bucketRange, at: 0 } as const;
   const ask = async (peer: PeerId, workSignal: AbortSignal): Promise<Uint8Array> => {
     const bytes = await requestFromPeer(context, peer, question, workSignal);
-    const first = decodePart(bytes);
-    if (first === undefined) return bytes;
-    if (first.length > longChunkBytesMax) throw new PeerFaultError('too_large', `a chunk of ${first.length} bytes`);
-    const parts = [first.part];
-    for (let at = first.part.length; at < first.length; ) {
-      const next = decodePart(await requestFromPeer(context, peer, { ...question, at }, workSignal));
+    const firstReply = decodePart(bytes);
+    if (firstReply === undefined) return bytes;
+    if (firstReply.length > longChunkBytesMax)
+      throw new PeerFaultError('too_large', `a chunk of ${firstReply.length} bytes`);
+    const parts = [firstReply.part];
+    for (let offset = firstReply.part.length; offset < firstReply.length; ) {
+      const next = decodePart(await requestFromPeer(context, peer, { ...question, at: offset }, workSignal));
       if (next === undefined || next.part.length === 0)
         throw new UselessReplyError('the reply contains only part of the requested chunk');
       parts.push(next.part);
-      at += next.part.length;
+      offset += next.part.length;
     }
     return concatBytes(...parts);
   };

@@ -12,7 +12,7 @@ import type { BlockStore } from '../blockStore.ts';
 import type { FrozenState, PeerId, StateMachine } from '../chain.ts';
 import { MissingBlockError } from '../errors.ts';
 import type { KnownSets } from '../validatorSets.ts';
-import { PeerLimiters } from './progress.ts';
+import { PeerLimiters } from './bandwidth.ts';
 
 /** Default bandwidth budget per peer, which is about half of a gigabit link. */
 export const peerBytesPerSecond = 50_000_000;
@@ -55,11 +55,11 @@ export class Supplier {
 
   /** Handles a request. One reply may exceed the peer's budget, after which the peer is told to wait. */
   answer(from: PeerId, question: Question): Reply {
-    const meter = this.#limiters.of(from);
-    const afterMs = meter.waitMs();
+    const limiter = this.#limiters.of(from);
+    const afterMs = limiter.waitMs();
     if (afterMs > 0) return { refused: 'busy', afterMs: Math.ceil(afterMs) };
     const reply = this.#compress(question, this.#reply(question));
-    meter.take(reply.bytes?.length ?? 0);
+    limiter.take(reply.bytes?.length ?? 0);
     return reply;
   }
 
@@ -71,18 +71,18 @@ export class Supplier {
     const { blocks, state, snapshotInterval = snapshotIntervalDefault } = this.#options;
     const { proven } = blocks;
     if (proven === undefined || proven.header.height !== blocks.height || state?.freeze === undefined) return;
-    const last = this.#snapshots.at(-1)?.proven.header.height;
-    const countOf = (height: number): number => Math.floor(height / snapshotInterval);
-    if (last !== undefined && countOf(blocks.height) === countOf(last)) return;
-    const all = [...this.#snapshots, { proven, state: state.freeze(), isInUse: false }];
-    const retained = all
-      .filter(({ isInUse }, i) => isInUse || i >= all.length - recentSnapshotCount)
+    const lastSnapshotHeight = this.#snapshots.at(-1)?.proven.header.height;
+    const intervalIndex = (height: number): number => Math.floor(height / snapshotInterval);
+    if (lastSnapshotHeight !== undefined && intervalIndex(blocks.height) === intervalIndex(lastSnapshotHeight)) return;
+    const snapshots = [...this.#snapshots, { proven, state: state.freeze(), isInUse: false }];
+    const retainedSnapshots = snapshots
+      .filter(({ isInUse }, i) => isInUse || i >= snapshots.length - recentSnapshotCount)
       .slice(-snapshotsMax);
-    for (const snapshot of all) {
-      if (!retained.includes(snapshot)) snapshot.state.release?.();
+    for (const snapshot of snapshots) {
+      if (!retainedSnapshots.includes(snapshot)) snapshot.state.release?.();
       snapshot.isInUse = false;
     }
-    this.#snapshots = retained;
+    this.#snapshots = retainedSnapshots;
   }
 
   #reply(question: Question): Reply {
@@ -108,8 +108,10 @@ export class Supplier {
         return { bytes: sets.after(question.after) };
       case 'snapshot': {
         const { height } = question;
-        const found = this.#snapshots.findLast(({ proven }) => height === undefined || proven.header.height === height);
-        return found === undefined ? { refused: 'unknown' } : { bytes: encodeProven(found.proven) };
+        const snapshot = this.#snapshots.findLast(
+          ({ proven }) => height === undefined || proven.header.height === height,
+        );
+        return snapshot === undefined ? { refused: 'unknown' } : { bytes: encodeProven(snapshot.proven) };
       }
       case 'chunk':
       case 'leaves': {

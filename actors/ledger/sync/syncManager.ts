@@ -155,7 +155,7 @@ export class SyncManager {
     const hasReachedTarget = (): boolean =>
       targetHeight !== undefined && blocks.height >= targetHeight && !blocks.isLost(targetHeight);
     /** Returns the outcome of the wait, or undefined to keep waiting. */
-    const outcomeOf = ({ value }: View): 'done' | 'ended' | 'failed' | undefined => {
+    const waitOutcome = ({ value }: View): 'done' | 'ended' | 'failed' | undefined => {
       if (value === 'inStep' || hasReachedTarget()) return 'done';
       if (value === 'stopped' || value === 'halted') return 'ended';
       return value === 'waiting' && failures.isPermanent ? 'failed' : undefined;
@@ -163,9 +163,9 @@ export class SyncManager {
     const sync = this.#sync;
     failures.reset();
     sync.send({ type: 'sync.start', to: targetHeight ?? null, strategy: strategy ?? null });
-    let outcome = undefined as ReturnType<typeof outcomeOf>;
+    let outcome = undefined as ReturnType<typeof waitOutcome>;
     const isOver = (view: View): boolean => {
-      outcome = outcomeOf(view);
+      outcome = waitOutcome(view);
       return outcome !== undefined;
     };
     const view = await sync.waitFor(isOver, { withinMs: syncMsMax }).catch((error: unknown) => {
@@ -204,18 +204,18 @@ export class SyncManager {
    * immediately. Otherwise the manager polls its peers. This can also be used to feed blocks to the first node of a
    * chain.
    */
-  noteNewBlock(announced?: NewBlock): void {
+  noteNewBlock(announcement?: NewBlock): void {
     if (['stopped', 'halted', 'closed'].includes(this.#state)) return;
-    if (announced === undefined || !this.#tryApply(announced)) {
+    if (announcement === undefined || !this.#tryApply(announcement)) {
       this.#system.actor('sync').send({ type: 'block.announced' });
     }
   }
 
-  #tryApply(announced: NewBlock): boolean {
+  #tryApply(announcement: NewBlock): boolean {
     const { customFormat } = this.#run;
-    const { from, proof = new Uint8Array() } = announced;
+    const { from, proof = new Uint8Array() } = announcement;
     try {
-      const block = blockBytesOf('block', announced.block);
+      const block = blockBytesOf('block', announcement.block);
       return customFormat?.announce(from, block) ?? applyAnnounced(this.context, { block, proof }) !== 'ahead';
     } catch (error) {
       // After a local fault, start a sync, which fails for the same reason and reports it.
@@ -281,8 +281,8 @@ export class SyncManager {
       throw new SyncArgumentError('fromHeight', `${fromHeight} is greater than toHeight (${toHeight})`);
     if (this.context.blocks.height < toHeight) await this.startSync(toHeight);
     const blocks: Block[] = [];
-    const { first, height: last } = this.context.blocks;
-    for (let height = Math.max(fromHeight, first); height <= Math.min(toHeight, last); height++) {
+    const { first, height: lastHeight } = this.context.blocks;
+    for (let height = Math.max(fromHeight, first); height <= Math.min(toHeight, lastHeight); height++) {
       const block = this.block(height);
       if (block !== undefined) blocks.push(block);
     }
@@ -389,8 +389,8 @@ const openChain = (options: SyncManagerOptions, world: World): SyncContext => {
   const { state } = options;
   const open = (): SyncContext =>
     createContext({ ...options, state: typeof state === 'function' ? state(world.store) : state }, world);
-  const parts = open();
-  if (isStateAtLastBlock(parts) || typeof state !== 'function') return parts;
+  const chainContext = open();
+  if (isStateAtLastBlock(chainContext) || typeof state !== 'function') return chainContext;
   dropLedger(world, 'the state does not match the last block');
   return open();
 };
@@ -403,13 +403,23 @@ export const createSyncManager = async (options: SyncManagerOptions): Promise<Sy
   warnAboutUnknownOptions('createSyncManager', options, syncManagerOptions);
   checkOptions(options);
   const { store, log, metrics } = options;
-  const given = Object.fromEntries(Object.entries({ store, log, metrics }).filter(([, value]) => value !== undefined));
-  const opened = options.world === undefined ? await openWorld(given) : { world: options.world, close: () => {} };
-  const parts = openChain(options, opened.world);
-  const context = { ...parts, downloads: new DownloadCoordinator(parts.peers, parts.clock, parts.config) };
+  const worldOptions = Object.fromEntries(
+    Object.entries({ store, log, metrics }).filter(([, value]) => value !== undefined),
+  );
+  const worldHandle =
+    options.world === undefined ? await openWorld(worldOptions) : { world: options.world, close: () => {} };
+  const chainContext = openChain(options, worldHandle.world);
+  const context = {
+    ...chainContext,
+    downloads: new DownloadCoordinator(chainContext.peers, chainContext.clock, chainContext.config),
+  };
   const run = new SyncRun(context);
   const actors = syncActors(() => run, { pollIntervalMs: context.config.progressReportIntervalMs, retryMs });
-  const tree = defineSupervisor({ name: 'ledger', strategy: 'one_for_all', children: actors.map((one) => actor(one)) });
-  const system = await createSystem({ tree, world: opened.world, attributeErrors: false });
-  return new SyncManager(context, run, system, opened.close);
+  const tree = defineSupervisor({
+    name: 'ledger',
+    strategy: 'one_for_all',
+    children: actors.map((definition) => actor(definition)),
+  });
+  const system = await createSystem({ tree, world: worldHandle.world, attributeErrors: false });
+  return new SyncManager(context, run, system, worldHandle.close);
 };

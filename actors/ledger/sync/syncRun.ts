@@ -55,28 +55,30 @@ export class SyncRun {
     await prepare?.(signal);
     await feed?.catchUp();
     await this.customFormat?.applyBufferedBlocks();
-    const read: ReadTip = (bytes, peer) =>
+    const verifyTip: ReadTip = (bytes, peer) =>
       this.customFormat?.verifyChainTip(bytes, peer, signal) ?? verifyProvenBlock(this.context, peer, bytes, signal);
-    const { target, isCertain } = await findTarget(this.context, read, signal);
+    const { target, isCertain } = await findTarget(this.context, verifyTip, signal);
     const localFaultReason = peers.suspectSelf();
     if (localFaultReason !== undefined) log.error('sync_suspects_itself', { reason: localFaultReason, chain });
     if (target !== undefined) await this.customFormat?.skipToDatabase(target, signal);
     await this.#repair(signal);
     await this.#catchUpDatabase();
     // A proven block stays proven, whatever the peers report later.
-    const before = this.#goal?.proven;
-    const proven = (target?.header.height ?? 0) > (before?.header.height ?? 0) ? target : before;
+    const previousTip = this.#goal?.proven;
+    const proven = (target?.header.height ?? 0) > (previousTip?.header.height ?? 0) ? target : previousTip;
     const { height } = blocks;
-    const end = Math.max(height, proven?.header.height ?? 0);
-    const goal = requestedHeight !== null && requestedHeight > height ? Math.min(requestedHeight, end) : end;
-    this.#goal = proven && { proven, to: goal };
-    monitor.recordHeight(height, end);
-    if (!isCertain && height >= end) this.failures.record(new TooFewPeersError(summarizePeerErrors(this.context)));
+    const tipHeight = Math.max(height, proven?.header.height ?? 0);
+    const goalHeight =
+      requestedHeight !== null && requestedHeight > height ? Math.min(requestedHeight, tipHeight) : tipHeight;
+    this.#goal = proven && { proven, to: goalHeight };
+    monitor.recordHeight(height, tipHeight);
+    if (!isCertain && height >= tipHeight)
+      this.failures.record(new TooFewPeersError(summarizePeerErrors(this.context)));
     return {
       height,
-      targetHeight: end,
+      targetHeight: tipHeight,
       isCertain,
-      isNearTip: goal - height <= config.strategySwitchThreshold,
+      isNearTip: goalHeight - height <= config.strategySwitchThreshold,
       needsSnapshot: state?.restore !== undefined && this.isNextBlockPruned,
     };
   }
@@ -160,10 +162,11 @@ export class SyncRun {
     const { blocks, state } = this.context;
     const { proven, to } = this.#requiredGoal;
     const { last } = blocks;
-    const hashOf = (of: BlockHeader): Uint8Array => (this.customFormat === undefined ? blockHash(of) : of.payloadRoot);
+    const comparableHash = (header: BlockHeader): Uint8Array =>
+      this.customFormat === undefined ? blockHash(header) : header.payloadRoot;
     if (last === undefined || last.height < to)
       throw new LocalFaultError(`only ${blocks.height} of ${to} blocks are stored`);
-    if (last.height === proven.header.height && !equalBytes(hashOf(last), hashOf(proven.header))) {
+    if (last.height === proven.header.height && !equalBytes(comparableHash(last), comparableHash(proven.header))) {
       throw new LocalFaultError(`block ${last.height} does not match the proven chain tip`);
     }
     if (state !== undefined && !equalBytes(state.root, last.stateRoot)) {

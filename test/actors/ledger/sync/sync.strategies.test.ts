@@ -1,6 +1,7 @@
 /** The failure paths of each sync strategy, with its real effects. test/machines/models/ covers the statecharts alone. */
 import { describe, expect, test } from 'vitest';
 import { strategies } from '../../../../protocol/ledger/config.ts';
+import { KeyValueState } from '../../../../protocol/ledger/state.ts';
 import type { Reply } from '../../../../protocol/ledger/verbs.ts';
 import { createTestSyncManager } from '../../../../simulation/ledger/scenarios.ts';
 import { honest, liar, TestChain, type TestPeer } from '../../../../simulation/ledger/testChain.ts';
@@ -24,7 +25,13 @@ describe.each(strategies)('%s sync', (defaultStrategy) => {
         return handler(request, from);
       };
     const peers = Object.fromEntries(['a', 'b', 'c', 'd'].map((name) => [name, createPeer(name)]));
-    const config = { defaultStrategy, strategySwitchThreshold: 0, blockBatchSize: 2, peerTimeoutMs: 100, retryAttempts: 3 };
+    const config = {
+      defaultStrategy,
+      strategySwitchThreshold: 0,
+      blockBatchSize: 2,
+      peerTimeoutMs: 100,
+      retryAttempts: 3,
+    };
     return { ...(await createTestSyncManager(chain, { peers, config, store })), askedPeers };
   };
 
@@ -58,7 +65,8 @@ describe.each(strategies)('%s sync', (defaultStrategy) => {
     const { clock, manager, askedPeers, settle } = await start([fillDisk], store);
     await clock.advance(50);
     expect(await manager.getSyncStatus()).toMatchObject({ state: 'waiting', reason: 'SYNC_LOCAL_FAULT' });
-    expect(manager.context.state!.keys()).not.toContain('key-5');
+    const { state, blocks } = manager.context;
+    expect(state!.root).toEqual(blocks.last?.stateRoot ?? new KeyValueState().root);
     expect(askedPeers).toHaveLength(1);
     store.resize(Number.POSITIVE_INFINITY);
     await settle(height);
