@@ -183,7 +183,7 @@ const report = (
     bars: [
       bar('blocks on disk', median(rate(isochron)), '/s', '>=', 80_000),
       bar('blocks on disk / hypercore', speedup, '×', '>=', 11),
-      bar('choosing, assigning and scoring peers', 100 * choosing, '% of the time', '<=', 5),
+      bar('choosing, assigning and scoring peers', 100 * peerSelectionShare, '% of the time', '<=', 5),
       bar('from announcement to disk, p50', quantile(delays, 0.5), 'ms', '<=', 5),
       bar('from announcement to disk, p99', quantile(delays, 0.99), 'ms', '<=', 25),
       bar('memory', Math.max(...memory), 'MB', '<=', 400),
