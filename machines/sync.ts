@@ -173,7 +173,7 @@ const acceptRequest = {
 } as const;
 const pauseConsensus = { type: 'pauseConsensus', params: { targetHeight: null } } as const;
 const storePause = (pause: SyncPause | null) => ({ type: 'storePause', params: { pause } }) as const;
-const startTransition = { target: 'looking', reenter: true, actions: acceptRequest } as const;
+const startTransition = { target: 'looking', actions: acceptRequest } as const;
 
 export const syncMachine = sync.createMachine({
   id: 'sync',
@@ -231,7 +231,7 @@ export const syncMachine = sync.createMachine({
           { target: 'waiting', actions: { type: 'recordFailure', params: taskFailure } },
         ],
       },
-      on: { 'sync.start': startTransition },
+      on: { 'sync.start': { ...startTransition, reenter: true } },
     },
     syncing: {
       description: 'A sync strategy is downloading, verifying and applying the missing blocks.',

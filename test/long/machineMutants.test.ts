@@ -17,6 +17,13 @@ const equal: Readonly<Record<string, readonly string[]>> = {
     'idle.always#0 lacks its action 0',
     'draining.on.delivery.used#0 is missing',
   ],
+  // The events are ignored anyway, and a transition to `leading` restarts its child states even without `reenter`.
+  ledger: [
+    'on.validator.ready#0 is missing',
+    'on.recovery.authorised#0 is missing',
+    'leading.on.leadership.won#0 does not reenter',
+  ],
+  sync: ['on.peer.returned#0 is missing'],
   // An `always` transition returns immediately if the node was ever synchronised, or still lacks the configuration.
   epoch: [
     'counter.ticking.on.beacon.paired#0 leads to waiting',
