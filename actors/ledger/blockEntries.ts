@@ -11,8 +11,10 @@ import type { BlockRange } from './chain.ts';
 import { ByteCache } from './sync/byteCache.ts';
 import { type BlockSegment, joinSegments, segmentBytes, splitSegment } from './sync/segment.ts';
 
-/** Small blocks are appended to the last entry until it reaches this size. */
-const mergedBytesMax = 32_768;
+/** Small blocks are appended to the last entry until it reaches this size. Each append rewrites that entry. */
+const mergedBytesMax = 8_192;
+/** A larger range goes to the bulk file. */
+const inlineBytesMax = 32_768;
 const cachedBytesMax = 8_388_608;
 const heightDigits = 16;
 
@@ -112,7 +114,7 @@ export class BlockEntries {
     let end = this.#bulkEnd;
     for (const { start, segment } of entries) {
       const { headers, payloads } = segment;
-      const isLarge = bulk !== undefined && segmentBytes(segment) > mergedBytesMax;
+      const isLarge = bulk !== undefined && segmentBytes(segment) > inlineBytesMax;
       const location = { at: end, headerBytes: headers.length, payloadBytes: payloads.length };
       values[this.#entryKey(start)] = isLarge ? { ...location, crc: crcOf(headers, payloads) } : { headers, payloads };
       if (!isLarge) continue;
