@@ -154,9 +154,7 @@ export class BlockEntries {
   /** Returns the entry that contains a block, or undefined if it is missing or corrupt. */
   find(height: number): BlockEntry | undefined {
     const start = this.#findEntryStart(height);
-    const cached = this.#cache.get(start);
-    if (cached !== undefined) return { start, segment: cached };
-    const segment = this.#read(start);
+    const segment = this.#cache.get(start) ?? this.#read(start);
     if (segment === undefined || height >= heightAfter(start, segment.headers)) {
       this.areChecked = false;
       return undefined;
