@@ -122,7 +122,7 @@ export const fastSyncMachine = fastSync.createMachine({
     'Catches up by installing a verified state snapshot, and then fetches only the blocks after it. If a snapshot fails, it tries the next offer. If no offer is left, it falls back to fetching every block.',
   context: ({ input }) => ({ ...input, ...noProgress, height: 0, targetHeight: 0 }),
   initial: 'idle',
-  on: { 'strategy.cancel': '.idle' },
+  on: { 'strategy.reset': '.idle' },
   states: {
     idle: {
       on: {

@@ -95,7 +95,7 @@ export const incrementalSyncMachine = incrementalSync.createMachine({
     'Catches up block by block, for a node that is only slightly behind. Each block is requested, validated and applied before the next one. A peer that fails is replaced, and a block that cannot be applied is rolled back.',
   context: ({ input }) => ({ ...input, ...noProgress, height: 0, targetHeight: 0 }),
   initial: 'idle',
-  on: { 'strategy.cancel': '.idle' },
+  on: { 'strategy.reset': '.idle' },
   states: {
     idle: { on: { 'strategy.start': { target: 'linking', actions: 'setTarget' } } },
     linking: {

@@ -185,7 +185,7 @@ export const parallelSyncMachine = parallelSync.createMachine({
     'Catches up from several peers at once, for a node that is far behind. One region plans block ranges, downloads them and reassigns those that stall or fail. The other applies the downloaded ranges in order.',
   context: ({ input }) => ({ ...input, height: 0, targetHeight: 0, ranges: [], reassignments: 0 }),
   initial: 'idle',
-  on: { 'strategy.cancel': '.idle' },
+  on: { 'strategy.reset': '.idle' },
   states: {
     idle: { on: { 'strategy.start': { target: 'linking', actions: 'setTarget' } } },
     linking: {

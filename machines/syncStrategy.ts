@@ -9,8 +9,8 @@ export type HeightRange = { readonly from: number; readonly to: number };
 export type StrategyEvent =
   /** This strategy is to fetch the blocks up to a proven height. */
   | ({ readonly type: 'strategy.start' } & Heights)
-  /** The sync has been stopped, restarted or completed. Blocks that were already applied remain. */
-  | { readonly type: 'strategy.cancel' };
+  /** The sync has ended, or was stopped or restarted. Unfinished work is cancelled, and applied blocks remain. */
+  | { readonly type: 'strategy.reset' };
 
 /** `code` is the error code that ended the strategy, or null if all blocks have arrived. */
 export type StrategyResult = { readonly code: string | null };

@@ -52,9 +52,9 @@ const defineSync = (
         },
         cancelStrategy: ({ strategy }) => {
           run.activeStrategy = null;
-          if (strategy !== null) world.actor(strategyActors[strategy]).send({ type: 'strategy.cancel' });
+          if (strategy !== null) world.actor(strategyActors[strategy]).send({ type: 'strategy.reset' });
           // Fast sync may have handed its remaining blocks to parallel sync.
-          if (strategy === 'fast') world.actor(strategyActors.parallel).send({ type: 'strategy.cancel' });
+          if (strategy === 'fast') world.actor(strategyActors.parallel).send({ type: 'strategy.reset' });
         },
         pauseConsensus: ({ targetHeight }) => {
           if (targetHeight === null || targetHeight - blocks.height > config.maxBehindBlocks) consensus?.pause();

@@ -95,7 +95,7 @@ export const fastSync = model<typeof fastSyncMachine>({
       'each usable offer is tried once, only a verified snapshot is installed, and blocks are the fallback',
       (state, trigger, step) => {
         const { code, height, downloadedPercent } = step.event;
-        if (trigger === 'strategy.cancel') return { state: 'idle' };
+        if (trigger === 'strategy.reset') return { state: 'idle' };
         if (trigger === 'error') return endsWithReport;
         if (trigger === 'done') return afterTask(state, step);
         if (trigger === 'strategy.start' && state === 'idle') return afterStart(step.before.context);

@@ -18,7 +18,7 @@ const afterPeerFailure = ({ failedPeers }: IncrementalSyncContext, peer: string 
 
 const predict = (state: string, trigger: string, { before: { context }, event }: Step<IncrementalSyncContext>): Expected => {
   const { height, peer = context.peer } = event;
-  if (trigger === 'strategy.cancel') return { state: 'idle' };
+  if (trigger === 'strategy.reset') return { state: 'idle' };
   if (trigger === 'error') return endsWithReport;
   switch (`${state}: ${trigger}`) {
     case 'idle: strategy.start':

@@ -59,7 +59,7 @@ const possibleApplyResults = ({ ranges: [first, second] }: ParallelSyncContext) 
 const expectedTopState = (step: SyncStep): string => {
   const { before, event, after } = step;
   const [topState = ''] = before.at.join().split('.');
-  if (event.type === 'strategy.cancel' || endsWithResult(step)) return 'idle';
+  if (event.type === 'strategy.reset' || endsWithResult(step)) return 'idle';
   if (topState === 'idle') return event.type === 'strategy.start' ? 'linking' : 'idle';
   if (event.output?.height === targetHeight) return 'verifying';
   if (after.context.ranges[0]?.status === 'unavailable') return 'idle';
@@ -81,7 +81,7 @@ const invariants: readonly ModelInvariant<ParallelSyncContext>[] = [
     description: 'it links, downloads and verifies, and reports every end except a cancellation',
     holds: (step) => {
       const { before, event, after } = step;
-      const hasEnded = !isIn(before, 'idle') && isIn(after, 'idle') && event.type !== 'strategy.cancel';
+      const hasEnded = !isIn(before, 'idle') && isIn(after, 'idle') && event.type !== 'strategy.reset';
       return (
         isIn(after, expectedTopState(step)) &&
         calls(step, 'reportResult') === endsWithResult(step) &&

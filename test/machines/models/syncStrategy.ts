@@ -5,7 +5,7 @@ import { isIn, type ModelInvariant, type Step } from './model.ts';
 
 export const controlEvents = (targetHeight: number): readonly StrategyEvent[] => [
   { type: 'strategy.start', height: 0, targetHeight },
-  { type: 'strategy.cancel' },
+  { type: 'strategy.reset' },
 ];
 
 export const endsWithReport = { state: 'idle', effects: ['reportResult'] };
