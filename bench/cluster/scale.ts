@@ -14,6 +14,8 @@ const startUpMs = 12_000;
 /** One epoch of the `field` preset, which is also one interval of the presence heartbeats. */
 const windowMs = 30_000;
 const windowSeconds = windowMs / 1_000;
+/** Without jitter, a million heartbeats would arrive at one instant, which the virtual clock treats as a loop. */
+const network = { loss: 0, duplication: 0, delayMs: 1, jitterMs: 1 };
 
 /** @throws BenchError unless every node has the cluster time and can reach all other members */
 const assertHealthy = (cluster: SimulatedCluster): void => {
@@ -30,7 +32,7 @@ const measureCluster = async (memberCount: number): Promise<Readonly<Record<stri
   const devices = memberCount - validatorCount;
   if (devices < 1) throw new BenchError(`--members must be greater than ${validatorCount}`);
   const options = { seed: 1, preset: 'field', ledger: true, validators: validatorCount, devices } as const;
-  const cluster = await SimulatedCluster.create(options);
+  const cluster = await SimulatedCluster.create({ ...options, network });
   const startUpCpuMs = await cpuTimeMs(async () => {
     cluster.startAll();
     await cluster.clock.advance(startUpMs);
