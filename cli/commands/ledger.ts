@@ -1,21 +1,20 @@
 /** `isochron ledger status|show|start|stop|recover` inspects the ledger and controls how validators sync it. */
+
 import { askVerb } from '../../bus/requester.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../cluster/connect.ts';
 import { UnknownIdError, UsageError } from '../../cluster/errors.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { findReadyValidator } from '../../cluster/status/gather.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { StrategyName } from '../../protocol/ledger/config.ts';
 import type { BlockSummary, LedgerStatus } from '../../protocol/ledger/verbs.ts';
-import { type Arguments, type CommandSpec, interactiveTimeout } from '../command.ts';
+import type { Arguments, Handler } from '../arguments.ts';
+import { interactiveTimeout } from '../command.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../exitCodes.ts';
 import type { Colour, Paint } from '../output.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain, progressBar } from '../render/text.ts';
 import { showRepeatedly } from '../terminal.ts';
 import { formatDuration, timeText } from '../times.ts';
-
-type Action = CommandSpec['run'];
 
 const watchIntervalMs = 1_000;
 const barWidth = 12;
@@ -24,13 +23,14 @@ const barWidth = 12;
  * Returns the validator named in the arguments, or all validators.
  * @throws UnknownIdError; UsageError for a node that is not a validator
  */
-const selectedValidators = (connection: OperatorConnection, args: Arguments): readonly string[] => {
-  const all = validatorNames(connection);
-  const what = args.text('what');
-  if (what === undefined) return all;
-  if (!connection.nodes.some(({ name }) => name === what)) throw new UnknownIdError(what, all);
-  if (!all.includes(what)) throw new UsageError(`expected a validator (${all.join(', ')}), got '${what}'`);
-  return [what];
+const selectedValidators = (connection: OperatorConnection, args: Arguments<'ledger'>): readonly string[] => {
+  const validators = validatorNames(connection);
+  const requestedName = args.operand;
+  if (requestedName === undefined) return validators;
+  if (!connection.nodes.some(({ name }) => name === requestedName)) throw new UnknownIdError(requestedName, validators);
+  if (!validators.includes(requestedName))
+    throw new UsageError(`expected a validator (${validators.join(', ')}), got '${requestedName}'`);
+  return [requestedName];
 };
 
 // ── Status ──────────────────────────────────────────────────────────────────
@@ -77,16 +77,23 @@ const stateText = ({ status, error, behind }: Row): string => {
   return status.state === 'inStep' && behind > 0 ? 'behind' : stateLabels[status.state];
 };
 
-const stateColour = ({ status, behind }: Row): Colour =>
-  status?.state === 'inStep' && behind === 0 ? 'green' : status === undefined ? 'red' : 'yellow';
+const stateColour = ({ status, behind }: Row): Colour => {
+  if (status === undefined) return 'red';
+  return status.state === 'inStep' && behind === 0 ? 'green' : 'yellow';
+};
+
+const votesText = ({ status }: Row): string => {
+  if (status === undefined) return '-';
+  return status.votes ? 'yes' : 'no';
+};
 
 /** Formats sync progress, such as `██████░░░░░░ 50 % 812/s 3.2s left faster`. */
 const progressText = ({ status }: Row): string => {
   if (status?.state !== 'syncing') return '-';
   const { syncPercentage, downloadRate, estimatedCompletionMs, trend } = status.progress;
-  const left = estimatedCompletionMs === null ? '' : ` ${formatDuration(estimatedCompletionMs)} left`;
+  const remainingText = estimatedCompletionMs === null ? '' : ` ${formatDuration(estimatedCompletionMs)} left`;
   const bar = progressBar(syncPercentage / 100, barWidth);
-  return `${bar} ${Math.floor(syncPercentage)} % ${Math.round(downloadRate)}/s${left} ${trend}`;
+  return `${bar} ${Math.floor(syncPercentage)} % ${Math.round(downloadRate)}/s${remainingText} ${trend}`;
 };
 
 const columns: readonly TableColumn<Row>[] = [
@@ -94,33 +101,33 @@ const columns: readonly TableColumn<Row>[] = [
   { title: 'STATE', text: stateText, colour: stateColour },
   { title: 'HEIGHT', text: ({ status }) => String(status?.height ?? '-'), align: 'right' },
   { title: 'BEHIND', text: ({ status, behind }) => (status === undefined ? '-' : String(behind)), align: 'right' },
-  { title: 'VOTES', text: ({ status }) => (status === undefined ? '-' : status.votes ? 'yes' : 'no') },
+  { title: 'VOTES', text: votesText },
   { title: 'BLOCK', text: ({ status }) => status?.hash?.slice(0, 12) ?? '-', optional: 1 },
   { title: 'PROGRESS', text: progressText },
 ];
 
-const status: Action = async (context, args) => {
+const status: Handler<'ledger'> = async (context, args) => {
   const { output } = context;
   const connection = await connectOperator(context);
   const validators = selectedValidators(connection, args);
   const recoveryHint = `Too few of the ledger's validator keys remain for a quorum. Run: ${commandFor(context, connection.dir, ['ledger', 'recover'])}`;
-  const linesOf = (rows: readonly Row[]) => [
+  const toLines = (rows: readonly Row[]) => [
     ...tableLines(columns, rows, output),
     ...(rows.some((row) => needsRecovery(row.status)) ? [recoveryHint] : []),
   ];
-  const documentOf = (rows: readonly Row[]) => ({
+  const toJson = (rows: readonly Row[]) => ({
     cluster: connection.cluster,
-    nodes: rows.map(({ node, behind, error, status: found }) =>
-      found === undefined ? { node, error: error?.code } : { node, behind, ...found },
+    nodes: rows.map(({ node, behind, error, status: ledgerStatus }) =>
+      ledgerStatus === undefined ? { node, error: error?.code } : { node, behind, ...ledgerStatus },
     ),
   });
   const poll = () => fetchStatusRows(connection, validators);
-  if (args.flag('watch')) {
-    await showRepeatedly(context, watchIntervalMs, { gather: poll, linesOf, documentOf });
+  if (args.watch) {
+    await showRepeatedly(context, watchIntervalMs, { gather: poll, toLines, toJson });
     return undefined;
   }
   const rows = await poll();
-  output.result(documentOf(rows), () => linesOf(rows).join('\n'));
+  output.result(toJson(rows), () => toLines(rows).join('\n'));
   const noneResponded = rows.every((row) => row.status === undefined);
   return noneResponded ? exitCodeOf(rows[0]?.error) : exitCodes.ok;
 };
@@ -147,8 +154,8 @@ const blockLines = (block: BlockSummary, paint: Paint): readonly string[] => {
   );
 };
 
-const show: Action = async (context, args) => {
-  const height = parseHeight(args.text('what')?.trim());
+const show: Handler<'ledger'> = async (context, args) => {
+  const height = parseHeight(args.operand?.trim());
   const connection = await connectOperator(context);
   const validator = await findReadyValidator(connection);
   const block = await askVerb(connection.bus, validator, 'ledger.show', height === undefined ? {} : { height });
@@ -160,12 +167,11 @@ const show: Action = async (context, args) => {
 
 /** Starts or stops sync on validators. The exit code is that of the first request that failed. */
 const controlSync =
-  (verb: 'ledger.start' | 'ledger.stop'): Action =>
+  (verb: 'ledger.start' | 'ledger.stop'): Handler<'ledger'> =>
   async (context, args) => {
     const connection = await connectOperator(context);
     const by = callerName();
-    const to = args.number('to');
-    const strategy = args.text('strategy') as StrategyName | undefined;
+    const { to, strategy } = args;
     const syncOptions = { ...(to === undefined ? {} : { to }), ...(strategy === undefined ? {} : { strategy }) };
     let code: ExitCode = exitCodes.ok;
     for (const node of selectedValidators(connection, args)) {
@@ -186,7 +192,7 @@ const controlSync =
     return code;
   };
 
-const actions: Readonly<Record<string, Action>> = {
+const actions: Readonly<Record<Arguments<'ledger'>['action'], Handler<'ledger'>>> = {
   status,
   show,
   recover: async (context, args) => (await import('./ledgerRecover.ts')).recoverLedger(context, args),
@@ -194,4 +200,4 @@ const actions: Readonly<Record<string, Action>> = {
   stop: controlSync('ledger.stop'),
 };
 
-export const run: Action = async (context, args) => actions[args.required('action')]?.(context, args);
+export const run: Handler<'ledger'> = async (context, args) => actions[args.action](context, args);

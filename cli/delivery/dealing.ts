@@ -2,6 +2,7 @@
  * `isochron delivery create` splits a secret locally. The secret leaves this machine only as shares encrypted for their
  * holders.
  */
+
 import { existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Dealer, type HolderKey } from '../../client/delivery/dealer.ts';
@@ -15,17 +16,12 @@ import { secretBytesMax } from '../../protocol/delivery/limits.ts';
 import { fingerprintOf } from '../../protocol/delivery/signed.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments, Handler } from '../arguments.ts';
+import type { Context } from '../command.ts';
+import { confirmRisk } from '../confirm.ts';
 import { exitCodes } from '../exitCodes.ts';
-import { confirmRisk } from '../terminal.ts';
-import {
-  type Action,
-  connectServer,
-  loadAdministratorKey,
-  onlyArgument,
-  parseRecipients,
-  type ServerConnection,
-} from './holders.ts';
+import { connectServer, loadAdministratorKey, type ServerConnection } from './connection.ts';
+import { onlyArgument, parseRecipients } from './operands.ts';
 
 /** Each part of a large secret may have to be written to several disks. */
 const timeout = { timeoutMs: 30_000 };
@@ -44,7 +40,7 @@ const confirmUnsigned = (context: Context, keys: readonly HolderKey[]): Promise<
 };
 
 /** Creates a dealer that signs as the administrator if that key is available, and as the operator otherwise. */
-export const createDealer = (context: Context, args: Arguments, connection: ServerConnection): Dealer => {
+export const createDealer = (context: Context, args: Arguments<'delivery'>, connection: ServerConnection): Dealer => {
   const { ask, dir, login } = connection;
   const { clock, random } = context;
   const { cluster, systemKey } = readClusterFiles(dir).config;
@@ -82,15 +78,15 @@ const readSecret = (file: string): Uint8Array => {
   return secret;
 };
 
-export const create: Action = async (context, args) => {
+export const create: Handler<'delivery'> = async (context, args) => {
   const file = resolve(context.cwd, onlyArgument(args, 'the file that contains the secret'));
-  const to = parseRecipients(args);
-  const threshold = args.number('threshold');
-  if (to.length === 0 || threshold === undefined)
+  const recipients = parseRecipients(args);
+  const { threshold } = args;
+  if (recipients.length === 0 || threshold === undefined)
     throw new UsageError('delivery create needs --threshold <number> and --to <client>,<client>,…');
   const secret = readSecret(file);
   const connection = await connectServer(context);
-  const { backupId, holders } = await createDealer(context, args, connection).share(secret, threshold, to);
+  const { backupId, holders } = await createDealer(context, args, connection).share(secret, threshold, recipients);
   const unapproved = holders.filter(({ standing }) => standing === 'unsigned').map(({ clientId }) => clientId);
   const { output } = context;
   const document = {
@@ -100,21 +96,21 @@ export const create: Action = async (context, args) => {
   };
   output.result(document, () => backupId);
   output.message(
-    `any ${threshold} of ${to.length} shares can recover the secret; each holder downloads theirs with: isochron delivery request ${backupId} --as <key> --server <url> -o <file>`,
+    `any ${threshold} of ${recipients.length} shares can recover the secret; each holder downloads theirs with: isochron delivery request ${backupId} --as <key> --server <url> -o <file>`,
   );
-  const holdersWithStanding = (standing: string): string =>
+  const formatHoldersWithStatus = (standing: string): string =>
     holders
-      .filter((one) => one.standing === standing)
+      .filter((holder) => holder.standing === standing)
       .map(({ clientId, publicKey }) => `${clientId} (${fingerprintOf(publicKey)})`)
       .join(', ');
-  if (holdersWithStanding('unsigned') !== '')
-    output.message(`no administrator has signed the key of ${holdersWithStanding('unsigned')}`);
-  if (holdersWithStanding('claimed') !== '')
+  if (formatHoldersWithStatus('unsigned') !== '')
+    output.message(`no administrator has signed the key of ${formatHoldersWithStatus('unsigned')}`);
+  if (formatHoldersWithStatus('claimed') !== '')
     output.message(
-      `only the validators vouch for the administrator signature on the key for ${holdersWithStanding('claimed')}; compare the fingerprint with the one the holder gets from 'isochron delivery key', then register the key again`,
+      `only the validators vouch for the administrator signature on the key for ${formatHoldersWithStatus('claimed')}; compare the fingerprint with the one the holder gets from 'isochron delivery key', then register the key again`,
     );
   // The backup is named after the result is printed, so that the user knows the secret was shared even if naming fails.
-  const name = args.text('name')?.trim();
+  const name = args.name?.trim();
   if (name !== undefined)
     await connection.ask('delivery.name', () => ({ backup_id: backupId, name, by: callerName() }));
   return exitCodes.ok;
@@ -124,7 +120,7 @@ export const create: Action = async (context, args) => {
  * Re-encrypts or deletes the locally stored shares (dealings). It runs after commands that may have changed a key or
  * confirmed deliveries.
  */
-export const maintainDealings = async (context: Context, args: Arguments): Promise<void> => {
+export const maintainDealings = async (context: Context, args: Arguments<'delivery'>): Promise<void> => {
   const { output } = context;
   try {
     if (!existsSync(join(findCluster(context).dir, 'keys', 'dealings'))) return;
@@ -136,8 +132,8 @@ export const maintainDealings = async (context: Context, args: Arguments): Promi
   }
 };
 
-/** Migrates shares stored by earlier versions to the current end-to-end encrypted format. */
-export const startUpgrade: Action = async (context) => {
+/** Migrates shares stored by 0.3 or earlier to the current end-to-end encrypted format. */
+export const startUpgrade: Handler<'delivery'> = async (context) => {
   const { output } = context;
   const risk = 'delivery upgrade deletes the backups on all validators';
   const question = 'Encrypt all shares for their holders, and delete the backups that contain unencrypted shares?';

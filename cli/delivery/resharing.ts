@@ -1,33 +1,26 @@
 /** `isochron delivery reshare|contribute|verify|remove` manage the set of holders of a secret. */
+
 import { resolve } from 'node:path';
 import type { HolderKey } from '../../client/delivery/dealer.ts';
 import { callerName } from '../../cluster/connect.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { fingerprintOf } from '../../protocol/delivery/signed.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments, Handler } from '../arguments.ts';
+import type { Context } from '../command.ts';
+import { confirmRisk } from '../confirm.ts';
 import { exitCodes } from '../exitCodes.ts';
-import { confirmRisk } from '../terminal.ts';
 import { dateTimeText } from '../times.ts';
+import { connectServer, loadAdministratorKey, type ServerConnection } from './connection.ts';
 import { createDealer } from './dealing.ts';
 import { readSingleShare } from './files.ts';
-import {
-  type Action,
-  connectServer,
-  formatBackupId,
-  loadAdministratorKey,
-  onlyArgument,
-  parseClientName,
-  parseRecipients,
-  type ServerConnection,
-} from './holders.ts';
+import { formatBackupId, onlyArgument, parseBackupId, parseClientName, parseRecipients } from './operands.ts';
 import { connectHolder } from './shares.ts';
-import { parseBackupId } from './status.ts';
 
-export const startReshare: Action = async (context, args) => {
+export const startReshare: Handler<'delivery'> = async (context, args) => {
   const backup_id = parseBackupId(onlyArgument(args, 'a backup id'));
   const to = parseRecipients(args);
-  const threshold = args.number('threshold');
+  const { threshold } = args;
   if ((to.length === 0) !== (threshold === undefined))
     throw new UsageError(
       'delivery reshare needs both --threshold <number> and --to <client>,<client>,…, or neither (to show progress)',
@@ -36,11 +29,10 @@ export const startReshare: Action = async (context, args) => {
   const request = {
     backup_id,
     by: callerName(),
-    ...(args.flag('cancel') ? { cancel: true } : {}),
+    ...(args.cancel ? { cancel: true } : {}),
     ...(threshold === undefined ? {} : { threshold, to }),
   };
-  const isSigned =
-    !args.flag('cancel') && (await signHolderSet(context, args, connection, backup_id, { threshold, to }));
+  const isSigned = !args.cancel && (await signHolderSet(context, args, connection, backup_id, { threshold, to }));
   const reply = await connection.ask('delivery.reshare', () => (isSigned ? { backup_id } : request));
   const { output } = context;
   output.result(reply, () => output.hint(reshareText(reply)));
@@ -57,20 +49,20 @@ interface ResharePlan {
 }
 
 /**
- * Signs the new holder list if an administrator key is available. It can also sign an unsigned resharing started by an
- * earlier version.
+ * Signs the new holder list if an administrator key is available. It can also sign an unsigned resharing started by
+ * 0.3 or earlier.
  */
 const signHolderSet = async (
   context: Context,
-  args: Arguments,
+  args: Arguments<'delivery'>,
   connection: ServerConnection,
   backupId: string,
   plan: ResharePlan,
 ): Promise<boolean> => {
   if (loadAdministratorKey(context, args, connection) === undefined) return false;
   const unsignedReshare = async (): Promise<ResharePlan | undefined> => {
-    const { reshare: running } = await connection.ask('delivery.secret', () => ({ backup_id: backupId }));
-    return running?.signed === false ? running : undefined;
+    const { reshare: activeReshare } = await connection.ask('delivery.secret', () => ({ backup_id: backupId }));
+    return activeReshare?.signed === false ? activeReshare : undefined;
   };
   const { threshold, to } = (plan.threshold === undefined ? await unsignedReshare() : plan) ?? {};
   if (threshold === undefined || to === undefined) return false;
@@ -83,7 +75,7 @@ const holderText = ({ clientId, publicKey, standing }: HolderKey): string =>
   `${clientId} (${fingerprintOf(publicKey)}${standing === 'signed' ? '' : ', whose earlier signature is vouched for only by the validators'})`;
 
 const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
-  const { next_backup_id: next, state, taken = [], refused = [], threshold, to = [] } = reply;
+  const { next_backup_id: nextBackupId, state, taken = [], refused = [], threshold, to = [] } = reply;
   const { from = [], needed = 0, unproven = [] } = reply;
   const problems = refused.map((name) => `the contribution from ${name} does not match ${name}'s share`);
   if (unproven.length > 0)
@@ -92,18 +84,18 @@ const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
     );
   if (state === 'replaced')
     return [
-      `this backup was replaced by ${next}. Its old shares can still recover the secret, so all holders should delete them`,
+      `this backup was replaced by ${nextBackupId}. Its old shares can still recover the secret, so all holders should delete them`,
       ...problems,
     ].join('\n');
   if (state === 'cancelled')
-    return next === undefined
+    return nextBackupId === undefined
       ? 'resharing cancelled'
-      : `resharing cancelled; holders who received a share of backup ${next} should delete it`;
+      : `resharing cancelled; holders who received a share of backup ${nextBackupId} should delete it`;
   const summary = `new shares for ${to.join(', ')}, any ${threshold} of which can recover the secret`;
   if (state === 'delivering')
     return [
       `${summary}. Each holder downloads their share with:`,
-      `  isochron delivery request ${next} --as <key> --server <url> -o <file>`,
+      `  isochron delivery request ${nextBackupId} --as <key> --server <url> -o <file>`,
       'The old shares remain current until all new holders have confirmed theirs.',
       ...problems,
     ].join('\n');
@@ -115,10 +107,10 @@ const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
   ].join('\n');
 };
 
-export const contributeParts: Action = async (context, args) => {
+export const contributeParts: Handler<'delivery'> = async (context, args) => {
   const file = resolve(context.cwd, onlyArgument(args, 'a share file'));
   const share = readSingleShare(context, file);
-  if (args.list('server').length === 0) await signPendingReshare(context, args, share.backupId);
+  if (args.server.length === 0) await signPendingReshare(context, args, share.backupId);
   const client = await connectHolder(context, args);
   const reply = await client.contribute(
     share,
@@ -144,14 +136,14 @@ export const contributeParts: Action = async (context, args) => {
   return exitCodes.ok;
 };
 
-/** Signs a resharing started by an earlier version, using the administrator key in the cluster directory. */
-const signPendingReshare = async (context: Context, args: Arguments, backupId: string): Promise<void> => {
+/** Signs a resharing started by 0.3 or earlier, using the administrator key in the cluster directory. */
+const signPendingReshare = async (context: Context, args: Arguments<'delivery'>, backupId: string): Promise<void> => {
   const connection = await connectServer(context);
   await signHolderSet(context, args, connection, backupId, { threshold: undefined, to: [] });
 };
 
-export const verifyHolders: Action = async (context, args) => {
-  const hasBackupId = args.list('what').length > 0;
+export const verifyHolders: Handler<'delivery'> = async (context, args) => {
+  const hasBackupId = args.operands.length > 0;
   const request = {
     ...(hasBackupId ? { backup_id: parseBackupId(onlyArgument(args, 'a backup id')) } : {}),
     by: callerName(),
@@ -160,14 +152,14 @@ export const verifyHolders: Action = async (context, args) => {
   const reply = await ask('delivery.verify', () => request);
   const { output } = context;
   output.result(reply, () => {
-    const waiting = reply.waiting === 0 ? '' : `; not yet delivered: ${reply.waiting}`;
-    return `proofs requested: ${reply.asked}${waiting}`;
+    const waitingNote = reply.waiting === 0 ? '' : `; not yet delivered: ${reply.waiting}`;
+    return `proofs requested: ${reply.asked}${waitingNote}`;
   });
   output.message('each holder responds with: isochron delivery confirm <share> --as <key> --server <url>');
   return exitCodes.ok;
 };
 
-export const removeHolder: Action = async (context, args) => {
+export const removeHolder: Handler<'delivery'> = async (context, args) => {
   const clientId = parseClientName(onlyArgument(args, 'a client name'));
   const risk = 'delivery remove revokes a holder, and only an administrator can undo it';
   if (!(await confirmRisk(context, risk, `Stop delivering shares to ${clientId}?`))) return exitCodes.failure;

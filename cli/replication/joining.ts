@@ -1,4 +1,5 @@
-/** `isochron replicate invite` and `join` add a folder on another machine to a share. */
+/** `isochron replicate invite` and `join` add a folder on another machine to a sync group. */
+
 import { existsSync, mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -28,17 +29,15 @@ import { checkFolder } from '../../replication/process/region.ts';
 import { checkNameOption, readRegionFile, shareDefault } from '../../replication/process/regionFile.ts';
 import type { ConflictStrategy } from '../../replication/replica/site.ts';
 import { askHost } from '../../replication/server/hostLink.ts';
-import type { Arguments, Context } from '../command.ts';
-import { localDate, timeText } from '../times.ts';
-
-/** The length of `07:30` in `07:30:00.000`. */
-const hourMinuteLength = 5;
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
+import { dateMinuteText } from '../times.ts';
 
 /** Prints an invitation with which another folder can join. */
-export const printInvitation = async (context: Context, args: Arguments): Promise<undefined> => {
+export const printInvitation = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { cwd, globals, output, random } = context;
-  const folder = resolve(cwd, args.list('paths')[0] ?? '.');
-  const region = args.text('region');
+  const folder = resolve(cwd, args.paths[0] ?? '.');
+  const { region } = args;
   if (region !== undefined) checkNameOption('region', region);
   if (isHostDirectory(folder)) return inviteFromServer(context, args, folder);
   const regionFile = readRegionFile(folder);
@@ -46,11 +45,12 @@ export const printInvitation = async (context: Context, args: Arguments): Promis
   context.onExit(() => coordinator.close());
   const isHosted = regionFile.authority !== undefined;
   const nats = isHosted ? formatServerAddresses(regionFile.nats) : serverUrlsWithoutCredentials(context, regionFile);
-  const may = args.flag('read-only') ? 'read' : 'write';
-  const { line, untilMs } = await createInvitation(coordinator, regionFile, { nats, region, may }, random);
+  const access = args.readOnly ? 'read' : 'write';
+  const { line, untilMs } = await createInvitation(coordinator, regionFile, { nats, region, may: access }, random);
   const command = joinCommand(regionFile.share, line);
-  output.result({ line, share: regionFile.share, nats, region, untilMs, ...(isHosted && { command, may }) }, () =>
-    isHosted ? command : line,
+  output.result(
+    { line, share: regionFile.share, nats, region, untilMs, ...(isHosted && { command, may: access }) },
+    () => (isHosted ? command : line),
   );
   output.message(
     untilMs === undefined
@@ -59,22 +59,21 @@ export const printInvitation = async (context: Context, args: Arguments): Promis
   );
   if (isHosted) return;
   const isCluster = globals.dir !== undefined;
-  const words = `isochron replicate join <folder>${isCluster ? ' --dir <cluster>' : ''}`;
-  output.message(`on the other machine, run ${words} and paste the invitation`);
+  const joinHint = `isochron replicate join <folder>${isCluster ? ' --dir <cluster>' : ''}`;
+  output.message(`on the other machine, run ${joinHint} and paste the invitation`);
   if (!isCluster && isLoopbackOnly(nats))
     output.warn(`other machines cannot reach ${nats}; when joining, use --nats with an address that they can reach`);
 };
 
-const validityText = (untilMs: number): string =>
-  `valid for one folder, until ${localDate(untilMs)} ${timeText(untilMs).slice(0, hourMinuteLength)}`;
+const validityText = (untilMs: number): string => `valid for one folder, until ${dateMinuteText(untilMs)}`;
 
 /**
  * Creates an invitation on the server's machine, for example after all replicas were lost.
  * @param dir the directory of `isochron replicate serve`
  */
-const inviteFromServer = async (context: Context, args: Arguments, dir: string): Promise<undefined> => {
+const inviteFromServer = async (context: Context, args: Arguments<'replicate'>, dir: string): Promise<undefined> => {
   const { output, random } = context;
-  const share = args.text('share') ?? shareDefault;
+  const share = args.share ?? shareDefault;
   const { isEncrypted } = readHostFile(dir).shares[share] ?? {};
   if (isEncrypted)
     throw new UsageError(
@@ -84,11 +83,11 @@ const inviteFromServer = async (context: Context, args: Arguments, dir: string):
   const connection = await connectHost(dir);
   context.onExit(() => connection.close());
   const regionFile = { share, authority: toHex(readCaPublicKey(dir)) };
-  const invitationOptions = { nats: addressesOf(readHostFile(dir)).join(','), region: args.text('region') };
+  const invitationOptions = { nats: addressesOf(readHostFile(dir)).join(','), region: args.region };
   const { line, untilMs } = await inviteHosted(
     (request) => askHost(connection, request, hostRequestSubject(share, 'write')),
     regionFile,
-    { ...invitationOptions, may: args.flag('read-only') ? 'read' : 'write' },
+    { ...invitationOptions, may: args.readOnly ? 'read' : 'write' },
     random,
   );
   const command = joinCommand(share, line);
@@ -102,11 +101,11 @@ const isLoopbackOnly = (nats: string): boolean =>
 /** Reads an invitation and prepares the folder to join. Returns undefined if the command was interrupted. */
 export const readInvitation = async (
   context: Context,
-  args: Arguments,
+  args: Arguments<'replicate'>,
   strategy: ConflictStrategy,
 ): Promise<(PreparedJoin & { readonly folder: string }) | undefined> => {
   const { clock, cwd, globals, random, signal } = context;
-  const [folderArgument, ...words] = args.list('paths');
+  const [folderArgument, ...words] = args.paths;
   if (folderArgument === undefined) throw new UsageError('replicate join needs a folder, which may be empty');
   if (looksLikeInvitation(folderArgument))
     throw new UsageError('the folder must come first: isochron replicate join <folder> <invitation>');
@@ -121,32 +120,32 @@ export const readInvitation = async (
   // A user who has only the invitation should not need to create the folder first.
   if (invitation.authority !== undefined && !existsSync(folder)) mkdirSync(folder);
   checkFolder(folder);
-  const joining = await prepareJoin({
+  const preparedJoin = await prepareJoin({
     folder,
     invitation,
     strategy,
     clock,
     random,
-    region: args.text('region'),
+    region: args.region,
     nats: globals.nats,
-    coordinator: (about) => {
-      const coordinator = createShareCoordinator(context, about);
+    coordinator: (regionFile) => {
+      const coordinator = createShareCoordinator(context, regionFile);
       context.onExit(() => coordinator.close());
       return coordinator;
     },
   });
-  return { folder, ...joining };
+  return { folder, ...preparedJoin };
 };
 
-const checkOptions = (args: Arguments, { authority, secret, share }: Invitation): void => {
-  if (authority !== undefined && args.flag('dry-run'))
+const checkOptions = (args: Arguments<'replicate'>, { authority, secret, share }: Invitation): void => {
+  if (authority !== undefined && args.dryRun)
     throw new UsageError(
       '--dry-run is unavailable: on this server, a folder must join a sync group before it can read it',
     );
-  const requestedShare = args.text('share') ?? share;
+  const requestedShare = args.share ?? share;
   if (requestedShare !== share)
     throw new UsageError(`--share: this invitation is for '${share}', not for '${requestedShare}'`);
-  if (args.flag('encrypt') && secret === undefined) throw new UsageError(`--encrypt: '${share}' is not encrypted`);
+  if (args.encrypt && secret === undefined) throw new UsageError(`--encrypt: '${share}' is not encrypted`);
 };
 
 /** Reads the invitation from a prompt or a pipe, because other users of a machine can read command lines. */

@@ -4,20 +4,22 @@ import { UsageError } from '../../cluster/errors.ts';
 import { createShareCoordinator } from '../../replication/process/credentials.ts';
 import { fetchMembers, removeRegion, type ShareMembers } from '../../replication/process/members.ts';
 import { readRegionFile, saveShareKeys } from '../../replication/process/regionFile.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
+import { confirm } from '../confirm.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
-import { confirm } from '../terminal.ts';
 import { formatDuration } from '../times.ts';
 
-const resolveFolderArgument = ({ cwd }: Context, args: Arguments): string => resolve(cwd, args.list('paths')[0] ?? '.');
+const resolveFolderArgument = ({ cwd }: Context, args: Arguments<'replicate'>): string =>
+  resolve(cwd, args.paths[0] ?? '.');
 
-const openCoordinator = (context: Context, args: Arguments) => {
+const openCoordinator = (context: Context, args: Arguments<'replicate'>) => {
   const folder = resolveFolderArgument(context, args);
   const regionFile = readRegionFile(folder);
   const coordinator = createShareCoordinator(context, regionFile, (keys) => saveShareKeys(folder, keys));
   context.onExit(() => coordinator.close());
-  return { coordinator, own: regionFile };
+  return { coordinator, regionFile };
 };
 
 const replicaColumns = (nowMs: number): readonly TableColumn<ShareMembers['people'][number]>[] => [
@@ -33,18 +35,18 @@ const replicaColumns = (nowMs: number): readonly TableColumn<ShareMembers['peopl
   },
 ];
 
-export const listReplicas = async (context: Context, args: Arguments): Promise<undefined> => {
+export const listReplicas = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { clock, output } = context;
-  const { coordinator, own: regionFile } = openCoordinator(context, args);
-  const found = await fetchMembers(coordinator, regionFile, clock);
-  output.result(found, () => tableLines(replicaColumns(clock.now()), found.people, output).join('\n'));
-  if (!found.isOwnServer)
+  const { coordinator, regionFile } = openCoordinator(context, args);
+  const members = await fetchMembers(coordinator, regionFile, clock);
+  output.result(members, () => tableLines(replicaColumns(clock.now()), members.people, output).join('\n'));
+  if (!members.isOwnServer)
     output.message(`the owner of ${regionFile.nats ?? 'the server'} controls who else can log in to it`);
 };
 
-export const removeReplica = async (context: Context, args: Arguments): Promise<ExitCode> => {
+export const removeReplica = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> => {
   const { clock, output } = context;
-  const region = args.text('region');
+  const { region } = args;
   if (region === undefined)
     throw new UsageError('replicate remove needs --region with the replica to remove; see: isochron replicate people');
   const { share } = readRegionFile(resolveFolderArgument(context, args));
@@ -52,14 +54,15 @@ export const removeReplica = async (context: Context, args: Arguments): Promise<
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  const { coordinator, own: regionFile } = openCoordinator(context, args);
-  const removed = await removeRegion(coordinator, regionFile, region, clock);
-  const [isLoginRevoked, isKeyRotated] = [removed.ended.includes('login'), removed.ended.includes('key')];
+  const { coordinator, regionFile } = openCoordinator(context, args);
+  const removal = await removeRegion(coordinator, regionFile, region, clock);
+  const isLoginRevoked = removal.ended.includes('login');
+  const isKeyRotated = removal.ended.includes('key');
   const effects = [
     isLoginRevoked && 'can no longer log in',
     isKeyRotated && 'cannot read anything stored from now on',
   ].filter(Boolean);
-  output.result(removed, () => `'${region}' ${effects.join(', and ')}`);
-  for (const note of removed.notes) output.message(note);
+  output.result(removal, () => `'${region}' ${effects.join(', and ')}`);
+  for (const note of removal.notes) output.message(note);
   return exitCodes.ok;
 };

@@ -1,4 +1,5 @@
 /** `isochron replicate versions` lists old versions of files, and `replicate restore` restores them. */
+
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
@@ -6,11 +7,12 @@ import { UsageError } from '../../cluster/errors.ts';
 import { type ControlReplies, callReplica } from '../../replication/process/controlApi.ts';
 import { findReplicatedFolder, toReplicatedPath } from '../../replication/process/regionFile.ts';
 import type { VersionView } from '../../replication/replica/status.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { bytesText, count, plain } from '../render/text.ts';
-import { localDate, parsePastTime, timeFormats, timeText } from '../times.ts';
+import { dateMinuteText, localDate, parsePastTime, timeFormats, timeText } from '../times.ts';
 
 /** A file identified by its synced folder and its path relative to that folder. */
 export interface FileInFolder {
@@ -21,8 +23,10 @@ export interface FileInFolder {
 /** Resolves a path relative to `folder` if that is given, and relative to the working directory otherwise. */
 export const locateFile = (cwd: string, path: string, folder?: string): FileInFolder => {
   const file = resolve(cwd, folder ?? '.', path);
-  const top = folder === undefined ? (findReplicatedFolder(resolve(file, 'x')) ?? dirname(file)) : resolve(cwd, folder);
-  return { folder: top, path: toReplicatedPath(top, file) };
+  // The search starts at the parent of its argument, so a dummy child makes it include the path itself.
+  const root =
+    folder === undefined ? (findReplicatedFolder(resolve(file, 'x')) ?? dirname(file)) : resolve(cwd, folder);
+  return { folder: root, path: toReplicatedPath(root, file) };
 };
 
 const toWholeSeconds = (atMs: number): number => Math.floor(atMs / 1_000);
@@ -30,10 +34,12 @@ const toWholeSeconds = (atMs: number): number => Math.floor(atMs / 1_000);
 /**
  * Formats a time as `--at` accepts it. Milliseconds are included if another version was replaced in the same second.
  */
-const formatReplacedAt = ({ path, untilMs }: VersionView, all: readonly VersionView[]): string => {
-  const same = all.filter((one) => one.path === path && toWholeSeconds(one.untilMs) === toWholeSeconds(untilMs));
+const formatReplacedAt = ({ path, untilMs }: VersionView, allVersions: readonly VersionView[]): string => {
+  const versionsInSameSecond = allVersions.filter(
+    (version) => version.path === path && toWholeSeconds(version.untilMs) === toWholeSeconds(untilMs),
+  );
   const time = timeText(untilMs);
-  return `${localDate(untilMs)} ${same.length > 1 ? time : time.slice(0, 'HH:MM:SS'.length)}`;
+  return `${localDate(untilMs)} ${versionsInSameSecond.length > 1 ? time : time.slice(0, 'HH:MM:SS'.length)}`;
 };
 
 const changeText = ({ region, type }: VersionView): string => {
@@ -41,35 +47,39 @@ const changeText = ({ region, type }: VersionView): string => {
   return `${type === 'DELETE' ? 'deleted' : 'changed'} by ${region}`;
 };
 
-const versionColumns = (all: readonly VersionView[], path: string): readonly TableColumn<VersionView>[] => [
-  { title: 'current until', text: (one) => formatReplacedAt(one, all) },
+const versionColumns = (allVersions: readonly VersionView[], path: string): readonly TableColumn<VersionView>[] => [
+  { title: 'current until', text: (version) => formatReplacedAt(version, allVersions) },
   { title: 'replaced', text: changeText },
   { title: 'size', text: ({ size }) => bytesText(size), align: 'right' },
-  { title: 'modified', text: ({ modifiedMs }) => `${localDate(modifiedMs)} ${timeText(modifiedMs).slice(0, 5)}` },
-  ...(all.every((one) => one.path === path) ? [] : [{ title: 'file', text: (one: VersionView) => plain(one.path) }]),
+  { title: 'modified', text: ({ modifiedMs }) => dateMinuteText(modifiedMs) },
+  ...(allVersions.every((version) => version.path === path)
+    ? []
+    : [{ title: 'file', text: (version: VersionView) => plain(version.path) }]),
   { title: '', text: ({ isHere }) => (isHere ? '' : 'on other computers'), colour: () => 'yellow' },
 ];
 
-export const versions = async (context: Context, args: Arguments): Promise<undefined> => {
+export const versions = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { cwd, output } = context;
   for (const pathArgument of requirePaths(args, 'versions')) {
     const { folder, path } = locateFile(cwd, pathArgument);
-    const found = await callReplica(folder, { ask: 'versions', path }, context);
-    if (output.json) for (const one of found) output.result(one, () => '');
-    else if (found.length > 0)
-      output.result(found, () => tableLines(versionColumns(found, path), found, output).join('\n'));
-    const restore = `isochron replicate restore ${shellQuote(pathArgument.startsWith('-') ? `./${pathArgument}` : pathArgument)} --at <time>`;
+    const oldVersions = await callReplica(folder, { ask: 'versions', path }, context);
+    if (output.json) for (const version of oldVersions) output.result(version, () => '');
+    else if (oldVersions.length > 0)
+      output.result(oldVersions, () => tableLines(versionColumns(oldVersions, path), oldVersions, output).join('\n'));
+    const restoreCommand = `isochron replicate restore ${shellQuote(pathArgument.startsWith('-') ? `./${pathArgument}` : pathArgument)} --at <time>`;
     const noVersionsText = existsSync(resolve(cwd, pathArgument))
       ? 'has no earlier versions on this computer'
       : 'does not exist and has no old versions';
     output.message(
-      found.length === 0 ? `${plain(pathArgument)} ${noVersionsText}` : `restore a version with: ${restore}`,
+      oldVersions.length === 0
+        ? `${plain(pathArgument)} ${noVersionsText}`
+        : `restore a version with: ${restoreCommand}`,
     );
   }
 };
 
-const requirePaths = (args: Arguments, subcommand: string): readonly string[] => {
-  const paths = args.list('paths');
+const requirePaths = (args: Arguments<'replicate'>, subcommand: string): readonly string[] => {
+  const { paths } = args;
   if (paths.length === 0) throw new UsageError(`replicate ${subcommand} needs a file or folder path`);
   return paths;
 };
@@ -77,21 +87,21 @@ const requirePaths = (args: Arguments, subcommand: string): readonly string[] =>
 /** After this delay, a message says that the content is still being fetched from other replicas. */
 const slowNoticeMs = 5_000;
 
-export const restorePaths = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const restorePaths = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
   const { clock, cwd, output } = context;
   const paths = requirePaths(args, 'restore');
-  const at = args.text('at');
+  const { at } = args;
   if (at === undefined)
     throw new UsageError(`restore needs --at and a time, such as ${timeFormats}; see: isochron replicate versions`);
   const atMs = parsePastTime(at, clock.now());
   if (atMs === undefined) throw new UsageError(`--at: expected a time such as ${timeFormats}, got '${at}'`);
   let isComplete = true;
-  const removeLater = args.flag('remove-later');
+  const { removeLater } = args;
   for (const pathArgument of paths) {
     const { folder, path } = locateFile(cwd, pathArgument);
     const to = resolveDestination(context, args, folder);
     const target = { path, atMs, ...(to === undefined ? {} : { to }) };
-    if (args.flag('dry-run')) {
+    if (args.dryRun) {
       showPreview(
         context,
         pathArgument,
@@ -106,21 +116,24 @@ export const restorePaths = async (context: Context, args: Arguments): Promise<E
       { ask: 'restore', ...target, ...(removeLater ? { removeLater } : {}) },
       context,
     );
-    const found = await request.finally(() => clock.cancel(timer));
-    for (const one of found.restored) output.result({ restored: one }, () => plain(one));
-    for (const one of found.coming)
-      output.result({ coming: one }, () => `${plain(one)}  (downloading from the server)`);
-    for (const one of found.failed) output.warn(`${plain(one.path)}: not restored: ${one.reason}`);
-    for (const one of found.removed)
-      output.result({ removed: one }, () => `${plain(one)}  (added later; removed and kept as an old version)`);
-    if (found.newer.length > 0)
-      output.message(
-        `${count(found.newer.length, 'file')} written later and left unchanged: ${abbreviatedList(found.newer)}`,
+    const result = await request.finally(() => clock.cancel(timer));
+    for (const filePath of result.restored) output.result({ restored: filePath }, () => plain(filePath));
+    for (const filePath of result.coming)
+      output.result({ coming: filePath }, () => `${plain(filePath)}  (downloading from the server)`);
+    for (const failure of result.failed) output.warn(`${plain(failure.path)}: not restored: ${failure.reason}`);
+    for (const filePath of result.removed)
+      output.result(
+        { removed: filePath },
+        () => `${plain(filePath)}  (added later; removed and kept as an old version)`,
       );
-    if (found.isNewer)
+    if (result.newer.length > 0)
+      output.message(
+        `${count(result.newer.length, 'file')} written later and left unchanged: ${abbreviatedList(result.newer)}`,
+      );
+    if (result.isNewer)
       output.message(`${plain(pathArgument)}: no version is that old, so the oldest known version was used`);
-    if (found.same > 0) output.message(`${count(found.same, 'file')} unchanged since then`);
-    isComplete &&= found.failed.length === 0;
+    if (result.same > 0) output.message(`${count(result.same, 'file')} unchanged since then`);
+    isComplete &&= result.failed.length === 0;
   }
   return isComplete ? exitCodes.ok : exitCodes.failure;
 };
@@ -129,10 +142,10 @@ export const restorePaths = async (context: Context, args: Arguments): Promise<E
 const showPreview = (
   { output }: Context,
   pathArgument: string,
-  found: ControlReplies['preview'],
+  preview: ControlReplies['preview'],
   removesLater: boolean,
 ): void => {
-  const { changed, later, missing, repositories, same } = found;
+  const { changed, later, missing, repositories, same: unchangedCount } = preview;
   const lines = [
     ...missing.map((path) => ['would come back', path] as const),
     ...changed.map((path) => ['would be as it was', path] as const),
@@ -140,7 +153,7 @@ const showPreview = (
     ...repositories.map((path) => ['would stay: git has its own history', path] as const),
   ];
   for (const [would, path] of lines) output.result({ would, path }, () => `${previewLabels[would]}  ${plain(path)}`);
-  if (same > 0) output.message(`${count(same, 'file')} unchanged since then`);
+  if (unchangedCount > 0) output.message(`${count(unchangedCount, 'file')} unchanged since then`);
   if (lines.length === 0) output.message(`${plain(pathArgument)} has not changed since then`);
 };
 
@@ -158,14 +171,14 @@ const abbreviatedList = (paths: readonly string[]): string =>
   [...paths.slice(0, listedMax).map(plain), ...(paths.length > listedMax ? ['…'] : [])].join(', ');
 
 /** @throws UsageError */
-const resolveDestination = ({ cwd }: Context, args: Arguments, folder: string): string | undefined => {
-  const to = args.text('to');
+const resolveDestination = ({ cwd }: Context, args: Arguments<'replicate'>, folder: string): string | undefined => {
+  const { to } = args;
   if (to === undefined) return undefined;
-  if (args.list('paths').length > 1) throw new UsageError('--to takes one file or folder');
+  if (args.paths.length > 1) throw new UsageError('--to takes one file or folder');
   const path = toReplicatedPath(folder, resolve(cwd, to));
   if (path === '') throw new UsageError(`--to: expected a path other than ${folder} itself`);
   if (!`${path}/`.startsWith('../')) return path;
-  if (args.flag('remove-later'))
+  if (args.removeLater)
     throw new UsageError('--remove-later cannot be used when --to points outside the synced folder');
   return resolve(cwd, to);
 };

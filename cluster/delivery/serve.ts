@@ -7,27 +7,17 @@
  * themselves. Trade-off: load balancers must close idle connections to these ports within 20 s.
  */
 import { readFileSync } from 'node:fs';
-import { createServer as createHttpServer, type Server as HttpServer, type IncomingMessage } from 'node:http';
 import { createServer, type Server, type Socket } from 'node:net';
 import { resolve } from 'node:path';
 import { createServer as createTlsServer } from 'node:tls';
-import { BadRequestError } from '../../bus/errors.ts';
-import { deliveryMessageBytesMax, restPaths } from '../../protocol/delivery/proto.ts';
-import { Connections, type HttpResponse, jsonResponse, listenOnPort } from '../../runtime/observability/http.ts';
+import { Connections, listenOnPort } from '../../runtime/observability/http.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { messageOf } from '../errors.ts';
 import type { DeliveryJson } from '../files/clusterFiles.ts';
 import type { NodeFiles } from '../files/nodeFiles.ts';
-import {
-  BodyTooLargeError,
-  HttpMethodError,
-  NoSuchPathError,
-  parseJsonBody,
-  readBody,
-  toHttpErrorResponse,
-} from '../service/requests.ts';
-import { type ClientVerb, createForwarder, type ForwardDelivery, type ForwardingContext } from './forward.ts';
-import { createDeliveryHealth, type DeliveryHealth } from './health.ts';
+import { createForwarder, type ForwardingContext } from './forward.ts';
+import { createDeliveryHealth } from './health.ts';
+import { createRestServer } from './rest.ts';
 
 const connectionsMax = 512;
 /** Time allowed for the handshake and the request, which can take several seconds on slow links. */
@@ -46,29 +36,29 @@ export interface DeliveryPortOptions extends ForwardingContext {
 export const serveDelivery = async (options: DeliveryPortOptions): Promise<() => Promise<void>> => {
   const { ports, world } = options;
   const { host = '127.0.0.1', port, grpcPort } = ports;
-  const ask = createForwarder(options);
+  const forward = createForwarder(options);
   const health = createDeliveryHealth(options);
   const closers: (() => Promise<void>)[] = [];
-  const open = async (
+  const openPort = async (
     protocol: keyof typeof protocols,
     listenPort: number | undefined,
-    load: (connections: Connections) => Promise<ProtocolServer>,
+    createProtocolServer: (connections: Connections) => Promise<ProtocolServer>,
   ): Promise<void> => {
     if (listenPort === undefined) return;
     try {
-      const { alpn, answerMsMax } = protocols[protocol];
+      const { alpn, responseMsMax } = protocols[protocol];
       const server = createSocketServer(options.files.dir, ports, alpn, (socket) => {
         // Add our own error listener, because HTTP/2 removes its listener when the session ends.
         socket.on('error', () => socket.destroy());
         protocolServer.take(socket);
       });
-      const limits = { clock: world.clock, connectionsMax, requestMsMax, answerMsMax };
+      const limits = { clock: world.clock, connectionsMax, requestMsMax, responseMsMax };
       const connections = new Connections(server, limits);
-      const protocolServer = await load(connections);
+      const protocolServer = await createProtocolServer(connections);
       const url = await listenOnPort(server, host, listenPort);
       world.log.info('delivery_served', { protocol, url: ports.certFile === undefined ? url : url.replace(':', 's:') });
-      const count = (): void => world.metrics.gauge('delivery_connections', connections.size, { protocol });
-      const stopCounting = world.metrics.beforeRead(count);
+      const updateGauge = (): void => world.metrics.gauge('delivery_connections', connections.size, { protocol });
+      const stopCounting = world.metrics.beforeRead(updateGauge);
       closers.push(async () => {
         stopCounting();
         protocolServer.close();
@@ -78,13 +68,13 @@ export const serveDelivery = async (options: DeliveryPortOptions): Promise<() =>
       world.log.error('delivery_unavailable', { protocol, port: listenPort, reason: messageOf(error) });
     }
   };
-  await open('rest', port, async (connections) => {
-    const rest = createRestServer(ask, health);
+  await openPort('rest', port, async (connections) => {
+    const rest = createRestServer(forward, health);
     connections.watch(rest);
     return { take: (socket) => void rest.emit('connection', socket), close: () => void rest.close() };
   });
-  await open('grpc', grpcPort, async (connections) =>
-    (await import('./grpc.ts')).createGrpcServer(ask, health, connections),
+  await openPort('grpc', grpcPort, async (connections) =>
+    (await import('./grpc.ts')).createGrpcServer(forward, health, connections),
   );
   return async () => {
     await Promise.all(closers.map((close) => close()));
@@ -101,8 +91,8 @@ interface ProtocolServer {
  * does not support. gRPC has no reply timeout because health watchers stay connected.
  */
 const protocols = {
-  rest: { alpn: 'http/1.1', answerMsMax: requestMsMax },
-  grpc: { alpn: 'h2', answerMsMax: Number.POSITIVE_INFINITY },
+  rest: { alpn: 'http/1.1', responseMsMax: requestMsMax },
+  grpc: { alpn: 'h2', responseMsMax: Number.POSITIVE_INFINITY },
 } as const;
 
 const createSocketServer = (
@@ -117,80 +107,4 @@ const createSocketServer = (
   const server = createTlsServer({ cert, key, minVersion: 'TLSv1.3', ALPNProtocols: [alpn] }, accept);
   server.on('tlsClientError', (_error, socket) => socket.destroy());
   return server;
-};
-
-// ── REST: `POST …/request`, `…/batch` and `…/confirm`, and `GET …/status/{delivery_id}` ──
-
-const routeRequest = (
-  ask: ForwardDelivery,
-  { method, url = '' }: IncomingMessage,
-  body: Uint8Array,
-): Promise<object> => {
-  // Fast path: most requests match a known path exactly, so they need no URL parsing.
-  const { pathname, searchParams } = Object.hasOwn(postRoutes, url)
-    ? { pathname: url, searchParams: [] }
-    : parseUrl(url);
-  const expect = (expected: 'GET' | 'POST'): void => {
-    if (method !== expected) throw new HttpMethodError(pathname, expected);
-  };
-  const postMethod = postRoutes[pathname];
-  if (postMethod !== undefined) {
-    expect('POST');
-    return ask(postMethod, parseJsonBody(body));
-  }
-  if (!pathname.startsWith(restPaths.status)) throw new NoSuchPathError(Object.values(restPaths));
-  expect('GET');
-  const { timestamp, ...fields } = Object.fromEntries(searchParams);
-  const delivery_id = pathname.slice(restPaths.status.length);
-  return ask('delivery.status', { ...fields, delivery_id, timestamp: Number(timestamp) });
-};
-
-const headerBytesMax = 8_192;
-/** The keep-alive timeout advertised to clients, so that they do not start a request just as the connection closes. */
-const keepAliveTimeoutMs = 20_000;
-
-/** Creates an HTTP server that does not listen itself. It receives connections as events. */
-const createRestServer = (ask: ForwardDelivery, health: DeliveryHealth): HttpServer =>
-  createHttpServer({ maxHeaderSize: headerBytesMax, keepAliveTimeout: keepAliveTimeoutMs }, (request, response) => {
-    // The client disconnected, so there is nothing left to do.
-    response.on('error', () => undefined);
-    void handleRequest(ask, request, health).then(({ status, type, body, headers }) => {
-      const length = Buffer.byteLength(body);
-      const commonHeaders = { 'Content-Type': type, 'Content-Length': length, 'Cache-Control': 'no-store' };
-      response.writeHead(status, { ...commonHeaders, ...headers });
-      response.end(body);
-    });
-  });
-
-const handleRequest = async (
-  ask: ForwardDelivery,
-  request: IncomingMessage,
-  health: DeliveryHealth,
-): Promise<HttpResponse> => {
-  if (request.url === restPaths.health)
-    return (await health.isServing())
-      ? jsonResponse(200, { status: 'SERVING' })
-      : jsonResponse(503, { status: 'NOT_SERVING' });
-  try {
-    const body = await readBody(request, deliveryMessageBytesMax);
-    if (body === undefined) throw new BodyTooLargeError(deliveryMessageBytesMax);
-    return jsonResponse(200, await routeRequest(ask, request, body));
-  } catch (error) {
-    return toHttpErrorResponse(error);
-  }
-};
-
-const postRoutes: Readonly<Record<string, ClientVerb>> = {
-  [restPaths.request]: 'delivery.request',
-  [restPaths.batch]: 'delivery.batch',
-  [restPaths.confirm]: 'delivery.confirm',
-  [restPaths.contribute]: 'delivery.contribute',
-};
-
-const urlBase = 'http://localhost';
-
-/** @throws BadRequestError */
-const parseUrl = (url: string): Pick<URL, 'pathname' | 'searchParams'> => {
-  if (!URL.canParse(url, urlBase)) throw new BadRequestError('url', 'expected a path');
-  return new URL(url, urlBase);
 };

@@ -20,30 +20,34 @@ import { commandFor } from '../../../cluster/findCluster.ts';
 import { isNatsServer } from '../../../cluster/status/view.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
-import { delay, sleepUnlessAborted } from '../../../timing/waiting.ts';
-import type { Arguments, Context } from '../../command.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
+import type { Arguments, Handler } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
+import { confirm } from '../../confirm.ts';
 import { type ExitCode, exitCodeOf, exitCodes, reportError, WaitTimeoutError } from '../../exitCodes.ts';
-import { confirm } from '../../terminal.ts';
+import { startTimeoutMsDefault } from '../../manifest/defaults.ts';
 import { hasStarted } from './startProgress.ts';
 
-export type ControlAction = 'restart' | 'stop' | 'start' | 'kill';
+type ControlAction = 'restart' | 'stop' | 'start' | 'kill';
 
-export const run = async (action: ControlAction, context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const addresses = [
-    ...new Map(
-      args
-        .list('ids')
-        .map(parseActorAddress)
-        .map((one) => [one.id, one]),
-    ).values(),
-  ];
+export const restart: Handler<'restart'> = (context, args) => control('restart', context, args);
+export const stop: Handler<'stop'> = (context, args) => control('stop', context, args);
+export const start: Handler<'start'> = (context, args) => control('start', context, args);
+export const kill: Handler<'kill'> = (context, args) => control('kill', context, args);
+
+/** All four commands take ids, but only `restart` has every option. */
+type ControlArguments = Arguments<'stop'> & Partial<Arguments<'restart'>>;
+
+const control = async (action: ControlAction, context: Context, args: ControlArguments): Promise<ExitCode> => {
+  const addressesById = new Map(args.ids.map(parseActorAddress).map((address) => [address.id, address]));
+  const addresses = [...addressesById.values()];
   // Only `down` may stop the whole cluster.
   if (addresses.some(({ id }) => id === 'host'))
     throw new UsageError(
       `'host' is the whole cluster: stop it with ${commandText(['down'])}, and start it with isochron up`,
     );
-  const waitMs = args.number('timeout') ?? (args.flag('wait') ? waitDefaultMs : undefined);
-  if (action === 'restart' && args.flag('all')) {
+  const waitMs = args.timeout ?? (args.wait ? startTimeoutMsDefault : undefined);
+  if (args.all) {
     if (addresses.length > 0) throw new UsageError('--all cannot be combined with ids');
     return restartAll(context, waitMs);
   }
@@ -59,13 +63,13 @@ export const run = async (action: ControlAction, context: Context, args: Argumen
     return exitCodes.failure;
   }
   let code: ExitCode = exitCodes.ok;
-  for (const [at, target] of targets.entries()) {
+  for (const [index, target] of targets.entries()) {
     try {
       if (waitMs !== undefined && (action === 'start' || action === 'restart')) {
         const { id } = target;
         await startAndWait(action, context, connection, target, waitMs);
         context.output.confirmation({ id, action, done: true }, () => `${id} has ${action}ed`);
-      } else await applyAction(action, context, connection, target, at > 0);
+      } else await applyAction(action, context, connection, target, index > 0);
     } catch (error) {
       if (!(error instanceof IsochronError) || context.signal.aborted) throw error;
       reportError(error, context.output, context.env);
@@ -149,32 +153,32 @@ const confirmTargets = async (
  */
 const recoveryTimeoutMs = 20_000;
 
-/** @param followsOthers whether an earlier id in this command may have taken the target down temporarily */
+/** @param hasEarlierTargets whether an earlier id in this command may have taken the target down temporarily */
 const applyAction = async (
   action: ControlAction,
   context: Context,
   connection: OperatorConnection,
   target: Target,
-  followsOthers: boolean,
+  hasEarlierTargets: boolean,
 ): Promise<void> => {
   const { clock, output, signal } = context;
   const { id, status } = target;
   if (status !== undefined && status === finalStatus[action])
     return output.confirmation({ id, action, done: true }, () => `${id} is already ${status}`);
-  const mayRecover = followsOthers && (action === 'start' || status === 'running');
-  for (
-    const endMs = clock.elapsed() + (mayRecover ? recoveryTimeoutMs : 0);
-    ;
-    await sleepUnlessAborted(clock, pollIntervalMs, signal)
-  ) {
+  const mayRecover = hasEarlierTargets && (action === 'start' || status === 'running');
+  let lastError: unknown;
+  const trySend = async (): Promise<boolean> => {
     try {
       await sendControlRequest(action, connection, target);
-      break;
+      return true;
     } catch (error) {
-      if (!isTransientError(error) || isAncestorStopped(error) || clock.elapsed() >= endMs || signal.aborted)
-        throw error;
+      if (!isTransientError(error) || isAncestorStopped(error)) throw error;
+      lastError = error;
+      return false;
     }
-  }
+  };
+  const timeoutMs = mayRecover ? recoveryTimeoutMs : 0;
+  if (!(await pollUntil(clock, trySend, { intervalMs: pollIntervalMs, timeoutMs, signal }))) throw lastError;
   output.confirmation({ id, action, done: true }, () =>
     successMessages[action](id, commandFor(context, connection.dir, ['start', id])),
   );
@@ -209,9 +213,6 @@ const successMessages: Readonly<Record<ControlAction, (id: string, startCommand:
 
 // ── --wait ──────────────────────────────────────────────────────────────────
 
-/** This exceeds the time that `host` gives a node to start, so that its own error is reported. */
-const waitDefaultMs = 90_000;
-
 /** @throws IsochronError `START_FAILED` with the child's own error; WaitTimeoutError */
 const startAndWait = async (
   action: 'start' | 'restart',
@@ -221,21 +222,23 @@ const startAndWait = async (
   waitMs: number,
 ): Promise<void> => {
   const endMs = clock.elapsed() + waitMs;
-  const pollUntil = async (isDone: (child: TreeNode) => boolean): Promise<TreeNode> => {
-    for (;;) {
+  const waitForChild = async (isDone: (child: TreeNode) => boolean): Promise<TreeNode> => {
+    const fetchIfDone = async () => {
       const child = await tryFetchChild(connection, address);
-      if (child !== undefined && isDone(child)) return child;
-      if (clock.elapsed() >= endMs) throw new WaitTimeoutError(`${address.id} did not start`, waitMs);
-      await delay(clock, pollIntervalMs, signal);
-    }
+      return child !== undefined && isDone(child) ? child : undefined;
+    };
+    const timeoutMs = endMs - clock.elapsed();
+    const child = await pollUntil(clock, fetchIfDone, { intervalMs: pollIntervalMs, timeoutMs, signal });
+    if (child === undefined) throw new WaitTimeoutError(`${address.id} did not start`, waitMs);
+    return child;
   };
-  let before = await fetchChild(connection, address);
+  let previousChild = await fetchChild(connection, address);
   // While a child is starting, the tree may show either its previous incarnation or its new one.
-  if (before.status === 'starting') before = await pollUntil(({ status }) => status !== 'starting');
-  const needsRequest = before.status !== finalStatus[action];
+  if (previousChild.status === 'starting') previousChild = await waitForChild(({ status }) => status !== 'starting');
+  const needsRequest = previousChild.status !== finalStatus[action];
   if (needsRequest) await sendControlRequest(action, connection, address);
-  const awaited = before.incarnation + (needsRequest ? 1 : 0);
-  await pollUntil((child) => hasStarted(child, awaited));
+  const expectedIncarnation = previousChild.incarnation + (needsRequest ? 1 : 0);
+  await waitForChild((child) => hasStarted(child, expectedIncarnation));
 };
 
 // ── restart --all: a rolling restart ────────────────────────────────────────
@@ -243,7 +246,7 @@ const startAndWait = async (
 /** How long a restarted node may take to synchronize its clock again. */
 const resyncTimeoutMs = 60_000;
 const pollIntervalMs = 200;
-const timeout = { timeoutMs: 1_000 };
+const epochTimeout = { timeoutMs: 1_000 };
 
 const restartAll = async (context: Context, waitMs: number | undefined): Promise<ExitCode> => {
   const { output } = context;
@@ -251,13 +254,13 @@ const restartAll = async (context: Context, waitMs: number | undefined): Promise
   const names = await orderWithLeaderLast(connection);
   await assertHost(connection, names, 'restart');
   for (const name of names) {
-    const before = await fetchProcessNode(connection, name);
+    const previousChild = await fetchProcessNode(connection, name);
     // Nodes that an operator has stopped are left stopped.
-    if (before?.status !== 'running') continue;
+    if (previousChild?.status !== 'running') continue;
     const address = parseActorAddress(name);
     if (waitMs === undefined) await sendControlRequest('restart', connection, address);
     else await startAndWait('restart', context, connection, address, waitMs);
-    if (!(await waitUntilSynchronized(context, connection, before))) {
+    if (!(await waitUntilSynchronized(context, connection, previousChild))) {
       output.message(
         `${name} is still not synchronized ${resyncTimeoutMs / 1_000} s after its restart; the remaining nodes were not restarted`,
       );
@@ -283,15 +286,14 @@ const waitUntilSynchronized = async (
   connection: OperatorConnection,
   { id, incarnation }: TreeNode,
 ): Promise<boolean> => {
-  const endMs = clock.elapsed() + resyncTimeoutMs;
-  while (clock.elapsed() < endMs && !signal.aborted) {
-    const now = await fetchProcessNode(connection, id);
-    const isNew = now !== undefined && now.incarnation > incarnation;
-    const epoch = isNew
-      ? await askVerb(connection.bus, id, 'epoch.get', {}, timeout).catch(() => undefined)
-      : undefined;
-    if (epoch?.synchronized) return true;
-    await sleepUnlessAborted(clock, pollIntervalMs, signal);
-  }
-  return false;
+  const isSynchronized = async () => {
+    const child = await fetchProcessNode(connection, id);
+    if (child === undefined || child.incarnation <= incarnation) return false;
+    const epoch = await askVerb(connection.bus, id, 'epoch.get', {}, epochTimeout).catch(() => undefined);
+    return epoch?.synchronized;
+  };
+  return (
+    (await pollUntil(clock, isSynchronized, { intervalMs: pollIntervalMs, timeoutMs: resyncTimeoutMs, signal })) ??
+    false
+  );
 };
