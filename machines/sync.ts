@@ -7,6 +7,7 @@
 import { assign, setup } from 'xstate';
 import { type StrategyName, syncRetryMsMax } from '../protocol/ledger/config.ts';
 import { action, task } from '../runtime/core/placeholder.ts';
+import { backoffMs } from '../timing/backoff.ts';
 import { taskFailure } from './syncStrategy.ts';
 
 /** The states that only `sync.start` ends. */
@@ -130,7 +131,10 @@ const sync = setup({
   delays: {
     pollInterval: ({ context }) => context.pollIntervalMs,
     retryDelay: ({ context: { retryMs, failures, reason, peerRetryMsMax = syncRetryMsMax } }) =>
-      Math.min(retryMs * 2 ** Math.max(0, failures - 1), reason === tooFewPeersCode ? peerRetryMsMax : syncRetryMsMax),
+      backoffMs(Math.max(0, failures - 1), {
+        minMs: retryMs,
+        maxMs: reason === tooFewPeersCode ? peerRetryMsMax : syncRetryMsMax,
+      }),
   },
 });
 
@@ -169,7 +173,7 @@ const acceptRequest = {
 } as const;
 const pauseConsensus = { type: 'pauseConsensus', params: { targetHeight: null } } as const;
 const storePause = (pause: SyncPause | null) => ({ type: 'storePause', params: { pause } }) as const;
-const startTransition = { target: 'looking', reenter: true, actions: acceptRequest } as const;
+const startTransition = { target: 'looking', actions: acceptRequest } as const;
 
 export const syncMachine = sync.createMachine({
   id: 'sync',
@@ -227,7 +231,7 @@ export const syncMachine = sync.createMachine({
           { target: 'waiting', actions: { type: 'recordFailure', params: taskFailure } },
         ],
       },
-      on: { 'sync.start': startTransition },
+      on: { 'sync.start': { ...startTransition, reenter: true } },
     },
     syncing: {
       description: 'A sync strategy is downloading, verifying and applying the missing blocks.',
