@@ -18,6 +18,7 @@ import type { MatReply, SignRequest } from '../../protocol/tokens/verbs.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { type AnswersOf, hears } from '../../runtime/core/define.ts';
+import { fact } from '../../runtime/core/facts.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { assertEpochTolerated, clockFact, membersFact } from '../facts.ts';
@@ -46,7 +47,6 @@ import {
 } from './signing.ts';
 import { countTokens } from './tokenCounts.ts';
 import { decodeTokenBase64, verifyWithPeers } from './verify.ts';
-import { fact } from '../../runtime/core/facts.ts';
 
 /**
  * Any caller can submit tokens, so rejections are logged only once per reason. Logging resumes after this long without

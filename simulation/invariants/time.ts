@@ -97,12 +97,9 @@ export const acceptedBeacons: Invariant = {
       },
       handled: ({ node, actor, event, context }) => {
         if (actor !== 'epoch') return;
-        const {
-          beacon,
-          leader,
-          baseMs,
-          samples,
-        } = context as { readonly [K in keyof AcceptedBeacon]: AcceptedBeacon[K] | null };
+        const { beacon, leader, baseMs, samples } = context as {
+          readonly [K in keyof AcceptedBeacon]: AcceptedBeacon[K] | null;
+        };
         if (beacon === null || leader === null || baseMs === null || beacon === lastBeacons.get(node)) return;
         checkAccepted(node, { beacon, leader, baseMs, samples }, event.type);
       },

@@ -100,7 +100,12 @@ test('a validator reports late keys but stays ready, and its advised epoch lengt
     const own = (ownPart * epochDurationMs) / fleet;
     const stretches = Array.from({ length: 100 }, (_, i) => (i < 30 ? own : (own * part) / ownPart));
     for (let i = 0; i < times; i++)
-      recordRotationTime(world, { derivedCount: fleet, tookMs: part * epochDurationMs, batchTimes: stretches, commitTimes: [] });
+      recordRotationTime(world, {
+        derivedCount: fleet,
+        tookMs: part * epochDurationMs,
+        batchTimes: stretches,
+        commitTimes: [],
+      });
   };
   const keysWarning = () => {
     expect(unready(cluster, 'validator-1')).toEqual({});

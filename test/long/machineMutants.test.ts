@@ -29,7 +29,11 @@ const equal: Readonly<Record<string, readonly string[]>> = {
   // The event is ignored anyway.
   keyRotation: ['active.on.channel.measured#0 is missing'],
   // With an empty queue, selectingSigners moves to idle anyway. Without a target, it evaluates its guards again too.
-  mat: ['rotating.always#0 is missing', 'selectingSigners.always#3 has no target', 'selectingSigners.always#4 has no target'],
+  mat: [
+    'rotating.always#0 is missing',
+    'selectingSigners.always#3 has no target',
+    'selectingSigners.always#4 has no target',
+  ],
 };
 
 describe.each(Object.entries(models))('%s', (name, model) => {

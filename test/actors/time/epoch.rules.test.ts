@@ -2,8 +2,8 @@
 
 import { expect, test } from 'vitest';
 import { clockFact, holdoverEpochsFact, leaderFact, udpBeaconFact } from '../../../actors/facts.ts';
-import { isValidConfig } from '../../../actors/time/featureConfig.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
+import { isValidConfig } from '../../../actors/time/featureConfig.ts';
 import { knownTerm } from '../../../actors/time/terms.ts';
 import type { EpochContext } from '../../../machines/epoch.ts';
 import { type BeaconFields, termOf } from '../../../protocol/messages.ts';

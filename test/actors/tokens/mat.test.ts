@@ -134,14 +134,19 @@ describe('a token', () => {
   });
 });
 
-test('a validator that signs alone takes one transition for a burst, and then returns to idle', { tags: 'slow' }, async () => {
+test('a validator that signs alone takes one transition for a burst, and then returns to idle', {
+  tags: 'slow',
+}, async () => {
   const cluster = await running();
   const steps: string[] = [];
   cluster.system(first).watch(`${first}/mat`, ({ type }, { value }) => void steps.push(`${type} ${value}`));
   for (let count = 0; count < 3; count++) await grant(cluster, first);
   await cluster.clock.advance(500);
   expect(steps.filter((step) => step.startsWith('token.requested'))).toEqual(['token.requested signingAlone']);
-  expect(await cluster.system(first).look(`${first}/mat`)).toMatchObject({ value: 'idle', context: { tokens: { issued: 3 } } });
+  expect(await cluster.system(first).look(`${first}/mat`)).toMatchObject({
+    value: 'idle',
+    context: { tokens: { issued: 3 } },
+  });
 });
 
 describe('validators with threshold signing', () => {
