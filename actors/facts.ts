@@ -10,7 +10,6 @@ import { IsochronError } from '../protocol/errors.ts';
 import type { Members } from '../protocol/membership/types.ts';
 import type { Beacon, FeatureConfig } from '../protocol/messages.ts';
 import { keyRetentionEpochs } from '../protocol/parameters.ts';
-import type { AgreementEntropy } from '../protocol/radio/entropy.ts';
 import type { MeasuredWindow } from '../protocol/radio/history.ts';
 import { epochStart, epochsAround } from '../protocol/time/epochs.ts';
 import { fact } from '../runtime/core/facts.ts';
@@ -98,22 +97,13 @@ export const featuresFact = fact<Readonly<Record<string, MeasuredWindow>>>('samp
   orphaned: () => ({}),
 });
 
-/** Whether the keys depend on a measured channel, the reason if they do not, and the last measured entropy. */
-interface AgreementFact {
-  readonly channel: 'test' | 'sampler';
-  readonly reason: string | null;
-  /** The estimated entropy of the last key agreement. */
-  readonly worth: AgreementEntropy | null;
-}
-export const agreementFact = fact<AgreementFact>('keyRotation.agreement');
-
 /** Identifies the newest keys that this node has derived. The fact is null while it has none. */
 interface CurrentKeysFact {
   readonly epoch: number;
   /** The validator with which a device shares the keys, or null on a validator. */
   readonly home: string | null;
   /** Changes when a key agreement replaces the keys within an epoch. */
-  readonly channel: AgreementFact['channel'];
+  readonly channel: 'test' | 'sampler';
 }
 export const currentKeysFact = fact<CurrentKeysFact | null>('keyRotation.current');
 

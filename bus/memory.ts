@@ -6,13 +6,11 @@ import type { Clock } from '../timing/clock.ts';
 import type { BusStatus, Frame, FrameHandler, FrameHeaders, HeaderList, Transport, Unsubscribe } from './bus.ts';
 import { BusCore, type BusOptions } from './core.ts';
 import { BusUnavailableError } from './errors.ts';
+import { SubjectTree } from './subjectTree.ts';
 
 /** The default `max_payload` of nats-server. */
 const maxPayloadDefault = 1_048_576;
-/** Maximum number of cached routes. There are normally few subjects, but a sender can create any number. */
-const routesMax = 4_096;
 const noRespondersStatus = 503;
-const inboxToken = '_INBOX';
 
 /**
  * Models the network between two nodes. For a message of `bytes` bytes, it returns the delay in milliseconds of each
@@ -60,7 +58,7 @@ export class MemoryHub {
   readonly maxPayload: number;
   readonly #options: MemoryHubOptions;
   readonly #subscriptions = new Set<Subscription>();
-  readonly #routes = new Map<string, readonly Subscription[]>();
+  readonly #routes = new SubjectTree<Subscription>();
   readonly #transports = new Set<MemoryTransport>();
   readonly #transportsByBus = new WeakMap<MemoryBus, Transport>();
   #roundRobinIndex = 0;
@@ -112,11 +110,11 @@ export class MemoryHub {
   /** @internal */
   subscribe(subscription: Subscription): Unsubscribe {
     this.#subscriptions.add(subscription);
-    this.#routes.clear();
+    this.#routes.add(subscription);
     return () => {
       subscription.isOpen = false;
       this.#subscriptions.delete(subscription);
-      this.#routes.clear();
+      this.#routes.delete(subscription);
     };
   }
 
@@ -124,9 +122,10 @@ export class MemoryHub {
   leave(transport: MemoryTransport): void {
     this.#transports.delete(transport);
     for (const subscription of [...this.#subscriptions]) {
-      if (subscription.transport === transport) this.#subscriptions.delete(subscription);
+      if (subscription.transport !== transport) continue;
+      this.#subscriptions.delete(subscription);
+      this.#routes.delete(subscription);
     }
-    this.#routes.clear();
   }
 
   /** @internal */
@@ -152,7 +151,9 @@ export class MemoryHub {
 
   /** Returns all subscribers except the sender, choosing one member of each queue group round-robin. */
   #receivers(sender: MemoryTransport, subject: string): readonly Subscription[] {
-    const candidates = this.#route(subject).filter(({ transport }) => transport !== sender && transport.connected);
+    const candidates = this.#routes
+      .match(subject)
+      .filter(({ transport }) => transport !== sender && transport.connected);
     const receivers = candidates.filter(({ queue }) => queue === undefined);
     const queues = new Set(candidates.flatMap(({ queue }) => queue ?? []));
     for (const queue of queues) {
@@ -163,25 +164,6 @@ export class MemoryHub {
     return receivers;
   }
 
-  #route(subject: string): readonly Subscription[] {
-    if (!subject.startsWith(`${inboxToken}.`))
-      return this.#cachedRoute(subject, () => matchingSubscriptions([...this.#subscriptions], subject));
-    // Each inbox subject is used only once, so cache the inbox subscribers rather than the individual subjects.
-    const listeners = this.#cachedRoute(`${inboxToken}.>`, () =>
-      [...this.#subscriptions].filter(({ tokens: [first] }) => first === inboxToken || first === '*' || first === '>'),
-    );
-    return matchingSubscriptions(listeners, subject);
-  }
-
-  #cachedRoute(subject: string, find: () => readonly Subscription[]): readonly Subscription[] {
-    const cachedRoute = this.#routes.get(subject);
-    if (cachedRoute !== undefined) return cachedRoute;
-    if (this.#routes.size >= routesMax) this.#routes.clear();
-    const route = find();
-    this.#routes.set(subject, route);
-    return route;
-  }
-
   #replyNoResponders(sender: MemoryTransport, reply: string): void {
     const frame: Frame = {
       subject: reply,
@@ -189,7 +171,7 @@ export class MemoryHub {
       headers: new MemoryHeaders([], noRespondersStatus),
     };
     this.clock.soon(() => {
-      for (const subscription of this.#route(reply)) {
+      for (const subscription of this.#routes.match(reply)) {
         if (subscription.transport === sender) subscription.transport.deliver(subscription, frame);
       }
     });
@@ -313,17 +295,3 @@ class MemoryTransport implements Transport {
     for (const listener of [...this.listeners]) listener(this.status());
   }
 }
-
-const matchingSubscriptions = (subscriptions: readonly Subscription[], subject: string): readonly Subscription[] => {
-  const tokens = subject.split('.');
-  return subscriptions.filter((subscription) => matches(subscription.tokens, tokens));
-};
-
-/** Implements NATS subject matching: `*` matches one token, and `>` matches the rest. */
-const matches = (pattern: readonly string[], subject: readonly string[]): boolean => {
-  for (const [i, token] of pattern.entries()) {
-    if (token === '>') return subject.length > i;
-    if (i >= subject.length || (token !== '*' && token !== subject[i])) return false;
-  }
-  return pattern.length === subject.length;
-};

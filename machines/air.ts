@@ -17,22 +17,23 @@ export interface UdpTiming {
 
 /** A beacon with a valid signature, and its arrival time on the monotonic clock. */
 export interface ReceivedBeacon {
-  readonly head: string;
+  readonly leader: string;
   readonly beacon: Beacon;
   readonly atMs: number;
 }
 
 export type UdpContext = {
   readonly timing: UdpTiming;
-  readonly last: ReceivedBeacon | null;
+  readonly lastReceived: ReceivedBeacon | null;
   /** Clock offset (cluster time − monotonic time) implied by each beacon of the series, ignoring delay. Newest last. */
-  readonly basesMs: readonly number[];
+  readonly clockOffsetsMs: readonly number[];
 };
 
 export type UdpEvent =
   /** This node is the leader and has broadcast this beacon. */
-  | { readonly type: 'beacon.own'; readonly beacon: Beacon }
-  | { readonly type: 'beacon.caught'; readonly caught: ReceivedBeacon };
+  | { readonly type: 'beacon.sent'; readonly beacon: Beacon }
+  /** A datagram with a correctly signed beacon has arrived. */
+  | { readonly type: 'beacon.received'; readonly received: ReceivedBeacon };
 
 /**
  * Number of beacons used to estimate the clock. With fewer, one late beacon would skew the estimate. With more, clock
@@ -45,22 +46,23 @@ const jitterTolerance = 0.25;
 const roundingCorrectionMs = 0.5;
 
 /** Returns the clock offset (cluster time − monotonic time) implied by a beacon, ignoring its delay. */
-const clockOffsetOf = ({ beacon, atMs }: ReceivedBeacon): number => beacon.timestampMs + roundingCorrectionMs - atMs;
+const impliedClockOffset = ({ beacon, atMs }: ReceivedBeacon): number =>
+  beacon.timestampMs + roundingCorrectionMs - atMs;
 
 /** Checks that the beacon is newer than the previous one, because a datagram can arrive twice. */
-const isNewerBeacon = ({ last }: UdpContext, { beacon }: ReceivedBeacon): boolean =>
-  last === null ||
-  beacon.term > last.beacon.term ||
-  (beacon.term === last.beacon.term && beacon.beaconSeq > last.beacon.beaconSeq);
+const isNewerBeacon = ({ lastReceived }: UdpContext, { beacon }: ReceivedBeacon): boolean =>
+  lastReceived === null ||
+  beacon.term > lastReceived.beacon.term ||
+  (beacon.term === lastReceived.beacon.term && beacon.beaconSeq > lastReceived.beacon.beaconSeq);
 
 /** Checks that the beacon arrived about one interval or more after the previous one, matching their timestamps. */
-const matchesTiming = ({ last, timing }: UdpContext, caught: ReceivedBeacon): boolean => {
-  if (last === null || last.beacon.term !== caught.beacon.term) return false;
+const matchesTiming = ({ lastReceived, timing }: UdpContext, received: ReceivedBeacon): boolean => {
+  if (lastReceived === null || lastReceived.beacon.term !== received.beacon.term) return false;
   const jitterMs = timing.beaconIntervalMs * jitterTolerance;
-  const timestampGapMs = caught.beacon.timestampMs - last.beacon.timestampMs;
+  const timestampGapMs = received.beacon.timestampMs - lastReceived.beacon.timestampMs;
   return (
     timestampGapMs >= timing.beaconIntervalMs - jitterMs &&
-    Math.abs(clockOffsetOf(caught) - clockOffsetOf(last)) <= jitterMs
+    Math.abs(impliedClockOffset(received) - impliedClockOffset(lastReceived)) <= jitterMs
   );
 };
 
@@ -69,13 +71,13 @@ const matchesTiming = ({ last, timing }: UdpContext, caught: ReceivedBeacon): bo
  * have in common, only the spread between their delays.
  */
 export const estimateClockOffset = ({
-  basesMs,
+  clockOffsetsMs,
 }: UdpContext): { readonly baseMs: number; readonly spreadMs: number } => {
-  const baseMs = Math.max(...basesMs);
-  return { baseMs, spreadMs: baseMs - Math.min(...basesMs) };
+  const baseMs = Math.max(...clockOffsetsMs);
+  return { baseMs, spreadMs: baseMs - Math.min(...clockOffsetsMs) };
 };
 
-const receivedBeaconOf = (event: UdpEvent): ReceivedBeacon => narrowEvent(event, 'beacon.caught').caught;
+const receivedBeacon = (event: UdpEvent): ReceivedBeacon => narrowEvent(event, 'beacon.received').received;
 
 const udpSetup = setup({
   types: {
@@ -88,42 +90,44 @@ const udpSetup = setup({
   actions: {
     sendDatagram: action<{ readonly beacon: Beacon }>(),
     startSeries: assign(({ event }) => ({
-      last: receivedBeaconOf(event),
-      basesMs: [clockOffsetOf(receivedBeaconOf(event))],
+      lastReceived: receivedBeacon(event),
+      clockOffsetsMs: [impliedClockOffset(receivedBeacon(event))],
     })),
     continueSeries: assign(({ context, event }) => ({
-      last: receivedBeaconOf(event),
-      basesMs: [...context.basesMs, clockOffsetOf(receivedBeaconOf(event))].slice(-clockOffsetsMax),
+      lastReceived: receivedBeacon(event),
+      clockOffsetsMs: [...context.clockOffsetsMs, impliedClockOffset(receivedBeacon(event))].slice(-clockOffsetsMax),
     })),
-    clearSeries: assign({ last: null, basesMs: [] }),
+    clearSeries: assign({ lastReceived: null, clockOffsetsMs: [] }),
   },
   guards: {
     matchesTiming: ({ context, event }) =>
-      isNewerBeacon(context, receivedBeaconOf(event)) && matchesTiming(context, receivedBeaconOf(event)),
-    isNewerBeacon: ({ context, event }) => isNewerBeacon(context, receivedBeaconOf(event)),
+      isNewerBeacon(context, receivedBeacon(event)) && matchesTiming(context, receivedBeacon(event)),
+    isNewerBeacon: ({ context, event }) => isNewerBeacon(context, receivedBeacon(event)),
   },
   delays: { beaconTimeout: ({ context }) => context.timing.beaconTimeoutMs },
 });
 
 export const airMachine = udpSetup.createMachine({
   id: 'air',
-  context: ({ input }) => ({ timing: input, last: null, basesMs: [] }),
+  description:
+    'Carries beacons over UDP, for nodes that cannot reach a NATS server. A single datagram could be a replay, so the time is trusted only after two beacons whose arrival times match their timestamps.',
+  context: ({ input }) => ({ timing: input, lastReceived: null, clockOffsetsMs: [] }),
   invoke: { id: 'receiver', src: 'receiveDatagrams' },
   on: {
-    'beacon.own': { actions: { type: 'sendDatagram', params: ({ event }) => ({ beacon: event.beacon }) } },
+    'beacon.sent': { actions: { type: 'sendDatagram', params: ({ event }) => ({ beacon: event.beacon }) } },
   },
   initial: 'noSignal',
   states: {
     noSignal: {
       description: 'No beacon datagram has arrived within beaconTimeout.',
       entry: 'clearSeries',
-      on: { 'beacon.caught': { target: 'unverified', actions: 'startSeries' } },
+      on: { 'beacon.received': { target: 'unverified', actions: 'startSeries' } },
     },
     unverified: {
       description: 'A beacon has arrived, but it could be a replay.',
       after: { beaconTimeout: 'noSignal' },
       on: {
-        'beacon.caught': [
+        'beacon.received': [
           { guard: 'matchesTiming', target: 'verified', actions: 'continueSeries' },
           { guard: 'isNewerBeacon', target: 'unverified', reenter: true, actions: 'startSeries' },
         ],
@@ -134,7 +138,7 @@ export const airMachine = udpSetup.createMachine({
       tags: 'verified',
       after: { beaconTimeout: 'noSignal' },
       on: {
-        'beacon.caught': [
+        'beacon.received': [
           { guard: 'matchesTiming', target: 'verified', reenter: true, actions: 'continueSeries' },
           { guard: 'isNewerBeacon', target: 'unverified', actions: 'startSeries' },
         ],

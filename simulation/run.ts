@@ -61,14 +61,14 @@ export const runScenario = async (input: Scenario, options: RunOptions = {}): Pr
 };
 
 const buildRunResult = (cluster: SimulatedCluster, watch: Watch, scenario: Scenario, virtualMs: number): RunResult => {
-  const running = cluster.nodes.filter((node) => cluster.isRunning(node));
+  const runningNodes = cluster.nodes.filter((node) => cluster.isRunning(node));
   return {
     scenario,
     violations: watch.violations,
     traceHash: watch.trace.hash(),
     entries: watch.trace.length,
     elections: watch.terms.size,
-    epoch: Math.max(0, ...running.map((node) => cluster.epochNow(node))),
+    epoch: Math.max(0, ...runningNodes.map((node) => cluster.epochNow(node))),
     virtualMs,
   };
 };
@@ -95,7 +95,7 @@ export class Faults {
     this.#cluster = cluster;
     this.#watch = watch;
     this.#steps = faults
-      .flatMap((fault, i) => this.#stepsOf(fault, i * 2))
+      .flatMap((fault, i) => this.#startAndEndSteps(fault, i * 2))
       .sort((a, b) => a.atMs - b.atMs || a.order - b.order);
   }
 
@@ -111,7 +111,7 @@ export class Faults {
     await clock.advance(Math.max(0, startMs + untilMs - clock.elapsed()));
   }
 
-  #stepsOf(fault: Fault, order: number): readonly FaultStep[] {
+  #startAndEndSteps(fault: Fault, order: number): readonly FaultStep[] {
     let end = noop;
     const begin = (): void => {
       end = this.#start(fault);
@@ -124,14 +124,14 @@ export class Faults {
   #start(fault: Fault): Lift {
     const { trace } = this.#watch;
     trace.fault(fault, 'begins');
-    const lift = this.#begin(fault);
+    const endFault = this.#inject(fault);
     return () => {
       trace.fault(fault, 'ends');
-      lift();
+      endFault();
     };
   }
 
-  #begin(fault: Fault): Lift {
+  #inject(fault: Fault): Lift {
     const { network } = this.#cluster;
     switch (fault.type) {
       case 'partition':
@@ -150,11 +150,11 @@ export class Faults {
         return new Interrupt(fault, this.#cluster, this.#watch.trace, (injectedFault) => this.#start(injectedFault))
           .end;
       default:
-        return this.#beginOnNode(fault);
+        return this.#injectOnNode(fault);
     }
   }
 
-  #beginOnNode(fault: Extract<Fault, { readonly node: string }>): Lift {
+  #injectOnNode(fault: Extract<Fault, { readonly node: string }>): Lift {
     const cluster = this.#cluster;
     const { node } = fault;
     switch (fault.type) {

@@ -13,21 +13,13 @@ import type { CaptureRequest, HardwareCapture, HardwareStatus } from '../../prot
 import { type ActorDefinition, type AnswersOf, type EffectsOf, hears } from '../../runtime/core/define.ts';
 import { delay } from '../../timing/waiting.ts';
 import { clockFact, configFact, featuresFact, holdoverEpochsFact, membersFact, resyncFact } from '../facts.ts';
+import { perIncarnation } from '../perIncarnation.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { measurementsOf, type OpenRadio, Sampling } from './sampling.ts';
 import { FrameCollection, snrOfFrames } from './window.ts';
 
 /** A device that takes longer than this to open is considered hung. Even a remote server replies within a second. */
 const openTimeoutMs = 10_000;
-
-const samplingByWorld = new WeakMap<NodeActorWorld, Sampling>();
-
-/** The effects and the request handlers of one incarnation share this state. */
-const sharedSampling = (world: NodeActorWorld, open: OpenRadio): Sampling => {
-  const known = samplingByWorld.get(world) ?? new Sampling(world, open);
-  samplingByWorld.set(world, known);
-  return known;
-};
 
 /** Recognises errors from the device or the operating system. Any other error is a bug and terminates the actor. */
 const isDeviceError = (error: unknown): error is Error =>
@@ -37,12 +29,12 @@ const samplerEffects = (world: NodeActorWorld, sampling: Sampling): EffectsOf<ty
   const { log, metrics } = world;
   return {
     receive: async (_input, signal, send) => {
-      const opened = (): void => {
+      const onOpened = (): void => {
         log.info('radio_opened', { source: world.config.hardware?.source, format: sampling.receiver.format });
         send({ type: 'radio.opened' });
       };
       try {
-        await sampling.receiver.run(signal, opened);
+        await sampling.receiver.run(signal, onOpened);
       } catch (error) {
         if (signal.aborted) return;
         if (!isDeviceError(error)) throw error;
@@ -58,13 +50,13 @@ const samplerEffects = (world: NodeActorWorld, sampling: Sampling): EffectsOf<ty
     },
     estimate: async (window) => {
       const estimate = sampling.estimate(window);
-      metrics.count('sampler_windows_total', { outcome: estimate.trouble ?? 'measured' });
+      metrics.count('sampler_windows_total', { outcome: estimate.fault ?? 'measured' });
       if (estimate.snrDb !== null) metrics.gauge('sampler_snr_db', estimate.snrDb);
       return estimate;
     },
-    reportFault: ({ trouble, reason }) => {
-      metrics.count('sampler_troubles_total', { trouble });
-      log.warn('radio_trouble', { trouble, reason });
+    reportFault: ({ fault, reason }) => {
+      metrics.count('sampler_troubles_total', { trouble: fault });
+      log.warn('radio_trouble', { trouble: fault, reason });
     },
   };
 };
@@ -83,7 +75,7 @@ const createPlanEventMapper = ({ facts }: NodeActorWorld) => {
     const version = isTimeKnown ? (facts.get(configFact)?.version ?? null) : null;
     if (version === lastVersion) return undefined;
     lastVersion = version;
-    return { type: 'plan.told', version } as const;
+    return { type: 'plan.updated', version } as const;
   };
 };
 
@@ -93,7 +85,7 @@ const createPlanEventMapper = ({ facts }: NodeActorWorld) => {
 const framesPerNodeMax = 256;
 
 const usableSubcarriers = (frame: CsiFrame | undefined): number =>
-  frame === undefined ? 0 : amplitudesOf(frame).usable.reduce((sum, one) => sum + one, 0);
+  frame === undefined ? 0 : amplitudesOf(frame).usable.reduce((sum, isUsable) => sum + isUsable, 0);
 
 interface SamplerView {
   readonly value: unknown;
@@ -105,18 +97,18 @@ interface SamplerView {
 const stateText = (value: unknown): string =>
   typeof value === 'object' && value !== null
     ? Object.entries(value)
-        .map(([name, inner]) => `${name}.${stateText(inner)}`)
+        .map(([name, childValue]) => `${name}.${stateText(childValue)}`)
         .join(' ')
     : String(value);
 
 const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<typeof samplerMachine> => {
-  const nameOf = (mac: string): string =>
+  const memberName = (mac: string): string =>
     world.facts.get(membersFact)?.all.find((member) => toHex(member.mac) === mac)?.name ?? mac;
 
   /** Returns the entropy of the weakest link. */
   const lowestEntropy = (macs: readonly string[]): number | null => {
-    const known = macs.map((mac) => sampling.entropyOf(mac)).filter((bits) => bits !== null);
-    return known.length === 0 ? null : Math.min(...known);
+    const estimates = macs.map((mac) => sampling.entropyOf(mac)).filter((bits) => bits !== null);
+    return estimates.length === 0 ? null : Math.min(...estimates);
   };
 
   const status = (snapshot: SamplerView): HardwareStatus => {
@@ -125,9 +117,9 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<
     const { estimate, reason } = context;
     const state = stateText(value);
     const peers = Object.entries(measurementsOf(estimate)).map(([mac, { frames, usable, snrDb }]) => ({
-      node: nameOf(mac),
+      node: memberName(mac),
       frames: frames.length,
-      places: usable.reduce((sum, one) => sum + one, 0),
+      places: usable.reduce((sum, isUsable) => sum + isUsable, 0),
       snrDb: snrDb ?? null,
     }));
     return {
@@ -151,24 +143,24 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<
     const { durationMs } = payload;
     const { receiver } = sampling;
     const collection = new FrameCollection(framesPerNodeMax);
-    const before = { frames: receiver.counts.frames, dropped: countDamaged(receiver.counts) };
-    const stop = receiver.collect(collection);
+    const countsBefore = { frames: receiver.counts.frames, dropped: countDamaged(receiver.counts) };
+    const stopCollecting = receiver.collect(collection);
     await delay(world.clock, durationMs);
-    stop();
-    const groups = collection.fullest();
-    const frames = receiver.counts.frames - before.frames;
+    stopCollecting();
+    const groups = collection.largestGroups();
+    const frames = receiver.counts.frames - countsBefore.frames;
     return {
       durationMs,
       frames,
       rateHz: (1_000 * frames) / durationMs,
-      dropped: countDamaged(receiver.counts) - before.dropped,
+      dropped: countDamaged(receiver.counts) - countsBefore.dropped,
       snrDb: snrOfFrames(groups.flatMap((group) => group.frames)) ?? null,
       entropyBits: lowestEntropy(groups.map(({ sender }) => sender)),
-      peers: groups.map(({ sender, frames: received }) => ({
-        node: nameOf(sender),
-        frames: received.length,
-        places: usableSubcarriers(received[0]),
-        snrDb: snrOfFrames(received) ?? null,
+      peers: groups.map(({ sender, frames: peerFrames }) => ({
+        node: memberName(sender),
+        frames: peerFrames.length,
+        places: usableSubcarriers(peerFrames[0]),
+        snrDb: snrOfFrames(peerFrames) ?? null,
       })),
     };
   };
@@ -179,8 +171,9 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<
 // ── Definition ───────────────────────────────────────────────────────────────
 
 /** @param open opens a real (not simulated) radio */
-export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMachine> =>
-  defineNodeActor({
+export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMachine> => {
+  const getSampling = perIncarnation((world) => new Sampling(world, open));
+  return defineNodeActor({
     name: 'sampler',
     module: import.meta.url,
     machine: samplerMachine,
@@ -188,17 +181,18 @@ export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMa
       ...(hardware?.source.startsWith('sim:') && { simulated: true as const }),
       retryMs: parameters.beaconIntervalMs,
       retryMaxMs: parameters.epochDurationMs,
-      openMs: openTimeoutMs,
+      openTimeoutMs,
     }),
-    effects: (world) => samplerEffects(world, sharedSampling(world, open)),
+    effects: (world) => samplerEffects(world, getSampling(world)),
     hears: (world) => {
       const onChange = createPlanEventMapper(world);
       return [hears(configFact, onChange), hears(clockFact, onChange), hears(resyncFact, onChange)];
     },
     states: (state) => [state(featuresFact, ({ context }) => measurementsOf(context.estimate))],
-    answers: (world) => hardwareHandlers(world, sharedSampling(world, open)),
+    answers: (world) => hardwareHandlers(world, getSampling(world)),
     operable: ['operator.reopen'],
   });
+};
 
 // The capture parsers are loaded on demand, because a simulated radio does not need them.
 export const sampler = defineSampler(async (...args) =>

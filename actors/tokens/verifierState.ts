@@ -7,7 +7,7 @@ import {
 } from '../../protocol/tokens/verifierState.ts';
 import { clusterNow, currentEpoch, membersFact, NotSynchronizedError, revocationsStaleFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { acceptedGroupKeys } from './mat.ts';
+import { acceptedGroupKeys } from './groupKeys.ts';
 import { revocations } from './revocations.ts';
 
 /** @throws NotSynchronizedError */

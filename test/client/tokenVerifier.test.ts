@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
 import { revocationsStaleFact } from '../../actors/facts.ts';
-import { updateGroupKeys, verifyToken } from '../../actors/tokens/mat.ts';
+import { updateGroupKeys } from '../../actors/tokens/groupKeys.ts';
 import { revocations } from '../../actors/tokens/revocations.ts';
 import { newToken } from '../../actors/tokens/signing.ts';
 import { readVerifierState } from '../../actors/tokens/verifierState.ts';
+import { verifyToken } from '../../actors/tokens/verify.ts';
 import { openTokenVerifier } from '../../client/tokenVerifier.ts';
 import { fromHex, toBase64 } from '../../protocol/bytes.ts';
 import { createSigner } from '../../protocol/crypto.ts';

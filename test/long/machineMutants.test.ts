@@ -4,10 +4,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import { models } from '../machines/models/all.ts';
-import { gaps, violatedInvariants, wrongTags } from '../machines/models/check.ts';
-import type { AnyModel } from '../machines/models/model.ts';
-import { type Mutant, mutantsOf } from '../machines/models/mutants.ts';
-import { type Walk, walk } from '../machines/models/walk.ts';
+import { isDetected, mutantsOf } from '../machines/models/mutants.ts';
 
 /** The equivalent mutants, which behave like the original machine. */
 const equal: Readonly<Record<string, readonly string[]>> = {
@@ -17,27 +14,26 @@ const equal: Readonly<Record<string, readonly string[]>> = {
     'idle.always#0 lacks its action 0',
     'draining.on.delivery.used#0 is missing',
   ],
+  // The events are ignored anyway, and a transition to `leading` restarts its child states even without `reenter`.
+  ledger: [
+    'on.validator.ready#0 is missing',
+    'on.recovery.authorised#0 is missing',
+    'leading.on.leadership.won#0 does not reenter',
+  ],
+  sync: ['on.peer.returned#0 is missing'],
   // An `always` transition returns immediately if the node was ever synchronised, or still lacks the configuration.
   epoch: [
-    'counter.ticking.on.beacon.paired#0 leads to waiting',
+    'counter.ticking.on.udpBeacon.verified#0 leads to waiting',
     'configuration.fetching.after.refetchInterval#0 leads to current',
   ],
-  // With an empty queue, selectingSigners moves to idle anyway.
-  mat: ['selectingSigners.always#2 has no target', 'selectingSigners.always#2 leads to selectingSigners'],
-};
-
-const isDetected = (name: string, model: AnyModel, { machine }: Mutant): boolean => {
-  const mutated = { ...model, machine };
-  let walked: Walk;
-  try {
-    walked = walk(mutated);
-  } catch {
-    // The mutant has an invalid context or an infinite transition loop, so it counts as detected.
-    return true;
-  }
-  return [violatedInvariants(name, mutated, walked), wrongTags(mutated, walked), gaps(name, mutated, walked)].some(
-    (found) => found.length > 0,
-  );
+  // The event is ignored anyway.
+  keyRotation: ['active.on.channel.measured#0 is missing'],
+  // With an empty queue, selectingSigners moves to idle anyway. Without a target, it evaluates its guards again too.
+  mat: [
+    'rotating.always#0 is missing',
+    'selectingSigners.always#3 has no target',
+    'selectingSigners.always#4 has no target',
+  ],
 };
 
 describe.each(Object.entries(models))('%s', (name, model) => {
