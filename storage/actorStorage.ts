@@ -54,6 +54,8 @@ export interface Ownership extends Liveness {
 /** For this long after a crash, the first event of each actor is a suspect. Senders retry sooner than that. */
 export const crashWindowMs = 30_000;
 
+export const dueScanIntervalMs = 30_000;
+
 export interface StoredRecord {
   readonly data: Uint8Array;
   /** How far the writer's clock was ahead of this partition's clock, in milliseconds. */
@@ -67,10 +69,15 @@ export interface CommitWaiter {
   readonly onSent: (name: string) => void;
 }
 
+/** The new content of an actor's pages by slot (0 to 9), or undefined to delete a page. */
+export type PageChanges = ReadonlyMap<number, Uint8Array | undefined>;
+
 export interface RecordChange {
   readonly token: string;
   /** The new record, or undefined to delete it. */
   readonly data: Uint8Array | undefined;
+  /** They are stored atomically with the record. A deleted record has only deleted pages. */
+  readonly pages?: PageChanges | undefined;
   /** When the actor must be activated, in Unix milliseconds. */
   readonly dueMs: number | undefined;
   /** Whether earlier versions of the record must be erased from disk. This is expensive. */
@@ -84,6 +91,13 @@ export interface Partition extends Ownership {
   readonly isShared: boolean;
   /** Whether the previous owner is silent but still connected, so that its tasks may still be running. */
   readonly mayRunElsewhere: boolean;
+  /**
+   * Whether a commit may write pages: data beside a record that changes less often, and that `get` reads by its
+   * `pageToken`. Releases up to 0.5 would overlook pages, so they must be unable to open storage that has any.
+   */
+  readonly hasPages?: boolean;
+  /** Whether `dueTimes` has left out distant times, and must be called again after `dueScanIntervalMs`. */
+  readonly hasLaterDueTimes?: boolean;
   /**
    * Returns a promise to wait for before state is served from memory, unless ownership was proven a moment ago. It
    * rejects if another process owns the records.
@@ -154,10 +168,17 @@ export type StandIn =
 
 export type SharedStandIn = Extract<StandIn, { kind: 'shared' }>;
 
+/** Remembers across restarts that no finished actor outlives `JoinOptions.keepMs`, which saves a scan of all records. */
+export interface AppliedRetention {
+  readonly isApplied: boolean;
+  markApplied(): void;
+}
+
 /** Decides which process owns which partition, and carries requests to the owner. */
 export interface Placement extends Liveness, PartitionOwner {
   readonly records: RecordSource;
   readonly standIn: StandIn | undefined;
+  readonly retention?: AppliedRetention;
   /** Returns the name of a record's partition, even if another process owns it. */
   partitionOf(token: string): string;
   /** Sends a request to the owner of a record. @throws if there is no owner, or it does not respond */
@@ -208,6 +229,8 @@ export interface JoinOptions {
   readonly ownsPartitions: boolean;
   /** The version of the definition in this process. */
   readonly version: number;
+  /** How long this process retains finished actors. */
+  readonly keepMs?: number | undefined;
   readonly listener: PlacementListener;
 }
 
