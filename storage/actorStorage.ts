@@ -9,6 +9,10 @@ import type { FailureReporter } from './retry.ts';
 /** Receives what operators need to know about storage. */
 export interface StorageObserver extends FailureReporter {
   ownershipChanged(change: 'acquired' | 'released' | 'lost' | 'paused' | 'resumed', partition: string): void;
+  /** Some processes own nothing, because there are more of them than shards. */
+  tooFewShards?(shards: number, processes: number): void;
+  /** The option `shards` has no effect, because the definition was created with another count. */
+  shardCountDiffers?(stored: number, configured: number): void;
 }
 
 /** Tells which processes are alive. A restarted process has a new id. */
@@ -89,6 +93,8 @@ export interface RecordChange {
 export interface Partition extends Ownership {
   /** Whether a process with another version of the definition may own the records next. */
   readonly isShared: boolean;
+  /** How many of a definition's hash slots a shard holds. */
+  readonly hashSlotCount?: number;
   /** Whether the previous owner is silent but still connected, so that its tasks may still be running. */
   readonly mayRunElsewhere: boolean;
   /**

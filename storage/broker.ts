@@ -146,7 +146,7 @@ export interface Broker {
   readonly provesReads: boolean;
   /** Whether more than one server may answer a read. */
   readonly mayBeClustered: boolean;
-  /** A simulation uses fewer shards than the stored format has, so that a few actors are enough to share them. */
+  /** A simulation chooses the default shard count of all layouts, so that a few actors are enough to share the shards. */
   readonly shardCount?: number | undefined;
   /** A simulated server has smaller files than a real one, so that a compaction needs less filler. */
   readonly fileBytes?: number | undefined;

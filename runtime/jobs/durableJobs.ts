@@ -2,6 +2,7 @@
  * Durable jobs. Each is a keyed actor whose key is the job's id, so it is stored, can be found from any process, and
  * resumes in another process if its own dies.
  */
+import { assign, setup } from '../core/xstate.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { randomId } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
@@ -11,7 +12,6 @@ import { anyDefinition, defineActor } from '../core/define.ts';
 import type { ActorsByKey } from '../core/keyedActors.ts';
 import { action, task } from '../core/placeholder.ts';
 import type { View } from '../core/view.ts';
-import { assign, setup } from '../core/xstate.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
 import { keyed } from '../durable/keyed/keyed.ts';
 import { encodeWithin, recordBytesMax, tokenOf } from '../durable/record.ts';
@@ -79,6 +79,11 @@ const idleMs = 1_000;
 const progressBytesMax = 50_000;
 const valueBytesMax = recordBytesMax - 2 * progressBytesMax;
 
+interface JobStorageOptions {
+  readonly keepMs: number;
+  readonly shards: number | undefined;
+}
+
 interface OwningPool {
   /** Runs a job in one of this process's workers. */
   readonly run: (input: unknown, options: TaskOptions) => Promise<unknown>;
@@ -88,7 +93,11 @@ interface OwningPool {
 }
 
 /** Returns the supervised child that runs the actors of a pool's durable jobs. */
-export const defineDurableJobs = (name: string, keepMs: number, { run, ...pool }: OwningPool): ChildDefinition =>
+export const defineDurableJobs = (
+  name: string,
+  { keepMs, shards }: JobStorageOptions,
+  { run, ...pool }: OwningPool,
+): ChildDefinition =>
   keyed(
     anyDefinition(
       defineActor({
@@ -132,7 +141,7 @@ export const defineDurableJobs = (name: string, keepMs: number, { run, ...pool }
       }),
     ),
     // A job resumes elsewhere, and may only be waiting in the queue, so a handover does not wait for it.
-    { idleMs, keepMs, shutdown: 'kill' },
+    { idleMs, keepMs, shutdown: 'kill', ...(shards !== undefined && { shards }) },
   );
 
 /** This stands for no timeout. */

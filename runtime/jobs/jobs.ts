@@ -34,6 +34,11 @@ export interface JobsOptions
    * `Infinity`. By default, jobs exist only in memory.
    */
   readonly keepMs?: number;
+  /**
+   * The number of shards on NATS, and so the most processes that can run durable jobs: 2, 4, 8, 16 or 32. Fewer shards need fewer
+   * disk writes. The first process stores the count, and `isochron migrate --shards` changes it. The default is 4.
+   */
+  readonly shards?: number;
 }
 
 /**
@@ -53,6 +58,7 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     heapMb,
     hungAfterMs,
     keepMs,
+    shards,
     ...rest
   } = options;
   const poolOptions = {
@@ -64,6 +70,7 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     heapMb,
     hungAfterMs,
     keepMs,
+    shards,
   };
   const start = (hooks: UnitHooks, _incarnation: number, site?: ProgramContext): Unit =>
     new JobPool(poolOptions, site as ProgramContext, hooks);

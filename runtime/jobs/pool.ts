@@ -43,6 +43,7 @@ interface PoolOptions extends Omit<WorkerOptions, 'site'> {
   /** The backoff for retrying a job, and for restarting a worker that failed without a job. */
   readonly backoff: Backoff;
   readonly keepMs: number | undefined;
+  readonly shards?: number | undefined;
 }
 
 /** In the phase `ending`, the pool accepts no more jobs, but running jobs may finish. */
@@ -105,7 +106,7 @@ export class JobPool implements Unit, WorkerHooks {
     };
     const name = this.id.slice(this.id.indexOf('/') + 1);
     return startProgram(
-      defineDurableJobs(name, keepMs, { run, running: this.runningDurable, actors }),
+      defineDurableJobs(name, { keepMs, shards: this.#options.shards }, { run, running: this.runningDurable, actors }),
       hooks,
       this.#site,
     );

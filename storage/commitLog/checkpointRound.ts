@@ -2,8 +2,6 @@
 import type { StoredEntry } from './logEntry.ts';
 import { type LoggedChange, type LogTail, messageBytes } from './logTail.ts';
 
-const roundRecords = 64;
-
 export interface Round {
   readonly changes: readonly (readonly [token: string, change: LoggedChange])[];
   /** The space that the changes take in the record stream. */
@@ -13,13 +11,18 @@ export interface Round {
 }
 
 /** Returns the oldest changes up to `target`. The changes of one entry stay together, so a round can exceed its limits. */
-export const nextRound = (tail: LogTail, target: StoredEntry, bytesMax = Number.POSITIVE_INFINITY): Round => {
+export const nextRound = (
+  tail: LogTail,
+  target: StoredEntry,
+  recordsMax: number,
+  bytesMax = Number.POSITIVE_INFINITY,
+): Round => {
   const changes: [string, LoggedChange][] = [];
   let bytes = 0;
   for (const [token, change] of tail.changes) {
     const { entry, data } = change;
     if (entry.index > target.index) break;
-    if (entry !== changes.at(-1)?.[1].entry && (changes.length >= roundRecords || bytes >= bytesMax))
+    if (entry !== changes.at(-1)?.[1].entry && (changes.length >= recordsMax || bytes >= bytesMax))
       return { changes, bytes, upTo: { index: entry.index - 1, seq: entry.seq - 1 } };
     changes.push([token, change]);
     bytes += messageBytes + (data?.length ?? 0);

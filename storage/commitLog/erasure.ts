@@ -5,15 +5,19 @@
  *
  * Trade-off: a run writes 18 MB, and half of the namespace's records.
  */
-import { randomId, toHex } from '../../protocol/bytes.ts';
+import { toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
+import type { ActorAddress } from '../distributed/layout.ts';
 import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/secureErasure.ts';
 import type { LayoutContext } from '../distributed/shardStore.ts';
 import { dropTombstones, isRedundant, TombstoneCounter } from '../distributed/tombstones.ts';
-import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
-import { LogShard } from './logShard.ts';
+import { showsShardCount } from './logEntry.ts';
+import type { ShardErasure } from './logShard.ts';
+import { readHead } from './logTail.ts';
+import { checkpointUnowned } from './maintenanceClaim.ts';
 import { checkpointSubject, logsOf, recordsOf, shardNames } from './names.ts';
+import { LayoutRegistry } from './registry.ts';
 
 const idBytes = 12;
 const checkpointTimeoutMs = 5_000;
@@ -24,7 +28,7 @@ const intervalMs = (durationMs: number): number => Math.min(600_000, Math.max(10
 const closeMs = 5_000;
 
 /** Erases the deleted records of one pair of streams. */
-export class PairErasure {
+export class PairErasure implements ShardErasure {
   readonly tombstones: TombstoneCounter;
   readonly #context: LayoutContext;
   readonly #pair: number;
@@ -46,7 +50,7 @@ export class PairErasure {
   }
 
   /** The marker comes first, so that the next owner finishes the erasure if this process dies after the deletion. */
-  async eraseAfter(shard: number, deletion: () => Promise<void>): Promise<void> {
+  async eraseAfter(shard: number, deletion: () => Promise<unknown>): Promise<void> {
     const data = this.#context.random.bytes(idBytes);
     await this.#records.append({ subject: this.#markerOf(shard), data }).catch(skipMarkerIfFull);
     await deletion();
@@ -119,7 +123,7 @@ export class PairErasure {
   async #compact(): Promise<void> {
     const { broker, address } = this.#context;
     const records = this.#records;
-    const subject = `${recordsOf(address, this.#pair).root}.filler`;
+    const subject = shardNames(address, this.#pair).filler;
     const filler = await writeFiller(this.#context, records, subject, (message) => records.append(message));
     const move = async (message: StoredMessage): Promise<void> => {
       this.#checkRunning();
@@ -144,7 +148,7 @@ export class PairErasure {
         .request(checkpointSubject(other, Number(shard)), new Uint8Array(), checkpointTimeoutMs)
         .catch((error: unknown) => {
           if (!isBrokerFailure(error, 'unavailable')) throw error;
-          return this.#checkpointUnowned({ ...this.#context, address: other }, Number(shard));
+          return this.#checkpointUnowned(other, Number(shard));
         });
       if ((await this.#logs.get(seq)) !== undefined)
         throw new BrokerError('unavailable', `the commit log ${subject} was not checkpointed`);
@@ -152,22 +156,14 @@ export class PairErasure {
     await retry(attempt, { clock, withinMs: checkpointTimeoutMs, isWanted: () => clock.elapsed() < this.#abortMs });
   }
 
-  /** Claims the shard in the name of its previous owner, so that the next owner still learns whether that one crashed. */
-  async #checkpointUnowned(context: LayoutContext, number: number): Promise<void> {
-    const { clock, random } = context;
-    const watermarks = new Watermarks(context);
-    const endMs = clock.elapsed() + checkpointTimeoutMs;
-    const mayWrite = (): boolean => clock.elapsed() < endMs;
-    const options = { number, claimId: randomId(random), mayWrite, onLost: () => {} };
-    let shard: LogShard | undefined;
-    try {
-      shard = await LogShard.open({ ...context, watermarks }, options);
-      await shard.setOwner(shard.previousOwner);
-      await shard.load();
-      await shard.checkpoint();
-    } finally {
-      shard?.end();
-      await watermarks.close();
-    }
+  async #checkpointUnowned(address: ActorAddress, number: number): Promise<void> {
+    const { broker, clock } = this.#context;
+    const head = await readHead(this.#logs, shardNames(address, number).log);
+    // The head comes first, because a sealed log has to move too.
+    const storedShardCount = showsShardCount(head)
+      ? head.shardCount
+      : await new LayoutRegistry(broker, address, clock).storedShardCount();
+    const context = { ...this.#context, address: { ...address, storedShardCount } };
+    await checkpointUnowned(context, { number, timeoutMs: checkpointTimeoutMs });
   }
 }

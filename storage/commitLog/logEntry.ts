@@ -28,13 +28,41 @@ const entrySchema = z.object({
   /** The index of the last entry with a change, and of the last one with a deletion. */
   changedIndex: z.number(),
   deletedIndex: z.number(),
+  /**
+   * The hints below spare a new owner a scan of all records. Release 0.5 maintains none of them, and its first entry drops
+   * them. This one is present while the due index reflects every checkpoint (`dueIndex.ts`).
+   */
+  dueIndex: z.object({ generation: z.number(), pageCount: z.number(), versionSum: z.number() }).optional(),
+  /** No finished actor in the shard is retained for longer than this. */
+  keepMs: z.number().optional(),
+  /** The number of tombstones that checkpoints have written since the compaction with this sequence number. */
+  tombstones: z.object({ compactionSeq: z.number(), count: z.number() }).optional(),
   /** Each change is the token, the record (null if it is deleted) and its due time. */
   changes: z.array(z.tuple([z.string(), recordSchema, dueTimeSchema])),
 });
-export type LogEntry = z.infer<typeof entrySchema>;
+/** The shard count in a log that a change of the count has taken out of use. */
+export const sealed = 0;
 
-export const encodeEntry = (entry: LogEntry): Uint8Array => encodePlain(entry);
-export const decodeEntry = (data: Uint8Array): LogEntry => entrySchema.parse(decodeCbor(data));
+export interface LogEntry extends z.infer<typeof entrySchema> {
+  /** The stored shard count of the definition, or `sealed`. */
+  readonly shardCount?: number | undefined;
+}
+
+const countedEntrySchema = z.tuple([z.int(), entrySchema]);
+
+/**
+ * An entry with a shard count is deliberately invalid for release 0.5. Its secure erasure checkpoints the logs of other
+ * definitions without reading the registry, and would store their records under the wrong subjects.
+ */
+export const encodeEntry = ({ shardCount, ...entry }: LogEntry): Uint8Array =>
+  encodePlain(shardCount === undefined ? entry : [shardCount, entry]);
+
+export const decodeEntry = (data: Uint8Array): LogEntry => {
+  const decoded = decodeCbor(data);
+  if (!Array.isArray(decoded)) return entrySchema.parse(decoded);
+  const [shardCount, entry] = countedEntrySchema.parse(decoded);
+  return { ...entry, shardCount };
+};
 
 export interface StoredEntry extends LogEntry {
   readonly seq: number;
@@ -75,6 +103,8 @@ export const storedEntryOf = (message: StoredMessage, previous: StoredEntry): St
     ...previous,
     index,
     checkpoint: undefined,
+    dueIndex: undefined,
+    keepMs: undefined,
     changedIndex: index,
     changes: tokens.map((token) => [token, unreadableRecord, null]),
     seq,
@@ -85,6 +115,17 @@ export const storedEntryOf = (message: StoredMessage, previous: StoredEntry): St
 
 /** The head of an empty log. */
 export const origin: StoredEntry = {
-  ...{ index: 0, owner: '', savedIndex: 0, savedSeq: 0, changedIndex: 0, deletedIndex: 0, changes: [] },
-  ...{ seq: 0, bytes: 0, timestamp: { storedMs: 0, header: () => undefined } },
+  index: 0,
+  owner: '',
+  savedIndex: 0,
+  savedSeq: 0,
+  changedIndex: 0,
+  deletedIndex: 0,
+  changes: [],
+  seq: 0,
+  bytes: 0,
+  timestamp: { storedMs: 0, header: () => undefined },
 };
+
+/** Whether the head of a log can tell its shard count, which an empty log and a damaged entry cannot. */
+export const showsShardCount = ({ index, damage }: StoredEntry): boolean => index > 0 && damage === undefined;

@@ -4,13 +4,14 @@
  */
 import { coalesced } from '../../timing/promises.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
-import { BrokerError, type Stream, type Subscription, undefinedIfMissing } from '../broker.ts';
+import { BrokerError, type Subscription, undefinedIfMissing } from '../broker.ts';
 import { dueMsOf, shardNumbersOf, shardOf } from '../distributed/layout.ts';
-import { currentView, outdatedError } from '../distributed/provenRead.ts';
+import { currentView, listSubjects, outdatedError } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
 import { type RecordVersion, RecordWatchers } from '../distributed/recordWatchers.ts';
 import type { LayoutContext } from '../distributed/shardStore.ts';
 import { decodeEntry } from './logEntry.ts';
+import type { LogObserver } from './logShard.ts';
 import { LogTail } from './logTail.ts';
 import {
   indexHeader,
@@ -24,6 +25,8 @@ import {
   tokenIn,
 } from './names.ts';
 import { adoptCheckpoint, readCheckpointed } from './readCheckpointed.ts';
+import { checkShardCount } from './registry.ts';
+import { shardGeneration } from './shardRecords.ts';
 
 /** The replies to a scan's requests may be queued behind many messages. */
 const scanTimeoutMs = 10_000;
@@ -36,7 +39,11 @@ interface ReadShard {
   readonly scanned: Set<string>;
   scannedIndex: number;
   readonly watchers: Map<string, Set<(data: Uint8Array) => void>>;
+  /** The subscription to the log. The owner needs none, because it reports its own commits. */
   writes?: Subscription | undefined;
+  isOwned?: boolean;
+  /** For each watched record, its version and the index of the log's head when it was last read. */
+  readonly lastReads: Map<string, { readonly version: number; readonly headIndex: number }>;
 }
 
 interface ScanPosition {
@@ -62,12 +69,6 @@ const reportRecord = (
 
 type ReaderContext = Omit<LayoutContext, 'random'>;
 
-const listSubjects = async (stream: Stream, filter: string, expectedSeq: number) => {
-  const { subjects = {}, lastSeq = 0 } = (await stream.state(filter).catch(undefinedIfMissing)) ?? {};
-  if (lastSeq < expectedSeq) throw outdatedError();
-  return subjects;
-};
-
 export class LogReader implements RecordSource {
   readonly #context: ReaderContext;
   readonly #watchers: RecordWatchers;
@@ -79,17 +80,38 @@ export class LogReader implements RecordSource {
     this.#context = context;
     this.#watchers = new RecordWatchers({
       ...context,
-      read: (token, seenVersion, needsProof) => this.#read(token, seenVersion, needsProof),
+      read: (token, seenVersion, needsProof) => this.#readWatched(token, seenVersion, needsProof),
       subscribe: (token, onWrite) => this.#subscribe(token, onWrite),
     });
   }
 
   async get(token: string): Promise<Uint8Array | undefined> {
-    return (await this.#read(token))?.data;
+    const shard = this.#shard(shardOf(token, this.#context.address));
+    await shard.refresh(true);
+    return (await this.#read(shard, token))?.data;
   }
 
   watch(token: string, onChange: (data: Uint8Array) => void): () => void {
     return this.#watchers.watch(token, onChange);
+  }
+
+  /** Serves the watchers of a shard from the commits of this process, until it no longer owns the shard. */
+  observeOwned(number: number): LogObserver {
+    const shard = this.#shard(number);
+    const setOwned = (isOwned: boolean): void => {
+      shard.isOwned = isOwned;
+      this.#updateSubscription(shard);
+      // Another owner may have committed just before the change.
+      for (const token of shard.watchers.keys()) this.#watchers.refresh(token);
+    };
+    setOwned(true);
+    return {
+      appended: ({ index, changes }) => {
+        for (const [token, data] of changes)
+          if (data !== null && shard.watchers.has(token)) this.#watchers.report(token, { data, version: index });
+      },
+      ended: () => setOwned(false),
+    };
   }
 
   scanOnce(visitor: RecordVisitor): Promise<void> {
@@ -116,6 +138,10 @@ export class LogReader implements RecordSource {
 
   close(): void {
     this.#watchers.close();
+    for (const shard of this.#shards.values()) {
+      shard.watchers.clear();
+      this.#updateSubscription(shard);
+    }
   }
 
   #shard(number: number): ReadShard {
@@ -126,7 +152,9 @@ export class LogReader implements RecordSource {
     const logs = broker.stream(names.logs.name);
     const tail = new LogTail(logs, names.log);
     let generation = watermarks.generationOf(names.logSource);
+    let recordsGeneration = shardGeneration(watermarks, names);
     let isProofWanted = false;
+    const lastReads: ReadShard['lastReads'] = new Map();
     const catchUp = async (needsProof: boolean): Promise<void> =>
       tail.refresh(needsProof ? await currentView(logs, clock).catch(undefinedIfMissing) : logs);
     const update = coalesced(async () => {
@@ -134,11 +162,14 @@ export class LogReader implements RecordSource {
       isProofWanted = false;
       // After an accepted loss, new entries reuse the numbers of lost ones and would seem to continue them.
       if (generation !== watermarks.generationOf(names.logSource)) tail.clear();
+      if (recordsGeneration !== shardGeneration(watermarks, names)) lastReads.clear();
+      recordsGeneration = shardGeneration(watermarks, names);
       generation = watermarks.generationOf(names.logSource);
       const expected = Math.max(watermarks.markOf(names.logSource), tail.head.seq);
       await catchUp(needsProof);
       const isSuspect = tail.head.seq < Math.max(expected, 1);
       if (isSuspect && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq) await catchUp(true);
+      checkShardCount(address, tail.head);
       await adoptCheckpoint(this.#context, names, tail.head);
       if (watermarks.lossOf(names.savedSource) !== undefined) await watermarks.verify(names.savedSource);
     });
@@ -146,18 +177,36 @@ export class LogReader implements RecordSource {
       isProofWanted ||= needsProof;
       return update();
     };
-    const shard = { names, tail, refresh, scanned: new Set<string>(), scannedIndex: 0, watchers: new Map() };
+    const shard = { names, tail, refresh, scanned: new Set<string>(), scannedIndex: 0, watchers: new Map(), lastReads };
     this.#shards.set(number, shard);
     return shard;
   }
 
-  async #read(token: string, seenVersion = 0, needsProof = true): Promise<RecordVersion | undefined> {
+  /** Skips the read if nothing has been checkpointed since the last one, so idle watchers cost one request per shard. */
+  async #readWatched(token: string, seenVersion: number, needsProof: boolean): Promise<RecordVersion | undefined> {
+    const { broker, address } = this.#context;
+    const shard = this.#shard(shardOf(token, address));
+    await shard.refresh(needsProof);
+    const { index: headIndex, changedIndex, savedIndex } = shard.tail.head;
+    const lastRead = shard.lastReads.get(token);
+    const isUnchanged =
+      lastRead?.version === seenVersion &&
+      lastRead.headIndex <= headIndex &&
+      Math.min(changedIndex, savedIndex) <= lastRead.headIndex &&
+      !shard.tail.changes.has(token);
+    const record = isUnchanged ? undefined : await this.#read(shard, token, seenVersion);
+    const mayBeOutdated = broker.mayBeClustered && !broker.provesReads;
+    if (shard.watchers.has(token) && !mayBeOutdated)
+      shard.lastReads.set(token, { version: record?.version ?? seenVersion, headIndex });
+    return record;
+  }
+
+  /** The shard's tail must have just been refreshed. */
+  async #read({ names, tail }: ReadShard, token: string, seenVersion = 0): Promise<RecordVersion | undefined> {
     const { broker, watermarks } = this.#context;
-    const { names, tail, refresh } = this.#shard(shardOf(token, this.#context.address));
-    await refresh(needsProof);
     const change = tail.changes.get(token);
     if (change !== undefined) return change.data && { data: change.data, version: change.entry.index };
-    const subject = names.recordPrefix + token;
+    const subject = names.record(token);
     const readUnproven = () => broker.stream(names.records.name).last(subject);
     const message = await readCheckpointed(this.#context, names, subject, readUnproven).catch(
       async (error: unknown) => {
@@ -172,13 +221,28 @@ export class LogReader implements RecordSource {
     return { data: message.data, version };
   }
 
-  /** The watchers of a shard share one subscription to its log. */
   #subscribe(token: string, onWrite: (data: Uint8Array) => void): () => void {
-    const { broker, reporter } = this.#context;
     const shard = this.#shard(shardOf(token, this.#context.address));
+    const listeners = shard.watchers.get(token) ?? new Set();
+    shard.watchers.set(token, listeners.add(onWrite));
+    this.#updateSubscription(shard);
+    return () => {
+      if (!listeners.delete(onWrite) || listeners.size > 0) return;
+      shard.watchers.delete(token);
+      shard.lastReads.delete(token);
+      this.#updateSubscription(shard);
+    };
+  }
+
+  /** The watchers of a shard share one subscription to its log. */
+  #updateSubscription(shard: ReadShard): void {
+    const { broker, reporter } = this.#context;
     const { watchers } = shard;
-    const own = watchers.get(token) ?? new Set();
-    watchers.set(token, own.add(onWrite));
+    if (shard.isOwned || watchers.size === 0) {
+      shard.writes?.unsubscribe();
+      shard.writes = undefined;
+      return;
+    }
     shard.writes ??= broker.subscribe(shard.names.log, (write) => {
       try {
         for (const [changed, data] of decodeEntry(write.data).changes)
@@ -187,12 +251,6 @@ export class LogReader implements RecordSource {
         reporter.failed('watch', error);
       }
     });
-    return () => {
-      if (own.delete(onWrite) && own.size === 0) watchers.delete(token);
-      if (watchers.size > 0) return;
-      shard.writes?.unsubscribe();
-      shard.writes = undefined;
-    };
   }
 
   /** Returns whether it has read anything from the record stream. */
@@ -251,10 +309,10 @@ export class LogReader implements RecordSource {
       // A compaction removes tombstones, so a deletion that has already left the log needs a listing.
       const mayHaveMissed = !continues || Math.min(head.deletedIndex, head.savedIndex) > shard.scannedIndex;
       if (mayHaveMissed && known.has(shard)) {
-        const { recordPrefix } = shard.names;
-        const subjects = await listSubjects(stream, `${recordPrefix}>`, reachedSeq);
+        const listings = shard.names.recordFilters.map((slotFilter) => listSubjects(stream, slotFilter, reachedSeq));
+        const subjects = new Set((await Promise.all(listings)).flat());
         for (const token of shard.scanned)
-          if (!changes.has(token) && !Object.hasOwn(subjects, recordPrefix + token))
+          if (!changes.has(token) && !subjects.has(shard.names.record(token)))
             reportRecord(visitor, shard, token, undefined);
       }
     }

@@ -8,104 +8,135 @@ import { coalesced } from '../../timing/promises.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import { BrokerError, isBrokerFailure, type Stream, type Subscription } from '../broker.ts';
 import { ballastOf } from '../distributed/ballast.ts';
-import { UnprovenRecords } from '../distributed/deposedLeader.ts';
-import { claimSubject, shardCount } from '../distributed/layout.ts';
+import { claimSubject, shardCountOf, slotsPerShard } from '../distributed/layout.ts';
 import { outdatedError } from '../distributed/provenRead.ts';
 import { RecordTime } from '../distributed/recordTime.ts';
-import type { LayoutContext, ShardStoreOptions } from '../distributed/shardStore.ts';
-import { streamFullError } from '../distributed/spaceReserve.ts';
+import type { LayoutContext, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
+import type { SpaceReserve } from '../distributed/spaceReserve.ts';
+import type { TombstoneCounter } from '../distributed/tombstones.ts';
 import { StorageLostError } from '../distributed/watermarks.ts';
 import { FencedWriter } from '../distributed/writer.ts';
-import { nextRound, type Round } from './checkpointRound.ts';
-import type { StoredEntry } from './logEntry.ts';
-import { type LoggedChange, LogTail, messageBytes, readHead } from './logTail.ts';
+import type { CheckpointExtent } from './checkpointer.ts';
+import { Checkpointer } from './checkpointer.ts';
+import type { LogEntry, StoredEntry } from './logEntry.ts';
+import { sealed } from './logEntry.ts';
+import { LogTail, readHead } from './logTail.ts';
+import type { LogWriterOptions } from './logWriter.ts';
 import { LogWriter } from './logWriter.ts';
-import { checkpointSubject, indexHeader, pairOf, type ShardNames, shardNames } from './names.ts';
-import { adoptCheckpoint, readCheckpointed } from './readCheckpointed.ts';
-import { RecordStream, type RecordVersion } from './recordStream.ts';
-import { LayoutRegistry } from './registry.ts';
+import { checkpointSubject, pairOf, type ShardNames, shardNames } from './names.ts';
+import { adoptCheckpoint } from './readCheckpointed.ts';
+import { checkShardCount, LayoutRegistry } from './registry.ts';
+import { ShardRecords, shardGeneration } from './shardRecords.ts';
+import type { StreamPair } from './streamPair.ts';
 import { createStreams } from './streams.ts';
 
 /**
- * A checkpoint starts between once and twice this long after a change, or when the tail has reached a quarter of its
- * limit. The shards are staggered, because events and timers would queue up behind the writes of all of them.
+ * A short tail is checkpointed between once and twice this long after a change. The shards are staggered, because events
+ * and timers would queue up behind the writes of all of them.
  */
 const checkpointDelayMs = 5_000;
-const checkpointShare = 1 / 4;
-const retryMs = 500;
-/** The size of a round in a full store, which has to fit into the space that the ballast lends. */
-const smallRoundBytes = 16_000;
 /** An idle shard still logs its ownership probes, which are purged in batches of this size. */
 const purgeEntries = { unlimited: 64, limited: 4 };
 
-interface LogShardOptions extends ShardStoreOptions {
-  /** Called with the number of deletions that a checkpoint has saved. */
-  readonly onDeleted?: (count: number) => void;
+/** The secure erasure and compaction of the shard's streams. */
+export interface ShardErasure {
+  readonly tombstones: TombstoneCounter;
+  eraseAfter(shard: number, deletion: () => Promise<unknown>): Promise<void>;
+  erased(): Promise<void>;
 }
 
-export class LogShard {
+/** Follows the log of a shard for as long as this process owns it. */
+export interface LogObserver {
+  appended(entry: StoredEntry): void;
+  ended(): void;
+}
+
+interface LogShardOptions extends ShardStoreOptions {
+  readonly pair: StreamPair;
+  /** How long this owner retains finished actors. */
+  readonly keepMs: number;
+  /** A claim that commits nothing needs neither of these. */
+  readonly erasure?: ShardErasure;
+  readonly onLoaded?: () => LogObserver | undefined;
+}
+
+type Hints = Pick<LogEntry, 'dueIndex' | 'keepMs'>;
+
+const emptyShardHints: Hints = { dueIndex: { generation: 0, pageCount: 0, versionSum: 0 }, keepMs: 0 };
+
+/** An owner with a longer retention raises the bound with its claim, before any of its actors can finish. */
+const hintsForClaim = ({ dueIndex, keepMs = Number.POSITIVE_INFINITY }: Hints, ownKeepMs: number): Hints => {
+  const boundMs = Math.max(keepMs, ownKeepMs);
+  return { dueIndex, keepMs: Number.isFinite(boundMs) ? boundMs : undefined };
+};
+
+export class LogShard implements ShardStore {
   readonly stream: Stream;
   readonly writer: FencedWriter;
+  readonly reserve: SpaceReserve;
   readonly fenceName: string;
   readonly previousOwner: string;
   readonly #context: LayoutContext;
   readonly #options: LogShardOptions;
   readonly #names: ShardNames;
-  readonly #time: RecordTime;
   readonly #tail: LogTail;
   readonly #log: LogWriter;
-  readonly #recordStream: Stream;
-  readonly #unproven: UnprovenRecords;
-  readonly #records: RecordStream;
-  #requests: Subscription | undefined;
+  readonly #records: ShardRecords;
+  readonly #checkpointer: Checkpointer;
+  #checkpointRequests: Subscription | undefined;
+  #observer: LogObserver | undefined;
   #isLoaded = false;
-  #isFinished = false;
-  #checkpoints: Promise<void> = Promise.resolve();
-  #isCheckpointing = false;
-  #timer: object | undefined;
-  #isBackingOff = false;
   #isSizeLimited = false;
-  /** It is set from the time that a checkpoint finds the store full until one succeeds. */
-  #refusal: BrokerError | undefined;
   #purgedIndex: number;
 
   private constructor(context: LayoutContext, options: LogShardOptions, head: StoredEntry) {
     const { broker, address, clock, reporter, watermarks } = context;
-    const { number, claimId } = options;
+    const { number, claimId, pair, erasure } = options;
     const names = shardNames(address, number);
-    const [stream, subject] = [broker.stream(names.logs.name), names.log];
+    const stream = broker.stream(names.logs.name);
+    const subject = names.log;
     const time = new RecordTime(clock, claimId);
-    const writer = new FencedWriter(
+    this.stream = stream;
+    this.writer = new FencedWriter(
       { ...options, stream, subject, clock, reporter, id: claimId, name: address.name },
       head.seq,
     );
-    const onAppended = (entry: StoredEntry): void => this.#appended(entry);
-    this.stream = stream;
-    this.writer = writer;
+    this.reserve = pair.reserve;
     this.fenceName = `${address.name}.log-${number}`;
     this.previousOwner = head.owner;
     this.#context = context;
     this.#options = options;
     this.#names = names;
-    this.#time = time;
     this.#tail = new LogTail(stream, subject);
-    const { maxPayload } = broker;
-    const lastCheckpoint = () =>
-      [watermarks.generationOf(names.savedSource), watermarks.markOf(names.savedSource)] as const;
-    this.#log = new LogWriter(
-      { writer, subject, clock, time, maxPayload, onAppended, lastCheckpoint },
-      head,
-      this.#tail,
-    );
-    this.#recordStream = broker.stream(names.records.name);
-    this.#unproven = new UnprovenRecords(
-      this.#recordStream,
-      context,
-      coalesced(() => this.verify()),
-    );
-    this.#records = new RecordStream(this.#recordStream, names.recordPrefix, (record, knownSeq) =>
-      readCheckpointed(context, names, record, () => this.#unproven.read(record, knownSeq)),
-    );
+    const writerOptions: LogWriterOptions = {
+      writer: this.writer,
+      subject,
+      clock,
+      time,
+      maxPayload: broker.maxPayload,
+      limiter: pair.limiter,
+      hashSlotCount: slotsPerShard(address),
+      onAppended: (entry) => this.#onAppended(entry),
+      lastCheckpoint: () => [watermarks.generationOf(names.savedSource), watermarks.markOf(names.savedSource)],
+    };
+    this.#log = new LogWriter(writerOptions, head, this.#tail);
+    this.#records = new ShardRecords(context, {
+      names,
+      time,
+      log: this.#log,
+      tail: this.#tail,
+      isStopped: () => this.#isStopped,
+      onSaved: (seq) => this.#noteSaved(seq),
+      onTombstones: (count) => erasure?.tombstones.add(count),
+      purgeLog: () => this.#purge(),
+    });
+    this.#checkpointer = new Checkpointer({
+      clock,
+      log: this.#log,
+      delayMs: checkpointDelayMs * (1 + number / shardCountOf(address)),
+      save: (extent) => this.#saveCheckpoint(extent),
+      onFailure: (error) => this.#onCheckpointFailed(error),
+    });
     this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeEntries.unlimited);
   }
 
@@ -119,7 +150,7 @@ export class LogShard {
     const loss =
       (logs === undefined || records === undefined) && (await createStreams(context, [names.logs, names.records]));
     if (loss) throw loss;
-    // The guards against earlier releases were deleted with their stream.
+    // The guards against releases up to 0.4 were deleted with their stream.
     if (logs === undefined && pairOf(options.number) === 0)
       await new LayoutRegistry(broker, address, context.clock).restoreGuards();
     const expected = watermarks.markOf(names.logSource);
@@ -129,7 +160,10 @@ export class LogShard {
       await watermarks.verify(names.logSource);
       throw new BrokerError('unavailable', 'the server returned an outdated commit log');
     }
-    const shard = new LogShard(context, options, head);
+    checkShardCount(address, head);
+    const isEmpty = head.changedIndex === 0 && saved === undefined && shardGeneration(watermarks, names) === 0;
+    const hints = hintsForClaim(isEmpty ? emptyShardHints : head, options.keepMs);
+    const shard = new LogShard(context, options, { ...head, ...hints, shardCount: address.storedShardCount });
     // The previous owner may have died before it saved its marks.
     if (head.changedIndex > 0) shard.#noteLogged(head.seq);
     shard.#noteSaved(saved ?? 0);
@@ -140,7 +174,7 @@ export class LogShard {
   }
 
   async readHung(): Promise<Uint8Array | undefined> {
-    return (await this.#recordStream.last(this.#names.hung))?.data;
+    return (await this.#records.stream.last(this.#names.hung))?.data;
   }
 
   setOwner(owner: string): Promise<number> {
@@ -161,79 +195,93 @@ export class LogShard {
     if (this.#isSizeLimited) await this.#purge();
     this.#isLoaded = true;
     for (const damage of this.#tail.damages) reporter.failed('replay', damage);
-    this.#requests = broker.subscribe(checkpointSubject(address, number), (request) => {
+    this.#checkpointRequests = broker.subscribe(checkpointSubject(address, number), (request) => {
       // The requester reads the log to learn the outcome, and `checkpoint` reports a failure.
       const respond = (): void => request.respond();
       this.checkpoint().then(respond, respond);
     });
-    this.#schedule();
+    this.#checkpointer.schedule();
+    this.#observer = this.#options.onLoaded?.();
   }
 
-  /** The two streams are flushed independently, so a power cut may roll back the records and leave the log intact. */
-  async verify(): Promise<void> {
-    const { watermarks } = this.#context;
-    const { saved, savedSource } = this.#names;
-    const expected = watermarks.markOf(savedSource);
-    if (expected === 0 || ((await this.#recordStream.last(saved))?.seq ?? 0) >= expected) return;
-    await watermarks.verify(savedSource);
-    throw outdatedError();
+  verify(): Promise<void> {
+    return this.#records.verify();
   }
 
-  async get(token: string): Promise<StoredRecord | undefined> {
-    const change = this.#tail.changes.get(token);
-    if (change !== undefined) return change.data && { data: change.data, aheadMs: this.#aheadMsOf(change) };
-    const message = await this.#records.get(token);
-    return message && { data: message.data, aheadMs: this.#time.aheadMsOf(message) };
+  get(token: string): Promise<StoredRecord | undefined> {
+    return this.#records.get(token);
   }
 
   async commit(change: RecordChange): Promise<void> {
-    await this.#log.commit(change);
+    const { erasure, number } = this.#options;
+    if (change.erases && erasure) await erasure.eraseAfter(number, () => this.#log.commit(change));
+    else await this.#log.commit(change);
   }
 
-  /** Returns the due time of each record in the tail, which is undefined if the record has none. */
-  loggedDueTimes(): ReadonlyMap<string, number | undefined> {
-    const dueOf = (change: LoggedChange) => change.dueMs && change.dueMs - this.#aheadMsOf(change);
-    return new Map(Array.from(this.#tail.changes, ([token, change]) => [token, dueOf(change)]));
+  async erased(): Promise<void> {
+    await this.#options.erasure?.erased();
+  }
+
+  readonly dueTimes = coalesced(async (): Promise<ReadonlyMap<string, number>> => {
+    const tombstoneCounter = this.#options.erasure?.tombstones;
+    if (!(await this.#records.dueIndex.load())) await this.#rebuildHints();
+    if (this.#log.head.tombstones?.count) tombstoneCounter?.add((await this.#records.countTombstones(0)).count);
+    return this.#records.dueTimes();
+  });
+
+  async #rebuildHints(): Promise<void> {
+    const { pair, number } = this.#options;
+    const expectedSeq = this.#context.watermarks.markOf(this.#names.savedSource);
+    const { shard, reachedSeq } = await pair.scanRecords();
+    await this.verify();
+    if (reachedSeq < expectedSeq) throw outdatedError();
+    const scan = shard(number);
+    const tombstones = { ...(await this.#records.countTombstones(0)), count: scan.tombstoneCount };
+    // Tokens are about to move between pages, so the old stamp must be gone before the first page is written.
+    await ballastOf(this.#context).spend(() => this.#log.update({ dueIndex: undefined, tombstones }));
+    this.#records.dueIndex.rebuild(scan);
+    if (!this.#isStopped) void this.#checkpointer.run('all');
+  }
+
+  get isRetentionApplied(): boolean {
+    return (this.#log.head.keepMs ?? Number.POSITIVE_INFINITY) <= this.#options.keepMs;
+  }
+
+  async markRetentionApplied(): Promise<void> {
+    if (!this.isRetentionApplied) await this.#log.update({ keepMs: this.#options.keepMs });
   }
 
   /** Leaves the tail to the next owner, so that a handover does not wait for a checkpoint. */
   async finish(): Promise<void> {
-    this.#isFinished = true;
-    this.#requests?.unsubscribe();
-    if (this.#timer !== undefined) this.#context.clock.cancel(this.#timer);
+    this.#checkpointer.stop();
+    this.#checkpointRequests?.unsubscribe();
   }
 
   end(): void {
     void this.finish();
     this.#log.end();
+    this.#observer?.ended();
+    this.#observer = undefined;
   }
 
   /** Moves everything that is logged now to the record stream, and purges it from the log. */
   checkpoint(): Promise<void> {
-    return this.#unproven.withoutWaiting(() => this.#checkpoint());
+    return this.#records.unproven.withoutWaiting(() => this.#checkpointer.run('all'));
   }
 
-  #checkpoint(): Promise<void> {
-    const { reporter } = this.#context;
-    const run = this.#checkpoints.then(async () => {
-      this.#isCheckpointing = true;
-      const target = this.#log.head;
-      const refusal = this.#refusal;
-      do await (refusal ? this.#saveInFullStore(target, refusal) : this.#saveRound(nextRound(this.#tail, target)));
-      while (this.#log.head.savedIndex < target.index && !this.#isFinished);
-      this.#refusal = undefined;
-      if (this.#isSizeLimited) await this.#fitLog();
-    });
-    this.#checkpoints = run
-      .then(
-        () => reporter.succeeded('checkpoint'),
-        (error: unknown) => this.#checkpointFailed(error),
-      )
-      .then(() => {
-        this.#isCheckpointing = false;
-        this.#schedule();
-      });
-    return run;
+  /** Takes a checkpointed log out of use, so that no process with the current shard count can claim it. */
+  async seal(): Promise<void> {
+    this.#noteLogged(await this.#log.update({ shardCount: sealed, dueIndex: undefined }));
+  }
+
+  get #isStopped(): boolean {
+    return this.#checkpointer.state === 'stopped';
+  }
+
+  async #saveCheckpoint(extent: CheckpointExtent): Promise<void> {
+    await this.#records.saveUpTo(extent === 'all' ? this.#log.head : this.#tail.middle);
+    if (this.#isSizeLimited) await this.#fitLog();
+    this.#context.reporter.succeeded('checkpoint');
   }
 
   async #fitLog(): Promise<void> {
@@ -242,59 +290,11 @@ export class LogShard {
     this.#log.fitInto(state);
   }
 
-  #checkpointFailed(error: unknown): void {
+  #onCheckpointFailed(error: unknown): void {
     if (this.writer.hasEnded || isBrokerFailure(error, 'missing') || error instanceof StorageLostError)
       this.#options.onLost();
-    else if (!this.#isFinished) this.#context.reporter.failed('checkpoint', error);
-    if (isBrokerFailure(error, 'full')) this.#refusal = error;
+    else if (!this.#isStopped) this.#context.reporter.failed('checkpoint', error);
     this.#log.rejectBlocked(error);
-    this.#isBackingOff = true;
-    this.#startTimer(retryMs);
-  }
-
-  /** Frees what needs no copying, and then saves a round only if it can finish, because each attempt grows the log. */
-  async #saveInFullStore(target: StoredEntry, refusal: BrokerError): Promise<void> {
-    const ballast = ballastOf(this.#context);
-    await this.#records.removeDeleted(this.#tail.changes);
-    const superseded = nextRound(this.#tail, target, 0);
-    if (superseded.upTo.index > this.#log.head.savedIndex) return ballast.spend(() => this.#saveRound(superseded));
-    const round = nextRound(this.#tail, target, smallRoundBytes);
-    const save = async (): Promise<void> => {
-      const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.#recordStream.state();
-      if (bytes + round.bytes + messageBytes > maxBytes) throw streamFullError(this.#names.records.name);
-      await this.#saveRound(round);
-    };
-    const hasOnlyDeletions = round.changes.every(([, { data }]) => data === undefined);
-    await (hasOnlyDeletions ? ballast.spend(save) : ballast.lend(refusal, save));
-  }
-
-  async #saveRound({ changes, upTo }: Round): Promise<void> {
-    const versions = changes.map(([token, change]) => this.#versionOf(token, change));
-    if (versions.length > 0) {
-      await this.verify();
-      await this.#records.save(versions, () => this.#log.update());
-      this.#options.onDeleted?.(versions.filter(({ data }) => data === undefined).length);
-      // The next message would hide a rollback that has happened in the meantime.
-      await this.verify();
-      const savedSeq = await this.#recordStream.append({ subject: this.#names.saved, data: new Uint8Array() });
-      this.#noteSaved(savedSeq);
-      await this.#unproven.awaitStepDown(savedSeq, this.#log, () => !this.#isFinished);
-      // The next owner repeats the checkpoint, and waits for the replica in turn.
-      if (this.#isFinished) return;
-    }
-    await this.#log.update({ savedIndex: upTo.index, savedSeq: upTo.seq });
-    await this.#purge();
-  }
-
-  #versionOf(token: string, change: LoggedChange): RecordVersion {
-    return {
-      token,
-      data: change.data,
-      headers: () => ({
-        [indexHeader]: String(change.entry.index),
-        ...this.#time.recordHeaders(change.dueMs, this.#aheadMsOf(change)),
-      }),
-    };
   }
 
   /** This needs no fence, because the log itself says that nobody needs these entries. */
@@ -304,44 +304,20 @@ export class LogShard {
     return this.stream.purge(this.#names.log, savedSeq);
   }
 
-  #appended(entry: StoredEntry): void {
+  #onAppended(entry: StoredEntry): void {
     const { reporter } = this.#context;
     if (!this.#isLoaded) return;
     this.#tail.add(entry);
+    for (const [token] of entry.changes) this.#records.tokens.add(token);
     if (entry.changes.length > 0) this.#noteLogged(entry.seq);
     const batch = this.#isSizeLimited ? purgeEntries.limited : purgeEntries.unlimited;
-    if (!this.#isCheckpointing && entry.savedIndex >= this.#purgedIndex + batch)
+    if (this.#checkpointer.state !== 'running' && entry.savedIndex >= this.#purgedIndex + batch)
       this.#purge().then(
         () => reporter.succeeded('checkpoint'),
-        (error: unknown) => this.#isFinished || reporter.failed('checkpoint', error),
+        (error: unknown) => this.#isStopped || reporter.failed('checkpoint', error),
       );
-    this.#schedule();
-  }
-
-  #schedule(): void {
-    const { fill } = this.#log;
-    if (this.#isCheckpointing || this.#isBackingOff || fill === 0) return;
-    if (fill >= checkpointShare) this.#startCheckpoint();
-    else if (this.#timer === undefined) this.#startTimer(checkpointDelayMs * (1 + this.#options.number / shardCount));
-  }
-
-  #startTimer(delayMs: number): void {
-    const { clock } = this.#context;
-    if (this.#timer !== undefined) clock.cancel(this.#timer);
-    if (!this.#isFinished) this.#timer = clock.after(delayMs, () => this.#startCheckpoint());
-  }
-
-  #startCheckpoint(): void {
-    if (this.#timer !== undefined) this.#context.clock.cancel(this.#timer);
-    this.#timer = undefined;
-    this.#isBackingOff = false;
-    if (this.#isFinished) return;
-    this.#isCheckpointing = true;
-    void this.#checkpoint();
-  }
-
-  #aheadMsOf({ dueMs, entry }: LoggedChange): number {
-    return dueMs === undefined ? 0 : this.#time.aheadMsOf(entry.timestamp);
+    this.#checkpointer.schedule();
+    this.#observer?.appended(entry);
   }
 
   #noteLogged(seq: number): void {

@@ -1,3 +1,4 @@
+/** The entries of a shard's log that no checkpoint covers yet, held in memory. */
 import { BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
 import { decodeStored, origin, type StoredEntry, storedEntryOf } from './logEntry.ts';
 
@@ -57,6 +58,11 @@ export class LogTail {
 
   get damages(): readonly Error[] {
     return this.#entries.flatMap(({ damage }) => damage ?? []);
+  }
+
+  /** The entry that ends the older half of the tail. */
+  get middle(): StoredEntry {
+    return this.#entries[(this.#entries.length - 1) >> 1] ?? this.head;
   }
 
   /** Adds the entry that follows the head. */

@@ -9,6 +9,8 @@ import { BrokerError, type StreamState } from '../broker.ts';
 import type { RecordTime } from '../distributed/recordTime.ts';
 import type { Watermark } from '../distributed/watermarks.ts';
 import type { FencedWriter } from '../distributed/writer.ts';
+import { withPages } from '../tokens.ts';
+import type { CommitLimiter } from './commitLimiter.ts';
 import { encodeEntry, type LogEntry, type StoredEntry, summaryHeaders } from './logEntry.ts';
 import type { LogTail } from './logTail.ts';
 
@@ -18,12 +20,16 @@ export interface LogWriterOptions {
   readonly clock: Clock;
   readonly time: RecordTime;
   readonly maxPayload: number;
+  readonly limiter: CommitLimiter;
+  readonly hashSlotCount: number;
   readonly lastCheckpoint: () => Watermark;
   readonly onAppended: (entry: StoredEntry) => void;
 }
 
 /** The fields of the log that an entry can set. */
-type LogUpdate = Partial<Pick<LogEntry, 'owner' | 'savedIndex' | 'savedSeq'>>;
+type LogUpdate = Partial<
+  Pick<LogEntry, 'owner' | 'savedIndex' | 'savedSeq' | 'shardCount' | 'dueIndex' | 'keepMs' | 'tombstones'>
+>;
 
 interface Queued<T> {
   readonly value: T;
@@ -32,7 +38,7 @@ interface Queued<T> {
 }
 
 /** Changes wait while the tail is this long, which bounds the log and the time of a takeover. */
-export const tailLimits = { bytes: 1_000_000, entries: 1_024 } as const;
+export const tailLimits = { bytesPerSlot: 1_000_000, entries: 1_024 } as const;
 /** One entry takes at most this share of the tail's limit, unless it holds a single change. */
 const entryShare = 1 / 4;
 /** A stream with a size limit is assumed to hold this many logs, even before other definitions have added theirs. */
@@ -44,7 +50,8 @@ const changeBytes = 20;
 /** The server limits the headers of a message to 64 kB, which this many tokens never reach. */
 const changesMax = 256;
 
-const bytesOf = ({ token, data }: RecordChange): number => changeBytes + 2 * token.length + (data?.length ?? 0);
+const bytesOf = (change: RecordChange): number =>
+  withPages(change).reduce((sum, { token, data }) => sum + changeBytes + 2 * token.length + (data?.length ?? 0), 0);
 
 export class LogWriter {
   readonly #options: LogWriterOptions;
@@ -53,12 +60,13 @@ export class LogWriter {
   readonly #updates: Queued<LogUpdate>[] = [];
   #head: StoredEntry;
   #isWriting = false;
-  #tailBytesMax: number = tailLimits.bytes;
+  #tailBytesMax: number;
 
   constructor(options: LogWriterOptions, head: StoredEntry, tail: LogTail) {
     this.#options = options;
     this.#head = head;
     this.#tail = tail;
+    this.#tailBytesMax = tailLimits.bytesPerSlot * options.hashSlotCount;
   }
 
   get head(): StoredEntry {
@@ -74,7 +82,8 @@ export class LogWriter {
 
   /** A checkpoint has to append before it can purge, so the logs must never fill a stream that has a size limit. */
   fitInto({ maxBytes = Number.POSITIVE_INFINITY, subjectCount }: StreamState): void {
-    this.#tailBytesMax = Math.min(tailLimits.bytes, maxBytes / 2 / Math.max(logsMin, subjectCount));
+    const streamShareBytes = maxBytes / 2 / Math.max(logsMin, subjectCount);
+    this.#tailBytesMax = Math.min(tailLimits.bytesPerSlot * this.#options.hashSlotCount, streamShareBytes);
   }
 
   /** Resolves with the sequence number of the entry that holds the change. @throws as `Writer.write` does */
@@ -118,7 +127,11 @@ export class LogWriter {
   #schedule(): void {
     if (this.#isWriting || this.#updates.length + this.#changes.length === 0) return;
     this.#isWriting = true;
-    atEndOfTurn(this.#options.clock, () => void this.#writeNext());
+    atEndOfTurn(this.#options.clock, () => {
+      // Claims and checkpoints gain nothing from waiting.
+      if (this.#updates.length > 0) void this.#writeNext();
+      else this.#options.limiter.run(() => this.#writeNext());
+    });
   }
 
   async #writeNext(): Promise<void> {
@@ -142,10 +155,12 @@ export class LogWriter {
   #takeChanges(): readonly Queued<RecordChange>[] {
     const isFull = this.#isFull;
     let room = Math.min(this.#tailBytesMax * entryShare, this.#options.maxPayload - headerBytes);
-    const tooMany = this.#changes.findIndex(({ value }, index) => {
+    let rowCount = 0;
+    const tooMany = this.#changes.findIndex(({ value }) => {
+      rowCount += 1 + (value.pages?.size ?? 0);
       room -= bytesOf(value);
       // Deletions never wait for a checkpoint, which may need the space that they free.
-      return room < 0 || index === changesMax || (isFull && value.data !== undefined);
+      return room < 0 || rowCount > changesMax || (isFull && value.data !== undefined);
     });
     return this.#changes.splice(0, tooMany < 0 ? this.#changes.length : Math.max(isFull ? 0 : 1, tooMany));
   }
@@ -154,7 +169,8 @@ export class LogWriter {
     const { writer, subject, time, clock, onAppended } = this.#options;
     const head = this.#head;
     const index = head.index + 1;
-    const { owner = head.owner, savedIndex = 0, savedSeq = 0 } = update;
+    const rows = changes.flatMap(withPages);
+    const { owner, savedIndex, savedSeq, shardCount, dueIndex, keepMs, tombstones } = { ...head, ...update };
     const saved = savedIndex > head.savedIndex ? { savedIndex, savedSeq } : head;
     // Entries without changes need no checkpoint.
     const isAllSaved = saved.savedIndex >= head.changedIndex;
@@ -164,9 +180,13 @@ export class LogWriter {
       savedIndex: isAllSaved ? head.index : saved.savedIndex,
       savedSeq: isAllSaved ? head.seq : saved.savedSeq,
       checkpoint: this.#options.lastCheckpoint(),
+      shardCount,
+      ...(dueIndex && { dueIndex }),
+      ...(keepMs !== undefined && { keepMs }),
+      ...(tombstones && { tombstones }),
       changedIndex: changes.length > 0 ? index : head.changedIndex,
-      deletedIndex: changes.some(({ data }) => data === undefined) ? index : head.deletedIndex,
-      changes: changes.map(({ token, data = null, dueMs = null }) => [token, data, dueMs && Math.ceil(dueMs)]),
+      deletedIndex: rows.some(({ data }) => data === undefined) ? index : head.deletedIndex,
+      changes: rows.map(({ token, data = null, dueMs = null }) => [token, data, dueMs && Math.ceil(dueMs)]),
     };
     const headers = changes.some(({ dueMs }) => dueMs !== undefined) ? time.clockHeaders() : undefined;
     const data = encodeEntry(entry);

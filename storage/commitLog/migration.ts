@@ -14,20 +14,21 @@ import type { Clock } from '../../timing/clock.ts';
 import { deadLetterLimits } from '../actorStorage.ts';
 import { type Broker, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
 import { createLetterStream } from '../distributed/deadLetterLog.ts';
-import { type ActorAddress, dueHeader, type OldStream, parseStreamName, shardNumbers } from '../distributed/layout.ts';
+import {
+  type ActorAddress,
+  dueHeader,
+  hashSlots,
+  namespaceOf,
+  type OldStream,
+  parseStreamName,
+} from '../distributed/layout.ts';
 import { inParallel, pagesOf } from '../distributed/readAll.ts';
 import { copyOf } from '../distributed/secureErasure.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
 import { splitWithToken } from '../tokens.ts';
-import { historyOf, lettersOf, namespaceOf, shardNames, shardStreamsOf, tokenIn } from './names.ts';
-import {
-  LayoutRegistry,
-  LayoutUnavailableError,
-  laterVersionText,
-  registeredStates,
-  unsafeServerText,
-} from './registry.ts';
+import { historyOf, lettersOf, shardNames, shardStreamsOf, tokenIn } from './names.ts';
+import { LayoutRegistry, LayoutUnavailableError, registeredStates, unsafeServerText } from './registry.ts';
 import { createStreams } from './streams.ts';
 
 export interface MigrationOptions {
@@ -44,6 +45,9 @@ const sourceHeader = 'Isochron-Source';
 const concurrentCopies = 32;
 /** This outlasts the election of a stream leader. */
 const retryMs = 30_000;
+
+export const retryStep = <T>(clock: Clock, run: () => Promise<T>): Promise<T> =>
+  retry(run, { clock, withinMs: retryMs, isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable') });
 
 const oldStreams = async (broker: Broker, cluster: string): Promise<readonly OldStream[]> =>
   (await broker.streamNames()).flatMap((name) => parseStreamName(cluster, name) ?? []);
@@ -62,21 +66,20 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
   const { broker, address, clock } = options;
   const registry = new LayoutRegistry(broker, address, clock);
   const watermarks = new Watermarks(options);
-  const step = <T>(run: () => Promise<T>): Promise<T> =>
-    retry(run, { clock, withinMs: retryMs, isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable') });
+  const step = <T>(run: () => Promise<T>): Promise<T> => retryStep(clock, run);
   const list = async () => (await oldStreams(broker, address.cluster)).filter(({ actor }) => actor === address.name);
   const counts = { record: 0, past: 0, letter: 0 };
   try {
     if ((await step(() => registry.state())) === undefined) await step(async () => prepare(options, await list()));
-    if ((await step(() => registry.advance('migrating'))) === 'migrating') {
+    if ((await step(() => registry.replaceState(undefined, 'migrating'))) === 'migrating') {
       await step(async () => Promise.all((await list()).map((stream) => freeze(options, stream))));
       await step(() => registry.addGuard());
       for (const stream of await step(list)) counts[stream.kind] += await step(() => move(options, stream));
       await step(() => markShards(options, watermarks));
-      await step(() => registry.advance('ready'));
+      await step(() => registry.replaceState('migrating', 'ready'));
     }
-    if ((await step(() => registry.state())) !== 'ready')
-      throw new LayoutUnavailableError(address.name, laterVersionText);
+    // This refuses the state of a later release.
+    await step(() => registry.storedShardCount());
     await step(() => registry.restoreGuards());
     await step(() => watermarks.refresh());
     await step(() => watermarks.reset(watermarks.sources.filter((name) => parseStreamName(address.cluster, name))));
@@ -122,7 +125,7 @@ const freeze = async ({ broker, address }: MigrationOptions, { name }: OldStream
 const targetOf = (address: ActorAddress, { kind, shard }: OldStream, { subject, data }: StoredMessage) => {
   if (kind !== 'record') return (kind === 'past' ? historyOf : lettersOf)(address).prefix + tokenIn(subject);
   const isRecord = splitWithToken(subject).at(-2) === 'of' && data.length > 0;
-  return isRecord ? shardNames(address, shard).recordPrefix + tokenIn(subject) : undefined;
+  return isRecord ? shardNames(address, shard).record(tokenIn(subject)) : undefined;
 };
 
 /** Copies one stream, verifies the copy, and returns the number of messages. */
@@ -179,7 +182,7 @@ const copyOnce = async (target: Stream, subject: string, message: StoredMessage)
 /** Sets the watermarks by which a loss of the copies is detected. */
 const markShards = async ({ broker, address }: MigrationOptions, watermarks: Watermarks): Promise<void> => {
   await watermarks.refresh();
-  for (const shard of shardNumbers) {
+  for (const shard of hashSlots) {
     const { records, saved, savedSource } = shardNames(address, shard);
     const seq = await broker.stream(records.name).append({ subject: saved, data: new Uint8Array() });
     for (const source of [savedSource, records.name]) watermarks.note(source, seq);

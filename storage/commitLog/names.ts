@@ -1,14 +1,20 @@
 /** The streams and subjects of the commit-log layout. They are a stored format, which `storage/README.md` describes. */
 import type { StreamConfig } from '../broker.ts';
-import { type ActorAddress, baseSubject, type MessageLocation, qualifiedName } from '../distributed/layout.ts';
+import {
+  type ActorAddress,
+  baseSubject,
+  hashSlotOf,
+  hashSlotsOf,
+  type MessageLocation,
+  namespaceOf,
+  qualifiedName,
+} from '../distributed/layout.ts';
 import { splitWithToken } from '../tokens.ts';
 
 /** The shards of all definitions in a namespace are spread over this many pairs of a log stream and a record stream. */
 const pairCount = 2;
 export const pairNumbers: readonly number[] = Array.from({ length: pairCount }, (_, number) => number);
 export const pairOf = (shard: number): number => shard % pairCount;
-
-export const namespaceOf = (name: string): string => name.slice(0, Math.max(0, name.indexOf('=')));
 
 /** The index of the log entry that a checkpointed record comes from. A migrated record has none. */
 export const indexHeader = 'Isochron-Index';
@@ -55,13 +61,20 @@ export const isRecordSubject = (subject: string): boolean => splitWithToken(subj
 export const tokenIn = (subject: string): string => splitWithToken(subject).at(-1) ?? '';
 
 export const shardNames = (address: ActorAddress, shard: number) => {
-  const [logs, records] = [logsOf(address, pairOf(shard)), recordsOf(address, pairOf(shard))];
-  const [log, prefix] = [logs.prefix + shard, `${records.prefix}${shard}.`];
+  const logs = logsOf(address, pairOf(shard));
+  const records = recordsOf(address, pairOf(shard));
+  const log = logs.prefix + shard;
+  const prefix = `${records.prefix}${shard}.`;
   return {
     logs: logs.config,
     records: records.config,
     log,
-    recordPrefix: `${prefix}of.`,
+    /** The subject of a record depends only on its hash slot, so it survives a change of the shard count. */
+    record: (token: string) => `${records.prefix}${hashSlotOf(token)}.of.${token}`,
+    recordFilters: hashSlotsOf(address, shard).map((slot) => `${records.prefix}${slot}.of.>`),
+    duePagePrefix: `${prefix}due.`,
+    /** Each compaction of the record stream ends its filler with an empty message on this subject. */
+    filler: `${records.root}.filler`,
     hung: `${prefix}hung`,
     /** A message on this subject means that a secure erasure is pending. */
     erasure: `${prefix}forgotten`,

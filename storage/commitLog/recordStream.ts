@@ -15,16 +15,16 @@ import type { LoggedChange } from './logTail.ts';
 import { indexHeader } from './names.ts';
 
 export interface RecordVersion {
-  readonly token: string;
+  readonly subject: string;
   /** It is undefined if the record was deleted. */
   readonly data: Uint8Array | undefined;
   readonly headers: () => MessageHeaders;
 }
 
 /** All shards may checkpoint at once, and the commits on the same connection queue up behind them. */
-const concurrentWrites = 4;
+const concurrentWrites = { perSlot: 4, max: 16 };
 /** The number of records whose sequence number is remembered, which saves a read in their next checkpoint. */
-const rememberedMax = 1_024;
+const rememberedPerSlot = 1_024;
 /** A conflict comes from a wrong hint, a late write or a secure erasure, none of which repeats. */
 const attemptsMax = 4;
 const empty = new Uint8Array();
@@ -34,22 +34,29 @@ type ReadCurrent = (subject: string, knownSeq?: number) => Promise<StoredMessage
 
 export class RecordStream {
   readonly #stream: Stream;
-  readonly #prefix: string;
+  readonly #concurrentWrites: number;
+  readonly #rememberedMax: number;
   readonly #readCurrent: ReadCurrent;
   /** These are only hints: a wrong one makes the compare-and-set fail. */
   readonly #sequences = new Map<string, number>();
   readonly #removed = new WeakSet<LoggedChange>();
 
-  constructor(stream: Stream, prefix: string, readCurrent: ReadCurrent) {
+  constructor(stream: Stream, hashSlotCount: number, readCurrent: ReadCurrent) {
     this.#readCurrent = readCurrent;
     this.#stream = stream;
-    this.#prefix = prefix;
+    this.#concurrentWrites = Math.min(concurrentWrites.max, concurrentWrites.perSlot * hashSlotCount);
+    this.#rememberedMax = rememberedPerSlot * hashSlotCount;
   }
 
-  async get(token: string): Promise<StoredMessage | undefined> {
-    const message = await this.#readCurrent(this.#prefix + token, this.#sequences.get(token));
-    this.#remember(token, message?.seq ?? 0);
+  async get(subject: string): Promise<StoredMessage | undefined> {
+    const message = await this.#readCurrent(subject, this.#sequences.get(subject));
+    this.#remember(subject, message?.seq ?? 0);
     return message?.data.length === 0 ? undefined : message;
+  }
+
+  /** Saves the read in the first checkpoint of a record that is known to be new. */
+  noteAbsent(subject: string): void {
+    this.#remember(subject, 0);
   }
 
   /**
@@ -58,7 +65,7 @@ export class RecordStream {
    * @throws BrokerError, after which any of the versions may or may not be stored
    */
   async save(versions: readonly RecordVersion[], confirm: () => Promise<unknown>): Promise<void> {
-    for (let left = versions, attempt = 1; left.length > 0; attempt++) {
+    for (let unsaved = versions, attempt = 1; unsaved.length > 0; attempt++) {
       if (attempt > attemptsMax) throw new BrokerError('conflict', 'another process keeps rewriting these records');
       const bases = new Map<RecordVersion, number>();
       const conflicts: RecordVersion[] = [];
@@ -69,10 +76,10 @@ export class RecordStream {
         });
       const prepare = async (version: RecordVersion) => bases.set(version, await this.#baseOf(version));
       const replace = (version: RecordVersion) => this.#replace(version, bases.get(version) ?? 0);
-      await inParallel(left, concurrentWrites, retriedOnConflict(prepare));
+      await inParallel(unsaved, this.#concurrentWrites, retriedOnConflict(prepare));
       await confirm();
-      await inParallel([...bases.keys()], concurrentWrites, retriedOnConflict(replace));
-      left = conflicts;
+      await inParallel([...bases.keys()], this.#concurrentWrites, retriedOnConflict(replace));
+      unsaved = conflicts;
     }
   }
 
@@ -80,38 +87,39 @@ export class RecordStream {
    * Frees the space of deleted records without writing. The log keeps each deletion until its tombstone is stored. This
    * needs no fence, because it removes only versions that precede a committed deletion.
    */
-  async removeDeleted(changes: ReadonlyMap<string, LoggedChange>): Promise<void> {
-    const deletions = [...changes].filter(([, change]) => change.data === undefined && !this.#removed.has(change));
-    await inParallel(deletions, concurrentWrites, async ([token, change]) => {
-      const stored = await this.get(token);
-      this.#sequences.delete(token);
+  async removeDeleted(changesBySubject: ReadonlyMap<string, LoggedChange>): Promise<void> {
+    const deletions = [...changesBySubject].filter(
+      ([, change]) => change.data === undefined && !this.#removed.has(change),
+    );
+    await inParallel(deletions, this.#concurrentWrites, async ([subject, change]) => {
+      const stored = await this.get(subject);
+      this.#sequences.delete(subject);
       if (stored && Number(stored.header(indexHeader) ?? 0) < change.entry.index) await this.#stream.remove(stored.seq);
       this.#removed.add(change);
     });
   }
 
   /** Returns the sequence number of the message to replace, or 0 if a deleted record has none. */
-  async #baseOf({ token, data }: RecordVersion): Promise<number> {
-    const subject = this.#prefix + token;
-    const hint = this.#sequences.get(token);
-    this.#sequences.delete(token);
+  async #baseOf({ subject, data }: RecordVersion): Promise<number> {
+    const hint = this.#sequences.get(subject);
+    this.#sequences.delete(subject);
     const seq = hint ?? (await this.#stream.last(subject))?.seq ?? 0;
     return seq > 0 || data === undefined ? seq : this.#stream.append({ subject, data: empty }, { lastSubjectSeq: 0 });
   }
 
-  async #replace({ token, data, headers }: RecordVersion, base: number): Promise<void> {
+  async #replace({ subject, data, headers }: RecordVersion, base: number): Promise<void> {
     const message = {
-      subject: this.#prefix + token,
+      subject,
       data: data ?? empty,
       headers: { ...headers(), ...(data === undefined && tombstoneHeaders) },
     };
     const seq = await this.#stream.append(message, { lastSubjectSeq: base });
-    if (data !== undefined) this.#remember(token, seq);
+    if (data !== undefined) this.#remember(subject, seq);
   }
 
-  #remember(token: string, seq: number): void {
-    this.#sequences.delete(token);
-    this.#sequences.set(token, seq);
-    if (this.#sequences.size > rememberedMax) this.#sequences.delete(this.#sequences.keys().next().value ?? '');
+  #remember(subject: string, seq: number): void {
+    this.#sequences.delete(subject);
+    this.#sequences.set(subject, seq);
+    if (this.#sequences.size > this.#rememberedMax) this.#sequences.delete(this.#sequences.keys().next().value ?? '');
   }
 }

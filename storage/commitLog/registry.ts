@@ -11,11 +11,15 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { Bucket } from '../distributed/bucket.ts';
-import { type ActorAddress, actorsBucket, parseStreamName } from '../distributed/layout.ts';
+import { type ActorAddress, actorsBucket, hashSlotCount, namespaceOf, parseStreamName } from '../distributed/layout.ts';
 import { currentState } from '../distributed/provenRead.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
-import { guardSubject, isLogStream, logsOf, namespaceOf, shardStreamsOf } from './names.ts';
+import { defaultShardCount } from '../shardCounts.ts';
+import type { StoredEntry } from './logEntry.ts';
+import { sealed, showsShardCount } from './logEntry.ts';
+import { readHead } from './logTail.ts';
+import { guardSubject, isLogStream, logsOf, pairNumbers, shardStreamsOf } from './names.ts';
 import { createStreams } from './streams.ts';
 
 export type LayoutName = 'commit-log' | 'stream-per-shard';
@@ -41,6 +45,56 @@ export const unsafeServerText =
 
 export const laterVersionText = 'it was written by a later version of Isochron';
 
+export const unfinishedMigrationText = 'its migration has not finished. Run `isochron migrate` again';
+
+/** Release 0.5 opens only the state `ready`, which implies 32 shards. */
+export const readyState = (shardCount: number | undefined): string =>
+  shardCount === undefined ? 'ready' : `shards-${shardCount}`;
+export const reshardingState = (shardCount: number): string => `resharding-${shardCount}`;
+
+const parseCount = (prefix: string, state = ''): number | undefined => {
+  const count = state.startsWith(prefix) ? Number(state.slice(prefix.length)) : 0;
+  return Number.isInteger(count) && count >= 1 && count <= hashSlotCount ? count : undefined;
+};
+
+/** Returns the new shard count if this is the state of an unfinished change of the count. */
+export const reshardingTarget = (state: string | undefined): number | undefined => parseCount('resharding-', state);
+
+/** Whether the data is in the commit log, as opposed to the old layout or the middle of its migration. */
+export const usesCommitLog = (state: string | undefined): boolean => state !== undefined && state !== 'migrating';
+
+/** @throws LayoutUnavailableError unless the definition can be opened */
+const parseReadyState = (name: string, state: string): number | undefined => {
+  const shardCount = parseCount('shards-', state);
+  if (state === readyState(shardCount)) return shardCount;
+  const isUnfinished = state === 'migrating' || reshardingTarget(state) !== undefined;
+  throw new LayoutUnavailableError(name, isUnfinished ? unfinishedMigrationText : laterVersionText);
+};
+
+/** A process that outlives a migration would read and write the wrong logs. @throws LayoutUnavailableError */
+export const checkShardCount = ({ name, storedShardCount }: ActorAddress, head: StoredEntry): void => {
+  if (showsShardCount(head) && head.shardCount !== storedShardCount)
+    throw new LayoutUnavailableError(name, 'its shard count has changed. Restart this process');
+};
+
+/** Reads a definition's state from its logs, because the registry may have been deleted with its bucket. */
+const recoverState = async (broker: Broker, address: ActorAddress, clock: Clock): Promise<string | undefined> => {
+  for (const pair of pairNumbers) {
+    const { config, prefix } = logsOf(address, pair);
+    const stream = broker.stream(config.name);
+    const { subjects = {} } = (await currentState(stream, clock, `${prefix}*`).catch(undefinedIfMissing)) ?? {};
+    for (const subject of Object.keys(subjects)) {
+      const head = await readHead(stream, subject);
+      if (showsShardCount(head) && head.shardCount !== sealed) return readyState(head.shardCount);
+    }
+  }
+  return undefined;
+};
+
+interface ResolvedLayout extends Pick<ActorAddress, 'storedShardCount'> {
+  readonly layout: LayoutName;
+}
+
 /** The registry entry of one definition. */
 export class LayoutRegistry {
   readonly #broker: Broker;
@@ -61,28 +115,41 @@ export class LayoutRegistry {
     return (await this.#read()).get(this.#address.name);
   }
 
-  /** Returns the definition's layout, and registers a new definition. @throws LayoutUnavailableError, BrokerError */
-  async resolve(): Promise<LayoutName> {
+  /** Returns the shard count of a definition in the commit log. @throws LayoutUnavailableError, BrokerError */
+  async storedShardCount(): Promise<number | undefined> {
+    const state = (await this.state()) ?? (await recoverState(this.#broker, this.#address, this.#clock));
+    return state === undefined ? undefined : parseReadyState(this.#address.name, state);
+  }
+
+  /**
+   * Returns the definition's layout, and registers a new definition with the given shard count.
+   * @throws LayoutUnavailableError, BrokerError
+   */
+  async resolve(shardCount = this.#broker.shardCount ?? defaultShardCount): Promise<ResolvedLayout> {
     const { name } = this.#address;
-    const state = (await this.state()) ?? ((await this.#adopt()) ? await this.advance('ready') : undefined);
-    if (state === undefined) return 'stream-per-shard';
-    if (state === 'migrating')
-      throw new LayoutUnavailableError(name, 'its migration has not finished. Run `isochron migrate` again');
-    if (state !== 'ready') throw new LayoutUnavailableError(name, laterVersionText);
+    const state = (await this.state()) ?? (await this.#register(shardCount));
+    if (state === undefined) return { layout: 'stream-per-shard' };
+    const storedShardCount = parseReadyState(name, state);
     if (!this.#broker.fencesSubjects) throw new LayoutUnavailableError(name, unsafeServerText);
     // A missing stream is reported as lost data when a shard is claimed.
     await this.restoreGuards().catch(undefinedIfMissing);
-    return 'commit-log';
+    return { layout: 'commit-log', storedShardCount };
   }
 
-  /** Sets the state, unless the definition is already ready, and returns the resulting state. */
-  advance(state: 'migrating' | 'ready'): Promise<string> {
+  async #register(shardCount: number): Promise<string | undefined> {
+    if (!(await this.#adopt())) return undefined;
+    const recovered = await recoverState(this.#broker, this.#address, this.#clock);
+    return this.replaceState(undefined, recovered ?? readyState(shardCount));
+  }
+
+  /** Sets the state if it is the expected one or missing, and returns the resulting state. */
+  replaceState(expected: string | undefined, state: string): Promise<string> {
     const { name } = this.#address;
     const attempt = async (): Promise<string> => {
       const entry = await this.#bucket.get(this.#key);
       const states = new Map(statesIn(entry?.value));
       const current = states.get(name);
-      if (current !== undefined && (current === state || current !== 'migrating')) return current;
+      if (current !== undefined && current !== expected) return current;
       const data = utf8(JSON.stringify(Object.fromEntries(states.set(name, state))));
       await this.#bucket.put(this.#key, data, entry?.revision ?? 0);
       return state;
@@ -98,7 +165,8 @@ export class LayoutRegistry {
 
   /** A stream's configuration has no compare-and-set, so a process that adds a guard may drop one that was just added. */
   async restoreGuards(): Promise<void> {
-    const ready = async () => [...(await this.#read())].flatMap(([name, state]) => (state === 'ready' ? [name] : []));
+    const ready = async () =>
+      [...(await this.#read())].flatMap(([name, state]) => (usesCommitLog(state) ? [name] : []));
     while (await this.#addGuards(await ready()));
   }
 
@@ -149,23 +217,25 @@ export const registeredStates = async (broker: Broker, cluster: string): Promise
 };
 
 /**
- * Returns the definitions whose data is in a commit log. The logs are consulted too, because the registry may have been
- * deleted with its bucket.
+ * Returns the stored shard count of each definition whose data is in a commit log. The logs are consulted too, because
+ * the registry may have been deleted with its bucket.
  * @throws LayoutUnavailableError
  */
 export const commitLogDefinitions = async (
   broker: Broker,
   cluster: string,
   clock: Clock,
-): Promise<ReadonlySet<string>> => {
-  const names = new Set<string>();
-  for (const [name, state] of await registeredStates(broker, cluster)) {
-    if (state === 'ready') names.add(name);
-    else if (state !== 'migrating') throw new LayoutUnavailableError(name, laterVersionText);
-  }
+): Promise<ReadonlyMap<string, number | undefined>> => {
+  const shardCounts = new Map<string, number | undefined>();
+  for (const [name, state] of await registeredStates(broker, cluster))
+    if (usesCommitLog(state)) shardCounts.set(name, parseReadyState(name, state));
   for (const stream of (await broker.streamNames()).filter((name) => isLogStream(cluster, name))) {
     const { subjects } = await currentState(broker.stream(stream), clock, `iso.v1.${cluster}.store.*.*.*`);
-    for (const subject of Object.keys(subjects)) names.add(subject.split('.').at(-2) ?? '');
+    for (const subject of Object.keys(subjects)) {
+      const name = subject.split('.').at(-2) ?? '';
+      if (!shardCounts.has(name))
+        shardCounts.set(name, await new LayoutRegistry(broker, { cluster, name }, clock).storedShardCount());
+    }
   }
-  return names;
+  return shardCounts;
 };

@@ -6,13 +6,21 @@ import type { ActorStorage, DeadLetterLog, StorageObserver } from '../actorStora
 import type { Broker } from '../broker.ts';
 import { commitLog } from '../commitLog/commitLog.ts';
 import * as commitLogNames from '../commitLog/names.ts';
-import { LayoutRegistry } from '../commitLog/registry.ts';
+import { LayoutRegistry, usesCommitLog } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { streamPerShard } from '../streamPerShard/streamPerShard.ts';
 import { SharedDeadLetterLog } from './deadLetterLog.ts';
 import { forcedDeletion } from './forcedDeletion.ts';
 import { type Retention, SharedHistoryLog } from './historyLog.ts';
-import { type ActorAddress, historyOf, lettersOf, recordSubject, shardOf, shardStream } from './layout.ts';
+import {
+  type ActorAddress,
+  historyOf,
+  lettersOf,
+  recordSubject,
+  shardCountOf,
+  shardOf,
+  shardStream,
+} from './layout.ts';
 import { Shards } from './shards.ts';
 
 export interface SharedStorageOptions {
@@ -22,15 +30,25 @@ export interface SharedStorageOptions {
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly observer: StorageObserver;
   readonly history?: Retention | undefined;
+  /** The shard count of a new definition. */
+  readonly shards?: number | undefined;
 }
 
 const openMs = 20_000;
 
 /** @throws LayoutUnavailableError, BrokerError */
-export const createSharedActorStorage = async ({ history, ...given }: SharedStorageOptions): Promise<ActorStorage> => {
-  const options = { ...given, address: { ...given.address, shardCount: given.broker.shardCount } };
-  const { broker, address, clock } = options;
-  if ((await new LayoutRegistry(broker, address, clock).resolve()) === 'stream-per-shard')
+export const createSharedActorStorage = async ({
+  history,
+  shards,
+  ...settings
+}: SharedStorageOptions): Promise<ActorStorage> => {
+  const { broker, clock, observer } = settings;
+  const { layout, storedShardCount } = await new LayoutRegistry(broker, settings.address, clock).resolve(shards);
+  const address = { ...settings.address, shardCount: broker.shardCount, storedShardCount };
+  const options = { ...settings, address };
+  if (shards !== undefined && shards !== shardCountOf(address))
+    observer.shardCountDiffers?.(shardCountOf(address), shards);
+  if (layout === 'stream-per-shard')
     return {
       deadLetters: new SharedDeadLetterLog(broker, lettersOf(address), clock),
       history: new SharedHistoryLog(broker, historyOf(address), clock, history),
@@ -46,10 +64,11 @@ export const createSharedActorStorage = async ({ history, ...given }: SharedStor
     deadLetters: new SharedDeadLetterLog(broker, commitLogNames.lettersOf(address), clock),
     history: new SharedHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimited),
     withRoomToDelete: forcedDeletion(options, (token) => {
-      const { records, recordPrefix } = commitLogNames.shardNames(address, shardOf(token, address));
-      return { stream: records.name, subject: recordPrefix + token };
+      const { records, record } = commitLogNames.shardNames(address, shardOf(token, address));
+      return { stream: records.name, subject: record(token) };
     }),
-    join: (joining) => Shards.join({ ...options, ...joining, layout: (context) => commitLog(context, historyMs) }),
+    join: (joining) =>
+      Shards.join({ ...options, ...joining, layout: (context) => commitLog(context, historyMs, joining.keepMs) }),
   };
 };
 
@@ -60,6 +79,6 @@ export const singletonDeadLetters = async (
   clock: Clock,
 ): Promise<DeadLetterLog> => {
   const registry = new LayoutRegistry(broker, address, clock);
-  const isMoved = (await retry(() => registry.state(), { clock, withinMs: openMs })) === 'ready';
+  const isMoved = usesCommitLog(await retry(() => registry.state(), { clock, withinMs: openMs }));
   return new SharedDeadLetterLog(broker, isMoved ? commitLogNames.lettersOf(address) : lettersOf(address), clock);
 };

@@ -1,6 +1,6 @@
 /**
- * A heartbeat failure detector, and rendezvous hashing on top of it: a shard belongs to the live process with the highest
- * hash. Two processes may briefly both believe that a shard is theirs; the fenced writer lets only one of them write.
+ * A heartbeat failure detector, which tells `shardAssignment.ts` the live processes of one definition.
+ * Two processes may briefly both believe that a shard is theirs; the fenced writer lets only one of them write.
  *
  * During a rolling upgrade, an older version of a definition may be unable to read what a newer one has stored. Each
  * heartbeat therefore carries the sender's version and the version that each shard requires, and a shard goes to a
@@ -14,13 +14,16 @@
  * `<joins|lives|retires|leaves|dies> <process id> <monotonic ms> <version> <shard>:<version>,… <held shard>,…`.
  */
 
-import { toHex, utf8 } from '../../protocol/bytes.ts';
-import { sha256 } from '../../protocol/crypto.ts';
+import { utf8 } from '../../protocol/bytes.ts';
 import type { Clock } from '../../timing/clock.ts';
-import type { Broker, IncomingMessage, Subscription } from '../broker.ts';
-import { shardCount, shardNumbersOf } from './layout.ts';
+import { Timeout } from '../../timing/timeout.ts';
+import type { Broker, Subscription } from '../broker.ts';
+import { isBrokerFailure } from '../broker.ts';
+import { heartbeatMs, joinCombinedHeartbeats } from './combinedHeartbeats.ts';
+import type { ActorAddress } from './layout.ts';
+import { hashSlotCount, heartbeatSubject, shardNumbersOf } from './layout.ts';
+import { assignByHash, assignEvenly } from './shardAssignment.ts';
 
-export const heartbeatMs = 500;
 /** A process may act for this long after it sent the last heartbeat that the server echoed. */
 const heartbeatValidMs = 2_000;
 /** Peers take over after this much silence, which is later than the owner stops. */
@@ -46,7 +49,7 @@ export const deathNotice = (processId: string, version: number): Uint8Array => u
 
 interface Peer {
   readonly seenMs: number;
-  /** It is undefined for releases that do not announce a version. */
+  /** It is undefined for release 0.3, which announces no version. */
   readonly version: number | undefined;
   readonly isRetiring: boolean;
   /** The numbers of the shards that it holds, separated by commas. */
@@ -58,12 +61,12 @@ interface Peer {
 }
 
 interface HeartbeatOptions {
-  readonly broker: Pick<Broker, 'publish' | 'subscribe'>;
-  readonly subject: string;
+  readonly broker: Broker;
+  readonly address: ActorAddress;
   readonly processId: string;
   /** The version of the definition in this process. */
   readonly version: number;
-  readonly shardCount?: number | undefined;
+
   readonly clock: Clock;
   /** Called with every heartbeat, and whenever the assignment of shards may have changed. */
   readonly onChange: () => void;
@@ -81,8 +84,10 @@ export class Heartbeats {
   readonly #heldShards = new Set<number>();
   #isRetiring = false;
   #isAnnouncing = false;
+  /** It exists from `join` until `leave`. */
   #subscription: Subscription | undefined;
-  #timer: object | undefined;
+  readonly #timeout: Timeout;
+  #leaveCombined: (() => void) | undefined;
   #validUntilMs = 0;
   /** Heartbeats since the last echo. Counting them, rather than time, excuses a blocked event loop. */
   #heartbeatsSinceEcho = 0;
@@ -91,15 +96,45 @@ export class Heartbeats {
 
   constructor(options: HeartbeatOptions) {
     this.#options = options;
+    this.#timeout = new Timeout(options.clock);
   }
 
   join(): void {
-    const { clock, broker, subject } = this.#options;
+    const { clock, broker, address } = this.#options;
     this.#joinedMs = clock.elapsed();
     this.#claimFromMs = this.#joinedMs + joinResponseWaitMs;
-    this.#subscription = broker.subscribe(subject, (message) => this.#receive(message));
+    void this.#skipWaitIfAlone();
+    this.#subscription = broker.subscribe(heartbeatSubject(address), ({ data }) =>
+      this.#receive(Buffer.from(data).toString()),
+    );
     this.#send('joins');
-    this.#timer = clock.after(joinResponseWaitMs, () => this.#tick());
+    this.#timeout.start(joinResponseWaitMs, () => this.#sendOwnHeartbeat());
+    if (address.storedShardCount !== undefined)
+      this.#leaveCombined = joinCombinedHeartbeats(broker, address, clock, {
+        onTick: () => this.#onTick(),
+        heartbeat: () => this.#format('lives'),
+        receive: (heartbeat) => this.#receive(heartbeat),
+      });
+  }
+
+  /** The server reports at once that a request has no subscriber. It must be sent before this process subscribes. */
+  async #skipWaitIfAlone(): Promise<void> {
+    const { broker, address, onChange } = this.#options;
+    const claimFromMs = this.#claimFromMs;
+    const isAlone = await broker
+      .request(heartbeatSubject(address), utf8(this.#format('lives')), joinResponseWaitMs)
+      .then(
+        () => false,
+        (error: unknown) => isBrokerFailure(error, 'unavailable'),
+      );
+    if (!isAlone || this.#claimFromMs !== claimFromMs || this.#subscription === undefined) return;
+    this.#claimFromMs = this.#joinedMs;
+    onChange();
+  }
+
+  /** The number of live processes that accept shards, including this one. */
+  get processCount(): number {
+    return 1 + [...this.#peers.values()].filter(({ isRetiring }) => !isRetiring).length;
   }
 
   /** Whether the server has echoed a recent heartbeat. If it has not, peers may take over this process's shards. */
@@ -123,16 +158,17 @@ export class Heartbeats {
 
   /** Returns the shards that this process should own. */
   assignedShards(): ReadonlySet<number> {
-    const { clock, processId, version } = this.#options;
+    const { address, clock, processId, version } = this.#options;
     const live = new Map<string, number | undefined>(this.#isRetiring ? [] : [[processId, version]]);
     for (const [id, peer] of this.#peers)
       if (clock.elapsed() > peer.seenMs + takeoverMs) this.#peers.delete(id);
       else if (!peer.isRetiring) live.set(id, peer.version);
     const inputs = `${[...live]} ${[...this.#requiredVersions]}`;
     if (this.#assignment?.inputs !== inputs) {
-      const isOwn = (shard: number): boolean =>
-        ownerOf(shard, live, this.#requiredVersions.get(shard) ?? 1) === processId;
-      this.#assignment = { inputs, shards: new Set(shardNumbersOf(this.#options).filter(isOwn)) };
+      const shards = shardNumbersOf(address);
+      const assign = address.storedShardCount === undefined ? assignByHash : assignEvenly;
+      const owners = assign({ shards, versions: live, requiredVersions: this.#requiredVersions });
+      this.#assignment = { inputs, shards: new Set(shards.filter((shard) => owners.get(shard) === processId)) };
       for (const peer of this.#peers.values()) peer.responsiveMs = 0;
     }
     return this.#assignment.shards;
@@ -173,13 +209,13 @@ export class Heartbeats {
     this.#isAnnouncing = true;
     void Promise.resolve().then(() => {
       this.#isAnnouncing = false;
-      if (this.#timer !== undefined) this.#send('lives');
+      if (this.#subscription !== undefined) this.#send('lives');
     });
   }
 
   /** Records that a shard requires a version, and returns whether that is new information. */
   noteRequired(shard: number, version: number): boolean {
-    if (!(shard >= 0 && shard < shardCount && version > (this.#requiredVersions.get(shard) ?? 1))) return false;
+    if (!(shard >= 0 && shard < hashSlotCount && version > (this.#requiredVersions.get(shard) ?? 1))) return false;
     this.#requiredVersions.set(shard, version);
     return true;
   }
@@ -192,31 +228,42 @@ export class Heartbeats {
 
   /** @param isGraceful whether peers are told, as opposed to noticing the silence */
   leave(isGraceful: boolean): void {
-    if (this.#timer !== undefined) this.#options.clock.cancel(this.#timer);
-    this.#timer = undefined;
+    this.#timeout.cancel();
+    this.#leaveCombined?.();
     this.#subscription?.unsubscribe();
     if (isGraceful && this.#subscription !== undefined) this.#send('leaves');
+    this.#subscription = undefined;
   }
 
-  #tick(): void {
+  #onTick(): void {
     this.#heartbeatsSinceEcho++;
     // After a pause of this process, its actors must be suspended before it announces that it is alive.
     this.#options.onChange();
-    if (this.#timer === undefined) return;
+  }
+
+  #sendOwnHeartbeat(): void {
+    this.#onTick();
+    if (this.#subscription === undefined) return;
     this.#send('lives');
-    this.#timer = this.#options.clock.after(heartbeatMs, () => this.#tick());
+    if (this.#leaveCombined === undefined || !this.mayClaim)
+      this.#timeout.start(heartbeatMs, () => this.#sendOwnHeartbeat());
   }
 
   #send(kind: HeartbeatKind): void {
-    const { clock, broker, processId, subject, version } = this.#options;
+    const { broker, address } = this.#options;
+    broker.publish(heartbeatSubject(address), utf8(this.#format(kind)));
+  }
+
+  #format(kind: HeartbeatKind): string {
+    const { clock, processId, version } = this.#options;
     const required = Array.from(this.#requiredVersions, (entry) => entry.join(':')).join();
     const word = this.#isRetiring && kind !== 'leaves' ? 'retires' : kind;
     const held = this.#heldShards.size === 0 ? '' : ` ${[...this.#heldShards].join()}`;
-    broker.publish(subject, utf8(`${word} ${processId} ${clock.elapsed()} ${version} ${required}${held}`));
+    return `${word} ${processId} ${clock.elapsed()} ${version} ${required}${held}`;
   }
 
-  #receive({ data }: IncomingMessage): void {
-    const [kind, id = '', sentMs, version, required = '', held = ''] = Buffer.from(data).toString().split(' ');
+  #receive(heartbeat: string): void {
+    const [kind, id = '', sentMs, version, required = '', held = ''] = heartbeat.split(' ');
     if (id === this.#options.processId) {
       if (kind === 'joins' || sentMs !== '0') this.#onEcho(Number(sentMs));
       return;
@@ -252,11 +299,13 @@ export class Heartbeats {
   }
 
   #onEcho(sentMs: number): void {
-    const hadExpired = this.#validUntilMs > 0 && !this.isValid;
+    const isFirstEcho = this.#validUntilMs === 0;
+    const hadExpired = !isFirstEcho && !this.isValid;
     if (hadExpired) this.#options.onChange();
     this.#validUntilMs = sentMs + heartbeatValidMs;
     if (this.isValid) this.#heartbeatsSinceEcho = 0;
     if (hadExpired && this.isValid) this.rejoin();
+    if (isFirstEcho && this.mayClaim) this.#options.onChange();
   }
 
   /** After an outage, this process does not know which peers are alive, so it waits for their heartbeats. */
@@ -268,23 +317,3 @@ export class Heartbeats {
     this.#options.onChange();
   }
 }
-
-const rendezvousWinner = (shard: number, ids: readonly string[]): string => {
-  let [winner, highest] = ['', ''];
-  for (const id of ids) {
-    const hash = toHex(sha256(utf8(`${id}/${shard}`)));
-    if (hash > highest) [winner, highest] = [id, hash];
-  }
-  return winner;
-};
-
-/** If no live process has the required version, the shard goes to the highest hash. */
-const ownerOf = (shard: number, live: ReadonlyMap<string, number | undefined>, required: number): string => {
-  const first = rendezvousWinner(shard, [...live.keys()]);
-  const version = live.get(first);
-  // A release that announces no version claims every shard for which it has the highest hash. Competing with it would
-  // make the shard move back and forth forever.
-  if (version === undefined || version >= required) return first;
-  const capable = [...live].filter(([, other = 0]) => other >= required).map(([id]) => id);
-  return rendezvousWinner(shard, capable) || first;
-};

@@ -4,6 +4,7 @@
  */
 import { crc32 } from 'node:zlib';
 import type { StoredMessage, Stream, StreamConfig } from '../broker.ts';
+import { recordTokenOf } from '../tokens.ts';
 
 /** Identifies the actors of one definition on a server. */
 export interface ActorAddress {
@@ -12,20 +13,32 @@ export interface ActorAddress {
   readonly name: string;
   /** The broker's `shardCount`, if it has one. */
   readonly shardCount?: number | undefined;
+  /** The shard count in the definition's registry entry. Definitions in the formats of releases up to 0.5 have none. */
+  readonly storedShardCount?: number | undefined;
 }
 
 /** No actor name contains an equals sign. */
 export const qualifiedName = (namespace: string, name: string): string =>
   namespace === '' ? name : `${namespace}=${name}`;
 
+export const namespaceOf = (name: string): string => name.slice(0, Math.max(0, name.indexOf('=')));
 export const withoutNamespace = (qualified: string): string => qualified.slice(qualified.indexOf('=') + 1);
 
-export const shardCount = 32;
-export const shardNumbers: readonly number[] = Array.from({ length: shardCount }, (_, number) => number);
-type Sharding = Pick<ActorAddress, 'shardCount'>;
-export const shardNumbersOf = (sharding: Sharding): readonly number[] => shardNumbers.slice(0, sharding.shardCount);
-export const shardOf = (token: string, sharding?: Sharding): number =>
-  crc32(token) % (sharding?.shardCount ?? shardCount);
+/** Every token belongs to one hash slot, and each shard holds the slots that equal its number modulo the shard count. */
+export const hashSlotCount = 32;
+export const hashSlots: readonly number[] = Array.from({ length: hashSlotCount }, (_, number) => number);
+export const hashSlotOf = (token: string): number => crc32(recordTokenOf(token)) % hashSlotCount;
+
+type Sharding = Pick<ActorAddress, 'shardCount' | 'storedShardCount'>;
+
+export const shardCountOf = (sharding?: Sharding): number =>
+  sharding?.storedShardCount || sharding?.shardCount || hashSlotCount;
+export const shardNumbersOf = (sharding: Sharding): readonly number[] => hashSlots.slice(0, shardCountOf(sharding));
+export const shardOf = (token: string, sharding?: Sharding): number => hashSlotOf(token) % shardCountOf(sharding);
+export const hashSlotsOf = (sharding: Sharding, shard: number): readonly number[] =>
+  hashSlots.filter((slot) => slot % shardCountOf(sharding) === shard);
+/** The limits of a shard grow by this factor, so that those of a definition do not depend on its shard count. */
+export const slotsPerShard = (sharding: Sharding): number => Math.floor(hashSlotCount / shardCountOf(sharding));
 
 export const actorsBucket = (cluster: string): string => `isochron-${cluster}-actors`;
 export const shardStream = ({ cluster, name }: ActorAddress, shard: number): string =>
@@ -33,6 +46,9 @@ export const shardStream = ({ cluster, name }: ActorAddress, shard: number): str
 
 export const baseSubject = ({ cluster, name }: ActorAddress): string => `iso.v1.${cluster}.keyed.${name}`;
 export const heartbeatSubject = (address: ActorAddress): string => `${baseSubject(address)}.beat`;
+/** A process combines the periodic heartbeats of a namespace's definitions on this subject. */
+export const combinedHeartbeatSubject = ({ cluster, name }: ActorAddress): string =>
+  heartbeatSubject({ cluster, name: `${namespaceOf(name)}=` });
 /** The owner of a shard receives forwarded requests on this subject. */
 export const requestSubject = (address: ActorAddress, shard: number): string => `${baseSubject(address)}.ask.${shard}`;
 export const shardSubject = (address: ActorAddress, shard: number): string => `${baseSubject(address)}.${shard}`;

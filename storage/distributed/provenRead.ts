@@ -4,7 +4,14 @@
  */
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
-import { BrokerError, type ReplicaView, type StoredMessage, type Stream, type StreamState } from '../broker.ts';
+import {
+  BrokerError,
+  type ReplicaView,
+  type StoredMessage,
+  type Stream,
+  type StreamState,
+  undefinedIfMissing,
+} from '../broker.ts';
 
 /** A follower is usually behind by less than a round trip. */
 const retryDelaysMs = [2, 10, 50, 150, 400, 800];
@@ -74,3 +81,10 @@ export const currentLast = async (stream: Stream, clock: Timers, subject: string
   (await currentView(stream, clock)).last(subject);
 
 export const outdatedError = (): BrokerError => new BrokerError('unavailable', 'the server returned outdated records');
+
+/** Lists the subjects that match a filter. @throws BrokerError if the replica has not reached `expectedSeq` */
+export const listSubjects = async (stream: Stream, filter: string, expectedSeq: number): Promise<readonly string[]> => {
+  const { subjects = {}, lastSeq = 0 } = (await stream.state(filter).catch(undefinedIfMissing)) ?? {};
+  if (lastSeq < expectedSeq) throw outdatedError();
+  return Object.keys(subjects);
+};

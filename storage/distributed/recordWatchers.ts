@@ -6,6 +6,7 @@
 
 import { compareBytes } from '../../protocol/bytes.ts';
 import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { Broker } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
@@ -37,7 +38,7 @@ interface WatchOptions {
   readonly broker: Pick<Broker, 'onReconnect' | 'provesReads'>;
   readonly clock: Clock;
   readonly reporter: FailureReporter;
-  /** Reads a record, given the last version that was reported. */
+  /** Reads a record, given the last version that was reported. It may return undefined if that is still current. */
   readonly read: (token: string, seenVersion: number, needsProof: boolean) => Promise<RecordVersion | undefined>;
   /** Reports the writes of a record as they are sent, and returns a function that stops that. */
   readonly subscribe: (token: string, onWrite: (data: Uint8Array) => void) => () => void;
@@ -45,12 +46,14 @@ interface WatchOptions {
 
 export class RecordWatchers {
   readonly #options: WatchOptions;
-  readonly #watchers = new Set<Watcher>();
+  /** The watchers by token. */
+  readonly #watchers = new Map<string, Set<Watcher>>();
   readonly #unsubscribeReconnect: () => void;
-  #refreshTimer: object | undefined;
+  readonly #refreshTimeout: Timeout;
 
   constructor(options: WatchOptions) {
     this.#options = options;
+    this.#refreshTimeout = new Timeout(options.clock);
     this.#unsubscribeReconnect = options.broker.onReconnect(() => this.#pollAll());
   }
 
@@ -60,30 +63,56 @@ export class RecordWatchers {
       watcher.expected = data;
       void this.#poll(watcher, pollsMax);
     });
-    this.#watchers.add(watcher);
+    const watchers = this.#watchers.get(token) ?? new Set();
+    this.#watchers.set(token, watchers.add(watcher));
     this.#scheduleRefresh();
     return () => {
-      this.#watchers.delete(watcher);
+      if (watchers.delete(watcher) && watchers.size === 0) this.#watchers.delete(token);
       unsubscribe();
     };
   }
 
+  /** Reports a version that this process has committed, which needs no read. */
+  report(token: string, version: RecordVersion): void {
+    for (const watcher of [...(this.#watchers.get(token) ?? [])]) this.#notify(watcher, version);
+  }
+
+  /** Reads a record whose writes may have gone unseen. */
+  refresh(token: string): void {
+    for (const watcher of this.#watchers.get(token) ?? []) void this.#poll(watcher, 1);
+  }
+
   close(): void {
-    if (this.#refreshTimer !== undefined) this.#options.clock.cancel(this.#refreshTimer);
+    this.#refreshTimeout.cancel();
     this.#unsubscribeReconnect();
     this.#watchers.clear();
   }
 
   #scheduleRefresh(): void {
-    this.#refreshTimer ??= this.#options.clock.after(refreshMs, () => {
-      this.#refreshTimer = undefined;
+    if (this.#refreshTimeout.isPending) return;
+    this.#refreshTimeout.start(refreshMs, () => {
       this.#pollAll();
       if (this.#watchers.size > 0) this.#scheduleRefresh();
     });
   }
 
   #pollAll(): void {
-    for (const watcher of this.#watchers) void this.#poll(watcher, 1);
+    for (const token of this.#watchers.keys()) this.refresh(token);
+  }
+
+  #isActive(watcher: Watcher): boolean {
+    return this.#watchers.get(watcher.token)?.has(watcher) === true;
+  }
+
+  #notify(watcher: Watcher, { data, version }: RecordVersion): void {
+    if (version === watcher.reportedVersion || !this.#isActive(watcher)) return;
+    watcher.reportedVersion = version;
+    try {
+      watcher.onChange(data);
+    } catch (error) {
+      // A later release may have written a record that this one cannot decode. The next write is tried again.
+      this.#options.reporter.failed('watch', error);
+    }
   }
 
   /** An outdated read only delays a report, so it needs a proof only if it goes backwards. */
@@ -97,24 +126,23 @@ export class RecordWatchers {
 
   async #poll(watcher: Watcher, polls: number): Promise<void> {
     const { clock, reporter } = this.#options;
-    const isWanted = (): boolean => this.#watchers.has(watcher);
+    const isWanted = (): boolean => this.#isActive(watcher);
     watcher.pollsLeft = Math.max(watcher.pollsLeft, polls);
     if (watcher.isPolling) return;
     watcher.isPolling = true;
     try {
       while (watcher.pollsLeft > 0 && isWanted()) {
-        const { expected } = watcher;
+        const { expected, reportedVersion } = watcher;
         watcher.pollsLeft--;
         const stored = await retry(() => this.#read(watcher), { clock, isWanted, reporter, operation: 'watch' });
-        if (stored !== undefined && stored.version !== watcher.reportedVersion && isWanted()) {
-          watcher.reportedVersion = stored.version;
-          watcher.onChange(stored.data);
-        }
+        // A commit of this process may have overtaken the read.
+        const isOvertaken =
+          watcher.reportedVersion !== reportedVersion && (stored?.version ?? 0) < (watcher.reportedVersion ?? 0);
+        if (stored !== undefined && !isOvertaken) this.#notify(watcher, stored);
         if (stored && watcher.expected && compareBytes(stored.data, watcher.expected) === 0) watcher.pollsLeft = 0;
         else if (watcher.expected === expected && watcher.pollsLeft > 0) await delay(clock, pollMs);
       }
     } catch (error) {
-      // A later version may have written a record that this one cannot decode. The next write is tried again.
       if (isWanted()) reporter.failed('watch', error);
     } finally {
       watcher.isPolling = false;

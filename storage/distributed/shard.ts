@@ -10,10 +10,11 @@ import {
 } from '../actorStorage.ts';
 import { type Broker, isBrokerFailure } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
+import { withPages } from '../tokens.ts';
 import type { AckReceiver } from './acks.ts';
 import { ballastOf } from './ballast.ts';
 import { silenceMaxMs } from './heartbeats.ts';
-import { type ActorAddress, requestSubject } from './layout.ts';
+import { type ActorAddress, requestSubject, slotsPerShard } from './layout.ts';
 import type { ServerClock } from './serverClock.ts';
 import type { Layout, ShardStore } from './shardStore.ts';
 import { StorageLostError } from './watermarks.ts';
@@ -46,6 +47,8 @@ export interface ClaimOptions extends Liveness {
 
 export class Shard implements Partition {
   readonly isShared = true;
+  readonly hasPages: boolean;
+  readonly hashSlotCount: number;
   readonly number: number;
   readonly processId: string;
   readonly clock: ServerClock;
@@ -65,6 +68,9 @@ export class Shard implements Partition {
   private constructor(claim: ClaimOptions, store: ShardStore) {
     const { number, clock, processId } = claim;
     this.number = number;
+    // Release 0.5 would not read the pages, and it refuses a definition with a stored shard count.
+    this.hasPages = claim.address.storedShardCount !== undefined;
+    this.hashSlotCount = slotsPerShard(claim.address);
     this.processId = processId;
     this.clock = clock;
     this.fence = { of: store.fenceName, number: 0, renew: (above) => this.#renewFence(above) };
@@ -214,9 +220,10 @@ export class Shard implements Partition {
     return changes.map((change) => {
       const { data, erases } = change;
       const commit = () => this.#options.layout.hold.run(() => this.#store.commit(change));
+      const bytes = withPages(change).reduce((sum, row) => sum + (row.data?.length ?? 0), 0);
       const isDeletion = data === undefined || erases;
       return this.#write(
-        isDeletion ? ballastOf(this.#options).spend(commit) : this.#store.reserve.admit(data.length, commit),
+        isDeletion ? ballastOf(this.#options).spend(commit) : this.#store.reserve.admit(bytes, commit),
       );
     });
   }
@@ -227,6 +234,16 @@ export class Shard implements Partition {
 
   dueTimes(): Promise<ReadonlyMap<string, number>> {
     return this.#store.dueTimes();
+  }
+
+  get isRetentionApplied(): boolean {
+    return this.#store.isRetentionApplied === true;
+  }
+
+  markRetentionApplied(): void {
+    this.#store.markRetentionApplied?.().catch((error: unknown) => {
+      if (!(error instanceof LeaseLostError)) this.#options.reporter.failed('write', error);
+    });
   }
 
   /** Waits for a fenced write that has just been started. */

@@ -67,6 +67,9 @@ export interface ShardStore {
   get(token: string): Promise<StoredRecord | undefined>;
   commit(change: RecordChange): Promise<void>;
   dueTimes(): Promise<ReadonlyMap<string, number>>;
+  /** See `Placement.retention`. */
+  readonly isRetentionApplied?: boolean;
+  markRetentionApplied?(): Promise<void>;
   erased(): Promise<void>;
   /** Ends the background work before a graceful release. */
   finish(): Promise<void>;

@@ -1,5 +1,5 @@
 /**
- * The placement port for many processes: the records of a definition are spread over 32 shards, and heartbeats decide
+ * The placement port for many processes: the records of a definition are spread over its shards, and heartbeats decide
  * which process should own each shard.
  *
  * Ownership is in doubt when the server stops echoing heartbeats, or when a replicated write does not complete, as
@@ -13,9 +13,11 @@
 import type { BusRandom } from '../../bus/bus.ts';
 import { AskTimeoutError, LeaseLostError, PayloadTooLargeError } from '../../bus/errors.ts';
 import { randomId } from '../../protocol/bytes.ts';
+import type { Parameters } from '../../protocol/parameters.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { settlesWithin } from '../../timing/waiting.ts';
 import type {
+  AppliedRetention,
   JoinOptions,
   PartitionOwner,
   Placement,
@@ -26,7 +28,7 @@ import type {
 import { type Broker, type IncomingMessage, isBrokerFailure, type Subscription } from '../broker.ts';
 import { AckReceiver } from './acks.ts';
 import { Heartbeats, silenceMaxMs } from './heartbeats.ts';
-import { type ActorAddress, baseSubject, heartbeatSubject, requestSubject, shardOf } from './layout.ts';
+import { type ActorAddress, baseSubject, requestSubject, shardCountOf, shardOf } from './layout.ts';
 import { ServerClock } from './serverClock.ts';
 import { Shard } from './shard.ts';
 import type { Layout, LayoutContext } from './shardStore.ts';
@@ -47,6 +49,9 @@ const probeIntervalMs = 2_000;
 const probeTimeoutMs = 2_000;
 /** The server's clock may be wrong after a boot, until it reaches a time service. */
 const clockMeasureIntervalMs = 300_000;
+
+/** During a rolling deployment, processes may outnumber shards for this long without a warning. */
+const surplusGraceMs = 10_000;
 
 interface OwnedShard {
   readonly shard: Shard;
@@ -76,6 +81,8 @@ export class Shards implements Placement {
   readonly #claimStartTimes = new Map<number, number>();
   #measureAtMs: number;
   #probeAtMs = 0;
+  /** When to warn that processes outnumber shards. It is undefined while they do not. */
+  #warnAtMs: number | undefined;
   #isProbing = false;
   #isClosed = false;
 
@@ -90,13 +97,12 @@ export class Shards implements Placement {
     this.#acks = new AckReceiver(broker, baseSubject(address), processId, clock);
     this.#clock = serverClock;
     this.#measureAtMs = clock.elapsed() + clockMeasureIntervalMs;
-    const subject = heartbeatSubject(address);
+
     this.#heartbeats = new Heartbeats({
       broker,
-      subject,
+      address,
       processId,
       version,
-      shardCount: address.shardCount,
       clock,
       onChange: () => this.#rebalance(),
     });
@@ -127,6 +133,16 @@ export class Shards implements Placement {
     const { credentials } = broker;
     const { hungSubjects } = this.#layout;
     return credentials && { kind: 'shared', credentials, ...address, processId: this.processId, version, hungSubjects };
+  }
+
+  get retention(): AppliedRetention {
+    const shards = Array.from(this.#owned.values(), ({ shard }) => shard);
+    return {
+      isApplied: shards.every(({ isRetentionApplied }) => isRetentionApplied),
+      markApplied: () => {
+        for (const shard of shards) shard.markRetentionApplied();
+      },
+    };
   }
 
   hasDied(processId: string): boolean {
@@ -205,9 +221,21 @@ export class Shards implements Placement {
     }
     if (this.#isClosed) return;
     void this.#probe();
+    this.#checkProcessCount();
     if (this.#heartbeats.mayClaim)
       for (const number of assigned)
         if (!this.#owned.has(number) && !this.#heartbeats.isHeldByPeer(number)) void this.#claim(number);
+  }
+
+  #checkProcessCount(): void {
+    const { address, clock, observer } = this.#options;
+    const { processCount } = this.#heartbeats;
+    if (processCount <= shardCountOf(address)) this.#warnAtMs = undefined;
+    else if (this.#warnAtMs === undefined) this.#warnAtMs = clock.elapsed() + surplusGraceMs;
+    else if (clock.elapsed() >= this.#warnAtMs) {
+      this.#warnAtMs = Number.POSITIVE_INFINITY;
+      observer.tooFewShards?.(shardCountOf(address), processCount);
+    }
   }
 
   /**

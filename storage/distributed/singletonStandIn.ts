@@ -8,7 +8,7 @@ import { fromUtf8 } from '../../protocol/bytes.ts';
 import type { HungDispatch, StandIn } from '../actorStorage.ts';
 import type { Broker, Subscription } from '../broker.ts';
 import { Bucket, escapeKeyPart } from './bucket.ts';
-import { type ActorAddress, actorsBucket, heartbeatSubject, shardNumbers } from './layout.ts';
+import { type ActorAddress, actorsBucket, hashSlots, heartbeatSubject } from './layout.ts';
 import type { Lease } from './lease.ts';
 
 export class SingletonStandIn {
@@ -24,7 +24,7 @@ export class SingletonStandIn {
     const address = { cluster, name: `${name}.lease` };
     this.#bucket = new Bucket(broker, actorsBucket(cluster));
     this.#hungKey = `${escapeKeyPart(name)}.hung`;
-    const hungSubjects = shardNumbers.map(() => this.#bucket.subjectOf(this.#hungKey));
+    const hungSubjects = hashSlots.map(() => this.#bucket.subjectOf(this.#hungKey));
     this.settings = credentials && {
       kind: 'shared',
       credentials,

@@ -1,3 +1,4 @@
+/** The storage of a singleton on a broker: an inbox to which any process appends, and a record that the lease holder writes. */
 import type { BusRandom } from '../../bus/bus.ts';
 import { encodeCbor } from '../../bus/codec.ts';
 import { LeaseLostError } from '../../bus/errors.ts';
@@ -19,6 +20,7 @@ import { Bucket, type BucketEntry, escapeKeyPart } from './bucket.ts';
 import { CommitHold } from './commitHold.ts';
 import { rereadIfOutdated } from './deposedLeader.ts';
 import { InboxTrimmer, trimBatchSize } from './inboxTrimmer.ts';
+import { IntegrityCheck } from './integrityCheck.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { Lease } from './lease.ts';
 import { currentState } from './provenRead.ts';
@@ -76,8 +78,6 @@ const settledHeader = 'Isochron-Settled';
 /** This outlasts the election of a new stream leader. */
 const enqueueTimeoutMs = 8_000;
 const openTimeoutMs = 20_000;
-/** The interval between checks for lost data, and the shorter one while data is lost. */
-const verifyIntervalsMs = { intact: 5_000, lost: 1_000 };
 
 const createInbox = ({ broker, address, capacity }: SingletonStoreOptions): Promise<void> => {
   const config = { name: inboxStream(address), subject: inboxSubject(address), maxMessages: capacity + trimBatchSize };
@@ -98,18 +98,13 @@ export class SingletonStore {
   readonly #watermarkSources: { readonly inbox: string; readonly record: string };
   readonly #unsubscribeReconnect: () => void;
   readonly #watcher: SingletonWatcher;
-  #verifying: Promise<void> | undefined;
-  #verifyTimer: object | undefined;
-  /** Whether the data must be verified before the next append. */
-  #needsVerification = true;
-  #isDataLost = false;
+  readonly #integrity: IntegrityCheck;
   /** The generations of both watermarks at the last check. They change when an operator accepts a loss. */
   #generations: string | undefined;
-  #isClosed = false;
+
   #lastSend: Promise<EnqueueOutcome> = Promise.resolve(0);
   #senderId: string | undefined;
   #sendCount = 0;
-  #isUnreachable = false;
 
   private constructor(options: SingletonStoreOptions, watermarks: Watermarks) {
     const { broker, address, processName, clock, random, observer } = options;
@@ -123,9 +118,7 @@ export class SingletonStore {
       inbox: inboxStream(address),
       record: `KV_${bucket} ${this.#bucket.subjectOf(stateKey(address))}`,
     };
-    this.#unsubscribeReconnect = broker.onReconnect(() => {
-      this.#needsVerification = true;
-    });
+    this.#unsubscribeReconnect = broker.onReconnect(() => this.#integrity.markUnverified());
     this.#lease = new Lease({
       broker,
       bucket,
@@ -148,7 +141,19 @@ export class SingletonStore {
     this.standIn = new SingletonStandIn(broker, address, this.#lease);
     this.#watcher = new SingletonWatcher(this.#bucket, options);
     this.#watcher.start();
-    this.#scheduleVerify();
+    this.#integrity = new IntegrityCheck({
+      clock,
+      reporter: observer,
+      isComplete: () => this.#isDataComplete(),
+      onLost: () => {
+        if (this.#lease.fence !== undefined) options.onLost();
+      },
+      onRecovered: () => {
+        // The consumer's position may be beyond the end of a recreated bucket.
+        this.#watcher.start();
+        if (this.#lease.fence !== undefined) options.onAcquired();
+      },
+    });
   }
 
   /** Creates the inbox and starts competing for the lease. The process that starts last decides the capacity. */
@@ -167,7 +172,7 @@ export class SingletonStore {
   }
 
   get isHeld(): boolean {
-    return this.#lease.fence !== undefined && !this.#isDataLost;
+    return this.#lease.fence !== undefined && !this.#integrity.isLost;
   }
 
   /**
@@ -185,15 +190,13 @@ export class SingletonStore {
     const { clock, random } = this.#options;
     const queuedMs = clock.elapsed();
     // If several appends were in flight, the later ones would overtake one that has to be retried.
-    this.#lastSend = this.#lastSend.then(async () => {
+    this.#lastSend = this.#lastSend.then(async (previousOutcome) => {
       // During an outage, the time in the queue counts towards the timeout, so that timeouts do not add up.
-      const withinMs = this.#isUnreachable ? queuedMs + enqueueTimeoutMs - clock.elapsed() : enqueueTimeoutMs;
+      const withinMs = previousOutcome === 'unknown' ? queuedMs + enqueueTimeoutMs - clock.elapsed() : enqueueTimeoutMs;
       // An append that has timed out may still arrive after later ones. The actor then drops it because of its number.
       this.#senderId ??= randomId(random);
       const numbered = `${this.#senderId}.${++this.#sendCount}`;
-      const outcome = withinMs > 0 ? await this.#append(message, numbered, false, withinMs) : 'unknown';
-      this.#isUnreachable = outcome === 'unknown';
-      return outcome;
+      return withinMs > 0 ? await this.#append(message, numbered, false, withinMs) : 'unknown';
     });
     return this.#lastSend;
   }
@@ -209,8 +212,8 @@ export class SingletonStore {
     const mark = this.#watermarks.markOf(inbox);
     const generation = this.#watermarks.generationOf(inbox);
     const append = async (): Promise<EnqueueOutcome> => {
-      if (this.#needsVerification && !this.#isDataLost) await this.#verify();
-      if (this.#isDataLost) return 'lost';
+      if (this.#integrity.state === 'unverified') await this.#integrity.verify();
+      if (this.#integrity.isLost) return 'lost';
       try {
         const write = () => this.#inbox.append({ subject: inboxSubject(address), ...message }, { id });
         const seq = await ballastOf(this.#options).admit(message.data.length, write);
@@ -218,51 +221,17 @@ export class SingletonStore {
         // The actor would skip an event with a reused number, unless this is an old event that was deduplicated. The
         // mark is raised so that this append does not make the inbox look complete.
         this.#watermarks.note(inbox, isReused && !mayBeStored ? mark + 1 : seq);
-        if (isReused) await this.#verify();
-        return this.#isDataLost ? 'unknown' : seq;
+        if (isReused) await this.#integrity.verify();
+        return this.#integrity.isLost ? 'unknown' : seq;
       } catch (error) {
         if (isBrokerFailure(error, 'overflow')) return 'overflow';
         // This is also how an append to a deleted stream fails.
-        this.#needsVerification ||= isBrokerFailure(error, 'unavailable');
+        if (isBrokerFailure(error, 'unavailable')) this.#integrity.markUnverified();
         throw error;
       }
     };
     // The retry loop has reported the error.
     return retry(append, { clock, withinMs, reporter: observer, operation: 'enqueue' }).catch(() => 'unknown');
-  }
-
-  #scheduleVerify(): void {
-    const { clock, observer } = this.#options;
-    if (this.#isClosed) return;
-    if (this.#verifyTimer !== undefined) clock.cancel(this.#verifyTimer);
-    this.#verifyTimer = clock.after(this.#isDataLost ? verifyIntervalsMs.lost : verifyIntervalsMs.intact, () => {
-      this.#verify().then(
-        () => observer.succeeded('check'),
-        (error: unknown) => this.#isClosed || observer.failed('check', error),
-      );
-    });
-  }
-
-  /** Suspends the singleton if data is lost, and resumes it once the data is restored or the loss is accepted. */
-  #verify(): Promise<void> {
-    this.#verifying ??= this.#isDataComplete()
-      .then((isComplete) => {
-        this.#needsVerification = false;
-        this.#setDataLost(!isComplete);
-      })
-      .finally(() => {
-        this.#verifying = undefined;
-        this.#scheduleVerify();
-      });
-    return this.#verifying;
-  }
-
-  #setDataLost(isLost: boolean): void {
-    if (this.#isDataLost === isLost || this.#isClosed) return;
-    this.#isDataLost = isLost;
-    // The consumer's position may be beyond the end of a recreated bucket.
-    if (!isLost) this.#watcher.start();
-    if (this.#lease.fence !== undefined) (isLost ? this.#options.onLost : this.#options.onAcquired)();
   }
 
   async #isDataComplete(): Promise<boolean> {
@@ -271,10 +240,10 @@ export class SingletonStore {
       const [lastSeq] = await Promise.all([this.#watermarks.verify(inbox), this.#watermarks.verify(record)]);
       const generations = String([inbox, record].map((source) => this.#watermarks.generationOf(source)));
       // A loss may be accepted before this process has noticed it.
-      if (generations !== (this.#generations ?? generations)) this.#setDataLost(true);
+      if (generations !== (this.#generations ?? generations)) this.#integrity.markLost();
       this.#generations = generations;
       if (lastSeq === undefined) await createInbox(this.#options);
-      if (this.#isDataLost || this.#needsVerification) await this.#rewind();
+      if (this.#integrity.state !== 'intact') await this.#rewind();
       return true;
     } catch (error) {
       if (error instanceof StorageLostError) return false;
@@ -319,10 +288,10 @@ export class SingletonStore {
   async #claim(purpose: 'resume' | 'replace'): Promise<SingletonClaim> {
     const { address, clock, random, observer } = this.#options;
     const { fence, followsCrash } = this.#lease;
-    const isHeld = (): boolean => fence !== undefined && this.#lease.fence === fence && !this.#isDataLost;
+    const isHeld = (): boolean => fence !== undefined && this.#lease.fence === fence && !this.#integrity.isLost;
     // A handler that has outlasted the lease may still send its commit, which is fenced, and so does not run again.
-    const mayWrite = (): boolean => this.#lease.isInTerm(fence) && !this.#isDataLost;
-    await this.#verify();
+    const mayWrite = (): boolean => this.#lease.isInTerm(fence) && !this.#integrity.isLost;
+    await this.#integrity.verify();
     const hungDispatch = followsCrash ? await this.standIn.readHung() : undefined;
     if (!isHeld()) throw new LeaseLostError(address.name);
     const entry = await this.#bucket.getCurrent(stateKey(address), clock);
@@ -421,17 +390,19 @@ export class SingletonStore {
     const loss = this.#watermarks.lossOf(this.#watermarkSources.record);
     if (loss !== undefined) throw loss;
     const read = () => this.#bucket.getCurrent(stateKey(address), clock).catch(undefinedIfMissing);
-    this.#watcher.report(await retry(read, { clock, withinMs: enqueueTimeoutMs, isWanted: () => !this.#isClosed }));
+    this.#watcher.report(
+      await retry(read, { clock, withinMs: enqueueTimeoutMs, isWanted: () => !this.#integrity.isStopped }),
+    );
   }
 
   /** Releases the lease, so that another process takes over at once. */
   async close(): Promise<void> {
-    this.#isClosed = true;
+    this.#integrity.stop();
     this.#watcher.stop();
     this.#hold.close();
     this.#unsubscribeReconnect();
     this.standIn.close();
-    if (this.#verifyTimer !== undefined) this.#options.clock.cancel(this.#verifyTimer);
+
     await Promise.all([this.#lease.close(), this.#watermarks.close()]);
   }
 }

@@ -13,6 +13,7 @@ import * as commitLogNames from '../commitLog/names.ts';
 import { commitLogDefinitions } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { Bucket } from './bucket.ts';
+import { subscribeToCombined } from './combinedHeartbeats.ts';
 import { requestHold } from './commitHold.ts';
 import { type ActorAddress, actorsBucket, heartbeatSubject, parseStreamName } from './layout.ts';
 import { findDataLosses } from './losses.ts';
@@ -47,12 +48,17 @@ const copyStates = async (
   { cut, spool = (data) => () => data }: ReadItemsOptions,
 ): Promise<readonly StateCopy[]> => {
   const copies = new Map<string, StateCopy>();
-  const contextOf = (name: string) => ({ broker, clock, address: { cluster, name, shardCount: broker.shardCount } });
+  const contextOf = (name: string, storedShardCount?: number) => ({
+    broker,
+    clock,
+    address: { cluster, name, shardCount: broker.shardCount, storedShardCount },
+  });
   const inboxPrefix = inboxStream({ cluster, name: '' });
   const add = (id: string, create: () => StateCopy) => copies.set(id, copies.get(id) ?? create());
   const findDefinitions = async (): Promise<readonly StateCopy[]> => {
-    for (const name of [...(await commitLogDefinitions(broker, cluster, clock))].sort())
-      add(`keyed ${name}`, () => keyedCopy(contextOf(name), 'commit-log', spool));
+    const shardCounts = await commitLogDefinitions(broker, cluster, clock);
+    for (const name of [...shardCounts.keys()].sort())
+      add(`keyed ${name}`, () => keyedCopy(contextOf(name, shardCounts.get(name)), 'commit-log', spool));
     for (const stream of [...(await broker.streamNames())].sort()) {
       const old = parseStreamName(cluster, stream);
       if (old?.kind === 'record')
@@ -121,7 +127,7 @@ export async function* readSharedItems(
     if (old !== undefined && old.kind !== 'record' && !moved.has(old.actor))
       yield* await read(old.kind, old.actor, stream);
   }
-  for (const name of [...moved].sort()) {
+  for (const name of [...moved.keys()].sort()) {
     const letters = commitLogNames.lettersOf({ cluster, name });
     const history = commitLogNames.historyOf({ cluster, name });
     yield* await read('letter', name, letters.config.name, `${letters.prefix}>`);
@@ -143,9 +149,12 @@ export const findRunningActors = async (
     const lease = new Bucket(broker, actorsBucket(address.cluster)).subjectOf(
       stateKey(address).replace(/state$/, 'lease'),
     );
-    return [heartbeatSubject(address), lease].map((subject) =>
-      broker.subscribe(subject, () => running.add(address.name)),
-    );
+    const noteRunning = () => running.add(address.name);
+    return [
+      broker.subscribe(lease, noteRunning),
+      broker.subscribe(heartbeatSubject(address), noteRunning),
+      subscribeToCombined(broker, address, (name) => name === address.name && noteRunning()),
+    ];
   });
   await delay(clock, listenMs);
   for (const subscription of subscriptions) subscription.unsubscribe();

@@ -27,7 +27,9 @@ export const connectStandIn = async (credentials: object): Promise<StandInConnec
     reportHang: async (standIn, { token, eventId }) => {
       const { processId, version, hungSubjects } = standIn;
       const verdict = utf8(`${processId} ${token} ${eventId}`);
-      await connection.request(hungSubjects[shardOf(token)] ?? '', verdict, { timeout: reportTimeoutMs });
+      await connection.request(hungSubjects[shardOf(token, { shardCount: hungSubjects.length })] ?? '', verdict, {
+        timeout: reportTimeoutMs,
+      });
       connection.publish(heartbeatSubject(standIn), deathNotice(processId, version));
       await connection.flush();
     },

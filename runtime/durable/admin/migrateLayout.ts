@@ -1,9 +1,12 @@
-/** Moves keyed actors and durable jobs on a NATS server from the stream-per-shard layout to the commit log. */
+/** Moves keyed actors and durable jobs on a NATS server to the commit log, and changes their shard counts. */
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
 import { findUnmigrated, type MigratedCounts, migrate } from '../../../storage/commitLog/migration.ts';
-import { namespaceOf } from '../../../storage/commitLog/names.ts';
+import { readyState, registeredStates, reshardingTarget } from '../../../storage/commitLog/registry.ts';
+import { reshard } from '../../../storage/commitLog/resharding.ts';
+import { namespaceOf, withoutNamespace } from '../../../storage/distributed/layout.ts';
 import { findRunningActors } from '../../../storage/distributed/storedItems.ts';
 import type { Clock } from '../../../timing/clock.ts';
+import type { Random } from '../../world/world.ts';
 import { ActorsRunningError } from './restoreRecords.ts';
 import { openServer, type ServerOptions } from './stores.ts';
 
@@ -12,21 +15,42 @@ export interface MigrateOptions {
   readonly login: ServerOptions;
   /** The default is all namespaces. */
   readonly namespace: string | undefined;
+  /** The name of one definition, without its namespace. The default is all definitions. */
+  readonly actor?: string | undefined;
+  /** By default, each definition keeps its shard count. */
+  readonly shards?: number | undefined;
   readonly clock: Clock;
+  readonly random: Random;
+  readonly onResharded: (actor: string, shards: number) => void;
   readonly onMigrated: (actor: string, counts: MigratedCounts) => void;
 }
 
 /** @throws ActorsRunningError before anything is changed, or the errors of `migrate` */
 export const migrateLayout = async (options: MigrateOptions): Promise<void> => {
-  const { server, login, namespace, clock, onMigrated } = options;
+  const { server, login, namespace, actor, shards, clock, random, onMigrated, onResharded } = options;
   const { broker, close } = await openServer(server, login, 'migrate', clock);
   try {
-    const addresses = (await findUnmigrated(broker, standaloneClusterName))
+    const unmigrated = await findUnmigrated(broker, standaloneClusterName);
+    const states = await registeredStates(broker, standaloneClusterName);
+    const newShardCount = (name: string): number | undefined => {
+      if (shards === undefined) return reshardingTarget(states.get(name));
+      return states.get(name) === readyState(shards) ? undefined : shards;
+    };
+    const addresses = [...new Set([...unmigrated, ...states.keys()])]
+      .sort()
+      .filter((name) => unmigrated.includes(name) || newShardCount(name) !== undefined)
+      .filter((name) => actor === undefined || withoutNamespace(name) === actor)
       .filter((name) => namespace === undefined || namespaceOf(name) === namespace)
       .map((name) => ({ cluster: standaloneClusterName, name }));
     const [running] = addresses.length === 0 ? [] : await findRunningActors(broker, addresses, clock);
     if (running !== undefined) throw new ActorsRunningError(server, running);
-    for (const address of addresses) onMigrated(address.name, await migrate({ broker, address, clock }));
+    for (const address of addresses) {
+      if (unmigrated.includes(address.name)) onMigrated(address.name, await migrate({ broker, address, clock }));
+      const shardCount = newShardCount(address.name);
+      if (shardCount === undefined) continue;
+      await reshard({ broker, address, clock, random }, shardCount);
+      onResharded(address.name, shardCount);
+    }
   } finally {
     close();
   }

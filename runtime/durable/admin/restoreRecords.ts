@@ -23,7 +23,7 @@ import type { Clock } from '../../../timing/clock.ts';
 import { delay } from '../../../timing/waiting.ts';
 import type { Random } from '../../world/world.ts';
 import { keyOf } from '../record.ts';
-import { toSingletonRecord } from '../singleton/sharedSingleton.ts';
+import { toSingletonRecord } from '../singleton/compat.ts';
 import { isActor } from './backup.ts';
 import { type RestoredSingleton, restoredSingleton } from './restoredInbox.ts';
 import { isServerUrl, openServer, type ServerOptions } from './stores.ts';

@@ -9,7 +9,7 @@ import { checksumBytes, decodeEntry, encodeEntry, entryFromCbor } from '../../..
 import { originsSuffix, outboxSuffix } from '../activation/actorRecord.ts';
 import { DeduplicationTable, restoredSenderPrefix } from '../activation/deduplication.ts';
 import type { KeyedRecord } from '../record.ts';
-import { eventKey, parseOrigins, toActorRecord } from '../singleton/sharedSingleton.ts';
+import { eventKey, parseOrigins, toActorRecord } from '../singleton/compat.ts';
 
 type OutboxEntry = readonly [to: string, from: string, number: number, event: Uint8Array];
 

@@ -8,14 +8,14 @@ import type { Broker } from '../../../storage/broker.ts';
 import type { SingletonRecord } from '../../../storage/distributed/singletonRecord.ts';
 import type { InboxEvent, SingletonClaim, SingletonStore } from '../../../storage/distributed/singletonStore.ts';
 import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
-import { checksumBytes, decodeEntry, encodeEntry, entryFromCbor } from '../../../storage/entries.ts';
+import { checksumBytes, decodeEntry, entryFromCbor } from '../../../storage/entries.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { deadline } from '../../../timing/waiting.ts';
 import type { DeadLetterSource, EventOutcome } from '../../core/deadLetterQueue.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/persistedState.ts';
-import type { EventOrigin, StoredEvent } from '../../core/recipient.ts';
+import type { StoredEvent } from '../../core/recipient.ts';
 import { type MachineView, viewOfStored } from '../../core/view.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { ExitReason } from '../../supervisor/model.ts';
@@ -23,33 +23,32 @@ import type { ProgramContext, Unit, UnitView } from '../../supervisor/tree.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
-import { originsSuffix } from '../activation/actorRecord.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { EmittedCursor, emittedSuffix, missedReason } from '../activation/emittedEvents.ts';
 import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
 import { HangWatchdog } from '../keyed/hangWatch.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
-import { type KeyedRecord, RecordTooLargeError, recordLimitOf } from '../record.ts';
+import { type KeyedRecord, recordLimitOf } from '../record.ts';
 import { readFinalView } from '../state/finished.ts';
 import { valueToBytes } from '../state/valueBytes.ts';
 import { decodeState, decodeValue } from '../state/values.ts';
-import { InboxResults, withFailures, withoutFailures } from './inboxResults.ts';
+import {
+  eventKey,
+  formatOrigin,
+  inboxSender,
+  parseOrigins,
+  singletonBytesMax,
+  toActorRecord,
+  toSingletonRecord,
+} from './compat.ts';
+import { InboxResults, withFailures } from './inboxResults.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
-/** An inbox event is encoded like a store entry with this key. */
-export const eventKey = 'event';
-/** The record's `handled` field is the batch number of this sender. */
-const inboxSender = 'inbox';
-/** The stored name of the deduplication table. */
-const originsKey = 'singleton.heard';
-/** Releases up to 0.4 counted attempts in this entry, which the crash marks replace. */
-const legacyTrialKey = 'singleton.trial';
 /** This many settlements fit into the headers of an event. */
 const settlementsMax = 16;
 /** An append that has timed out may arrive after its sender's settlement. */
 const settledOriginsMax = 64;
-/** A message has 1 MiB, including the names of the entries and its headers. */
-const recordBytesMax = 1_047_552;
+
 const headerBytes = 1_024;
 /** This is longer than a takeover from a killed process. */
 const firstStateTimeoutMs = 10_000;
@@ -198,7 +197,7 @@ export class SharedSingleton implements Unit {
     const observer: Observer = (event, _view, _taken, isEmitted) => {
       if (isEmitted === true) actor.storeEmitted(event);
     };
-    const limit = recordLimitOf(site.world, recordBytesMax);
+    const limit = recordLimitOf(site.world, singletonBytesMax);
     const actor: SingletonActor = new SingletonActor({
       ...this.#settings,
       site,
@@ -290,8 +289,8 @@ export class SharedSingleton implements Unit {
 
   async receive({ event, origin, traceparent }: StoredEvent): Promise<boolean | undefined> {
     const settled = this.#takeSettled();
-    const id = `${idOf(origin)}.${handlersSignatureOf(this.#settings.definition.machine, event.type)}`;
-    const outcome = await this.#enqueue(event, id, traceparent ?? '', settled.map(idOf));
+    const id = `${formatOrigin(origin)}.${handlersSignatureOf(this.#settings.definition.machine, event.type)}`;
+    const outcome = await this.#enqueue(event, id, traceparent ?? '', settled.map(formatOrigin));
     if (outcome === true) this.#receivedOrigins.set(origin.from, origin);
     else
       for (const unsent of settled)
@@ -404,38 +403,3 @@ export class SharedSingleton implements Unit {
     for (const event of events) this.#observer?.(event, view, [], true);
   }
 }
-
-const idOf = ({ from, number }: EventOrigin): string => `${from}.${number}`;
-
-/** An id begins `<sender>.<number>`. It has no dot for a resent dead letter, or a plain `send` of releases up to 0.4. */
-export const parseOrigins = (id: string): readonly EventOrigin[] => {
-  const [from = '', number] = id.split('.');
-  return number === undefined ? [] : [{ from, number: Number(number) }];
-};
-
-/** An entry's checksum covers its key, so renaming it means encoding it again. */
-const withRenamedEntry = (entries: KeyedRecord['entries'], from: string, to: string): KeyedRecord['entries'] => {
-  const { [from]: entry, ...others } = entries;
-  const value = entry && decodeEntry(from, entry, () => {});
-  return value === undefined ? others : { ...others, [to]: encodeEntry(to, to, value) };
-};
-
-export const toActorRecord = (name: string, { handled, entries: stored }: SingletonRecord): KeyedRecord => {
-  const { [legacyTrialKey]: _, ...entries } = withoutFailures(stored);
-  const senders = { [inboxSender]: { number: handled, atMs: 0, answer: [true] } };
-  return { key: name, senders, entries: withRenamedEntry(entries, originsKey, `actor.${name}${originsSuffix}`) };
-};
-
-/** @throws RecordTooLargeError */
-export const toSingletonRecord = (
-  name: string,
-  { senders, entries }: KeyedRecord,
-  limit = recordBytesMax,
-): SingletonRecord => {
-  const bytes = Object.values(entries).reduce((sum, { length }) => sum + length, 0);
-  if (bytes > limit) throw new RecordTooLargeError(name, bytes, limit);
-  return {
-    handled: senders[inboxSender]?.number ?? 0,
-    entries: withRenamedEntry(entries, `actor.${name}${originsSuffix}`, originsKey),
-  };
-};

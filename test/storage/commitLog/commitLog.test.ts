@@ -4,7 +4,7 @@ import { utf8 } from '../../../protocol/bytes.ts';
 import { decodeEntry } from '../../../storage/commitLog/logEntry.ts';
 import { tailLimits } from '../../../storage/commitLog/logWriter.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
-import { shardConfig, shardOf } from '../../../storage/distributed/layout.ts';
+import { hashSlotCount, shardConfig, shardOf } from '../../../storage/distributed/layout.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { noFaults } from '../../support/broker/brokerServer.ts';
@@ -20,6 +20,7 @@ const checkpointMs = 6_000;
 const it = (title: string, body: (network: ReturnType<typeof memoryNetwork>) => Promise<void>): void =>
   test(title, { tags: 'slow' }, () => {
     const network = memoryNetwork();
+    network.server.shardCount = hashSlotCount;
     return network.settled(body(network), 600_000);
   });
 
@@ -83,7 +84,7 @@ it('commits wait while checkpoints fail, so the log stays bounded', async (netwo
   server.leaderless.add(names.records.name);
   const results = await Promise.allSettled(neighbours.slice(0, 100).map((token) => commit(token, text)));
   expect(results.at(-1)?.status).toBe('rejected');
-  expect(logBytes()).toBeLessThan(1.3 * tailLimits.bytes);
+  expect(logBytes()).toBeLessThan(1.3 * tailLimits.bytesPerSlot);
   server.leaderless.clear();
   await delay(clock, checkpointMs);
   await Promise.all(neighbours.slice(0, 100).map((token) => commit(token, text)));
@@ -149,7 +150,7 @@ it("a former owner's late checkpoint neither replaces nor revives a record", asy
   await delay(clock, checkpointMs);
   for (const deliver of held) deliver();
   expect(await Promise.all(tokens.map(next.read))).toEqual(['current', undefined, 'current', undefined]);
-  const stored = server.log(names.records.name).replicated(0, 1, `${names.recordPrefix}>`);
+  const stored = server.log(names.records.name).replicated(0, 1, names.recordFilters[0]);
   expect(stored.filter(({ data }) => data.length > 0)).toHaveLength(2);
 });
 

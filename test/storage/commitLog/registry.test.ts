@@ -18,7 +18,7 @@ const setUp = async () => {
 
 test('an existing commit log is not opened on a server that cannot fence it', async () => {
   const { registry, server, settled } = await setUp();
-  expect(await settled(registry.resolve())).toBe('commit-log');
+  expect(await settled(registry.resolve())).toMatchObject({ layout: 'commit-log' });
   server.faults.overwriteRaceMs = 1;
   await expect(settled(registry.resolve())).rejects.toMatchObject(unavailable);
 });
@@ -35,7 +35,7 @@ test.each(['open', 'list', 'migrate'] as const)(
   'this release refuses to %s the layout of a later one',
   async (action) => {
     const { broker, clock, registry, settled } = await setUp();
-    await settled(registry.advance('future' as 'ready'));
+    await settled(registry.replaceState(undefined, 'future'));
     const actions = {
       open: () => registry.resolve(),
       list: () => commitLogDefinitions(broker, 'local', clock),

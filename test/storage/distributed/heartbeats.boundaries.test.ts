@@ -2,8 +2,10 @@
 import { expect, test } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { deathNotice, Heartbeats, watchdogHeartbeat } from '../../../storage/distributed/heartbeats.ts';
-import { shardCount } from '../../../storage/distributed/layout.ts';
+import { hashSlotCount, heartbeatSubject } from '../../../storage/distributed/layout.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
+
+const address = { cluster: 'local', name: 'order' };
 
 const join = async () => {
   const { clock, server, connect } = memoryNetwork();
@@ -12,7 +14,7 @@ const join = async () => {
   const broker = connect(ownClock);
   const heartbeats = new Heartbeats({
     broker,
-    subject: 'beat',
+    address,
     processId: 'own',
     version: 1,
     clock: ownClock,
@@ -21,7 +23,7 @@ const join = async () => {
   heartbeats.join();
   await clock.advance(0);
   const receive = async (data: Uint8Array): Promise<void> => {
-    server.route('majority', 'beat', data);
+    server.route('majority', heartbeatSubject(address), data);
     await clock.advance(0);
   };
   /** Reads a value one millisecond before the given time, and at that time. */
@@ -54,7 +56,7 @@ test.each([
   await clock.advance(1_000);
   await receive(heartbeat);
   expect(heartbeats.hasDied('peer')).toBe(false);
-  expect(await around(3_501, () => heartbeats.assignedShards().size === shardCount)).toEqual([false, true]);
+  expect(await around(3_501, () => heartbeats.assignedShards().size === hashSlotCount)).toEqual([false, true]);
   expect([heartbeats.hasDied('peer'), heartbeats.hasDied('own')]).toEqual([true, false]);
 });
 
@@ -66,7 +68,7 @@ test.each([
   const { heartbeats, receive } = await join();
   await receive(peerHeartbeat);
   await receive(notice);
-  expect([heartbeats.assignedShards().size, heartbeats.hasDied('peer')]).toEqual([shardCount, hasDied]);
+  expect([heartbeats.assignedShards().size, heartbeats.hasDied('peer')]).toEqual([hashSlotCount, hasDied]);
 });
 
 test.each([

@@ -3,9 +3,11 @@ import { beforeEach, expect, test } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
 import type { NodeClock, VirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { Heartbeats } from '../../../storage/distributed/heartbeats.ts';
-import { shardCount } from '../../../storage/distributed/layout.ts';
+import { hashSlotCount, heartbeatSubject } from '../../../storage/distributed/layout.ts';
 import type { MemoryBroker } from '../../support/broker/broker.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
+
+const address = { cluster: 'local', name: 'order' };
 
 interface Process {
   readonly own: NodeClock;
@@ -36,7 +38,7 @@ const start = (processId: string, version = 1): Process => {
     for (const number of held) if (!wanted.has(number)) own.after(releaseMs, () => held.delete(number));
     if (heartbeats.mayClaim) for (const number of wanted) held.add(number);
   };
-  const heartbeats = new Heartbeats({ broker, subject: 'beat', processId, version, clock: own, onChange });
+  const heartbeats = new Heartbeats({ broker, address, processId, version, clock: own, onChange });
   const process = { own, broker, heartbeats, held };
   processes.push(process);
   heartbeats.join();
@@ -46,10 +48,10 @@ const start = (processId: string, version = 1): Process => {
 /** Counts the owners of each shard. A process whose heartbeats have expired may not use its shards. */
 const holders = (): readonly number[] =>
   Array.from(
-    { length: shardCount },
+    { length: hashSlotCount },
     (_, number) => processes.filter(({ held, heartbeats }) => heartbeats.isValid && held.has(number)).length,
   );
-const one = Array.from({ length: shardCount }, () => 1);
+const one = Array.from({ length: hashSlotCount }, () => 1);
 
 test('no shard has two owners while processes join, leave, pause and lose the server', async () => {
   const pass = async (ms: number): Promise<void> => {
@@ -85,14 +87,14 @@ test('a shard goes to a process that can read its records, unless an older relea
   const [old, updated] = [start('a', 1), start('b', 2)];
   await clock.advance(2_000);
   const byHash = [...updated.held];
-  expect(byHash.length).toBeLessThan(shardCount);
-  for (let number = 0; number < shardCount; number++) updated.heartbeats.announceRequired(number, 2);
+  expect(byHash.length).toBeLessThan(hashSlotCount);
+  for (let number = 0; number < hashSlotCount; number++) updated.heartbeats.announceRequired(number, 2);
   await clock.advance(1_000);
-  expect([old.held.size, updated.held.size]).toEqual([0, shardCount]);
+  expect([old.held.size, updated.held.size]).toEqual([0, hashSlotCount]);
   old.heartbeats.leave(true);
   // Older releases do not announce their version.
   const beat = (): void => {
-    old.broker.publish('beat', utf8('lives a 0'));
+    old.broker.publish(heartbeatSubject(address), utf8('lives a 0'));
     clock.after(500, beat);
   };
   beat();

@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
 import type { PlacementListener } from '../../../storage/actorStorage.ts';
 import { watchdogHeartbeat } from '../../../storage/distributed/heartbeats.ts';
-import { claimSubject, heartbeatSubject, shardCount, shardStream } from '../../../storage/distributed/layout.ts';
+import { claimSubject, hashSlotCount, heartbeatSubject, shardStream } from '../../../storage/distributed/layout.ts';
 import { Shards } from '../../../storage/distributed/shards.ts';
 import { streamPerShard } from '../../../storage/streamPerShard/streamPerShard.ts';
 import { memoryNetwork, unobserved } from '../../support/durable/memoryBroker.ts';
@@ -81,7 +81,7 @@ test('a process that joins takes over at once from a dead owner, and after the t
     if (failure === 'freezes') connect().subscribe('iso.v1.local.keyed.counter.>', () => {});
     const startMs = clock.elapsed();
     const { acquired } = await join();
-    await clock.runUntil(() => acquired.mock.calls.length === shardCount, 4_000);
+    await clock.runUntil(() => acquired.mock.calls.length === hashSlotCount, 4_000);
     return clock.elapsed() - startMs;
   };
   expect(await takeoverMsAfter('dies')).toBeLessThan(1_000);
@@ -95,7 +95,7 @@ test.each([500, 2_000])(
     const first = await join();
     await clock.advance(1_000);
     first.shards.kill();
-    for (let number = 0; number < shardCount; number++)
+    for (let number = 0; number < hashSlotCount; number++)
       server.log(shardStream(address, number)).append({ subject: claimSubject(address, number), data: utf8('peer') });
     const peer = connect();
     const beat = (): void => {
@@ -105,6 +105,6 @@ test.each([500, 2_000])(
     beat();
     const { acquired } = await join();
     await clock.advance(6 * tickMs);
-    expect(acquired).toHaveBeenCalledTimes(shardCount);
+    expect(acquired).toHaveBeenCalledTimes(hashSlotCount);
   },
 );

@@ -11,7 +11,7 @@ const ignore = (): void => {};
 
 export const joinStorage = async (
   { clock: time, random, connect }: Pick<ReturnType<typeof memoryNetwork>, 'clock' | 'random' | 'connect'>,
-  { name = 'order', ownsPartitions = true, historyMs = 3_600_000 } = {},
+  { name = 'order', ownsPartitions = true, historyMs = 3_600_000, keepMs = Number.POSITIVE_INFINITY } = {},
 ) => {
   const clock = time.clockOf();
   const broker = connect(clock);
@@ -19,7 +19,12 @@ export const joinStorage = async (
   const address = { cluster: 'local', name };
   const storage = await createSharedActorStorage({ broker, address, clock, random, history, observer: unobserved });
   const listener = { acquired: ignore, releasing: async () => {}, lost: ignore, paused: ignore, resumed: ignore };
-  const placement = await storage.join({ ownsPartitions, version: 1, listener: { ...listener, requested: ignore } });
+  const placement = await storage.join({
+    ownsPartitions,
+    version: 1,
+    keepMs,
+    listener: { ...listener, requested: ignore },
+  });
   const partitionOf = async (token: string): Promise<Partition> => {
     while (placement.owned(token) === undefined) await delay(time, 20);
     return placement.owned(token) as Partition;

@@ -1,0 +1,55 @@
+/** Converts between an activation's record and the format in which releases since 0.3 store a singleton on NATS. */
+
+import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
+import type { SingletonRecord } from '../../../storage/distributed/singletonRecord.ts';
+import type { EventOrigin } from '../../core/recipient.ts';
+import { originsSuffix } from '../activation/actorRecord.ts';
+import type { KeyedRecord } from '../record.ts';
+import { RecordTooLargeError } from '../record.ts';
+import { withoutFailures } from './inboxResults.ts';
+
+/** An inbox event is encoded like a store entry with this key. */
+export const eventKey = 'event';
+/** The activation sees the inbox as a sender with this id, whose last batch number is stored as the record's `handled`. */
+export const inboxSender = 'inbox';
+/** The stored name of the deduplication table. */
+const originsKey = 'singleton.heard';
+/** Releases up to 0.4 counted attempts in this entry, which the crash marks replace. */
+const legacyTrialKey = 'singleton.trial';
+/** A message has 1 MiB, including the names of the entries and its headers. */
+export const singletonBytesMax = 1_047_552;
+
+export const formatOrigin = ({ from, number }: EventOrigin): string => `${from}.${number}`;
+
+/** An id begins `<sender>.<number>`. It has no dot for a resent dead letter, or a plain `send` of releases up to 0.4. */
+export const parseOrigins = (id: string): readonly EventOrigin[] => {
+  const [from = '', number] = id.split('.');
+  return number === undefined ? [] : [{ from, number: Number(number) }];
+};
+
+/** An entry's checksum covers its key, so renaming it means encoding it again. */
+const withRenamedEntry = (entries: KeyedRecord['entries'], from: string, to: string): KeyedRecord['entries'] => {
+  const { [from]: entry, ...others } = entries;
+  const value = entry && decodeEntry(from, entry, () => {});
+  return value === undefined ? others : { ...others, [to]: encodeEntry(to, to, value) };
+};
+
+export const toActorRecord = (name: string, { handled, entries: stored }: SingletonRecord): KeyedRecord => {
+  const { [legacyTrialKey]: _, ...entries } = withoutFailures(stored);
+  const senders = { [inboxSender]: { number: handled, atMs: 0, answer: [true] } };
+  return { key: name, senders, entries: withRenamedEntry(entries, originsKey, `actor.${name}${originsSuffix}`) };
+};
+
+/** @throws RecordTooLargeError */
+export const toSingletonRecord = (
+  name: string,
+  { senders, entries }: KeyedRecord,
+  limit = singletonBytesMax,
+): SingletonRecord => {
+  const bytes = Object.values(entries).reduce((sum, { length }) => sum + length, 0);
+  if (bytes > limit) throw new RecordTooLargeError(name, bytes, limit);
+  return {
+    handled: senders[inboxSender]?.number ?? 0,
+    entries: withRenamedEntry(entries, `actor.${name}${originsSuffix}`, originsKey),
+  };
+};

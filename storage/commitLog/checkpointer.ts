@@ -1,0 +1,78 @@
+/** Decides when a shard's log is checkpointed, and runs one checkpoint at a time. */
+import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
+
+/** A checkpoint starts at once when the tail has reached this share of its limit. */
+const startFill = 1 / 4;
+const retryMs = 500;
+
+/**
+ * A busy log saves only its older half. Most changes there have been superseded, so the records that are in constant use
+ * stay in the log and are not copied at all.
+ */
+export type CheckpointExtent = 'all' | 'olderHalf';
+
+interface CheckpointerOptions {
+  readonly clock: Clock;
+  /** The time after which even a short tail is checkpointed. */
+  readonly delayMs: number;
+  readonly log: { readonly fill: number };
+  readonly save: (extent: CheckpointExtent) => Promise<void>;
+  readonly onFailure: (error: unknown) => void;
+}
+
+type CheckpointerState = 'idle' | 'scheduled' | 'running' | 'backingOff' | 'stopped';
+
+export class Checkpointer {
+  readonly #options: CheckpointerOptions;
+  readonly #timeout: Timeout;
+  #state: CheckpointerState = 'idle';
+  #lastRun: Promise<void> = Promise.resolve();
+
+  constructor(options: CheckpointerOptions) {
+    this.#options = options;
+    this.#timeout = new Timeout(options.clock);
+  }
+
+  get state(): CheckpointerState {
+    return this.#state;
+  }
+
+  /** Called whenever the log has grown. */
+  schedule(): void {
+    const { log, delayMs } = this.#options;
+    if (this.#state !== 'idle' && this.#state !== 'scheduled') return;
+    if (log.fill >= startFill) void this.run('olderHalf');
+    else if (log.fill > 0 && this.#state === 'idle') this.#enter('scheduled', delayMs);
+  }
+
+  /** Runs a checkpoint after those in progress. A failure is also passed to `onFailure`, and is retried. */
+  run(extent: CheckpointExtent): Promise<void> {
+    const { save, onFailure } = this.#options;
+    this.#enter('running');
+    const result = this.#lastRun.then(() => save(extent));
+    const thisRun = result.then(
+      () => {
+        if (this.#lastRun === thisRun) this.#enter('idle');
+        this.schedule();
+      },
+      (error: unknown) => {
+        onFailure(error);
+        if (this.#lastRun === thisRun) this.#enter('backingOff', retryMs);
+      },
+    );
+    this.#lastRun = thisRun;
+    return result;
+  }
+
+  stop(): void {
+    this.#enter('stopped');
+  }
+
+  #enter(state: CheckpointerState, nextRunMs?: number): void {
+    if (this.#state === 'stopped') return;
+    this.#state = state;
+    if (nextRunMs === undefined) this.#timeout.cancel();
+    else this.#timeout.start(nextRunMs, () => void this.run('all'));
+  }
+}

@@ -1,0 +1,43 @@
+/**
+ * Limits the commits that one definition has in flight to one stream. The server flushes them one at a time anyway, and a
+ * shard that waits for its turn gathers more changes into its entry.
+ */
+
+import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
+
+const inFlightMax = 2;
+/** With a distant or stalled server, taking turns would only multiply the latency. */
+const waitMaxMs = 25;
+
+export class CommitLimiter {
+  readonly #timeout: Timeout;
+  readonly #waiting: (() => Promise<void>)[] = [];
+  #inFlight = 0;
+
+  constructor(clock: Clock) {
+    this.#timeout = new Timeout(clock);
+  }
+
+  /** @param commit must not reject */
+  run(commit: () => Promise<void>): void {
+    if (this.#inFlight < inFlightMax) {
+      void this.#start(commit);
+      return;
+    }
+    this.#waiting.push(commit);
+    if (!this.#timeout.isPending) this.#timeout.start(waitMaxMs, () => this.#startWaiting(this.#waiting.length));
+  }
+
+  #startWaiting(count: number): void {
+    for (const commit of this.#waiting.splice(0, count)) void this.#start(commit);
+    if (this.#waiting.length === 0) this.#timeout.cancel();
+  }
+
+  async #start(commit: () => Promise<void>): Promise<void> {
+    this.#inFlight++;
+    await commit();
+    this.#inFlight--;
+    this.#startWaiting(inFlightMax - this.#inFlight);
+  }
+}

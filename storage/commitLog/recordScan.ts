@@ -1,0 +1,46 @@
+/** Reads the headers of all checkpointed records, for shards whose due index has to be rebuilt. */
+
+import { dueMsOf, shardCountOf } from '../distributed/layout.ts';
+import { readAll } from '../distributed/readAll.ts';
+import type { Timestamp } from '../distributed/recordTime.ts';
+import { timestampOf } from '../distributed/recordTime.ts';
+import type { LayoutContext } from '../distributed/shardStore.ts';
+import { tombstoneHeader } from '../distributed/tombstones.ts';
+import { splitWithToken } from '../tokens.ts';
+import { recordFilter, recordsOf } from './names.ts';
+
+export interface ShardScan {
+  readonly dueTimes: Map<string, { readonly dueMs: number; readonly timestamp: Timestamp }>;
+  tombstoneCount: number;
+  /** The number of pages that an earlier due index has left behind. */
+  pageCount: number;
+}
+
+export interface RecordScan {
+  readonly shard: (number: number) => ShardScan;
+  readonly reachedSeq: number;
+}
+
+export const scanRecords = async ({ broker, address, clock }: LayoutContext, pair: number): Promise<RecordScan> => {
+  const scans = new Map<number, ShardScan>();
+  const shard = (number: number): ShardScan => {
+    const scan = scans.get(number) ?? { dueTimes: new Map(), tombstoneCount: 0, pageCount: 0 };
+    scans.set(number, scan);
+    return scan;
+  };
+  const { config, prefix } = recordsOf(address, pair);
+  const options = { clock, from: 1, filter: recordFilter(address, pair), headersOnly: true };
+  const reachedSeq = await readAll(broker.stream(config.name), options, (message) => {
+    const [number, kind, tokenOrPage = ''] = splitWithToken(message.subject.slice(prefix.length));
+    if (kind === 'due') {
+      const scan = shard(Number(number));
+      scan.pageCount = Math.max(scan.pageCount, Number(tokenOrPage) + 1);
+    } else if (kind === 'of') {
+      const scan = shard(Number(number) % shardCountOf(address));
+      const dueMs = dueMsOf(message);
+      if (dueMs !== undefined) scan.dueTimes.set(tokenOrPage, { dueMs, timestamp: timestampOf(message) });
+      if (message.header(tombstoneHeader) !== undefined) scan.tombstoneCount++;
+    }
+  });
+  return { shard, reachedSeq };
+};

@@ -1,0 +1,171 @@
+/**
+ * Changes the shard count of a definition in the commit log. No record is copied, because its subject depends only on its
+ * hash slot. Every step can be repeated, so a change that was killed continues when it is run again.
+ *
+ * 1. The registry says `resharding-<count>`, so no release opens the definition.
+ * 2. Each log is checkpointed and sealed, which also fences a process that was overlooked.
+ * 3. Each new shard's log gets an entry with the new count, and its first owner will rebuild the due index.
+ * 4. The registry says `shards-<count>`.
+ */
+
+import { isBrokerFailure } from '../broker.ts';
+import { hashSlots, shardNumbersOf } from '../distributed/layout.ts';
+import { currentView, outdatedError } from '../distributed/provenRead.ts';
+import { inParallel } from '../distributed/readAll.ts';
+import type { LayoutContext } from '../distributed/shardStore.ts';
+import { Watermarks } from '../distributed/watermarks.ts';
+import type { LogEntry, StoredEntry } from './logEntry.ts';
+import { encodeEntry, sealed } from './logEntry.ts';
+import { readHead } from './logTail.ts';
+import { checkpointUnowned } from './maintenanceClaim.ts';
+import type { MigrationOptions } from './migration.ts';
+import { retryStep } from './migration.ts';
+import { shardNames } from './names.ts';
+import {
+  LayoutRegistry,
+  LayoutUnavailableError,
+  readyState,
+  reshardingState,
+  reshardingTarget,
+  unsafeServerText,
+} from './registry.ts';
+
+interface ReshardOptions extends MigrationOptions {
+  readonly random: LayoutContext['random'];
+}
+
+const checkpointTimeoutMs = 120_000;
+const concurrentShards = 4;
+const empty = new Uint8Array();
+/** Every failure also rejects its step. */
+const reporter = { failed: () => {}, succeeded: () => {} };
+
+/**
+ * No process may be running the definition. An interrupted change to another count is finished first.
+ * @throws StorageLostError, LayoutUnavailableError, BrokerError
+ */
+export const reshard = async (options: ReshardOptions, shardCount: number): Promise<void> => {
+  const { broker, address, clock } = options;
+  const registry = new LayoutRegistry(broker, address, clock);
+  if (!broker.fencesSubjects) throw new LayoutUnavailableError(address.name, unsafeServerText);
+  for (;;) {
+    const state = await retryStep(clock, () => registry.state());
+    if (state === readyState(shardCount)) return;
+    const target = reshardingTarget(state);
+    if (target === undefined) await checkpointAll(options, await retryStep(clock, () => registry.storedShardCount()));
+    else await replaceLogs(options, target);
+    const nextState = target === undefined ? reshardingState(shardCount) : readyState(target);
+    await retryStep(clock, () => registry.replaceState(state, nextState));
+  }
+};
+
+const forEachShard = (
+  { clock }: ReshardOptions,
+  shards: readonly number[],
+  step: (shard: number) => Promise<void>,
+): Promise<void> => inParallel(shards, concurrentShards, (shard) => retryStep(clock, () => step(shard)));
+
+const contextFor = (options: ReshardOptions, storedShardCount: number | undefined) => ({
+  ...options,
+  reporter,
+  address: { ...options.address, shardCount: options.broker.shardCount, storedShardCount },
+});
+
+/** A full or damaged store fails here, while the definition can still run with its old count. */
+const checkpointAll = (options: ReshardOptions, storedShardCount: number | undefined): Promise<void> => {
+  const context = contextFor(options, storedShardCount);
+  return forEachShard(options, shardNumbersOf(context.address), (number) =>
+    checkpointUnowned(context, { number, timeoutMs: checkpointTimeoutMs }),
+  );
+};
+
+const readCurrentHead = async ({ broker, address, clock }: ReshardOptions, shard: number): Promise<StoredEntry> => {
+  const { logs, log } = shardNames(address, shard);
+  const stream = broker.stream(logs.name);
+  return readHead(stream, log, await currentView(stream, clock));
+};
+
+const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise<void> => {
+  let highestIndex = 0;
+  await forEachShard(options, hashSlots, async (number) => {
+    const head = await readCurrentHead(options, number);
+    // `checkpointAll` has written to every log that is in use.
+    if (head.index === 0 || head.shardCount === shardCount) return;
+    if (head.shardCount !== sealed)
+      await checkpointUnowned(contextFor(options, head.shardCount), {
+        number,
+        timeoutMs: checkpointTimeoutMs,
+        seals: true,
+      });
+    await cleanUpShard(options, number, number % shardCount);
+  });
+  await forEachShard(options, hashSlots, async (number) => {
+    const { index } = await readCurrentHead(options, number);
+    highestIndex = Math.max(highestIndex, index);
+  });
+  const watermarks = new Watermarks(options);
+  try {
+    await forEachShard(options, hashSlots.slice(0, shardCount), (number) =>
+      startLog(options, watermarks, { number, shardCount, highestIndex }),
+    );
+  } finally {
+    await watermarks.close();
+  }
+};
+
+/** Empties the due index, whose pages contain keys, and hands a pending secure erasure to the successor. */
+const cleanUpShard = async (
+  { broker, address, clock }: ReshardOptions,
+  number: number,
+  successor: number,
+): Promise<void> => {
+  const names = shardNames(address, number);
+  const records = broker.stream(names.records.name);
+  const view = await currentView(records, clock);
+  const { subjects } = await view.state(`${names.duePagePrefix}*`);
+  for (const subject of Object.keys(subjects)) await records.append({ subject, data: empty });
+  const marker = await view.last(names.erasure);
+  if (marker === undefined || successor === number) return;
+  await records.append({ subject: shardNames(address, successor).erasure, data: marker.data });
+  await records.remove(marker.seq);
+};
+
+interface NewLog {
+  readonly number: number;
+  readonly shardCount: number;
+  /** Records carry the index of their entry as a version, so the new log continues above all old ones. */
+  readonly highestIndex: number;
+}
+
+const startLog = async (
+  options: ReshardOptions,
+  watermarks: Watermarks,
+  { number, shardCount, highestIndex }: NewLog,
+): Promise<void> => {
+  const { broker, address } = options;
+  const names = shardNames(address, number);
+  const head = await readCurrentHead(options, number);
+  if (head.shardCount === shardCount) return;
+  if (head.index > 0 && head.shardCount !== sealed) throw outdatedError();
+  await watermarks.refresh();
+  // This marker follows the last checkpoints of all old shards, so it proves that a read of their records is current.
+  const savedSeq = await broker.stream(names.records.name).append({ subject: names.saved, data: empty });
+  const entry: LogEntry = {
+    shardCount,
+    index: highestIndex + 1,
+    owner: head.owner,
+    savedIndex: highestIndex,
+    savedSeq: head.seq,
+    checkpoint: [watermarks.generationOf(names.savedSource), savedSeq],
+    changedIndex: highestIndex,
+    deletedIndex: 0,
+    changes: [],
+  };
+  const logSeq = await broker
+    .stream(names.logs.name)
+    .append({ subject: names.log, data: encodeEntry(entry) }, { lastSubjectSeq: head.seq })
+    // An earlier attempt has arrived late, or a secure erasure has moved the log.
+    .catch((error: unknown) => Promise.reject(isBrokerFailure(error, 'conflict') ? outdatedError() : error));
+  for (const source of [names.savedSource, names.records.name]) watermarks.note(source, savedSeq);
+  for (const source of [names.logSource, names.logs.name]) watermarks.note(source, logSeq);
+};

@@ -1,0 +1,213 @@
+/** The records of an owned shard. It reads them from the tail or the record stream, and moves them from one to the other. */
+
+import { coalesced } from '../../timing/promises.ts';
+import type { StoredRecord } from '../actorStorage.ts';
+import type { Stream } from '../broker.ts';
+import { type BrokerError, isBrokerFailure } from '../broker.ts';
+import { ballastOf } from '../distributed/ballast.ts';
+import { UnprovenRecords } from '../distributed/deposedLeader.ts';
+import { slotsPerShard } from '../distributed/layout.ts';
+import { outdatedError } from '../distributed/provenRead.ts';
+import type { RecordTime } from '../distributed/recordTime.ts';
+import type { LayoutContext } from '../distributed/shardStore.ts';
+import { streamFullError } from '../distributed/spaceReserve.ts';
+import type { Watermarks } from '../distributed/watermarks.ts';
+import type { Round } from './checkpointRound.ts';
+import { nextRound } from './checkpointRound.ts';
+import { DueIndex } from './dueIndex.ts';
+import type { LogEntry, StoredEntry } from './logEntry.ts';
+import type { LoggedChange } from './logTail.ts';
+import { type LogTail, messageBytes } from './logTail.ts';
+import type { LogWriter } from './logWriter.ts';
+import type { ShardNames } from './names.ts';
+import { indexHeader } from './names.ts';
+import { readCheckpointed } from './readCheckpointed.ts';
+import type { RecordVersion } from './recordStream.ts';
+import { RecordStream } from './recordStream.ts';
+import { TokenFilter } from './tokenFilter.ts';
+
+const roundRecordsPerSlot = 64;
+/** The size of a round in a full store, which has to fit into the space that the ballast lends. */
+const smallRoundBytes = 16_000;
+
+interface ShardRecordsOptions {
+  readonly names: ShardNames;
+  readonly log: LogWriter;
+  readonly tail: LogTail;
+  readonly time: RecordTime;
+  readonly isStopped: () => boolean;
+  /** Called with the sequence number of the message that ends a checkpoint. */
+  readonly onSaved: (seq: number) => void;
+  /** Called with the number of tombstones that were written or found. */
+  readonly onTombstones: (count: number) => void;
+  readonly purgeLog: () => Promise<void>;
+}
+
+/** It changes whenever a loss is accepted for one of the shard's two streams. */
+export const shardGeneration = (watermarks: Watermarks, { logSource, savedSource }: ShardNames): number =>
+  watermarks.generationOf(logSource) + watermarks.generationOf(savedSource);
+
+export class ShardRecords {
+  readonly stream: Stream;
+  readonly unproven: UnprovenRecords;
+  readonly tokens: TokenFilter;
+  readonly dueIndex: DueIndex;
+  readonly #context: LayoutContext;
+  readonly #options: ShardRecordsOptions;
+  readonly #records: RecordStream;
+  /** It is set from the time that a checkpoint finds the store full until one succeeds. */
+  #fullError: BrokerError | undefined;
+
+  constructor(context: LayoutContext, options: ShardRecordsOptions) {
+    const { broker, address, watermarks } = context;
+    const { names, log, tail, time } = options;
+    const stream = broker.stream(names.records.name);
+    const verify = coalesced(() => this.verify());
+    this.#context = context;
+    this.#options = options;
+    this.stream = stream;
+    this.unproven = new UnprovenRecords(stream, context, verify);
+    this.tokens = new TokenFilter({ stream, names, tail, context, verify });
+    this.#records = new RecordStream(stream, slotsPerShard(address), (subject, knownSeq) =>
+      readCheckpointed(context, names, subject, () => this.unproven.read(subject, knownSeq)),
+    );
+    this.dueIndex = new DueIndex({
+      records: this.#records,
+      subjectPrefix: names.duePagePrefix,
+      time,
+      maxPayload: broker.maxPayload,
+      generation: shardGeneration(watermarks, names),
+      stamp: log.head.dueIndex,
+    });
+  }
+
+  /** The two streams are flushed independently, so a power cut may roll back the records and leave the log intact. */
+  async verify(): Promise<void> {
+    const { watermarks } = this.#context;
+    const { saved, savedSource } = this.#options.names;
+    const expectedSeq = watermarks.markOf(savedSource);
+    if (expectedSeq === 0 || ((await this.stream.last(saved))?.seq ?? 0) >= expectedSeq) return;
+    await watermarks.verify(savedSource);
+    throw outdatedError();
+  }
+
+  async get(token: string): Promise<StoredRecord | undefined> {
+    const { names, tail, time } = this.#options;
+    const change = tail.changes.get(token);
+    if (change !== undefined) return change.data && { data: change.data, aheadMs: this.#aheadMsOf(change) };
+    if (!this.tokens.mayContain(token)) {
+      this.#records.noteAbsent(names.record(token));
+      return undefined;
+    }
+    const message = await this.#records.get(names.record(token));
+    if (message === undefined) this.tokens.noteMiss();
+    return message && { data: message.data, aheadMs: time.aheadMsOf(message) };
+  }
+
+  /** The due index must be valid. */
+  dueTimes(): ReadonlyMap<string, number> {
+    const dueTimes = this.dueIndex.toMap();
+    for (const [token, change] of this.#options.tail.changes) {
+      const dueMs = this.#correctedDueMs(change);
+      if (dueMs === undefined) dueTimes.delete(token);
+      else dueTimes.set(token, dueMs);
+    }
+    return dueTimes;
+  }
+
+  /** Returns the log's tombstone count with some added. The count restarts after a compaction by any process. */
+  async countTombstones(added: number): Promise<NonNullable<LogEntry['tombstones']>> {
+    const { names, log } = this.#options;
+    const compactionSeq = (await this.stream.last(names.filler))?.seq ?? 0;
+    const { tombstones } = log.head;
+    return { compactionSeq, count: added + (tombstones?.compactionSeq === compactionSeq ? tombstones.count : 0) };
+  }
+
+  /** Checkpoints the log up to an entry. Calls must not overlap. */
+  async saveUpTo(target: StoredEntry): Promise<void> {
+    const { log, isStopped } = this.#options;
+    const fullError = this.#fullError;
+    try {
+      await this.dueIndex.load();
+      do await (fullError ? this.#saveInFullStore(target, fullError) : this.#saveRound(this.#nextRound(target)));
+      while (log.head.savedIndex < target.index && !isStopped());
+      this.#fullError = undefined;
+    } catch (error) {
+      if (isBrokerFailure(error, 'full')) this.#fullError = error;
+      throw error;
+    }
+  }
+
+  #nextRound(target: StoredEntry, bytesMax?: number): Round {
+    return nextRound(this.#options.tail, target, roundRecordsPerSlot * slotsPerShard(this.#context.address), bytesMax);
+  }
+
+  /** Frees what needs no copying, and then saves a round only if it can finish, because each attempt grows the log. */
+  async #saveInFullStore(target: StoredEntry, fullError: BrokerError): Promise<void> {
+    const { names, log, tail } = this.#options;
+    const ballast = ballastOf(this.#context);
+    await this.#records.removeDeleted(
+      new Map(Array.from(tail.changes, ([token, change]) => [names.record(token), change])),
+    );
+    const emptyRound = this.#nextRound(target, 0);
+    if (emptyRound.upTo.index > log.head.savedIndex) return ballast.spend(() => this.#saveRound(emptyRound));
+    const round = this.#nextRound(target, smallRoundBytes);
+    const save = async (): Promise<void> => {
+      const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.stream.state();
+      if (bytes + round.bytes + messageBytes > maxBytes) throw streamFullError(names.records.name);
+      await this.#saveRound(round);
+    };
+    const hasOnlyDeletions = round.changes.every(([, { data }]) => data === undefined);
+    await (hasOnlyDeletions ? ballast.spend(save) : ballast.lend(fullError, save));
+  }
+
+  async #saveRound({ changes, upTo }: Round): Promise<void> {
+    const { names, log, isStopped, onSaved, onTombstones, purgeLog } = this.#options;
+    for (const [token, change] of changes) this.dueIndex.set(token, this.#correctedDueMs(change));
+    const indexUpdate = this.dueIndex.prepareUpdate(this.#fullError === undefined);
+    const versions = [...changes.map(([token, change]) => this.#toVersion(token, change)), ...indexUpdate.pages];
+    const deletionCount = versions.filter(({ data }) => data === undefined).length;
+    const tombstones = deletionCount > 0 && (await this.countTombstones(deletionCount));
+    if (versions.length > 0) {
+      await this.verify();
+      await this.#records.save(versions, () => log.update());
+      onTombstones(deletionCount);
+      // The next message would hide a rollback that has happened in the meantime.
+      await this.verify();
+      const savedSeq = await this.stream.append({ subject: names.saved, data: new Uint8Array() });
+      onSaved(savedSeq);
+      await this.unproven.awaitStepDown(savedSeq, log, () => !isStopped());
+      // The next owner repeats the checkpoint, and waits for the replica in turn.
+      if (isStopped()) return;
+    }
+    await log.update({
+      savedIndex: upTo.index,
+      savedSeq: upTo.seq,
+      dueIndex: indexUpdate.stamp,
+      ...(tombstones && { tombstones }),
+    });
+    indexUpdate.onSaved?.();
+    await purgeLog();
+  }
+
+  #toVersion(token: string, change: LoggedChange): RecordVersion {
+    const { names, time } = this.#options;
+    return {
+      subject: names.record(token),
+      data: change.data,
+      headers: () => ({
+        [indexHeader]: String(change.entry.index),
+        ...time.recordHeaders(change.dueMs, this.#aheadMsOf(change)),
+      }),
+    };
+  }
+
+  /** The due time 0 means at once, on any clock. */
+  #correctedDueMs(change: LoggedChange): number | undefined {
+    return change.dueMs && change.dueMs - this.#aheadMsOf(change);
+  }
+
+  #aheadMsOf({ dueMs, entry }: LoggedChange): number {
+    return dueMs === undefined ? 0 : this.#options.time.aheadMsOf(entry.timestamp);
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * A Bloom filter of a shard's tokens, with which its owner creates a record without first asking the server for it. The
+ * filter is built from a listing of subjects, and only once reads of absent records have cost as much as that listing.
+ */
+import { crc32 } from 'node:zlib';
+import type { Stream } from '../broker.ts';
+import { hashSlotCount } from '../distributed/layout.ts';
+import { listSubjects } from '../distributed/provenRead.ts';
+import type { LayoutContext } from '../distributed/shardStore.ts';
+import type { LogTail } from './logTail.ts';
+import type { ShardNames } from './names.ts';
+import { pairNumbers, tokenIn } from './names.ts';
+
+/** A read costs about as much as listing this many subjects. */
+const subjectsPerRead = 32;
+const missesMin = 16;
+/** The server splits a longer listing into pages, between which a subject could be skipped. */
+const listingMax = 100_000;
+/** With one hash function, these sizes give between 3% and 12% of false positives. A fuller filter is built again. */
+const bitsPerToken = { first: 32, min: 8 };
+const tokensMin = 8_192;
+
+interface TokenFilterOptions {
+  readonly stream: Stream;
+  readonly names: ShardNames;
+  readonly tail: LogTail;
+  readonly context: Pick<LayoutContext, 'reporter' | 'watermarks'>;
+  /** Rejects if the record stream has lost a checkpoint. */
+  readonly verify: () => Promise<void>;
+}
+
+export class TokenFilter {
+  readonly #options: TokenFilterOptions;
+  #state: 'absent' | 'building' | 'ready' = 'absent';
+  #bits = new Uint8Array();
+  #setBitCount = 0;
+  #misses = 0;
+  #buildAtMisses = missesMin;
+
+  constructor(options: TokenFilterOptions) {
+    this.#options = options;
+  }
+
+  mayContain(token: string): boolean {
+    return this.#state !== 'ready' || this.#isSet(this.#bitOf(token));
+  }
+
+  /** Must be called with every token that is committed. */
+  add(token: string): void {
+    if (this.#bits.length === 0) return;
+    const bit = this.#bitOf(token);
+    if (this.#isSet(bit)) return;
+    this.#bits[bit >> 3] = (this.#bits[bit >> 3] ?? 0) | (1 << (bit & 7));
+    this.#setBitCount++;
+  }
+
+  /** Reports that the server was asked for a record that does not exist. */
+  noteMiss(): void {
+    const { reporter } = this.#options.context;
+    const isCrowded = this.#setBitCount * bitsPerToken.min > 8 * this.#bits.length;
+    const needsBuild = this.#state === 'absent' || (this.#state === 'ready' && isCrowded);
+    if (++this.#misses < this.#buildAtMisses || !needsBuild) return;
+    this.#state = 'building';
+    this.#buildAtMisses = 2 * this.#misses;
+    this.#build().then(
+      (isComplete) => {
+        this.#state = isComplete ? 'ready' : 'absent';
+        reporter.succeeded('list');
+      },
+      (error: unknown) => {
+        this.#state = 'absent';
+        reporter.failed('list', error);
+      },
+    );
+  }
+
+  /** Returns false if the stream is too large. */
+  async #build(): Promise<boolean> {
+    const { stream, names, tail, context, verify } = this.#options;
+    const { subjectCount } = await stream.state();
+    const tokensPerSlot = Math.ceil((subjectCount * pairNumbers.length) / hashSlotCount);
+    const tokenCount = tokensPerSlot * names.recordFilters.length;
+    if (tokenCount > this.#misses * subjectsPerRead || tokensPerSlot > listingMax / 2) return false;
+    this.#bits = new Uint8Array((Math.max(tokensMin, tokenCount + tail.changes.size) * bitsPerToken.first) / 8);
+    this.#setBitCount = 0;
+    // Each record is in the tail, or in a checkpoint up to this one, or will be committed and added later.
+    for (const token of tail.changes.keys()) this.add(token);
+    const checkpointSeq = context.watermarks.markOf(names.savedSource);
+    await verify();
+    for (const filter of names.recordFilters) {
+      const subjects = await listSubjects(stream, filter, checkpointSeq);
+      if (subjects.length >= listingMax) return false;
+      for (const subject of subjects) this.add(tokenIn(subject));
+    }
+    await verify();
+    return true;
+  }
+
+  /** The lowest bits of the checksum choose the shard, so they are the same for many of its tokens. */
+  #bitOf(token: string): number {
+    return Math.floor(crc32(token) / hashSlotCount) % (8 * this.#bits.length);
+  }
+
+  #isSet(bit: number): boolean {
+    return ((this.#bits[bit >> 3] ?? 0) & (1 << (bit & 7))) !== 0;
+  }
+}
