@@ -1,5 +1,6 @@
 /** Chooses the storage of durable actors from the World, and reports what happens to it in the log and the metrics. */
 import { errorText, IsochronError } from '../../protocol/errors.ts';
+import type { Parameters } from '../../protocol/parameters.ts';
 import type { StorageObserver } from '../../storage/actorStorage.ts';
 import type { Broker } from '../../storage/broker.ts';
 import type { World } from '../world/world.ts';
@@ -49,6 +50,14 @@ export class StorageMonitor implements StorageObserver {
   succeeded(operation: string): void {
     if (operation === 'verify') this.#lostStreams.clear();
     if (this.#failing.delete(operation)) this.#world.log.info('storage_recovered', { unit: this.#unit, operation });
+  }
+
+  tooFewShards(shards: number, processes: number): void {
+    this.#world.log.warn('too_few_shards', { unit: this.#unit, shards, processes });
+  }
+
+  shardCountDiffers(stored: number, configured: number): void {
+    this.#world.log.warn('shard_count_differs', { unit: this.#unit, stored, configured });
   }
 
   ownershipChanged(change: Parameters<StorageObserver['ownershipChanged']>[0], partition: string): void {

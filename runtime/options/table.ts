@@ -2,6 +2,8 @@
  * The options of the runtime's public functions, each with one rule. A rule that involves the machine or a second option
  * belongs to the function itself. `lenient` marks the values that a release accepted and that do no harm.
  */
+
+import { shardCounts } from '../../storage/shardCounts.ts';
 import { overflowPolicies } from '../core/mailbox.ts';
 import { type Backoff, withBackoffDefaults } from '../supervisor/model.ts';
 import { busyAfterMs } from '../watchdog/activityBoard.ts';
@@ -38,6 +40,7 @@ const requestIdLengthMax = 1_000;
 
 const name = rule(invalidNameMessage, isActorName);
 const count = integerFrom(1);
+const shards = numberWhere(`must be one of ${shardCounts.join(', ')}`, (value) => shardCounts.includes(value));
 const isolation = oneOf('inline', 'thread', 'process');
 const mailbox = group({ capacity: count, overflow: oneOf(...overflowPolicies) });
 const shutdown = rule(
@@ -195,7 +198,7 @@ export const optionTable = {
   child,
   actor: { ...child, input: anything },
   singleton: { ...child, input: anything, capacity: count },
-  jobs: { ...child, workers: alsoCalled(count, 'concurrency'), queue: mailbox, keepMs },
+  jobs: { ...child, workers: alsoCalled(count, 'concurrency'), queue: mailbox, keepMs, shards },
   keyed: {
     shutdown,
     backoff: keyedBackoff,
@@ -210,6 +213,7 @@ export const optionTable = {
     runsHere: lenient(flag),
     hungAfterMs,
     capacity: count,
+    shards,
   },
   failureRule: {
     states: textList,

@@ -73,6 +73,11 @@ export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> exten
    * with the reason `overflow`, which bounds the latency under overload. By default, refusals begin at 100,000 events.
    */
   readonly capacity?: number;
+  /**
+   * The number of shards on NATS, and so the most processes that can run the actors: 2, 4, 8, 16 or 32. Fewer shards need fewer
+   * disk writes. The first process stores the count, and `isochron migrate --shards` changes it. The default is 4.
+   */
+  readonly shards?: number;
 }
 
 const defaultIdleMs = 30_000;
@@ -123,6 +128,7 @@ export const keyed = <M extends AnyStateMachine>(
     runsHere,
     hungAfterMs: Number(hungAfterMs),
     capacity,
+    shards: options.shards,
     backoff: withBackoffDefaults(backoff),
   };
   const start = (hooks: UnitHooks, _incarnation: number, site?: ProgramContext): Unit => {

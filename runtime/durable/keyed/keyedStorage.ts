@@ -1,5 +1,3 @@
-/** Opens the storage of a keyed definition: on the broker if the World has one, and otherwise in its local store. */
-import type { AnyStateMachine } from 'xstate';
 import type { ActorStorage } from '../../../storage/actorStorage.ts';
 import { type Broker, isBrokerFailure } from '../../../storage/broker.ts';
 import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
@@ -7,6 +5,7 @@ import { retry } from '../../../storage/retry.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import { hasBroker, type StorageMonitor, withBroker } from '../openStorage.ts';
+import { legacyServiceSignature } from './compat.ts';
 import { migrateLegacyTokens } from './legacyTokens.ts';
 import { eventTimeoutMs } from './router.ts';
 
@@ -14,6 +13,7 @@ interface StorageSettings {
   readonly definition: AnyDefinition;
   readonly historyMs: number | undefined;
   readonly runsHere: boolean;
+  readonly shards?: number | undefined;
 }
 
 /** The supervised child that opens the storage. */
@@ -53,7 +53,7 @@ const openShared = async <T>(broker: Broker, settings: StorageSettings, user: St
     });
   const address = { cluster: bus.cluster, name: await untilReachable(() => resolveName(broker, settings, user)) };
   const history = historyMs === undefined ? undefined : { maxAgeMs: historyMs, updates: true };
-  const options = { broker, address, clock, random, history, observer: monitor };
+  const options = { broker, address, clock, random, history, shards: settings.shards, observer: monitor };
   const storage = await untilReachable(() => createSharedActorStorage(options));
   return untilReachable(() => join(storage));
 };
@@ -80,15 +80,4 @@ const resolveName = async (
   });
   onCleanup(resolved.close);
   return resolved.name;
-};
-
-interface StateTree {
-  readonly states: Readonly<Record<string, StateTree>>;
-}
-
-/** Returns the state and event names by which version 0.4 recognised a service. */
-const legacyServiceSignature = (machine: AnyStateMachine): readonly string[] => {
-  const statesOf = ({ states }: StateTree): readonly string[] =>
-    Object.entries(states).flatMap(([name, state]) => [`#${name}`, ...statesOf(state)]);
-  return [...new Set([...statesOf(machine), ...machine.events.map(String)])].sort();
 };

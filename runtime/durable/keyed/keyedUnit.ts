@@ -2,6 +2,7 @@
 import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
+import type { Parameters } from '../../../protocol/parameters.ts';
 import type { ActorStorage, Placement } from '../../../storage/actorStorage.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';
@@ -54,6 +55,7 @@ export interface KeyedSettings {
   readonly runsHere: boolean;
   readonly hungAfterMs: number;
   readonly capacity: number | undefined;
+  readonly shards?: number | undefined;
   readonly backoff: Backoff;
   /** How long `stop` waits for accepted events. If it is undefined, each event has its usual timeout. */
   readonly drainMs: number | undefined;

@@ -5,15 +5,15 @@
 import type { Partition, StoredRecord } from '../../../storage/actorStorage.ts';
 import { Fifo } from '../../core/fifo.ts';
 
-const readsMax = 32;
+const readsPerHashSlot = 32;
 
 export class RecordLoader {
-  readonly #partition: Pick<Partition, 'get' | 'isShared'>;
+  readonly #partition: Pick<Partition, 'get' | 'isShared' | 'hashSlotCount'>;
   readonly #waiting = new Fifo<() => void>();
   /** The number of reads that are running or waiting. */
   #reads = 0;
 
-  constructor(partition: Pick<Partition, 'get' | 'isShared'>) {
+  constructor(partition: Pick<Partition, 'get' | 'isShared' | 'hashSlotCount'>) {
     this.#partition = partition;
   }
 
@@ -24,7 +24,7 @@ export class RecordLoader {
 
   async #loadInTurn(token: string, check: () => void): Promise<StoredRecord | undefined> {
     try {
-      if (++this.#reads > readsMax) {
+      if (++this.#reads > readsPerHashSlot * (this.#partition.hashSlotCount ?? 1)) {
         await new Promise<void>((resolve) => this.#waiting.put(resolve));
         check();
       }

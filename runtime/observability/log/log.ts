@@ -270,6 +270,10 @@ const failureMessages: Readonly<Record<string, (fields: LogFields) => string>> =
     `${actor ?? unit} is starting from its initial state, because its saved state could not be used: ${why}`,
   state_waits: ({ unit, why }) =>
     `${unit} is keeping its saved state and waiting for a process that can read it: ${why}. To discard unreadable states, except those written by a later version, set durable: { unreadable: 'restart' }`,
+  too_few_shards: ({ unit, shards, processes }) =>
+    `${unit}: ${processes} processes share ${shards} shards, so some of them run no actors. Raise the count with: isochron migrate --shards`,
+  shard_count_differs: ({ unit, stored, configured }) =>
+    `${unit}: the option shards has no effect, because the stored data has ${stored} shards. Change it with: isochron migrate --shards ${configured}`,
   name_shared: ({ unit, other, namespace }) =>
     `${unit}: another service on this server (tree '${other}') has actors with the same name. They are not shared, because this service uses createSystem({ namespace: '${namespace}' })`,
   event_given_up: ({ unit, event }) =>
