@@ -222,6 +222,7 @@ it("history segments expire after their own definition's retention", async (netw
   expect([(await short.read('a')).map(textOf), (await long.read('a')).length]).toEqual([['3'], 3]);
 });
 
+const hasTimer = (text: string | undefined): boolean => text?.length === 10;
 const seeds = Array.from({ length: Number(process.env.COMMIT_LOG_SEEDS ?? 4) }, (_, index) => index + 1);
 
 test.each(seeds)('all readers see every acknowledged change, despite faults and takeovers (seed %i)', (seed) => {
@@ -239,8 +240,9 @@ test.each(seeds)('all readers see every acknowledged change, despite faults and 
       const change = async (token: string, step: number): Promise<void> => {
         const text = random.fraction() < 0.3 ? undefined : `${round}.${step}`.padEnd(pick([10, 4_000]));
         const data = text === undefined ? undefined : utf8(text);
+        const dueMs = hasTimer(text) ? 9_000_000 : undefined;
         possible.get(token)?.push(text);
-        const [outcome] = await Promise.allSettled(partition.commit([{ token, data, dueMs: undefined }]));
+        const [outcome] = await Promise.allSettled(partition.commit([{ token, data, dueMs }]));
         if (outcome?.status === 'fulfilled') possible.set(token, [text]);
       };
       const rate = pick([0, 0.01, 0.05]);
@@ -259,6 +261,8 @@ test.each(seeds)('all readers see every acknowledged change, despite faults and 
         possible.set(token, [text]);
       }
       const expected = Object.fromEntries([...possible].flatMap(([token, [text]]) => (text ? [[token, text]] : [])));
+      const dueTimes = await (await owner.partitionOf('a')).dueTimes();
+      expect(tokens.filter((key) => hasTimer(expected[key]) && !dueTimes.has(key))).toEqual([]);
       const token = pick(tokens);
       expect(textOf(await reader.placement.records.get(token))).toBe(expected[token]);
       if (random.fraction() < 0.3) continue;

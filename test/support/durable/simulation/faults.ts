@@ -102,7 +102,7 @@ const delayedCheckpoint: Fault = (target, forMs, { server, clock }) => {
     clock.after(1, () => Object.assign(broker, { appendsHeldUntilMs: 0 }));
   };
   const unsubscribe = server.subscribe({
-    filter: 'iso.v1.local.store.*.*.*.of.*',
+    filter: 'iso.v1.local.store.*.*.*.*.*',
     connection: { link: 'majority' },
     deliver: ({ data }) => data.length > 0 && server.happens(1 / 2) && hold(),
   });

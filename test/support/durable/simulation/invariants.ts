@@ -3,6 +3,11 @@ import { indexHeader } from '../../../../storage/commitLog/names.ts';
 import type { StreamLog } from '../../broker/streamLog.ts';
 import { type Account, auditor, creditId } from './bank.ts';
 import type { Sent } from './clients.ts';
+import { MemoryBrokerServer } from '../../broker/brokerServer.ts';
+import { dueHeader } from '../../../../storage/distributed/layout.ts';
+import { shardNames } from '../../../../storage/commitLog/names.ts';
+import { decodeEntry } from '../../../../storage/commitLog/logEntry.ts';
+import { shardOf } from '../../../../storage/distributed/layout.ts';
 
 export interface FinalState {
   readonly accounts: ReadonlyMap<string, Account>;
@@ -57,4 +62,25 @@ export function* violationsOf({ accounts, audited, sent, quarantined }: FinalSta
   }
   for (const id of audited) if (!credits.has(id) && !sent.has(id)) yield `the uncommitted transfer ${id} was audited`;
   if (money !== 0) yield `money is not conserved: the difference is ${money}`;
+}
+
+/** If a log vouches for its due index, every checkpointed due time is in a page, or its record is still in the tail. */
+export function* dueIndexViolations(server: MemoryBrokerServer): Generator<string> {
+  const messages = [...server.streams.values()].flatMap((log) => log.replicated(0, 1));
+  for (const record of messages.filter((message) => message.header(indexHeader) && message.header(dueHeader))) {
+    const [name = '', , , token = ''] = record.subject.split('.').slice(-4);
+    const namesOf = (shard: number) => shardNames({ cluster: 'local', name }, shard);
+    const readLog = (shard: number) =>
+      messages.filter(({ subject }) => subject === namesOf(shard).log).map(({ data }) => decodeEntry(data));
+    const shard = shardOf(token, { shardCount: readLog(0).at(-1)?.shardCount ?? server.shardCount });
+    const entries = readLog(shard);
+    const { dueIndex, savedIndex = 0 } = entries.at(-1) ?? {};
+    const isLogged = entries.some(
+      ({ index, changes }) => index > savedIndex && changes.some(([changed]) => changed === token),
+    );
+    const isIndexed = messages.some(
+      ({ subject, data }) => subject.startsWith(namesOf(shard).duePagePrefix) && Buffer.from(data).includes(token),
+    );
+    if (dueIndex !== undefined && !isLogged && !isIndexed) yield `${record.subject} is missing from the due index`;
+  }
 }

@@ -23,6 +23,12 @@ import { faults } from './faults.ts';
 import { auditorRecordOn, findPendingWork, readAccounts, readFinalState } from './inspection.ts';
 import { checkpointViolations, violationsOf } from './invariants.ts';
 import { BankProcess, type Environment } from './process.ts';
+import { registerAsRelease05 } from '../layouts.ts';
+import { hashSlotCount } from '../../../../storage/distributed/layout.ts';
+import { shardCounts } from '../../../../storage/shardCounts.ts';
+import { retry } from '../../../../storage/retry.ts';
+import { reshard } from '../../../../storage/commitLog/resharding.ts';
+import { dueIndexViolations } from './invariants.ts';
 
 /** The longest wait is that of a starting process whose request to create a stream was lost, which takes 30 s. */
 export const recoveryMs = 60_000;
@@ -41,6 +47,8 @@ const sizeLimitShare = 1 / 3;
 const streamBytesMax = 256_000;
 const fileBytes = 32_000;
 const shortIdleMs = 1_000;
+const reshardingLostAckRate = 0.01;
+const unknownKeys = { share: 1 / 4, count: 70 };
 const backupShare = 1 / 3;
 /** Some runs end with an outage that outlasts the server's deduplication, while many senders await an acknowledgement. */
 const outage = { everySeeds: 23, senders: 100, phaseMs: 2_000, forMs: 125_000 };
@@ -60,6 +68,7 @@ class Simulation {
   readonly #processes: readonly BankProcess[];
   readonly #clients: Clients;
   readonly #endsWithOutage: boolean;
+  readonly #endsWithResharding: boolean;
   #backup: Backup | undefined;
 
   constructor(seed: number, onTrace: ((line: string) => void) | undefined) {
@@ -82,9 +91,12 @@ class Simulation {
     network.server.fileBytes = fileBytes;
     // Every fifth seed runs on servers that cannot prove a read.
     network.server.provesReads = seed % 5 !== 0;
-    // Every fourth seed starts from a namespace with the stream-per-shard layout.
+    // Every fourth seed starts from a namespace with the stream-per-shard layout, and some from the format of 0.5.
     if (seed % 4 === 0) network.server.create(shardConfig({ cluster: 'local', name: account.name }, 0), false);
-    if (random.fraction() >= allShardsShare) network.server.shardCount = 2 + Math.floor(3 * random.fraction());
+    else if (seed % 7 === 0) registerAsRelease05(network.server, [account.name, statement.name]);
+    network.server.shardCount =
+      random.fraction() < allShardsShare ? hashSlotCount : 2 + Math.floor(3 * random.fraction());
+    this.#endsWithResharding = seed % 4 === 1 && shardCounts.includes(network.server.shardCount);
     const names = random.fraction() < 0.5 ? ['a', 'b'] : ['a', 'b', 'c'];
     this.#processes = names.map((name) => new BankProcess(name, this.#environment));
     this.#clients = new Clients(this.#environment, this.#processes);
@@ -112,6 +124,7 @@ class Simulation {
     await settled(openDoomed(this.#clients.pick(this.#systems)));
     await clock.advance(this.#schedule());
     if (this.#endsWithOutage) await this.#longOutage();
+    if (this.#endsWithResharding) await this.#reshard();
     const healedMs = clock.elapsed();
     const obstacle = await settled(this.#recover(healedMs + recoveryMs), 2 * recoveryMs);
     const recoveredMs = clock.elapsed() - healedMs;
@@ -121,6 +134,24 @@ class Simulation {
     if (this.#backup !== undefined) await checkRestore(this.#backup, this.#environment, this.#clients);
     const acknowledged = [...this.#clients.sent.values()].filter((sent) => sent.acknowledgedMs !== undefined).length;
     return { violations: this.#violations, acknowledged, quarantined, recoveredMs };
+  }
+
+  /** The processes keep running, as if the command had overlooked them, and some of its replies are lost. */
+  async #reshard(): Promise<void> {
+    const { clock, server, random, connect, settled, trace } = this.#environment;
+    const shardCount = server.shardCount === 2 ? 4 : 2;
+    const options = { broker: connect(), address: { cluster: 'local', name: account.name }, clock, random };
+    trace('FAULT reshard', shardCount);
+    for (let count = 0; count < operationCount / 5; count++)
+      clock.after(faultMs.short * random.fraction(), () => this.#clients.act());
+    server.faults.lostAckRate = reshardingLostAckRate;
+    await settled(
+      Promise.all([retry(() => reshard(options, shardCount), { clock }), delay(clock, faultMs.short)]),
+      10 * recoveryMs,
+    );
+    server.faults.lostAckRate = 0;
+    for (const process of this.#processes) process.kill(pollMs);
+    await clock.advance(pollMs);
   }
 
   async #longOutage(): Promise<void> {
@@ -145,6 +176,16 @@ class Simulation {
     const clients = this.#clients;
     const operationTimes = Array.from({ length: operationCount }, () => workloadMs * random.fraction());
     for (const atMs of operationTimes) clock.after(atMs, () => clients.act());
+    // Reads of unknown keys make the owners build their token filters.
+    if (random.fraction() < unknownKeys.share)
+      clock.after(clients.pick(operationTimes), () => {
+        const [system] = this.#systems;
+        void Promise.allSettled(
+          Array.from({ length: unknownKeys.count }, async (_, number) =>
+            system?.actor(account, `unknown-${number}`).snapshot(),
+          ),
+        );
+      });
     // A final state expires only after its actor has been passivated.
     const deletion = () => (idleMs === shortIdleMs && random.fraction() < 0.7 ? 'expire' : 'forget');
     for (const key of doomedKeys) clock.after(clients.pick(operationTimes), () => void clients.delete(key, deletion()));
@@ -214,6 +255,7 @@ class Simulation {
   async #checkFinalState(): Promise<number> {
     const { server, violated } = this.#environment;
     for (const log of server.streams.values()) for (const message of checkpointViolations(log)) violated(message);
+    for (const message of dueIndexViolations(server)) violated(message);
     const { sent, jobResults } = this.#clients;
     const system = this.#clients.pick(this.#systems);
     server.crash();
