@@ -21,7 +21,7 @@ import { tokenOf, triedByKey } from '../durable/record.ts';
 import { ProgramDiedError } from './task.ts';
 
 /**
- * The number of attempts after the first that may have killed their process. The first releases know only this entry.
+ * The number of attempts after the first that may have killed their process. Release 0.3 knows only this entry.
  */
 const attemptsKey = 'tries';
 const retryMs = 100;
@@ -55,9 +55,9 @@ export class RunningJobs {
 
   /** Runs suspects one at a time, so that another crash has only one possible cause. */
   #runExclusively<T>(run: () => Promise<T>): Promise<T> {
-    const turn = this.#lastExclusiveRun.then(run);
-    this.#lastExclusiveRun = turn.catch(() => undefined);
-    return turn;
+    const result = this.#lastExclusiveRun.then(run);
+    this.#lastExclusiveRun = result.catch(() => undefined);
+    return result;
   }
 }
 
@@ -93,7 +93,7 @@ export class JobAttempts {
     return (this.#options.store.get(attemptsKey) as number | undefined) ?? 0;
   }
 
-  /** The ids of the processes that attempted the job. The first releases do not add theirs. */
+  /** The ids of the processes that attempted the job. Release 0.3 does not add its own. */
   get #attemptedBy(): readonly string[] {
     return (this.#options.store.get(triedByKey) as readonly string[] | undefined) ?? [];
   }
@@ -115,11 +115,11 @@ export class JobAttempts {
       this.#options.store.put(triedByKey, triedBy);
     },
     release: (by?: string): void => {
-      const others = this.#attemptedBy.filter((processId) => processId !== by);
+      const otherProcesses = this.#attemptedBy.filter((processId) => processId !== by);
       // This event is a duplicate.
-      if (by !== undefined && others.length === this.#attemptedBy.length) return;
+      if (by !== undefined && otherProcesses.length === this.#attemptedBy.length) return;
       this.#options.store.put(attemptsKey, this.#laterAttempts - 1);
-      this.#options.store.put(triedByKey, others);
+      this.#options.store.put(triedByKey, otherProcesses);
     },
   };
 
@@ -135,12 +135,12 @@ export class JobAttempts {
     const end = deferred<void>();
     let isRunning = true;
     if (!signal.aborted) running.ends.set(key, end.promise);
-    const ended = (): void => {
+    const onEnded = (): void => {
       if (isRunning && isAbortedByActorExit(signal)) void this.release();
       if (running.ends.get(key) === end.promise) running.ends.delete(key);
       end.resolve();
     };
-    signal.addEventListener('abort', ended);
+    signal.addEventListener('abort', onEnded);
     try {
       return await running.run(this, () => run(begins));
     } finally {
@@ -158,9 +158,9 @@ export class JobAttempts {
 
   async #recordAttempt(signal: AbortSignal): Promise<void> {
     const { clock, key, actors } = this.#options;
-    const begun = this.#isFirst ? undefined : this.#nextCounts();
+    const nextCounts = this.#isFirst ? undefined : this.#nextCounts();
     const store = async (): Promise<boolean> => {
-      if (begun !== undefined) return this.#send({ type: 'begin', ...begun, atMs: clock.now() });
+      if (nextCounts !== undefined) return this.#send({ type: 'begin', ...nextCounts, atMs: clock.now() });
       // The first attempt is not counted. This read returns only once the job itself is committed.
       return (
         (await actors()
@@ -173,8 +173,11 @@ export class JobAttempts {
 
   #nextCounts(): AttemptCounts {
     const liveness = this.#liveness;
-    const dead = this.#attemptedBy.filter((processId) => liveness?.hasDied(processId) !== false);
-    return { tries: this.deaths, triedBy: liveness === undefined ? dead : [...dead, liveness.processId] };
+    const deadProcesses = this.#attemptedBy.filter((processId) => liveness?.hasDied(processId) !== false);
+    return {
+      tries: this.deaths,
+      triedBy: liveness === undefined ? deadProcesses : [...deadProcesses, liveness.processId],
+    };
   }
 
   async #send(event: AttemptEvent): Promise<boolean> {

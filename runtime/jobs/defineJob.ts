@@ -73,40 +73,40 @@ export const workerDefinition = (job: JobDefinition) =>
   anyDefinition(job as unknown as ActorDefinition<typeof workerMachine>);
 
 const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) => {
-  const running = new Map<number, AbortController>();
-  const done = (call: number, value: unknown): void => {
+  const controllersByCall = new Map<number, AbortController>();
+  const reportResult = (call: number, value: unknown): void => {
     try {
       post(world.self, transfer({ type: 'job.done', call, value } satisfies JobReport, markedBuffersOf(value)));
     } catch (error) {
       // The result cannot be copied.
-      failed(call, error);
+      reportFailure(call, error);
     }
-    running.delete(call);
+    controllersByCall.delete(call);
   };
-  const failed = (call: number, error: unknown): void => {
+  const reportFailure = (call: number, error: unknown): void => {
     post(world.self, { type: 'job.failed', call, error: serializeFailure(error) } satisfies JobReport);
-    running.delete(call);
+    controllersByCall.delete(call);
   };
-  const work = (call: number, input: unknown): void => {
+  const runJob = (call: number, input: unknown): void => {
     const controller = new AbortController();
-    running.set(call, controller);
+    controllersByCall.set(call, controller);
     try {
       const reportProgress = (value: unknown) =>
         post(world.self, { type: 'job.progress', call, value } satisfies JobReport);
       const result = run(input, controller.signal, world, reportProgress);
-      if (!isPromiseLike(result)) done(call, result);
+      if (!isPromiseLike(result)) reportResult(call, result);
       else
         void result.then(
-          (value) => done(call, value),
-          (error: unknown) => failed(call, error),
+          (value) => reportResult(call, value),
+          (error: unknown) => reportFailure(call, error),
         );
     } catch (error) {
-      failed(call, error);
+      reportFailure(call, error);
     }
   };
   return {
-    begin: ({ call, input }: { readonly call: number; readonly input: unknown }) => work(call, input),
-    abort: (call: number) => running.get(call)?.abort(),
+    begin: ({ call, input }: { readonly call: number; readonly input: unknown }) => runJob(call, input),
+    abort: (call: number) => controllersByCall.get(call)?.abort(),
   };
 };
 
@@ -127,23 +127,23 @@ export interface SerializedFailure extends SerializedError {
 const causesMax = 8;
 
 export const serializeFailure = (error: unknown, depth = 0): SerializedFailure => {
-  const carried = serializeError(error);
-  if (!(error instanceof Error)) return carried;
+  const serialized = serializeError(error);
+  if (!(error instanceof Error)) return serialized;
   const { name, stack, cause } = error;
   const { code } = error as { readonly code?: unknown };
-  const more = {
+  const details = {
     name,
     stack,
     ...(typeof code === 'string' && { code }),
     ...(cause instanceof Error && depth < causesMax && { cause: serializeFailure(cause, depth + 1) }),
   };
-  return { ...carried, more };
+  return { ...serialized, more: details };
 };
 
 export const deserializeFailure = (failure: SerializedFailure): Error => {
   const error = deserializeError(failure);
-  const { cause, ...more } = failure.more ?? {};
-  const fields = { ...more, ...(cause && { cause: deserializeFailure(cause) }) };
+  const { cause, ...details } = failure.more ?? {};
+  const fields = { ...details, ...(cause && { cause: deserializeFailure(cause) }) };
   for (const [field, value] of Object.entries(fields))
     Object.defineProperty(error, field, { value, configurable: true, writable: true, enumerable: field === 'code' });
   return error;

@@ -120,10 +120,10 @@ export const defineDurableJobs = (
             await pool.actors()?.letters.add(tokenOf(name, key), key, [letter]);
           };
           const work = async (input: unknown, signal: AbortSignal): Promise<unknown> => {
-            let nextMs = 0;
+            let nextProgressMs = 0;
             const onProgress = (progress: unknown): void => {
-              if (clock.elapsed() < nextMs) return;
-              nextMs = clock.elapsed() + progressIntervalMs;
+              if (clock.elapsed() < nextProgressMs) return;
+              nextProgressMs = clock.elapsed() + progressIntervalMs;
               encodeWithin(progress, 'progress', progressBytesMax);
               void self.send({ type: 'progress', progress });
             };
@@ -144,7 +144,7 @@ export const defineDurableJobs = (
     { idleMs, keepMs, shutdown: 'kill', ...(shards !== undefined && { shards }) },
   );
 
-/** This stands for no timeout. */
+/** Timers need a finite delay, so about 30 years stand for no timeout. */
 const noTimeoutMs = 1e12;
 
 /** The codes of errors that a retry cannot fix. */
@@ -167,19 +167,19 @@ export const runDurable = async (job: DurableJob, input: unknown, options: RunOp
   const { ref, clock } = job;
   const { signal, withinMs, onProgress } = options;
   encodeWithin(input, 'input', valueBytesMax);
-  let last: unknown;
+  let lastProgress: unknown;
   const unsubscribe =
     onProgress &&
     ref.subscribe(({ context: { progress } }) => {
-      if (!isDeepStrictEqual(progress, last)) onProgress(progress);
-      last = progress;
+      if (!isDeepStrictEqual(progress, lastProgress)) onProgress(progress);
+      lastProgress = progress;
     });
   // The result must not overtake the last progress report, so both have to arrive through the storage.
-  const waited = onProgress === undefined ? job : { ...job, localEnd: () => undefined };
+  const awaitedJob = onProgress === undefined ? job : { ...job, localEnd: () => undefined };
   try {
     if (signal === undefined && withinMs === undefined)
-      return unwrapJobResult(await submitUntilFinished(waited, input, undefined));
-    const wait = (ended: AbortSignal) => submitUntilFinished(waited, input, ended);
+      return unwrapJobResult(await submitUntilFinished(awaitedJob, input, undefined));
+    const wait = (deadlineSignal: AbortSignal) => submitUntilFinished(awaitedJob, input, deadlineSignal);
     return unwrapJobResult(
       await deadline(clock, withinMs ?? noTimeoutMs, wait, { what: `'${ref.id}'`, ...(signal && { signal }) }),
     );

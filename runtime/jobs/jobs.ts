@@ -59,7 +59,7 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     hungAfterMs,
     keepMs,
     shards,
-    ...rest
+    ...childOptions
   } = options;
   const poolOptions = {
     job: job as JobDefinition,
@@ -76,18 +76,18 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     new JobPool(poolOptions, site as ProgramContext, hooks);
   return program(
     { name: job.name, start, hasKeys: keepMs !== undefined },
-    backoff === undefined ? rest : { ...rest, backoff },
+    backoff === undefined ? childOptions : { ...childOptions, backoff },
   );
 };
 
 /** @param durableJob returns the actor of the durable job with that id */
 export const createPoolHandle = <Input, Output>(
   id: string,
-  find: () => Unit | undefined,
+  findUnit: () => Unit | undefined,
   durableJob: (job: string) => ActorRef<DurableJobMachine>,
 ): Pool<Input, Output> => {
-  const running = (): JobPool => {
-    const unit = find();
+  const runningPool = (): JobPool => {
+    const unit = findUnit();
     if (unit instanceof JobPool) return unit;
     throw unit === undefined ? new PoolStoppedError(id) : new UnitStateError(id, 'is not a pool of jobs');
   };
@@ -95,7 +95,7 @@ export const createPoolHandle = <Input, Output>(
     id,
     run: async (input, options = {}) => {
       checkOptions('run', options, optionTable.run);
-      const pool = running();
+      const pool = runningPool();
       if (options.id === undefined) return (await pool.run(input, options)) as Output;
       if (pool.byKey === undefined)
         throw new UnitStateError(id, 'keeps no jobs: a job with an id needs the pool option keepMs');
@@ -105,18 +105,18 @@ export const createPoolHandle = <Input, Output>(
         return (await runDurable({ ref: durableJob(job), clock: pool.clock, localEnd }, input, options)) as Output;
       } catch (error) {
         // This throws a more specific error if the pool has stopped in the meantime.
-        running();
+        runningPool();
         throw error;
       }
     },
-    cancel: async (job) => running().byKey !== undefined && (await cancelDurable(durableJob(job))),
+    cancel: async (job) => runningPool().byKey !== undefined && (await cancelDurable(durableJob(job))),
     forget: async (job) => {
-      const { byKey } = running();
+      const { byKey } = runningPool();
       if (byKey === undefined) return false;
       await cancelDurable(durableJob(job));
       return byKey.forget(tokenOf(byKey.definition.name, job), job);
     },
-    room: async () => running().room(),
-    status: () => running().status(),
+    room: async () => runningPool().room(),
+    status: () => runningPool().status(),
   };
 };

@@ -31,6 +31,7 @@ import {
   WorkerDiedError,
 } from './task.ts';
 import { Worker, type WorkerHooks, type WorkerOptions } from './worker.ts';
+import { JobMeters } from './jobMeters.ts';
 
 /** A cancelled job has this many milliseconds to react to its signal before its worker is replaced. */
 const abortGraceMs = 1_000;
@@ -54,7 +55,7 @@ type PoolState =
 export class JobPool implements Unit, WorkerHooks {
   readonly id: string;
   readonly #options: PoolOptions;
-  readonly #site: ProgramContext;
+  readonly #context: ProgramContext;
   readonly #hooks: UnitHooks;
   readonly #queue: TaskQueue;
   readonly #workers: readonly Worker[];
@@ -72,7 +73,7 @@ export class JobPool implements Unit, WorkerHooks {
   constructor(options: PoolOptions, site: ProgramContext, hooks: UnitHooks) {
     this.id = site.id;
     this.#options = options;
-    this.#site = site;
+    this.#context = site;
     this.#hooks = hooks;
     this.#queue = new TaskQueue(options.queue);
     this.#meters = new JobMeters(site.world, options.job.name, () => this.status());
@@ -82,7 +83,7 @@ export class JobPool implements Unit, WorkerHooks {
   }
 
   get clock(): Clock {
-    return this.#site.world.clock;
+    return this.#context.world.clock;
   }
 
   get byKey(): ActorsByKey | undefined {
@@ -108,7 +109,7 @@ export class JobPool implements Unit, WorkerHooks {
     return startProgram(
       defineDurableJobs(name, { keepMs, shards: this.#options.shards }, { run, running: this.runningDurable, actors }),
       hooks,
-      this.#site,
+      this.#context,
     );
   }
 
@@ -129,31 +130,32 @@ export class JobPool implements Unit, WorkerHooks {
 
   status(): PoolStatus {
     const workers = this.#workers.map(({ id, isUp, task, incarnation, pid }) => {
-      const state = task !== undefined ? ('busy' as const) : isUp ? ('idle' as const) : ('starting' as const);
+      const stateWithoutTask = isUp ? ('idle' as const) : ('starting' as const);
+      const state = task === undefined ? stateWithoutTask : ('busy' as const);
       return { id, state, incarnation, pid };
     });
-    const retrying = [...this.#backoffs.values()].filter((task) => task !== undefined).length;
+    const retryCount = [...this.#backoffs.values()].filter((task) => task !== undefined).length;
     const running = workers.filter(({ state }) => state === 'busy').length;
-    return { waiting: this.#queue.size + retrying, running, ...this.#meters.counts, workers };
+    return { waiting: this.#queue.size + retryCount, running, ...this.#meters.counts, workers };
   }
 
   run(input: unknown, { signal, withinMs, onProgress, begins, isDurable = false }: TaskOptions): Promise<unknown> {
     if (signal?.aborted) return Promise.reject(signal.reason);
     if (!this.#isOpen) return Promise.reject(new PoolStoppedError(this.id, this.#state.exit));
-    const { clock } = this.#site.world;
+    const { clock } = this.#context.world;
     return new Promise((resolve, reject) => {
       const sinceMs = clock.elapsed();
       const settled = (outcome: TaskOutcome): void => this.#meters.settled(outcome, clock.elapsed() - sinceMs);
       const task = new Task(++this.#callCount, input, { resolve, reject, settled, onProgress, begins });
-      task.trace = this.#site.world.tracing?.here();
+      task.trace = this.#context.world.tracing?.here();
       if (signal !== undefined) task.onEnd(this.#abortListeners.on(signal, (reason) => this.#cancel(task, reason)));
       if (withinMs !== undefined) {
-        const late = (): void => this.#cancel(task, new DeadlineError(`a job of ${this.id}`, withinMs));
-        const timer = clock.after(withinMs, late);
+        const onTimeout = (): void => this.#cancel(task, new DeadlineError(`a job of ${this.id}`, withinMs));
+        const timer = clock.after(withinMs, onTimeout);
         task.onEnd(() => clock.cancel(timer));
       }
-      const refused = this.#queue.put(task, isDurable);
-      refused?.fail(new QueueFullError(this.id, this.#options.queue.capacity), 'refused');
+      const refusedTask = this.#queue.put(task, isDurable);
+      refusedTask?.fail(new QueueFullError(this.id, this.#options.queue.capacity), 'refused');
       this.#assignTasks();
     });
   }
@@ -205,14 +207,14 @@ export class JobPool implements Unit, WorkerHooks {
     const hadBegun = task.state === 'running';
     this.#queue.remove(task);
     task.fail(reason, 'given up');
-    const worker = this.#workers.find((one) => one.task === task);
+    const worker = this.#workers.find((candidate) => candidate.task === task);
     if (worker === undefined) return;
     if (!hadBegun) {
       this.#releaseWorker(worker);
       return;
     }
     worker.send({ type: 'abort', call: task.call });
-    this.#site.world.clock.after(abortGraceMs, () => {
+    this.#context.world.clock.after(abortGraceMs, () => {
       if (worker.task === task) worker.kill();
     });
   }
@@ -292,7 +294,7 @@ export class JobPool implements Unit, WorkerHooks {
   }
 
   #backOff(failures: number, task: Task | undefined, run: () => void): void {
-    const { clock, random } = this.#site.world;
+    const { clock, random } = this.#context.world;
     const timer = clock.after(backoffDelayMs(this.#options.backoff, failures, random.fraction()), () => {
       this.#backoffs.delete(timer);
       run();
@@ -322,7 +324,7 @@ export class JobPool implements Unit, WorkerHooks {
     this.#state = { phase: 'ending', exit: reason };
     // Durable jobs must not be marked as failed, because they resume in another process or after a restart.
     this.#durableJobs?.kill();
-    const { clock } = this.#site.world;
+    const { clock } = this.#context.world;
     const tasks = [...this.#queue.takeAll(), ...this.#backoffs.values()];
     for (const timer of this.#backoffs.keys()) clock.cancel(timer);
     this.#backoffs.clear();
@@ -336,59 +338,5 @@ export class JobPool implements Unit, WorkerHooks {
     this.#state = { phase: 'over', exit };
     this.#meters.close();
     this.#hooks.exited(exit);
-  }
-}
-
-const secondsPerMs = 1e-3;
-
-/** The counters of a pool, for its status and its metrics. */
-class JobMeters {
-  readonly #world: RuntimeWorld;
-  readonly #pool: string;
-  readonly #unregister: () => void;
-  readonly #doneCounter: Counter;
-  readonly #durationHistogram: Histogram;
-  readonly counts = { done: 0, failed: 0, retried: 0 };
-
-  constructor(world: RuntimeWorld, pool: string, now: () => { readonly waiting: number; readonly running: number }) {
-    const { metrics } = world;
-    this.#world = world;
-    this.#pool = pool;
-    this.#doneCounter = metrics.counter('jobs_total', { pool, outcome: 'done' });
-    this.#durationHistogram = metrics.histogram('job_seconds', { pool });
-    this.#unregister = metrics.beforeRead(() => this.#updateGauges(now()));
-  }
-
-  settled(outcome: TaskOutcome, tookMs: number): void {
-    this.#durationHistogram.observe(tookMs * secondsPerMs);
-    if (outcome === 'done') {
-      this.counts.done++;
-      this.#doneCounter.add();
-    } else {
-      this.counts.failed++;
-      this.#world.metrics.count('jobs_total', { pool: this.#pool, outcome });
-    }
-  }
-
-  retried(): void {
-    this.counts.retried++;
-    this.#world.metrics.count('job_retries_total', { pool: this.#pool });
-  }
-
-  /** Counts an unexpected worker exit. */
-  lost(worker: string, reason: ExitReason): void {
-    this.#world.metrics.count('job_workers_lost_total', { pool: this.#pool, reason: reason.type });
-    this.#world.log.warn('worker_replaced', { unit: worker, reason: describeExit(reason) });
-  }
-
-  close(): void {
-    this.#unregister();
-    this.#updateGauges({ waiting: 0, running: 0 });
-  }
-
-  #updateGauges({ waiting, running }: { readonly waiting: number; readonly running: number }): void {
-    const { metrics } = this.#world;
-    metrics.gauge('jobs_waiting', waiting, { pool: this.#pool });
-    metrics.gauge('jobs_running', running, { pool: this.#pool });
   }
 }

@@ -84,8 +84,8 @@ export class WorkerDiedError extends IsochronError {
 
   constructor(pool: string, reason: ExitReason, tries: number) {
     const text = describeExit(reason);
-    const times = tries === 1 ? '' : ` on the last of ${tries} attempts`;
-    super('WORKER_DIED', 500, `${pool}: the job's worker died${times}: ${text}`, {
+    const attemptsText = tries === 1 ? '' : ` on the last of ${tries} attempts`;
+    super('WORKER_DIED', 500, `${pool}: the job's worker died${attemptsText}: ${text}`, {
       details: { pool, tries, reason: text },
     });
     this.reason = reason;
@@ -118,8 +118,8 @@ export class QueueFullError extends IsochronError {
 /** The pool is not running, or it stopped before the job had a result. */
 export class PoolStoppedError extends IsochronError {
   constructor(pool: string, reason?: ExitReason) {
-    const why = reason === undefined || reason.type === 'shutdown' ? '' : `: ${describeExit(reason)}`;
-    super('POOL_STOPPED', 503, `${pool}: the pool is not running${why}`, { details: { pool } });
+    const reasonText = reason === undefined || reason.type === 'shutdown' ? '' : `: ${describeExit(reason)}`;
+    super('POOL_STOPPED', 503, `${pool}: the pool is not running${reasonText}`, { details: { pool } });
   }
 }
 
@@ -150,12 +150,12 @@ export class TaskQueue {
     // As in a mailbox, backpressure lets as many tasks wait for admission as the queue holds.
     const limit = overflow === 'backpressure' ? 2 * capacity : capacity;
     const isFull = !isDurable && this.#waiting.size >= limit;
-    const [dropped] = isFull ? this.#droppable : [];
-    if (isFull && dropped === undefined) return task;
+    const [droppedTask] = isFull ? this.#droppable : [];
+    if (isFull && droppedTask === undefined) return task;
     this.#waiting.add(task);
     if (overflow === 'dropOldest' && !isDurable) this.#droppable.add(task);
-    if (dropped !== undefined) this.remove(dropped);
-    return dropped;
+    if (droppedTask !== undefined) this.remove(droppedTask);
+    return droppedTask;
   }
 
   /** Requeues a task at the front, regardless of the capacity. */
@@ -193,12 +193,12 @@ export class TaskQueue {
 
   /** Empties the queue, and releases all producers. */
   takeAll(): Task[] {
-    const all = [...this.#retries, ...this.#waiting];
+    const tasks = [...this.#retries, ...this.#waiting];
     this.#retries.clear();
     this.#waiting.clear();
     this.#droppable.clear();
     for (const resume of this.#blockedProducers.takeAll()) resume();
-    return all;
+    return tasks;
   }
 
   get #hasCapacity(): boolean {
@@ -215,19 +215,19 @@ export class AbortListeners {
 
   /** Calls `abort` with the reason when the signal aborts. Returns a function that unsubscribes. */
   on(signal: AbortSignal, abort: (reason: unknown) => void): () => void {
-    const waiting = this.#listenersBySignal.get(signal) ?? this.#listenTo(signal);
-    waiting.add(abort);
+    const listeners = this.#listenersBySignal.get(signal) ?? this.#listenTo(signal);
+    listeners.add(abort);
     return () => {
-      waiting.delete(abort);
-      if (waiting.size === 0) this.#removeSignal(signal);
+      listeners.delete(abort);
+      if (listeners.size === 0) this.#removeSignal(signal);
     };
   }
 
   #listenTo(signal: AbortSignal): Set<(reason: unknown) => void> {
-    const waiting = new Set<(reason: unknown) => void>();
-    this.#listenersBySignal.set(signal, waiting);
+    const listeners = new Set<(reason: unknown) => void>();
+    this.#listenersBySignal.set(signal, listeners);
     signal.addEventListener('abort', this, { once: true });
-    return waiting;
+    return listeners;
   }
 
   #removeSignal(signal: AbortSignal): void {

@@ -32,7 +32,7 @@ export class Worker implements UnitHooks {
   readonly id: string;
   readonly #options: WorkerOptions;
   readonly #hooks: WorkerHooks;
-  readonly #reach: ActorRouter;
+  readonly #router: ActorRouter;
   #unit: Unit | undefined;
   #isUp = false;
   /** The span of the current attempt, if there is tracing. */
@@ -60,7 +60,7 @@ export class Worker implements UnitHooks {
       hooks.reported(this, report);
       return true;
     };
-    this.#reach = { idOf: (name) => reach.idOf(name), idOfOwn: (name, own) => reach.idOfOwn(name, own), send };
+    this.#router = { idOf: (name) => reach.idOf(name), idOfOwn: (name, own) => reach.idOfOwn(name, own), send };
   }
 
   get isUp(): boolean {
@@ -97,27 +97,27 @@ export class Worker implements UnitHooks {
       ...limits,
       id,
       incarnation,
-      site: { ...site, reach: this.#reach },
+      site: { ...site, reach: this.#router },
       hooks: this,
     });
   }
 
   /** @throws if the job's input cannot be copied to a thread or process */
-  send(order: JobCommand): void {
+  send(command: JobCommand): void {
     const { job, site } = this.#options;
     const { tracing } = site.world;
-    if (tracing === undefined || order.type !== 'job') {
-      this.#unit?.deliver?.(order);
+    if (tracing === undefined || command.type !== 'job') {
+      this.#unit?.deliver?.(command);
       return;
     }
     const attempt = (): Promise<void> => {
       const ended = deferred<string | undefined>();
       this.#span = { traceparent: currentCarrier(tracing), end: ended.resolve };
-      this.#unit?.deliver?.(order);
+      this.#unit?.deliver?.(command);
       return ended.promise.then((error) => (error === undefined ? undefined : Promise.reject(new Error(error))));
     };
     // The span records a rejection, and the pool reports the failure to the caller.
-    void tracing.dispatch(job.name, order.type, attempt, this.task?.trace);
+    void tracing.dispatch(job.name, command.type, attempt, this.task?.trace);
   }
 
   #endSpan(error: string | undefined): void {

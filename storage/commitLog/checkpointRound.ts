@@ -17,13 +17,15 @@ export const nextRound = (
   recordsMax: number,
   bytesMax = Number.POSITIVE_INFINITY,
 ): Round => {
+  let lastEntry: StoredEntry | undefined;
   const changes: [string, LoggedChange][] = [];
   let bytes = 0;
   for (const [token, change] of tail.changes) {
     const { entry, data } = change;
     if (entry.index > target.index) break;
-    if (entry !== changes.at(-1)?.[1].entry && (changes.length >= recordsMax || bytes >= bytesMax))
+    if (entry !== lastEntry && (changes.length >= recordsMax || bytes >= bytesMax))
       return { changes, bytes, upTo: { index: entry.index - 1, seq: entry.seq - 1 } };
+    lastEntry = entry;
     changes.push([token, change]);
     bytes += messageBytes + (data?.length ?? 0);
   }

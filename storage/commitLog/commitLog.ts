@@ -1,3 +1,4 @@
+/** Assembles the commit-log layout, in which all definitions of a namespace share a few streams. */
 import { CommitHold } from '../distributed/commitHold.ts';
 import { shardNumbersOf } from '../distributed/layout.ts';
 import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';

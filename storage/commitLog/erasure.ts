@@ -36,7 +36,7 @@ export class PairErasure implements ShardErasure {
   readonly #records: Stream;
   readonly #eraser: Eraser;
   /** The content of the marker of each shard that the next run covers. */
-  readonly #pending = new Map<number, string>();
+  readonly #pendingMarkers = new Map<number, string>();
   #abortMs = Number.POSITIVE_INFINITY;
 
   constructor(context: LayoutContext, pair: number) {
@@ -52,14 +52,14 @@ export class PairErasure implements ShardErasure {
   /** The marker comes first, so that the next owner finishes the erasure if this process dies after the deletion. */
   async eraseAfter(shard: number, deletion: () => Promise<unknown>): Promise<void> {
     const data = this.#context.random.bytes(idBytes);
-    await this.#records.append({ subject: this.#markerOf(shard), data }).catch(skipMarkerIfFull);
+    await this.#records.append({ subject: this.#markerSubject(shard), data }).catch(skipMarkerIfFull);
     await deletion();
     this.#schedule(shard, data);
   }
 
   /** Finishes an erasure that an earlier owner left unfinished. */
   resume(shard: number): void {
-    this.#records.last(this.#markerOf(shard)).then(
+    this.#records.last(this.#markerSubject(shard)).then(
       (marker) => marker && this.#schedule(shard, marker.data),
       (error: unknown) => this.#context.reporter.failed('erase', error),
     );
@@ -74,25 +74,25 @@ export class PairErasure implements ShardErasure {
     return this.#eraser.close();
   }
 
-  #markerOf(shard: number): string {
+  #markerSubject(shard: number): string {
     return shardNames(this.#context.address, shard).erasure;
   }
 
   #schedule(shard: number, marker: Uint8Array): void {
-    this.#pending.set(shard, toHex(marker));
+    this.#pendingMarkers.set(shard, toHex(marker));
     this.#eraser.schedule();
   }
 
   async #erase(): Promise<void> {
-    const covered = [...this.#pending];
+    const coveredMarkers = [...this.#pendingMarkers];
     // The logs come first, because their checkpoints remove the deleted records from the record stream.
-    if (covered.length > 0) await this.#moveLogs();
+    if (coveredMarkers.length > 0) await this.#moveLogs();
     await this.#compact();
-    for (const [shard, id] of covered) {
-      const marker = await this.#records.last(this.#markerOf(shard));
+    for (const [shard, id] of coveredMarkers) {
+      const marker = await this.#records.last(this.#markerSubject(shard));
       // A marker that was set during this run stays, because its record may be in one of the new files.
       if (marker !== undefined && toHex(marker.data) === id) await this.#records.remove(marker.seq);
-      if (this.#pending.get(shard) === id) this.#pending.delete(shard);
+      if (this.#pendingMarkers.get(shard) === id) this.#pendingMarkers.delete(shard);
     }
   }
 
@@ -105,12 +105,12 @@ export class PairErasure implements ShardErasure {
     const { address } = this.#context;
     const logs = this.#logs;
     const subject = `${logsOf(address, this.#pair).root}.filler`;
-    let previous = 0;
+    let previousSeq = 0;
     const filler = await writeFiller(this.#context, logs, subject, async (message) => {
       const seq = await logs.append(message);
       // After a purge, nats-server 2.9 would still count the filler against the account.
-      if (previous > 0) await logs.remove(previous);
-      previous = seq;
+      if (previousSeq > 0) await logs.remove(previousSeq);
+      previousSeq = seq;
       return seq;
     });
     await visitBefore(logs, filler, async (message) => {
@@ -142,13 +142,13 @@ export class PairErasure implements ShardErasure {
     const { broker, address, clock } = this.#context;
     this.#checkRunning();
     const [name = '', shard] = subject.split('.').slice(-2);
-    const other = { cluster: address.cluster, name };
+    const logAddress = { cluster: address.cluster, name };
     const attempt = async (): Promise<void> => {
       await broker
-        .request(checkpointSubject(other, Number(shard)), new Uint8Array(), checkpointTimeoutMs)
+        .request(checkpointSubject(logAddress, Number(shard)), new Uint8Array(), checkpointTimeoutMs)
         .catch((error: unknown) => {
           if (!isBrokerFailure(error, 'unavailable')) throw error;
-          return this.#checkpointUnowned(other, Number(shard));
+          return this.#checkpointUnowned(logAddress, Number(shard));
         });
       if ((await this.#logs.get(seq)) !== undefined)
         throw new BrokerError('unavailable', `the commit log ${subject} was not checkpointed`);

@@ -3,43 +3,47 @@ import { type StoredMessage, undefinedIfMissing } from '../broker.ts';
 import { originalStoredMs } from '../distributed/secureErasure.ts';
 import type { LayoutContext } from '../distributed/shardStore.ts';
 import { historyOf } from './names.ts';
+import { Timeout } from '../../timing/timeout.ts';
 
 /** A segment outlives its retention by at most a tenth, within these limits. */
 const intervalMs = { min: 1_000, max: 3_600_000 };
 
-const expire = async ({ broker, address, clock }: LayoutContext, maxAgeMs: number): Promise<void> => {
+const purgeExpired = async ({ broker, address, clock }: LayoutContext, maxAgeMs: number): Promise<void> => {
   const { config, prefix } = historyOf(address);
-  const [stream, filter] = [broker.stream(config.name), `${prefix}>`];
+  const stream = broker.stream(config.name);
+  const filter = `${prefix}>`;
   const oldestMs = clock.now() - maxAgeMs;
   const isExpired = (segment?: StoredMessage): segment is StoredMessage =>
     segment !== undefined && originalStoredMs(segment) < oldestMs;
-  const first = await stream.next(0, filter).catch(undefinedIfMissing);
-  if (!isExpired(first)) return;
-  let [expired, high] = [first.seq, (await stream.state()).lastSeq];
+  const oldestSegment = await stream.next(0, filter).catch(undefinedIfMissing);
+  if (!isExpired(oldestSegment)) return;
+  let lastExpiredSeq = oldestSegment.seq;
+  let upperSeq = (await stream.state()).lastSeq;
   // Segments are in the order of their age, so a binary search finds the last expired one.
-  while (expired < high) {
-    const middle = Math.floor((expired + high) / 2);
-    const next = await stream.next(middle, filter);
-    if (isExpired(next)) expired = next.seq;
-    else high = middle;
+  while (lastExpiredSeq < upperSeq) {
+    const middleSeq = Math.floor((lastExpiredSeq + upperSeq) / 2);
+    const next = await stream.next(middleSeq, filter);
+    if (isExpired(next)) lastExpiredSeq = next.seq;
+    else upperSeq = middleSeq;
   }
-  await stream.purge(filter, expired);
+  await stream.purge(filter, lastExpiredSeq);
 };
 
 /** Returns a function that stops the expiry. The clock must follow the server's time. */
 export const startHistoryExpiry = (context: LayoutContext, maxAgeMs: number): (() => void) => {
   const { clock, reporter } = context;
-  let timer: object | undefined;
+  const timeout = new Timeout(clock);
+  let isStopped = false;
   const run = async (): Promise<void> => {
-    await expire(context, maxAgeMs).then(
+    await purgeExpired(context, maxAgeMs).then(
       () => reporter.succeeded('history'),
-      (error: unknown) => timer && reporter.failed('history', error),
+      (error: unknown) => isStopped || reporter.failed('history', error),
     );
-    timer &&= clock.after(Math.min(intervalMs.max, Math.max(intervalMs.min, maxAgeMs / 10)), run);
+    if (!isStopped) timeout.start(Math.min(intervalMs.max, Math.max(intervalMs.min, maxAgeMs / 10)), run);
   };
-  timer = clock.after(intervalMs.min, run);
+  timeout.start(intervalMs.min, run);
   return () => {
-    if (timer !== undefined) clock.cancel(timer);
-    timer = undefined;
+    isStopped = true;
+    timeout.cancel();
   };
 };

@@ -93,10 +93,10 @@ export const storedEntryOf = (message: StoredMessage, previous: StoredEntry): St
   const entry = decodeStored(message);
   if (entry !== undefined || message.header(writeIdHeader) === undefined) return entry;
   const { seq, subject, data } = message;
-  const [ownIndex, ...tokens] = message.header(summaryHeader)?.split(' ') ?? [];
-  const index = Math.max(previous.index + 1, Number(ownIndex) || 0);
-  const effect =
-    ownIndex === undefined
+  const [headerIndex, ...tokens] = message.header(summaryHeader)?.split(' ') ?? [];
+  const index = Math.max(previous.index + 1, Number(headerIndex) || 0);
+  const consequence =
+    headerIndex === undefined
       ? 'the actors that it changed are unknown, and continue from their earlier states'
       : `these actors are unreadable until they are restored or deleted: ${tokens.join(', ') || 'none'}`;
   return {
@@ -109,7 +109,7 @@ export const storedEntryOf = (message: StoredMessage, previous: StoredEntry): St
     changes: tokens.map((token) => [token, unreadableRecord, null]),
     seq,
     bytes: data.length,
-    damage: new BrokerError('rejected', `the entry ${seq} of the commit log ${subject} is damaged; ${effect}`),
+    damage: new BrokerError('rejected', `the entry ${seq} of the commit log ${subject} is damaged; ${consequence}`),
   };
 };
 

@@ -31,7 +31,7 @@ import { shardGeneration } from './shardRecords.ts';
 /** The replies to a scan's requests may be queued behind many messages. */
 const scanTimeoutMs = 10_000;
 
-interface ReadShard {
+interface ShardReadState {
   readonly names: ShardNames;
   readonly tail: LogTail;
   readonly refresh: (needsProof: boolean) => Promise<void>;
@@ -53,7 +53,7 @@ interface ScanPosition {
 
 const reportRecord = (
   visitor: RecordVisitor,
-  shard: ReadShard,
+  shard: ShardReadState,
   token: string,
   data?: Uint8Array,
   dueMs?: number,
@@ -72,7 +72,7 @@ type ReaderContext = Omit<LayoutContext, 'random'>;
 export class LogReader implements RecordSource {
   readonly #context: ReaderContext;
   readonly #watchers: RecordWatchers;
-  readonly #shards = new Map<number, ReadShard>();
+  readonly #shards = new Map<number, ShardReadState>();
   /** How far each record stream has been scanned, and the generations of its watermarks at that time. */
   readonly #positions = new Map<number, ScanPosition>();
 
@@ -144,9 +144,9 @@ export class LogReader implements RecordSource {
     }
   }
 
-  #shard(number: number): ReadShard {
-    const known = this.#shards.get(number);
-    if (known !== undefined) return known;
+  #shard(number: number): ShardReadState {
+    const existing = this.#shards.get(number);
+    if (existing !== undefined) return existing;
     const { broker, address, clock, watermarks } = this.#context;
     const names = shardNames(address, number);
     const logs = broker.stream(names.logs.name);
@@ -154,7 +154,7 @@ export class LogReader implements RecordSource {
     let generation = watermarks.generationOf(names.logSource);
     let recordsGeneration = shardGeneration(watermarks, names);
     let isProofWanted = false;
-    const lastReads: ReadShard['lastReads'] = new Map();
+    const lastReads: ShardReadState['lastReads'] = new Map();
     const catchUp = async (needsProof: boolean): Promise<void> =>
       tail.refresh(needsProof ? await currentView(logs, clock).catch(undefinedIfMissing) : logs);
     const update = coalesced(async () => {
@@ -165,9 +165,9 @@ export class LogReader implements RecordSource {
       if (recordsGeneration !== shardGeneration(watermarks, names)) lastReads.clear();
       recordsGeneration = shardGeneration(watermarks, names);
       generation = watermarks.generationOf(names.logSource);
-      const expected = Math.max(watermarks.markOf(names.logSource), tail.head.seq);
+      const expectedSeq = Math.max(watermarks.markOf(names.logSource), tail.head.seq);
       await catchUp(needsProof);
-      const isSuspect = tail.head.seq < Math.max(expected, 1);
+      const isSuspect = tail.head.seq < Math.max(expectedSeq, 1);
       if (isSuspect && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq) await catchUp(true);
       checkShardCount(address, tail.head);
       await adoptCheckpoint(this.#context, names, tail.head);
@@ -202,7 +202,7 @@ export class LogReader implements RecordSource {
   }
 
   /** The shard's tail must have just been refreshed. */
-  async #read({ names, tail }: ReadShard, token: string, seenVersion = 0): Promise<RecordVersion | undefined> {
+  async #read({ names, tail }: ShardReadState, token: string, seenVersion = 0): Promise<RecordVersion | undefined> {
     const { broker, watermarks } = this.#context;
     const change = tail.changes.get(token);
     if (change !== undefined) return change.data && { data: change.data, version: change.entry.index };
@@ -235,7 +235,7 @@ export class LogReader implements RecordSource {
   }
 
   /** The watchers of a shard share one subscription to its log. */
-  #updateSubscription(shard: ReadShard): void {
+  #updateSubscription(shard: ShardReadState): void {
     const { broker, reporter } = this.#context;
     const { watchers } = shard;
     if (shard.isOwned || watchers.size === 0) {
@@ -245,8 +245,8 @@ export class LogReader implements RecordSource {
     }
     shard.writes ??= broker.subscribe(shard.names.log, (write) => {
       try {
-        for (const [changed, data] of decodeEntry(write.data).changes)
-          if (data !== null) for (const notify of watchers.get(changed) ?? []) notify(data);
+        for (const [changedToken, data] of decodeEntry(write.data).changes)
+          if (data !== null) for (const notify of watchers.get(changedToken) ?? []) notify(data);
       } catch (error) {
         reporter.failed('watch', error);
       }
@@ -267,9 +267,9 @@ export class LogReader implements RecordSource {
       shards.map((shard) => [shard, { head: shard.tail.head, changes: new Map(shard.tail.changes) }]),
     );
     const savedSeq = Math.max(0, ...shards.map(({ names }) => watermarks.markOf(names.savedSource)));
-    const expected = watermarks.markOf(name);
+    const expectedSeq = watermarks.markOf(name);
     const { lastSeq = 0 } = (await stream.state().catch(undefinedIfMissing)) ?? {};
-    if (lastSeq < expected) {
+    if (lastSeq < expectedSeq) {
       await watermarks.verify(name);
       throw new BrokerError('unavailable', `the stream ${name} changed while it was read`);
     }
@@ -277,19 +277,19 @@ export class LogReader implements RecordSource {
     const generations = sources.map((source) => watermarks.generationOf(source)).join();
     const position = this.#positions.get(pair);
     // After a stream has been recreated or rolled back, its sequence numbers and indexes are being reused.
-    const continues =
+    const isIncremental =
       position?.generations === generations &&
       position.lastSeq <= lastSeq &&
       [...tails].every(([shard, { head }]) => shard.scannedIndex <= head.index);
-    const known = new Set(shards.filter(({ scanned }) => scanned.size > 0));
+    const shardsWithRecords = new Set(shards.filter(({ scanned }) => scanned.size > 0));
     for (const [shard, { changes }] of tails)
       for (const [token, { data, dueMs, entry }] of changes)
-        if (!continues || entry.index > shard.scannedIndex) reportRecord(visitor, shard, token, data, dueMs);
-    const from = continues ? position.lastSeq + 1 : 1;
+        if (!isIncremental || entry.index > shard.scannedIndex) reportRecord(visitor, shard, token, data, dueMs);
+    const from = isIncremental ? position.lastSeq + 1 : 1;
     const filter = recordFilter(address, pair);
     let scannedSeq = lastSeq;
     // Whatever follows the last checkpoint is still in the tails.
-    const endSeq = continues && savedSeq < from ? 0 : lastSeq;
+    const endSeq = isIncremental && savedSeq < from ? 0 : lastSeq;
     const reachedSeq = await readAll(stream, { clock, from, lastSeq: endSeq, filter }, (message) => {
       if (!isRecordSubject(message.subject)) return;
       const token = tokenIn(message.subject);
@@ -307,8 +307,8 @@ export class LogReader implements RecordSource {
     }
     for (const [shard, { head, changes }] of tails) {
       // A compaction removes tombstones, so a deletion that has already left the log needs a listing.
-      const mayHaveMissed = !continues || Math.min(head.deletedIndex, head.savedIndex) > shard.scannedIndex;
-      if (mayHaveMissed && known.has(shard)) {
+      const mayHaveMissedDeletion = !isIncremental || Math.min(head.deletedIndex, head.savedIndex) > shard.scannedIndex;
+      if (mayHaveMissedDeletion && shardsWithRecords.has(shard)) {
         const listings = shard.names.recordFilters.map((slotFilter) => listSubjects(stream, slotFilter, reachedSeq));
         const subjects = new Set((await Promise.all(listings)).flat());
         for (const token of shard.scanned)

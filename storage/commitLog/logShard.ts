@@ -146,30 +146,33 @@ export class LogShard implements ShardStore {
     const names = shardNames(address, options.number);
     await watermarks.refresh();
     const sources = [names.logs.name, names.records.name, names.savedSource, names.logSource];
-    const [logs, records, saved] = await Promise.all(sources.map((source) => watermarks.verifyKnown(source)));
+    const [logStreamSeq, recordStreamSeq, checkpointSeq] = await Promise.all(
+      sources.map((source) => watermarks.verifyKnown(source)),
+    );
     const loss =
-      (logs === undefined || records === undefined) && (await createStreams(context, [names.logs, names.records]));
+      (logStreamSeq === undefined || recordStreamSeq === undefined) &&
+      (await createStreams(context, [names.logs, names.records]));
     if (loss) throw loss;
     // The guards against releases up to 0.4 were deleted with their stream.
-    if (logs === undefined && pairOf(options.number) === 0)
+    if (logStreamSeq === undefined && pairOf(options.number) === 0)
       await new LayoutRegistry(broker, address, context.clock).restoreGuards();
-    const expected = watermarks.markOf(names.logSource);
+    const expectedSeq = watermarks.markOf(names.logSource);
     const head = await readHead(broker.stream(names.logs.name), names.log);
     // The claim is fenced against this head, so a rollback since the verification would otherwise go unnoticed.
-    if (head.seq < expected) {
+    if (head.seq < expectedSeq) {
       await watermarks.verify(names.logSource);
       throw new BrokerError('unavailable', 'the server returned an outdated commit log');
     }
     checkShardCount(address, head);
-    const isEmpty = head.changedIndex === 0 && saved === undefined && shardGeneration(watermarks, names) === 0;
+    const isEmpty = head.changedIndex === 0 && checkpointSeq === undefined && shardGeneration(watermarks, names) === 0;
     const hints = hintsForClaim(isEmpty ? emptyShardHints : head, options.keepMs);
     const shard = new LogShard(context, options, { ...head, ...hints, shardCount: address.storedShardCount });
     // The previous owner may have died before it saved its marks.
     if (head.changedIndex > 0) shard.#noteLogged(head.seq);
-    shard.#noteSaved(saved ?? 0);
+    shard.#noteSaved(checkpointSeq ?? 0);
     // The claim's compare-and-set will prove that this head, and so its checkpoint, is the latest.
     await adoptCheckpoint(context, names, head);
-    if (watermarks.markOf(names.savedSource) > (saved ?? 0)) await shard.verify();
+    if (watermarks.markOf(names.savedSource) > (checkpointSeq ?? 0)) await shard.verify();
     return shard;
   }
 
@@ -191,7 +194,7 @@ export class LogShard implements ShardStore {
     const { head } = this.#log;
     // Owners do not subscribe to their logs, so a previous owner that is still alive learns of the claim from this.
     broker.publish(claimSubject(address, number), utf8(head.owner));
-    await Promise.all([this.#tail.load(head), this.#fitLog()]);
+    await Promise.all([this.#tail.load(head), this.#fitLogIntoStream()]);
     if (this.#isSizeLimited) await this.#purge();
     this.#isLoaded = true;
     for (const damage of this.#tail.damages) reporter.failed('replay', damage);
@@ -280,11 +283,11 @@ export class LogShard implements ShardStore {
 
   async #saveCheckpoint(extent: CheckpointExtent): Promise<void> {
     await this.#records.saveUpTo(extent === 'all' ? this.#log.head : this.#tail.middle);
-    if (this.#isSizeLimited) await this.#fitLog();
+    if (this.#isSizeLimited) await this.#fitLogIntoStream();
     this.#context.reporter.succeeded('checkpoint');
   }
 
-  async #fitLog(): Promise<void> {
+  async #fitLogIntoStream(): Promise<void> {
     const state = await this.stream.state();
     this.#isSizeLimited = state.maxBytes !== undefined;
     this.#log.fitInto(state);
@@ -310,8 +313,8 @@ export class LogShard implements ShardStore {
     this.#tail.add(entry);
     for (const [token] of entry.changes) this.#records.tokens.add(token);
     if (entry.changes.length > 0) this.#noteLogged(entry.seq);
-    const batch = this.#isSizeLimited ? purgeEntries.limited : purgeEntries.unlimited;
-    if (this.#checkpointer.state !== 'running' && entry.savedIndex >= this.#purgedIndex + batch)
+    const purgeBatchSize = this.#isSizeLimited ? purgeEntries.limited : purgeEntries.unlimited;
+    if (this.#checkpointer.state !== 'running' && entry.savedIndex >= this.#purgedIndex + purgeBatchSize)
       this.#purge().then(
         () => reporter.succeeded('checkpoint'),
         (error: unknown) => this.#isStopped || reporter.failed('checkpoint', error),

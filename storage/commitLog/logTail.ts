@@ -37,7 +37,7 @@ export interface LoggedChange {
 }
 
 /** Up to this many entries are fetched one by one, which is faster than starting a scan. */
-const fetchedMax = 4;
+const singleFetchesMax = 4;
 /** About this much is stored for the subject and the headers of an entry. */
 export const messageBytes = 250;
 
@@ -84,8 +84,8 @@ export class LogTail {
   }
 
   #dropUpTo(index: number): void {
-    const kept = this.#entries.findIndex((entry) => entry.index > index);
-    for (const entry of this.#entries.splice(0, kept < 0 ? this.#entries.length : kept)) {
+    const firstKeptIndex = this.#entries.findIndex((entry) => entry.index > index);
+    for (const entry of this.#entries.splice(0, firstKeptIndex < 0 ? this.#entries.length : firstKeptIndex)) {
       this.bytes -= entry.bytes + messageBytes;
       for (const [token] of entry.changes) if (this.changes.get(token)?.entry === entry) this.changes.delete(token);
     }
@@ -97,45 +97,47 @@ export class LogTail {
       const head = await readHead(this.#stream, this.#subject, source);
       if (await this.#catchUp(head)) return;
       // A checkpoint removes entries only after it has logged that they are saved.
-      if (head.savedIndex === previous.savedIndex && previous !== origin) throw this.#incomplete();
+      if (head.savedIndex === previous.savedIndex && previous !== origin) throw this.#incompleteError();
       previous = head;
     }
   }
 
   /** Reads the tail that ends with the given entry. @throws BrokerError */
   async load(head: StoredEntry): Promise<void> {
-    if (!(await this.#catchUp(head))) throw this.#incomplete();
+    if (!(await this.#catchUp(head))) throw this.#incompleteError();
   }
 
-  #incomplete(): BrokerError {
+  #incompleteError(): BrokerError {
     return new BrokerError('unavailable', `entries are missing from the commit log ${this.#subject}`);
   }
 
   /** Returns false, and changes nothing, if an entry is missing. */
   async #catchUp(head: StoredEntry): Promise<boolean> {
-    const known = this.head;
-    if (head.seq === known.seq && head.index === known.index) return true;
+    const previousHead = this.head;
+    if (head.seq === previousHead.seq && head.index === previousHead.index) return true;
     // The log moves backwards if its stream has been recreated or rolled back.
-    const continues = head.seq > known.seq && head.index > known.index && known.index >= head.savedIndex;
-    const start = continues ? known : { ...origin, index: head.savedIndex, seq: head.savedSeq };
-    const between = await this.#readBetween(start, head);
-    if (between === undefined) return false;
-    if (!continues) this.#dropUpTo(Number.POSITIVE_INFINITY);
-    for (const entry of [...between, head]) this.add(entry);
+    const isContinuation =
+      head.seq > previousHead.seq && head.index > previousHead.index && previousHead.index >= head.savedIndex;
+    const start = isContinuation ? previousHead : { ...origin, index: head.savedIndex, seq: head.savedSeq };
+    const entriesBetween = await this.#readBetween(start, head);
+    if (entriesBetween === undefined) return false;
+    if (!isContinuation) this.#dropUpTo(Number.POSITIVE_INFINITY);
+    for (const entry of [...entriesBetween, head]) this.add(entry);
     return true;
   }
 
   async #readBetween(start: StoredEntry, head: StoredEntry): Promise<StoredEntry[] | undefined> {
     const entries: StoredEntry[] = [];
     const last = () => entries.at(-1) ?? start;
-    const missing = (): number => head.index - last().index - 1;
+    const missingCount = (): number => head.index - last().index - 1;
     const accept = (message: StoredMessage): boolean => {
-      const entry = missing() > 0 && message.seq > last().seq ? storedEntryOf(message, last()) : undefined;
+      const entry = missingCount() > 0 && message.seq > last().seq ? storedEntryOf(message, last()) : undefined;
       return entry?.index === last().index + 1 && entries.push(entry) > 0;
     };
-    if (missing() > fetchedMax) await this.#stream.scan({ from: start.seq + 1, filter: this.#subject }, accept);
+    if (missingCount() > singleFetchesMax)
+      await this.#stream.scan({ from: start.seq + 1, filter: this.#subject }, accept);
     // A lagging replica may have served the scan, so the leader supplies the rest.
-    for (let after = last().seq; missing() > 0; ) {
+    for (let after = last().seq; missingCount() > 0; ) {
       const next = await this.#stream.next(after, this.#subject);
       if (next === undefined || (!accept(next) && storedEntryOf(next, last()) !== undefined)) return undefined;
       after = next.seq;

@@ -50,7 +50,7 @@ const changeBytes = 20;
 /** The server limits the headers of a message to 64 kB, which this many tokens never reach. */
 const changesMax = 256;
 
-const bytesOf = (change: RecordChange): number =>
+const encodedBytes = (change: RecordChange): number =>
   withPages(change).reduce((sum, { token, data }) => sum + changeBytes + 2 * token.length + (data?.length ?? 0), 0);
 
 export class LogWriter {
@@ -86,9 +86,9 @@ export class LogWriter {
     this.#tailBytesMax = Math.min(tailLimits.bytesPerSlot * this.#options.hashSlotCount, streamShareBytes);
   }
 
-  /** Resolves with the sequence number of the entry that holds the change. @throws as `Writer.write` does */
+  /** Resolves with the sequence number of the entry that holds the change. @throws as `FencedWriter.write` does */
   commit(change: RecordChange): Promise<number> {
-    if (bytesOf(change) + headerBytes <= this.#options.maxPayload) return this.#enqueue(this.#changes, change);
+    if (encodedBytes(change) + headerBytes <= this.#options.maxPayload) return this.#enqueue(this.#changes, change);
     return Promise.reject(new BrokerError('rejected', "the record exceeds the server's max_payload"));
   }
 
@@ -135,7 +135,8 @@ export class LogWriter {
   }
 
   async #writeNext(): Promise<void> {
-    const [updates, changes] = [this.#updates.splice(0), this.#takeChanges()];
+    const updates = this.#updates.splice(0);
+    const changes = this.#takeChanges();
     const queued = [...updates, ...changes];
     try {
       if (queued.length === 0) return;
@@ -154,15 +155,18 @@ export class LogWriter {
 
   #takeChanges(): readonly Queued<RecordChange>[] {
     const isFull = this.#isFull;
-    let room = Math.min(this.#tailBytesMax * entryShare, this.#options.maxPayload - headerBytes);
+    let bytesLeft = Math.min(this.#tailBytesMax * entryShare, this.#options.maxPayload - headerBytes);
     let rowCount = 0;
-    const tooMany = this.#changes.findIndex(({ value }) => {
+    const firstExcessIndex = this.#changes.findIndex(({ value }) => {
       rowCount += 1 + (value.pages?.size ?? 0);
-      room -= bytesOf(value);
+      bytesLeft -= encodedBytes(value);
       // Deletions never wait for a checkpoint, which may need the space that they free.
-      return room < 0 || rowCount > changesMax || (isFull && value.data !== undefined);
+      return bytesLeft < 0 || rowCount > changesMax || (isFull && value.data !== undefined);
     });
-    return this.#changes.splice(0, tooMany < 0 ? this.#changes.length : Math.max(isFull ? 0 : 1, tooMany));
+    return this.#changes.splice(
+      0,
+      firstExcessIndex < 0 ? this.#changes.length : Math.max(isFull ? 0 : 1, firstExcessIndex),
+    );
   }
 
   async #append(update: LogUpdate, changes: readonly RecordChange[]): Promise<number> {
@@ -171,14 +175,14 @@ export class LogWriter {
     const index = head.index + 1;
     const rows = changes.flatMap(withPages);
     const { owner, savedIndex, savedSeq, shardCount, dueIndex, keepMs, tombstones } = { ...head, ...update };
-    const saved = savedIndex > head.savedIndex ? { savedIndex, savedSeq } : head;
+    const savedPosition = savedIndex > head.savedIndex ? { savedIndex, savedSeq } : head;
     // Entries without changes need no checkpoint.
-    const isAllSaved = saved.savedIndex >= head.changedIndex;
+    const isAllSaved = savedPosition.savedIndex >= head.changedIndex;
     const entry: LogEntry = {
       index,
       owner,
-      savedIndex: isAllSaved ? head.index : saved.savedIndex,
-      savedSeq: isAllSaved ? head.seq : saved.savedSeq,
+      savedIndex: isAllSaved ? head.index : savedPosition.savedIndex,
+      savedSeq: isAllSaved ? head.seq : savedPosition.savedSeq,
       checkpoint: this.#options.lastCheckpoint(),
       shardCount,
       ...(dueIndex && { dueIndex }),

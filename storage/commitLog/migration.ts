@@ -42,6 +42,7 @@ export type MigratedCounts = Record<OldStream['kind'], number>;
 
 /** The sequence number of a copy's original. */
 const sourceHeader = 'Isochron-Source';
+const newLocations = { past: historyOf, letter: lettersOf };
 const concurrentCopies = 32;
 /** This outlasts the election of a stream leader. */
 const retryMs = 30_000;
@@ -49,12 +50,12 @@ const retryMs = 30_000;
 export const retryStep = <T>(clock: Clock, run: () => Promise<T>): Promise<T> =>
   retry(run, { clock, withinMs: retryMs, isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable') });
 
-const oldStreams = async (broker: Broker, cluster: string): Promise<readonly OldStream[]> =>
+const listOldStreams = async (broker: Broker, cluster: string): Promise<readonly OldStream[]> =>
   (await broker.streamNames()).flatMap((name) => parseStreamName(cluster, name) ?? []);
 
 /** Returns the qualified names of the definitions that still have to be migrated, or whose migration has not finished. */
 export const findUnmigrated = async (broker: Broker, cluster: string): Promise<readonly string[]> => {
-  const [streams, states] = await Promise.all([oldStreams(broker, cluster), registeredStates(broker, cluster)]);
+  const [streams, states] = await Promise.all([listOldStreams(broker, cluster), registeredStates(broker, cluster)]);
   // A singleton has only a dead-letter stream, which stays where it is.
   const names = streams.filter(({ kind, actor }) => kind === 'record' || states.has(actor)).map(({ actor }) => actor);
   const unfinished = [...states].filter(([, state]) => state === 'migrating').map(([name]) => name);
@@ -67,14 +68,17 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
   const registry = new LayoutRegistry(broker, address, clock);
   const watermarks = new Watermarks(options);
   const step = <T>(run: () => Promise<T>): Promise<T> => retryStep(clock, run);
-  const list = async () => (await oldStreams(broker, address.cluster)).filter(({ actor }) => actor === address.name);
+  const listOwnStreams = async () =>
+    (await listOldStreams(broker, address.cluster)).filter(({ actor }) => actor === address.name);
   const counts = { record: 0, past: 0, letter: 0 };
   try {
-    if ((await step(() => registry.state())) === undefined) await step(async () => prepare(options, await list()));
+    if ((await step(() => registry.state())) === undefined)
+      await step(async () => prepare(options, await listOwnStreams()));
     if ((await step(() => registry.replaceState(undefined, 'migrating'))) === 'migrating') {
-      await step(async () => Promise.all((await list()).map((stream) => freeze(options, stream))));
+      await step(async () => Promise.all((await listOwnStreams()).map((stream) => freeze(options, stream))));
       await step(() => registry.addGuard());
-      for (const stream of await step(list)) counts[stream.kind] += await step(() => move(options, stream));
+      for (const stream of await step(listOwnStreams))
+        counts[stream.kind] += await step(() => copyStream(options, stream));
       await step(() => markShards(options, watermarks));
       await step(() => registry.replaceState('migrating', 'ready'));
     }
@@ -83,7 +87,7 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
     await step(() => registry.restoreGuards());
     await step(() => watermarks.refresh());
     await step(() => watermarks.reset(watermarks.sources.filter((name) => parseStreamName(address.cluster, name))));
-    await inParallel(await step(list), concurrentCopies, ({ name }) => step(() => broker.deleteStream(name)));
+    await inParallel(await step(listOwnStreams), concurrentCopies, ({ name }) => step(() => broker.deleteStream(name)));
     return counts;
   } finally {
     await watermarks.close();
@@ -105,42 +109,42 @@ const prepare = async (options: MigrationOptions, streams: readonly OldStream[])
   const states = await Promise.all([letters.name, config.name].map((name) => broker.stream(name).state()));
   const sum = (field: 'bytes' | 'messages'): number => states.reduce((total, state) => total + state[field], 0);
   // The copies have longer subjects and more headers.
-  const bytes = sum('bytes') + copyBytes * sum('messages');
+  const bytes = sum('bytes') + copyOverheadBytes * sum('messages');
   if (bytes > deadLetterLimits.bytes || sum('messages') > (config.maxMessages ?? 0)) {
-    const why = `the dead letters of the namespace '${namespaceOf(address.name)}' exceed the limit of one stream`;
+    const reason = `the dead letters of the namespace '${namespaceOf(address.name)}' exceed the limit of one stream`;
     throw new IsochronError(
       'MIGRATION_FAILED',
       409,
-      `'${address.name}' was not migrated: ${why}. Resend or delete some`,
+      `'${address.name}' was not migrated: ${reason}. Resend or delete some`,
     );
   }
 };
-const copyBytes = 200;
+const copyOverheadBytes = 200;
 
 const freeze = async ({ broker, address }: MigrationOptions, { name }: OldStream): Promise<void> => {
   await broker.editSubjects(name, () => [`iso.v1.${address.cluster}.frozen.${name}`]);
 };
 
 /** Returns where a message of an old stream goes, or undefined if it is not needed any more. */
-const targetOf = (address: ActorAddress, { kind, shard }: OldStream, { subject, data }: StoredMessage) => {
-  if (kind !== 'record') return (kind === 'past' ? historyOf : lettersOf)(address).prefix + tokenIn(subject);
+const targetSubject = (address: ActorAddress, { kind, shard }: OldStream, { subject, data }: StoredMessage) => {
+  if (kind !== 'record') return newLocations[kind](address).prefix + tokenIn(subject);
   const isRecord = splitWithToken(subject).at(-2) === 'of' && data.length > 0;
   return isRecord ? shardNames(address, shard).record(tokenIn(subject)) : undefined;
 };
 
 /** Copies one stream, verifies the copy, and returns the number of messages. */
-const move = async (options: MigrationOptions, old: OldStream): Promise<number> => {
+const copyStream = async (options: MigrationOptions, oldStream: OldStream): Promise<number> => {
   const { broker, address, clock } = options;
-  const { kind, shard } = old;
-  const { name } =
-    kind === 'record' ? shardNames(address, shard).records : (kind === 'past' ? historyOf : lettersOf)(address).config;
-  const [source, target] = [broker.stream(old.name), broker.stream(name)];
+  const { kind, shard } = oldStream;
+  const { name } = kind === 'record' ? shardNames(address, shard).records : newLocations[kind](address).config;
+  const source = broker.stream(oldStream.name);
+  const target = broker.stream(name);
   let count = 0;
   for await (const messages of pagesOf(source)) {
     // Another migration may have finished first, after which the copies are live data.
     if ((await new LayoutRegistry(broker, address, clock).state()) !== 'migrating') return count;
     const copies = messages.flatMap((message) => {
-      const subject = targetOf(address, old, message);
+      const subject = targetSubject(address, oldStream, message);
       return subject === undefined ? [] : [{ subject, message }];
     });
     // Dead letters and history segments keep their order.
@@ -148,8 +152,8 @@ const move = async (options: MigrationOptions, old: OldStream): Promise<number> 
       const copy = await copyOnce(target, subject, message);
       const isEqual = copy && compareBytes(copy.data, message.data) === 0;
       if (!isEqual || copy.header(dueHeader) !== message.header(dueHeader)) {
-        const why = `the copy of ${message.subject} differs from the original. The old streams are intact`;
-        throw new IsochronError('MIGRATION_FAILED', 409, `'${address.name}' was not migrated: ${why}`);
+        const reason = `the copy of ${message.subject} differs from the original. The old streams are intact`;
+        throw new IsochronError('MIGRATION_FAILED', 409, `'${address.name}' was not migrated: ${reason}`);
       }
     });
     count += copies.length;
@@ -159,13 +163,13 @@ const move = async (options: MigrationOptions, old: OldStream): Promise<number> 
 
 /** Stores the copy of a message unless an earlier run has, and returns that copy as the server has stored it. */
 const copyOnce = async (target: Stream, subject: string, message: StoredMessage) => {
-  const sourceOf = (copy: StoredMessage | undefined): number => Number(copy?.header(sourceHeader) ?? 0);
+  const sourceSeq = (copy: StoredMessage | undefined): number => Number(copy?.header(sourceHeader) ?? 0);
   for (;;) {
     const last = await target.last(subject);
-    if (sourceOf(last) === message.seq) return last;
-    if (sourceOf(last) > message.seq) {
+    if (sourceSeq(last) === message.seq) return last;
+    if (sourceSeq(last) > message.seq) {
       let copy = await target.next(0, subject);
-      while (copy !== undefined && sourceOf(copy) < message.seq) copy = await target.next(copy.seq, subject);
+      while (copy !== undefined && sourceSeq(copy) < message.seq) copy = await target.next(copy.seq, subject);
       return copy;
     }
     const { data, headers } = copyOf(message);

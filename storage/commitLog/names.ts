@@ -24,25 +24,33 @@ export interface NamespaceStream extends MessageLocation {
   readonly root: string;
 }
 
-const streamOf = ({ cluster, name }: ActorAddress, part: string, limits?: Partial<StreamConfig>): NamespaceStream => {
-  const qualified = qualifiedName(namespaceOf(name), part);
-  const root = `iso.v1.${cluster}.store.${qualified}`;
-  const config = { name: `isochron-${cluster}-store-${qualified}`, subject: `${root}.>`, ...limits };
+const describeStream = (
+  { cluster, name }: ActorAddress,
+  part: string,
+  limits?: Partial<StreamConfig>,
+): NamespaceStream => {
+  const qualifiedPart = qualifiedName(namespaceOf(name), part);
+  const root = `iso.v1.${cluster}.store.${qualifiedPart}`;
+  const config = { name: `isochron-${cluster}-store-${qualifiedPart}`, subject: `${root}.>`, ...limits };
   return { config, root, prefix: `${root}.${name}.` };
 };
 
 /** With these shares, a namespace reserves 35% of an account, which leaves room for another one or a synced folder. */
-const shares = { log: 0.04, records: 0.1, letters: 0.02, history: 0.05 } as const;
+const accountShares = { log: 0.04, records: 0.1, letters: 0.02, history: 0.05 } as const;
 
 export const logsOf = (address: ActorAddress, pair: number): NamespaceStream =>
-  streamOf(address, `log-${pair}`, { share: shares.log, allowsProvenReads: true });
+  describeStream(address, `log-${pair}`, { share: accountShares.log, allowsProvenReads: true });
 export const recordsOf = (address: ActorAddress, pair: number): NamespaceStream =>
-  streamOf(address, `records-${pair}`, { maxPerSubject: 1, share: shares.records, allowsProvenReads: true });
+  describeStream(address, `records-${pair}`, {
+    maxPerSubject: 1,
+    share: accountShares.records,
+    allowsProvenReads: true,
+  });
 /** All definitions share this stream, so its capacity is ten times the limit for one definition. */
 export const lettersOf = (address: ActorAddress): NamespaceStream =>
-  streamOf(address, 'letters', { maxMessages: 100_000, share: shares.letters });
+  describeStream(address, 'letters', { maxMessages: 100_000, share: accountShares.letters });
 export const historyOf = (address: ActorAddress): NamespaceStream =>
-  streamOf(address, 'history', { share: shares.history });
+  describeStream(address, 'history', { share: accountShares.history });
 
 export const isLogStream = (cluster: string, stream: string): boolean =>
   stream.startsWith(`isochron-${cluster}-store-`) && /[-=]log-\d+$/.test(stream);

@@ -26,11 +26,11 @@ export const readCheckpointed = async (
   subject: string,
   fallback: () => Promise<StoredMessage | undefined>,
 ): Promise<StoredMessage | undefined> => {
-  const expected = watermarks.markOf(savedSource);
-  const proven = await readProven(broker.stream(records.name), clock, {
+  const checkpointSeq = watermarks.markOf(savedSource);
+  const provenMessages = await readProven(broker.stream(records.name), clock, {
     subjects: [subject, saved],
-    isCurrent: ({ messages }) => (messages.get(saved)?.seq ?? 0) >= expected,
+    isCurrent: ({ messages }) => (messages.get(saved)?.seq ?? 0) >= checkpointSeq,
     onOutdated: () => watermarks.verify(savedSource),
   });
-  return proven === undefined ? fallback() : proven.get(subject);
+  return provenMessages === undefined ? fallback() : provenMessages.get(subject);
 };

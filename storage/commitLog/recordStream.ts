@@ -38,8 +38,8 @@ export class RecordStream {
   readonly #rememberedMax: number;
   readonly #readCurrent: ReadCurrent;
   /** These are only hints: a wrong one makes the compare-and-set fail. */
-  readonly #sequences = new Map<string, number>();
-  readonly #removed = new WeakSet<LoggedChange>();
+  readonly #seqHints = new Map<string, number>();
+  readonly #removedDeletions = new WeakSet<LoggedChange>();
 
   constructor(stream: Stream, hashSlotCount: number, readCurrent: ReadCurrent) {
     this.#readCurrent = readCurrent;
@@ -49,7 +49,7 @@ export class RecordStream {
   }
 
   async get(subject: string): Promise<StoredMessage | undefined> {
-    const message = await this.#readCurrent(subject, this.#sequences.get(subject));
+    const message = await this.#readCurrent(subject, this.#seqHints.get(subject));
     this.#remember(subject, message?.seq ?? 0);
     return message?.data.length === 0 ? undefined : message;
   }
@@ -67,18 +67,18 @@ export class RecordStream {
   async save(versions: readonly RecordVersion[], confirm: () => Promise<unknown>): Promise<void> {
     for (let unsaved = versions, attempt = 1; unsaved.length > 0; attempt++) {
       if (attempt > attemptsMax) throw new BrokerError('conflict', 'another process keeps rewriting these records');
-      const bases = new Map<RecordVersion, number>();
+      const baseSeqs = new Map<RecordVersion, number>();
       const conflicts: RecordVersion[] = [];
       const retriedOnConflict = (step: (version: RecordVersion) => Promise<unknown>) => (version: RecordVersion) =>
         step(version).catch((error: unknown) => {
           if (!isBrokerFailure(error, 'conflict')) throw error;
           conflicts.push(version);
         });
-      const prepare = async (version: RecordVersion) => bases.set(version, await this.#baseOf(version));
-      const replace = (version: RecordVersion) => this.#replace(version, bases.get(version) ?? 0);
+      const prepare = async (version: RecordVersion) => baseSeqs.set(version, await this.#findBaseSeq(version));
+      const replace = (version: RecordVersion) => this.#replace(version, baseSeqs.get(version) ?? 0);
       await inParallel(unsaved, this.#concurrentWrites, retriedOnConflict(prepare));
       await confirm();
-      await inParallel([...bases.keys()], this.#concurrentWrites, retriedOnConflict(replace));
+      await inParallel([...baseSeqs.keys()], this.#concurrentWrites, retriedOnConflict(replace));
       unsaved = conflicts;
     }
   }
@@ -89,37 +89,37 @@ export class RecordStream {
    */
   async removeDeleted(changesBySubject: ReadonlyMap<string, LoggedChange>): Promise<void> {
     const deletions = [...changesBySubject].filter(
-      ([, change]) => change.data === undefined && !this.#removed.has(change),
+      ([, change]) => change.data === undefined && !this.#removedDeletions.has(change),
     );
     await inParallel(deletions, this.#concurrentWrites, async ([subject, change]) => {
       const stored = await this.get(subject);
-      this.#sequences.delete(subject);
+      this.#seqHints.delete(subject);
       if (stored && Number(stored.header(indexHeader) ?? 0) < change.entry.index) await this.#stream.remove(stored.seq);
-      this.#removed.add(change);
+      this.#removedDeletions.add(change);
     });
   }
 
   /** Returns the sequence number of the message to replace, or 0 if a deleted record has none. */
-  async #baseOf({ subject, data }: RecordVersion): Promise<number> {
-    const hint = this.#sequences.get(subject);
-    this.#sequences.delete(subject);
+  async #findBaseSeq({ subject, data }: RecordVersion): Promise<number> {
+    const hint = this.#seqHints.get(subject);
+    this.#seqHints.delete(subject);
     const seq = hint ?? (await this.#stream.last(subject))?.seq ?? 0;
     return seq > 0 || data === undefined ? seq : this.#stream.append({ subject, data: empty }, { lastSubjectSeq: 0 });
   }
 
-  async #replace({ subject, data, headers }: RecordVersion, base: number): Promise<void> {
+  async #replace({ subject, data, headers }: RecordVersion, baseSeq: number): Promise<void> {
     const message = {
       subject,
       data: data ?? empty,
       headers: { ...headers(), ...(data === undefined && tombstoneHeaders) },
     };
-    const seq = await this.#stream.append(message, { lastSubjectSeq: base });
+    const seq = await this.#stream.append(message, { lastSubjectSeq: baseSeq });
     if (data !== undefined) this.#remember(subject, seq);
   }
 
   #remember(subject: string, seq: number): void {
-    this.#sequences.delete(subject);
-    this.#sequences.set(subject, seq);
-    if (this.#sequences.size > this.#rememberedMax) this.#sequences.delete(this.#sequences.keys().next().value ?? '');
+    this.#seqHints.delete(subject);
+    this.#seqHints.set(subject, seq);
+    if (this.#seqHints.size > this.#rememberedMax) this.#seqHints.delete(this.#seqHints.keys().next().value ?? '');
   }
 }

@@ -31,12 +31,12 @@ type States = ReadonlyMap<string, string>;
 const keyPrefix = 'layout.=';
 const contentionMs = 30_000;
 
-const statesIn = (data: Uint8Array | undefined): States =>
+const decodeStates = (data: Uint8Array | undefined): States =>
   new Map(data?.length ? Object.entries(statesSchema.parse(JSON.parse(fromUtf8(data)))) : []);
 
 export class LayoutUnavailableError extends IsochronError {
-  constructor(actor: string, why: string) {
-    super('STORAGE_LAYOUT', 409, `the stored data of '${actor}' cannot be opened: ${why}`, { details: { actor } });
+  constructor(actor: string, reason: string) {
+    super('STORAGE_LAYOUT', 409, `the stored data of '${actor}' cannot be opened: ${reason}`, { details: { actor } });
   }
 }
 
@@ -137,7 +137,7 @@ export class LayoutRegistry {
   }
 
   async #register(shardCount: number): Promise<string | undefined> {
-    if (!(await this.#adopt())) return undefined;
+    if (!(await this.#tryAddGuard())) return undefined;
     const recovered = await recoverState(this.#broker, this.#address, this.#clock);
     return this.replaceState(undefined, recovered ?? readyState(shardCount));
   }
@@ -147,7 +147,7 @@ export class LayoutRegistry {
     const { name } = this.#address;
     const attempt = async (): Promise<string> => {
       const entry = await this.#bucket.get(this.#key);
-      const states = new Map(statesIn(entry?.value));
+      const states = new Map(decodeStates(entry?.value));
       const current = states.get(name);
       if (current !== undefined && current !== expected) return current;
       const data = utf8(JSON.stringify(Object.fromEntries(states.set(name, state))));
@@ -165,9 +165,9 @@ export class LayoutRegistry {
 
   /** A stream's configuration has no compare-and-set, so a process that adds a guard may drop one that was just added. */
   async restoreGuards(): Promise<void> {
-    const ready = async () =>
+    const listGuarded = async () =>
       [...(await this.#read())].flatMap(([name, state]) => (usesCommitLog(state) ? [name] : []));
-    while (await this.#addGuards(await ready()));
+    while (await this.#addGuards(await listGuarded()));
   }
 
   #addGuards(names: readonly string[]): Promise<boolean> {
@@ -178,26 +178,27 @@ export class LayoutRegistry {
   }
 
   async #read(): Promise<States> {
-    return statesIn((await this.#bucket.get(this.#key).catch(undefinedIfMissing))?.value);
+    return decodeStates((await this.#bucket.get(this.#key).catch(undefinedIfMissing))?.value);
   }
 
   /** Returns whether a definition that is not registered now has its guard. */
-  async #adopt(): Promise<boolean> {
-    const [broker, address] = [this.#broker, this.#address];
+  async #tryAddGuard(): Promise<boolean> {
+    const broker = this.#broker;
+    const address = this.#address;
     if (!broker.fencesSubjects) return false;
     const watermarks = new Watermarks({ broker, address, clock: this.#clock });
     const [streams] = await Promise.all([broker.streamNames(), watermarks.refresh()]);
-    const oldActors = (names: readonly string[]) =>
+    const definitionsWithShardStreams = (names: readonly string[]) =>
       names.flatMap((stream) => {
         const parsed = parseStreamName(address.cluster, stream);
         return parsed?.kind === 'record' ? [parsed.actor] : [];
       });
     // A watermark without its stream means that the old data was lost, which must not look like a new definition.
-    const old = oldActors([...streams, ...watermarks.sources]);
+    const oldDefinitions = definitionsWithShardStreams([...streams, ...watermarks.sources]);
     const isOldNamespace =
       !streams.includes(logsOf(address, 0).config.name) &&
-      old.some((actor) => namespaceOf(actor) === namespaceOf(address.name));
-    if (isOldNamespace || old.includes(address.name)) return false;
+      oldDefinitions.some((actor) => namespaceOf(actor) === namespaceOf(address.name));
+    if (isOldNamespace || oldDefinitions.includes(address.name)) return false;
     const loss = await createStreams({ broker, address, clock: this.#clock }, shardStreamsOf(address));
     if (loss !== undefined) throw loss;
     return this.addGuard().then(
@@ -213,7 +214,7 @@ export const registeredStates = async (broker: Broker, cluster: string): Promise
   const { subjects = {} } = (await bucket.stream.state(bucket.subjectOf('layout.*')).catch(undefinedIfMissing)) ?? {};
   const keys = Object.keys(subjects).map((subject) => subject.slice(bucket.subjectOf('').length));
   const entries = await Promise.all(keys.filter((key) => key.startsWith(keyPrefix)).map((key) => bucket.get(key)));
-  return new Map(entries.flatMap((entry) => [...statesIn(entry?.value)]));
+  return new Map(entries.flatMap((entry) => [...decodeStates(entry?.value)]));
 };
 
 /**

@@ -9,7 +9,10 @@ import {
 } from '../distributed/watermarks.ts';
 
 /** A stream that held data of any definition stays missing after a deletion, so that it can be restored. */
-const verdictOn = async (options: WatermarksOptions, name: string): Promise<'create' | 'skip' | StorageLostError> => {
+const planCreation = async (
+  options: WatermarksOptions,
+  name: string,
+): Promise<'create' | 'skip' | StorageLostError> => {
   const { broker, address, clock } = options;
   const exists = await streamExists(options, name);
   if (exists === true) return 'create';
@@ -27,10 +30,10 @@ export const createStreams = async (
   configs: readonly StreamConfig[],
 ): Promise<StorageLostError | undefined> => {
   const { broker, address } = options;
-  const verdicts = await Promise.all(configs.map(({ name }) => verdictOn(options, name)));
+  const plans = await Promise.all(configs.map(({ name }) => planCreation(options, name)));
   await Promise.all([
     broker.createBucket(actorsBucket(address.cluster)),
-    ...configs.filter((_, index) => verdicts[index] === 'create').map((config) => broker.createStream(config)),
+    ...configs.filter((_, index) => plans[index] === 'create').map((config) => broker.createStream(config)),
   ]);
-  return verdicts.find((verdict) => verdict instanceof StorageLostError);
+  return plans.find((plan) => plan instanceof StorageLostError);
 };

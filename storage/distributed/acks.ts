@@ -14,7 +14,7 @@ export class AckReceiver {
   readonly #prefix: string;
   readonly #clock: Clock;
   readonly #subscriptions: readonly Subscription[];
-  readonly #waiting = new Map<string, (ack: Uint8Array) => void>();
+  readonly #resolversByName = new Map<string, (ack: Uint8Array) => void>();
   readonly #earlyAcks = new Map<string, Uint8Array>();
 
   constructor(broker: Broker, baseSubject: string, processId: string, clock: Clock) {
@@ -45,12 +45,12 @@ export class AckReceiver {
   #wait(name: string, timeoutMs: number): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(timeoutMs, () => {
-        this.#waiting.delete(name);
+        this.#resolversByName.delete(name);
         reject(new BrokerError('timeout', `the server did not acknowledge a write within ${timeoutMs} ms`));
       });
-      this.#waiting.set(name, (ack) => {
+      this.#resolversByName.set(name, (ack) => {
         this.#clock.cancel(timer);
-        this.#waiting.delete(name);
+        this.#resolversByName.delete(name);
         resolve(ack);
       });
     });
@@ -58,7 +58,7 @@ export class AckReceiver {
 
   #receive({ subject, data }: IncomingMessage): void {
     const name = subject.slice(this.#prefix.length);
-    const resolve = this.#waiting.get(name);
+    const resolve = this.#resolversByName.get(name);
     if (resolve !== undefined) {
       resolve(data);
       return;

@@ -34,7 +34,7 @@ export interface SharedStorageOptions {
   readonly shards?: number | undefined;
 }
 
-const openMs = 20_000;
+const openTimeoutMs = 20_000;
 
 /** @throws LayoutUnavailableError, BrokerError */
 export const createSharedActorStorage = async ({
@@ -56,19 +56,23 @@ export const createSharedActorStorage = async ({
         stream: shardStream(address, shardOf(token, address)),
         subject: recordSubject(address, token),
       })),
-      join: (joining) => Shards.join({ ...options, ...joining, layout: streamPerShard }),
+      join: (joinOptions) => Shards.join({ ...options, ...joinOptions, layout: streamPerShard }),
     };
   const historyMs = history?.updates ? history.maxAgeMs : undefined;
-  const unlimited = history && { maxAgeMs: Number.POSITIVE_INFINITY, updates: false };
+  const unlimitedRetention = history && { maxAgeMs: Number.POSITIVE_INFINITY, updates: false };
   return {
     deadLetters: new SharedDeadLetterLog(broker, commitLogNames.lettersOf(address), clock),
-    history: new SharedHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimited),
+    history: new SharedHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimitedRetention),
     withRoomToDelete: forcedDeletion(options, (token) => {
       const { records, record } = commitLogNames.shardNames(address, shardOf(token, address));
       return { stream: records.name, subject: record(token) };
     }),
-    join: (joining) =>
-      Shards.join({ ...options, ...joining, layout: (context) => commitLog(context, historyMs, joining.keepMs) }),
+    join: (joinOptions) =>
+      Shards.join({
+        ...options,
+        ...joinOptions,
+        layout: (context) => commitLog(context, historyMs, joinOptions.keepMs),
+      }),
   };
 };
 
@@ -79,6 +83,6 @@ export const singletonDeadLetters = async (
   clock: Clock,
 ): Promise<DeadLetterLog> => {
   const registry = new LayoutRegistry(broker, address, clock);
-  const isMoved = usesCommitLog(await retry(() => registry.state(), { clock, withinMs: openMs }));
-  return new SharedDeadLetterLog(broker, isMoved ? commitLogNames.lettersOf(address) : lettersOf(address), clock);
+  const isInCommitLog = usesCommitLog(await retry(() => registry.state(), { clock, withinMs: openTimeoutMs }));
+  return new SharedDeadLetterLog(broker, isInCommitLog ? commitLogNames.lettersOf(address) : lettersOf(address), clock);
 };

@@ -20,7 +20,7 @@ export interface BallastContext {
 }
 
 /** The ballast is this share of the account's limit, or else of its usage, within the bounds of `pieceCount`. */
-const share = 1 / 64;
+const accountShare = 1 / 64;
 const pieceCount = { min: 8, max: 96 };
 const pieceBytesMax = 16_000;
 /** In a tiny account, the pieces shrink to this share of the limit. */
@@ -31,14 +31,14 @@ const checkAfterBytes = { first: 16_000, later: 1_000_000 };
 const firstCheckWaitMs = 250;
 const refillIntervalMs = 250;
 const concurrentWrites = 8;
-/** This is more than a claim or a deletion takes. */
+/** The size of the write that tests for free space. A claim or a deletion is smaller. */
 const probeBytes = 1_000;
 
 export class Ballast {
   readonly #context: BallastContext;
   readonly #bucket: Bucket;
   /** The server's last refusal. It is cleared when the ballast is complete again. */
-  #refusal: BrokerError | undefined;
+  #fullError: BrokerError | undefined;
   #refillAtMs = 0;
   #bytesUntilCheck = checkAfterBytes.first;
   #hasChecked = false;
@@ -59,14 +59,14 @@ export class Ballast {
 
   /** Runs a write that must leave the ballast's space alone. @throws BrokerError `full` */
   async admit<T>(bytes: number, write: () => Promise<T>): Promise<T> {
-    if (this.#refusal !== undefined) await this.#recover();
+    if (this.#fullError !== undefined) await this.#recover();
     this.#bytesUntilCheck -= bytes;
     if (this.#bytesUntilCheck <= 0) this.#check();
     if (this.#firstCheck !== undefined) await this.#firstCheck;
     try {
       return await write();
     } catch (error) {
-      if (isBrokerFailure(error, 'full')) this.#refusal = error;
+      if (isBrokerFailure(error, 'full')) this.#fullError = error;
       throw error;
     }
   }
@@ -79,7 +79,7 @@ export class Ballast {
         return await write();
       } catch (error) {
         if (!isBrokerFailure(error, 'full') || attempt === pieceCount.max) throw error;
-        this.#refusal = error;
+        this.#fullError = error;
         // If the bucket is unreachable, the refusal is still the write's outcome.
         if (releaseCount === this.#releaseCount && !(await this.#releasePiece().catch(() => false))) throw error;
       }
@@ -87,9 +87,9 @@ export class Ballast {
   }
 
   /** Lends half of the space to one piece of work at a time, which may not give it back. @throws BrokerError `full` */
-  lend(refusal: BrokerError, work: () => Promise<void>): Promise<void> {
-    return this.#inTurn(async () => {
-      this.#refusal = refusal;
+  lend(fullError: BrokerError, work: () => Promise<void>): Promise<void> {
+    return this.#runExclusively(async () => {
+      this.#fullError = fullError;
       await this.#resize(1 / 2);
       await work();
     });
@@ -110,7 +110,7 @@ export class Ballast {
 
   #check(): void {
     this.#bytesUntilCheck = checkAfterBytes.later;
-    const checked = this.#inTurn(() => this.#resize(1)).catch(() => {
+    const checked = this.#runExclusively(() => this.#resize(1)).catch(() => {
       // The writes themselves report a server that is full or unreachable.
       this.#bytesUntilCheck = checkAfterBytes.first;
     });
@@ -123,22 +123,22 @@ export class Ballast {
 
   readonly #recover = coalesced(async (): Promise<void> => {
     const { clock } = this.#context;
-    const refusal = this.#refusal;
-    if (refusal === undefined) return;
-    if (clock.elapsed() < this.#refillAtMs) throw refusal;
-    await this.#inTurn(async () => {
+    const fullError = this.#fullError;
+    if (fullError === undefined) return;
+    if (clock.elapsed() < this.#refillAtMs) throw fullError;
+    await this.#runExclusively(async () => {
       try {
         await this.#resize(1);
-        this.#refusal = undefined;
+        this.#fullError = undefined;
       } catch {
         // Whatever has prevented the refill, the store still counts as full.
         this.#refillAtMs = clock.elapsed() + refillIntervalMs;
-        throw refusal;
+        throw fullError;
       }
     });
   });
 
-  #inTurn(work: () => Promise<void>): Promise<void> {
+  #runExclusively(work: () => Promise<void>): Promise<void> {
     const result = this.#queue.then(work);
     // The caller receives the error through `result`.
     this.#queue = result.catch(() => undefined);
@@ -158,15 +158,15 @@ export class Ballast {
     const data = new Uint8Array(
       Math.min(pieceBytesMax, Math.floor(broker.maxPayload / 2), Math.ceil(maxBytes * pieceShareMax)),
     );
-    const fitting = ((Number.isFinite(maxBytes) ? maxBytes : bytes) * share) / data.length;
-    const wanted = Math.floor(fraction * Math.min(pieceCount.max, Math.max(pieceCount.min, fitting)));
-    const stored = Object.keys(state.subjects);
-    for (let count = stored.length; count > wanted; count--) await this.#releasePiece();
-    const subjects = Array.from({ length: wanted }, (_, number) => this.#subjectOf(String(number)));
-    const missing = subjects
-      .filter((subject) => !stored.includes(subject))
-      .slice(0, Math.max(0, wanted - stored.length));
-    await inParallel(missing, concurrentWrites, (subject) =>
+    const fittingCount = ((Number.isFinite(maxBytes) ? maxBytes : bytes) * accountShare) / data.length;
+    const targetCount = Math.floor(fraction * Math.min(pieceCount.max, Math.max(pieceCount.min, fittingCount)));
+    const storedSubjects = Object.keys(state.subjects);
+    for (let count = storedSubjects.length; count > targetCount; count--) await this.#releasePiece();
+    const subjects = Array.from({ length: targetCount }, (_, number) => this.#subjectOf(String(number)));
+    const missingSubjects = subjects
+      .filter((subject) => !storedSubjects.includes(subject))
+      .slice(0, Math.max(0, targetCount - storedSubjects.length));
+    await inParallel(missingSubjects, concurrentWrites, (subject) =>
       stream.append({ subject, data }, { lastSubjectSeq: 0 }).catch((error: unknown) => {
         // Another process has added this piece.
         if (!isBrokerFailure(error, 'conflict')) throw error;

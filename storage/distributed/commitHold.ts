@@ -5,6 +5,7 @@
 import type { Clock } from '../../timing/clock.ts';
 import type { Broker, Subscription } from '../broker.ts';
 import { type ActorAddress, baseSubject } from './layout.ts';
+import { Timeout } from '../../timing/timeout.ts';
 
 /** A hold ends by itself after this time, in case the backup has died. Events are retried for twice as long. */
 const holdMaxMs = 10_000;
@@ -15,36 +16,34 @@ export const requestHold = (broker: Broker, address: ActorAddress, isHeld: boole
   broker.publish(holdSubject(address), Uint8Array.of(Number(isHeld)));
 
 export class CommitHold {
-  readonly #clock: Clock;
-  readonly #requests: Subscription;
-  readonly #waiting: (() => void)[] = [];
-  #timer: object | undefined;
+  readonly #subscription: Subscription;
+  readonly #heldCommits: (() => void)[] = [];
+  readonly #timeout: Timeout;
 
   constructor({
     broker,
     address,
     clock,
   }: { readonly broker: Broker; readonly address: ActorAddress; readonly clock: Clock }) {
-    this.#clock = clock;
-    this.#requests = broker.subscribe(holdSubject(address), ({ data }) => {
-      if (data[0] === 1) this.#timer ??= clock.after(holdMaxMs, () => this.#release());
-      else this.#release();
+    this.#timeout = new Timeout(clock);
+    this.#subscription = broker.subscribe(holdSubject(address), ({ data }) => {
+      if (data[0] !== 1) this.#release();
+      else if (!this.#timeout.isPending) this.#timeout.start(holdMaxMs, () => this.#release());
     });
   }
 
   run<T>(commit: () => Promise<T>): Promise<T> {
-    if (this.#timer === undefined) return commit();
-    return new Promise<void>((resolve) => this.#waiting.push(resolve)).then(commit);
+    if (!this.#timeout.isPending) return commit();
+    return new Promise<void>((resolve) => this.#heldCommits.push(resolve)).then(commit);
   }
 
   close(): void {
-    this.#requests.unsubscribe();
+    this.#subscription.unsubscribe();
     this.#release();
   }
 
   #release(): void {
-    if (this.#timer !== undefined) this.#clock.cancel(this.#timer);
-    this.#timer = undefined;
-    for (const resume of this.#waiting.splice(0)) resume();
+    this.#timeout.cancel();
+    for (const resume of this.#heldCommits.splice(0)) resume();
   }
 }

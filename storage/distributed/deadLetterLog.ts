@@ -43,7 +43,7 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   readonly #prefix: string;
   readonly #stream: Stream;
   /** The stream is created with the first dead letter, because most definitions never have one. */
-  #created: Promise<void> | undefined;
+  #streamCreation: Promise<void> | undefined;
 
   constructor(broker: Broker, { config, prefix }: MessageLocation, clock: Clock) {
     this.#clock = clock;
@@ -55,24 +55,24 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   }
 
   async add(token: string, letters: readonly NewDeadLetter[]): Promise<void> {
-    this.#created ??= createLetterStream(this.#broker, this.#config);
+    this.#streamCreation ??= createLetterStream(this.#broker, this.#config);
     try {
-      await this.#created;
+      await this.#streamCreation;
       // The token is part of the id because event ids are unique only for one actor.
       const subject = this.#prefix + token;
       for (const { id, data } of letters) {
-        await this.#makeRoom(subject, data.length);
+        await this.#evictOldest(subject, data.length);
         await this.#stream.append({ subject, data }, { id: `${this.#isShared ? subject : token} ${id}` });
       }
     } catch (error) {
       // An operator may have deleted the stream.
-      this.#created = undefined;
+      this.#streamCreation = undefined;
       throw error;
     }
   }
 
   /** The server would evict the oldest dead letters itself, but they could return after a crash (`tombstones.ts`). */
-  async #makeRoom(subject: string, addedBytes: number): Promise<void> {
+  async #evictOldest(subject: string, addedBytes: number): Promise<void> {
     const { maxMessages = deadLetterLimits.count } = this.#config;
     for (;;) {
       const { subjects, messages, bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.#stream.state(subject);
@@ -88,8 +88,8 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   async #readNext(after: number, filter: string): Promise<StoredMessage | undefined> {
     const stream = this.#stream;
     const clock = this.#clock;
-    const isCurrent = async (found: StoredMessage | undefined): Promise<boolean> =>
-      found !== undefined ||
+    const isCurrent = async (letter: StoredMessage | undefined): Promise<boolean> =>
+      letter !== undefined ||
       (await stream.readIndex()) <= after ||
       (await readMessages(stream, { clock, filter, headersOnly: true })).every(({ seq }) => seq <= after);
     return readUntilCurrent(clock, () => stream.next(after, filter), isCurrent);
@@ -113,7 +113,7 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   }
 
   async removeAll(token: string): Promise<void> {
-    for (let found = await this.next(0, token); found !== undefined; found = await this.next(found.number, token))
-      await this.remove(found.number);
+    for (let letter = await this.next(0, token); letter !== undefined; letter = await this.next(letter.number, token))
+      await this.remove(letter.number);
   }
 }

@@ -17,14 +17,14 @@ export const deposedMaxMs = 22_000;
 /** From this share of its limit onwards, a log is trimmed without waiting for an absent replica. */
 const urgentFill = 3 / 4;
 /** The number of recently written records whose sequence numbers are remembered. */
-const recentMax = 256;
+const recentSeqsMax = 256;
 
 interface ReadContext {
   readonly broker: Pick<Broker, 'provesReads'>;
   readonly clock: Clock;
 }
 
-/** Call it before repeating a read that looks outdated. */
+/** Waits until a deposed leader has stepped down, before a read that looks outdated is repeated. */
 export const outwaitDeposedLeader = async ({ broker, clock }: ReadContext): Promise<void> => {
   if (!broker.provesReads) await delay(clock, stepDownMs);
 };
@@ -61,7 +61,7 @@ export class UnprovenRecords {
   async read(subject: string, knownSeq = 0): Promise<StoredMessage | undefined> {
     const failedChecks = this.#failedChecks;
     const read = () => this.#stream.last(subject);
-    const message = await rereadIfOutdated(this.#context, read, (found) => (found?.seq ?? 0) < knownSeq);
+    const message = await rereadIfOutdated(this.#context, read, (candidate) => (candidate?.seq ?? 0) < knownSeq);
     await this.#checkCurrent().catch((error: unknown) => {
       this.#failedChecks++;
       throw error;
@@ -101,7 +101,7 @@ export class UnprovenStream {
   readonly #stream: Stream;
   readonly #onOutdated: () => Promise<unknown>;
   /** The sequence numbers of the records that were written last, by subject and oldest first. */
-  readonly #recent = new Map<string, number>();
+  readonly #recentSeqs = new Map<string, number>();
 
   constructor(stream: Stream, onOutdated: () => Promise<unknown>) {
     this.#stream = stream;
@@ -110,15 +110,15 @@ export class UnprovenStream {
 
   /** @param seq undefined for a deletion, whose tombstone a compaction may remove */
   noteWritten(subject: string, seq: number | undefined): void {
-    this.#recent.delete(subject);
-    if (seq !== undefined) this.#recent.set(subject, seq);
-    if (this.#recent.size > recentMax) this.#recent.delete(this.#recent.keys().next().value ?? '');
+    this.#recentSeqs.delete(subject);
+    if (seq !== undefined) this.#recentSeqs.set(subject, seq);
+    if (this.#recentSeqs.size > recentSeqsMax) this.#recentSeqs.delete(this.#recentSeqs.keys().next().value ?? '');
   }
 
   /** @param lastSeq the owner's last write */
   async read(subject: string, lastSeq: number): Promise<StoredMessage | undefined> {
     const stream = this.#stream;
-    const writtenSeq = this.#recent.get(subject);
+    const writtenSeq = this.#recentSeqs.get(subject);
     const message = await stream.last(subject);
     if (writtenSeq !== undefined) {
       if ((message?.seq ?? 0) >= writtenSeq) return message;

@@ -159,15 +159,15 @@ export class Heartbeats {
   /** Returns the shards that this process should own. */
   assignedShards(): ReadonlySet<number> {
     const { address, clock, processId, version } = this.#options;
-    const live = new Map<string, number | undefined>(this.#isRetiring ? [] : [[processId, version]]);
+    const liveVersions = new Map<string, number | undefined>(this.#isRetiring ? [] : [[processId, version]]);
     for (const [id, peer] of this.#peers)
       if (clock.elapsed() > peer.seenMs + takeoverMs) this.#peers.delete(id);
-      else if (!peer.isRetiring) live.set(id, peer.version);
-    const inputs = `${[...live]} ${[...this.#requiredVersions]}`;
+      else if (!peer.isRetiring) liveVersions.set(id, peer.version);
+    const inputs = `${[...liveVersions]} ${[...this.#requiredVersions]}`;
     if (this.#assignment?.inputs !== inputs) {
       const shards = shardNumbersOf(address);
       const assign = address.storedShardCount === undefined ? assignByHash : assignEvenly;
-      const owners = assign({ shards, versions: live, requiredVersions: this.#requiredVersions });
+      const owners = assign({ shards, versions: liveVersions, requiredVersions: this.#requiredVersions });
       this.#assignment = { inputs, shards: new Set(shards.filter((shard) => owners.get(shard) === processId)) };
       for (const peer of this.#peers.values()) peer.responsiveMs = 0;
     }
@@ -257,9 +257,9 @@ export class Heartbeats {
   #format(kind: HeartbeatKind): string {
     const { clock, processId, version } = this.#options;
     const required = Array.from(this.#requiredVersions, (entry) => entry.join(':')).join();
-    const word = this.#isRetiring && kind !== 'leaves' ? 'retires' : kind;
+    const sentKind = this.#isRetiring && kind !== 'leaves' ? 'retires' : kind;
     const held = this.#heldShards.size === 0 ? '' : ` ${[...this.#heldShards].join()}`;
-    return `${word} ${processId} ${clock.elapsed()} ${version} ${required}${held}`;
+    return `${sentKind} ${processId} ${clock.elapsed()} ${version} ${required}${held}`;
   }
 
   #receive(heartbeat: string): void {
@@ -269,10 +269,10 @@ export class Heartbeats {
       return;
     }
     const nowMs = this.#options.clock.elapsed();
-    const known = this.#peers.get(id);
-    if (known !== undefined && kind === 'lives' && sentMs === '0') {
+    const knownPeer = this.#peers.get(id);
+    if (knownPeer !== undefined && kind === 'lives' && sentMs === '0') {
       // The time 0 marks a watchdog's heartbeat, which omits the process's holds and whether it is retiring.
-      this.#peers.set(id, { ...known, seenMs: nowMs });
+      this.#peers.set(id, { ...knownPeer, seenMs: nowMs });
       return;
     }
     if (kind === 'dies') this.#peers.delete(id);
@@ -285,17 +285,18 @@ export class Heartbeats {
         version: version === undefined ? undefined : Number(version),
         isRetiring: kind === 'retires',
         held,
-        responsiveMs: known === undefined ? 0 : known.responsiveMs + Math.min(nowMs - known.respondedMs, heartbeatMs),
+        responsiveMs:
+          knownPeer === undefined ? 0 : knownPeer.responsiveMs + Math.min(nowMs - knownPeer.respondedMs, heartbeatMs),
         respondedMs: nowMs,
       });
     // Peers exist, and they need time to release the shards that this process should own.
     if (nowMs < this.#claimFromMs) this.#claimFromMs = this.#joinedMs + heartbeatMs;
-    const news = required.split(',').filter((entry) => {
-      const [shard = Number.NaN, least = 0] = entry.split(':').map(Number);
-      return this.noteRequired(shard, least);
+    const newRequirements = required.split(',').filter((entry) => {
+      const [shard = Number.NaN, requiredVersion = 0] = entry.split(':').map(Number);
+      return this.noteRequired(shard, requiredVersion);
     });
     if (kind === 'joins') this.#send('lives');
-    if (kind !== 'lives' || held !== (known?.held ?? '') || news.length > 0) this.#options.onChange();
+    if (kind !== 'lives' || held !== (knownPeer?.held ?? '') || newRequirements.length > 0) this.#options.onChange();
   }
 
   #onEcho(sentMs: number): void {

@@ -42,14 +42,14 @@ export class InboxTrimmer {
 
   async #trim(): Promise<void> {
     const removeHandled = async (): Promise<void> => {
-      const handled = this.#handledSeq;
+      const handledSeq = this.#handledSeq;
       this.#handledBytes = 0;
       const { firstSeq } = await this.#inbox.state();
       await removeAll(
         this.#inbox,
-        Array.from({ length: Math.max(0, handled + 1 - firstSeq) }, (_, index) => firstSeq + index),
+        Array.from({ length: Math.max(0, handledSeq + 1 - firstSeq) }, (_, index) => firstSeq + index),
       );
-      this.#trimmedSeq = handled;
+      this.#trimmedSeq = handledSeq;
     };
     this.#isTrimming = true;
     try {

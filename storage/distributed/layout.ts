@@ -115,7 +115,8 @@ export interface OldStream {
 export const parseStreamName = (cluster: string, name: string): OldStream | undefined => {
   const prefix = `isochron-${cluster}-`;
   const pattern = /^(?:past-(\S+)|keyed-(\S+)-(\d+|letters))$/;
-  const [, history, actor = history, part] = (name.startsWith(prefix) && pattern.exec(name.slice(prefix.length))) || [];
-  const kind = part === undefined ? 'past' : part === 'letters' ? 'letter' : 'record';
-  return actor === undefined ? undefined : { name, kind, actor, shard: Number(part) };
+  const [, historyActor, actor, part] = (name.startsWith(prefix) && pattern.exec(name.slice(prefix.length))) || [];
+  if (historyActor !== undefined) return { name, kind: 'past', actor: historyActor, shard: Number.NaN };
+  if (actor === undefined) return undefined;
+  return { name, kind: part === 'letters' ? 'letter' : 'record', actor, shard: Number(part) };
 };

@@ -9,7 +9,7 @@
  *   candidate therefore first creates a key in a second bucket, named after the previous term, which only one can do.
  *
  * A holder may be paused between checking its lease and writing. Each term therefore has a higher `fence` than all
- * earlier ones: pass it with every change, or write through a `Writer`.
+ * earlier ones: pass it with every change, or write through a `FencedWriter`.
  *
  * Trade-off: when the server that leads the bucket dies, no process can renew for 4 to 8 seconds, so the holder stops.
  *
@@ -24,6 +24,7 @@ import { type Broker, type BucketOptions, isBrokerFailure } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
 import type { Ballast } from './ballast.ts';
 import { Bucket, type BucketEntry } from './bucket.ts';
+import { Timeout } from '../../timing/timeout.ts';
 
 export interface LeaseOptions {
   readonly broker: Broker;
@@ -64,7 +65,6 @@ interface Observation {
 interface Term {
   readonly fence: number;
   readonly untilMs: number;
-  readonly expiry: object;
 }
 
 const defaultRenewalMs = 500;
@@ -85,7 +85,8 @@ export class Lease {
   #hasBuckets = false;
   #lastObservation: Observation | undefined;
   #term: Term | undefined;
-  #timer: object | undefined;
+  readonly #timeout: Timeout;
+  readonly #termExpiry: Timeout;
   #currentTick: Promise<void> | undefined;
   #isClosed = false;
 
@@ -93,6 +94,8 @@ export class Lease {
   constructor(options: LeaseOptions) {
     const { broker, bucket, random, renewalMs = defaultRenewalMs } = options;
     this.#options = options;
+    this.#timeout = new Timeout(options.clock);
+    this.#termExpiry = new Timeout(options.clock);
     this.#renewalMs = renewalMs;
     this.id = randomId(random);
     this.#leases = new Bucket(broker, bucket, renewalMs);
@@ -137,7 +140,7 @@ export class Lease {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    if (this.#timer !== undefined) this.#options.clock.cancel(this.#timer);
+    this.#timeout.cancel();
     await this.#currentTick;
     const { fence } = this;
     this.#endTerm();
@@ -149,7 +152,7 @@ export class Lease {
 
   #schedule(delayMs: number): void {
     if (this.#isClosed) return;
-    this.#timer = this.#options.clock.after(delayMs, () => {
+    this.#timeout.start(delayMs, () => {
       this.#currentTick = this.#tick().then((waitMs) => this.#schedule(waitMs));
     });
   }
@@ -179,10 +182,10 @@ export class Lease {
       await this.#write(claim);
       this.#extend(claim);
     } catch (error) {
-      const { claim: stored } = await this.#read();
+      const { claim: storedClaim } = await this.#read();
       // A renewal of this term was stored, and only its acknowledgement was lost.
-      if (stored.id === this.id && stored.fence === fence) this.#extend(stored);
-      else if (stored.fence >= fence) this.#endTerm();
+      if (storedClaim.id === this.id && storedClaim.fence === fence) this.#extend(storedClaim);
+      else if (storedClaim.fence >= fence) this.#endTerm();
       // An older claim reappears after a power cut, and the next renewal replaces it.
       else throw error;
     }
@@ -201,11 +204,11 @@ export class Lease {
     const { claim, freeAtMs } = await this.#read();
     if (readMs < freeAtMs) return Math.min(freeAtMs - readMs, this.#renewalMs);
     // The clock keeps the fence above the numbers that the servers may have lost in a power cut.
-    const own = this.#newClaim(Math.max(claim.fence + 1, Math.floor(clock.now())));
-    if (await this.#registerAsSuccessor(claim, own)) {
+    const ownClaim = this.#newClaim(Math.max(claim.fence + 1, Math.floor(clock.now())));
+    if (await this.#registerAsSuccessor(claim, ownClaim)) {
       this.followsCrash = claim.holder !== '' && claim.id !== this.id;
-      await this.#write(own);
-      this.#holdTerm(own);
+      await this.#write(ownClaim);
+      this.#holdTerm(ownClaim);
     }
     return this.#renewalMs;
   }
@@ -214,10 +217,10 @@ export class Lease {
    * Registers as the successor of a claim, and returns false if another process was first. That process may die before it
    * writes the lease, so this one then waits for the last successor in the chain.
    */
-  async #registerAsSuccessor(claim: Claim, own: Claim): Promise<boolean> {
+  async #registerAsSuccessor(claim: Claim, ownClaim: Claim): Promise<boolean> {
     const { key } = this.#options;
     try {
-      await this.#put(this.#successors, `${key}.${claim.fence}`, own, 0);
+      await this.#put(this.#successors, `${key}.${claim.fence}`, ownClaim, 0);
       return true;
     } catch (error) {
       if (!isBrokerFailure(error, 'conflict')) throw error;
@@ -234,12 +237,12 @@ export class Lease {
   async #read(): Promise<Observation> {
     const entry = await this.#leases.get(this.#options.key);
     const revision = entry?.revision ?? 0;
-    const before = this.#lastObservation;
-    if (before?.revision === revision) return before;
+    const previousObservation = this.#lastObservation;
+    if (previousObservation?.revision === revision) return previousObservation;
     const claim = parseClaim(entry) ?? { holder: '', id: '', fence: revision, sentMs: 0 };
     // If the key was deleted, damaged or rolled back, a process may still hold the lease.
-    const isReleased = claim.holder === '' && claim.id !== '' && revision > (before?.revision ?? 0);
-    return this.#observe(claim, revision, isReleased || (entry === undefined && before === undefined));
+    const isReleased = claim.holder === '' && claim.id !== '' && revision > (previousObservation?.revision ?? 0);
+    return this.#observe(claim, revision, isReleased || (entry === undefined && previousObservation === undefined));
   }
 
   async #write(claim: Claim): Promise<void> {
@@ -253,8 +256,8 @@ export class Lease {
   }
 
   #observe(claim: Claim, revision: number, isFree = false): Observation {
-    const waits = !isFree && claim.id !== this.id;
-    const freeAtMs = waits ? this.#options.clock.elapsed() + takeoverIntervals * this.#renewalMs : 0;
+    const mustWait = !isFree && claim.id !== this.id;
+    const freeAtMs = mustWait ? this.#options.clock.elapsed() + takeoverIntervals * this.#renewalMs : 0;
     this.#lastObservation = { claim, revision, freeAtMs };
     return this.#lastObservation;
   }
@@ -267,15 +270,14 @@ export class Lease {
     const { clock, onHeld } = this.#options;
     const previous = this.#term;
     const untilMs = sentMs + validIntervals * this.#renewalMs;
-    if (previous !== undefined) clock.cancel(previous.expiry);
-    const expiry = clock.after(Math.max(0, untilMs - clock.elapsed()), () => this.#endTerm());
-    this.#term = { fence, untilMs, expiry };
+    this.#termExpiry.start(Math.max(0, untilMs - clock.elapsed()), () => this.#endTerm());
+    this.#term = { fence, untilMs };
     if (previous === undefined) onHeld?.(fence);
   }
 
   #endTerm(): void {
     if (this.#term === undefined) return;
-    this.#options.clock.cancel(this.#term.expiry);
+    this.#termExpiry.cancel();
     this.#term = undefined;
     this.#options.onLost?.();
   }

@@ -26,14 +26,14 @@ export const findDataLosses = async ({
   accepts,
 }: DataLossOptions): Promise<readonly DataLoss[]> => {
   const losses: DataLoss[] = [];
-  const all = await loadAllWatermarks(broker, cluster, clock);
-  for (const [actor, watermarks] of all) {
+  const watermarksByActor = await loadAllWatermarks(broker, cluster, clock);
+  for (const [actor, watermarks] of watermarksByActor) {
     if (actors !== undefined && !actors.includes(actor)) continue;
     const errors = await watermarks.findLosses();
     if (accepts) await watermarks.reset(errors.map(({ source }) => source));
     losses.push(...errors.map((error) => ({ actor, error })));
   }
-  if (accepts && actors !== undefined) await releaseSharedStreams(cluster, all, losses);
+  if (accepts && actors !== undefined) await releaseSharedStreams(cluster, watermarksByActor, losses);
   return losses;
 };
 
@@ -43,18 +43,18 @@ export const findDataLosses = async ({
  */
 const releaseSharedStreams = async (
   cluster: string,
-  all: ReadonlyMap<string, Watermarks>,
-  accepted: readonly DataLoss[],
+  watermarksByActor: ReadonlyMap<string, Watermarks>,
+  acceptedLosses: readonly DataLoss[],
 ) => {
-  const shared = accepted.flatMap(({ actor, error }) => {
+  const sharedStreams = acceptedLosses.flatMap(({ actor, error }) => {
     const streams = shardStreamsOf({ cluster, name: actor }).map(({ name }) => name);
     return streams.includes(error.source) ? streams : [];
   });
-  if (shared.length === 0) return;
-  for (const watermarks of all.values()) {
+  if (sharedStreams.length === 0) return;
+  for (const watermarks of watermarksByActor.values()) {
     await watermarks.refresh();
-    if (!shared.some((stream) => watermarks.markOf(stream) > 0)) continue;
-    const lost = (await watermarks.findLosses()).map(({ source }) => source);
-    await watermarks.reset(lost.filter((source) => shared.includes(source)));
+    if (!sharedStreams.some((stream) => watermarks.markOf(stream) > 0)) continue;
+    const lostSources = (await watermarks.findLosses()).map(({ source }) => source);
+    await watermarks.reset(lostSources.filter((source) => sharedStreams.includes(source)));
   }
 };

@@ -3,7 +3,7 @@
  *
  * An explicit `namespace` option always decides. Without one, keyed actors and durable jobs belong to the service with
  * the same tree name. A registry in the actors bucket maps tree names to namespaces. The first service has the empty
- * namespace, which is also where the first releases stored everything.
+ * namespace, which is also where release 0.3 stored everything.
  *
  * Version 0.4 also treated processes as one service if most state and event names of their machines matched. That
  * heuristic remains only for registry entries that 0.4 or an earlier version left behind, so their data is still found.
@@ -39,6 +39,7 @@ export interface KeyedIdentity extends DefinitionIdentity {
 const serviceSchema = z.object({
   namespace: z.string(),
   trees: z.array(z.string()),
+  /** The state and event names of the machine. */
   words: z.array(z.string()),
   /** The tree that runs the actors. It is empty while only senders have registered, and absent in entries of 0.4. */
   owner: z.string().optional(),
@@ -71,55 +72,63 @@ export const resolveKeyedName = async (identity: KeyedIdentity): Promise<{ name:
       ? await retryRegistration(identity, () => registerService(registry, identity))
       : [];
   const namespace = identity.namespace ?? findService(services, identity)?.namespace ?? '';
-  const reported = new Set([tree]);
+  const reportedTrees = new Set([tree]);
   const report = (otherTree = '', otherNamespace = ''): void => {
-    if (otherNamespace === namespace || reported.has(otherTree)) return;
-    reported.add(otherTree);
+    if (otherNamespace === namespace || reportedTrees.has(otherTree)) return;
+    reportedTrees.add(otherTree);
     onCollision(otherTree, namespace);
   };
   for (const service of services) report(service.trees[0], service.namespace);
-  const arrivals = broker.subscribe(subject, ({ data }) => report(...Buffer.from(data).toString().split(' ')));
+  const announcements = broker.subscribe(subject, ({ data }) => report(...Buffer.from(data).toString().split(' ')));
   broker.publish(subject, utf8(`${tree} ${namespace}`));
-  return { name: qualifiedName(namespace, name), close: () => arrivals.unsubscribe() };
+  return { name: qualifiedName(namespace, name), close: () => announcements.unsubscribe() };
 };
 
 const registerService = async (registry: Bucket, identity: KeyedIdentity): Promise<readonly Service[]> => {
   const key = `services.keyed.${escapeKeyPart(identity.name)}`;
   const entry = await registry.get(key);
-  const stored = entry?.value && Buffer.from(entry.value).toString();
-  const services = withService(stored ? z.array(serviceSchema).parse(JSON.parse(stored)) : [], identity);
+  const storedJson = entry?.value && Buffer.from(entry.value).toString();
+  const services = withService(storedJson ? z.array(serviceSchema).parse(JSON.parse(storedJson)) : [], identity);
   const text = JSON.stringify(services);
-  if (text !== stored) await registry.put(key, utf8(text), entry?.revision ?? 0);
+  if (text !== storedJson) await registry.put(key, utf8(text), entry?.revision ?? 0);
   return services;
 };
 
-const isSimilar = (words: readonly string[], known: readonly string[]): boolean =>
-  words.length === 0 || 2 * words.filter((word) => known.includes(word)).length > words.length;
+const isSimilar = (words: readonly string[], knownWords: readonly string[]): boolean =>
+  words.length === 0 || 2 * words.filter((word) => knownWords.includes(word)).length > words.length;
 
 const findService = (services: readonly Service[], { tree, words, runsActors }: KeyedIdentity): Service | undefined => {
-  const named = services.filter(({ trees, owner }) => (runsActors && owner ? owner === tree : trees.includes(tree)));
+  const servicesOfTree = services.filter(({ trees, owner }) =>
+    runsActors && owner ? owner === tree : trees.includes(tree),
+  );
   const adoptable = services.filter(({ owner }) => !owner || !runsActors);
-  const similar = (service: Service): boolean => isSimilar(words, service.words);
-  return named.find(similar) ?? named.find(({ owner }) => owner) ?? adoptable.find(similar) ?? named[0];
+  const hasSimilarMachine = (service: Service): boolean => isSimilar(words, service.words);
+  return (
+    servicesOfTree.find(hasSimilarMachine) ??
+    servicesOfTree.find(({ owner }) => owner) ??
+    adoptable.find(hasSimilarMachine) ??
+    servicesOfTree[0]
+  );
 };
 
 const withService = (services: readonly Service[], identity: KeyedIdentity): readonly Service[] => {
   const { tree, words, runsActors } = identity;
   const owner = runsActors ? tree : '';
-  const found = findService(services, identity);
-  if (found === undefined) {
+  const ownService = findService(services, identity);
+  if (ownService === undefined) {
     const base = tree.replace(/[^\w-]/g, '-');
     const isTaken = services.some(({ namespace }) => namespace === base);
-    const namespace = services.length === 0 ? '' : isTaken ? `${base}-${services.length}` : base;
+    const uniqueName = isTaken ? `${base}-${services.length}` : base;
+    const namespace = services.length === 0 ? '' : uniqueName;
     return [...services, { namespace, trees: [tree], words: words.slice(0, wordsMax), owner }];
   }
   const updated = {
-    ...found,
-    trees: [...new Set([...found.trees, tree])],
-    words: [...new Set([...found.words, ...words])].slice(0, wordsMax),
-    ...(found.owner === '' && { owner }),
+    ...ownService,
+    trees: [...new Set([...ownService.trees, tree])],
+    words: [...new Set([...ownService.words, ...words])].slice(0, wordsMax),
+    ...(ownService.owner === '' && { owner }),
   };
-  return services.map((service) => (service === found ? updated : service));
+  return services.map((service) => (service === ownService ? updated : service));
 };
 
 /**

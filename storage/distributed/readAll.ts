@@ -27,25 +27,25 @@ export interface ReadAllOptions extends ScanOptions {
  */
 export const readAll = async (
   stream: Stream,
-  { clock, lastSeq: known, ...options }: ReadAllOptions,
+  { clock, lastSeq: knownLastSeq, ...options }: ReadAllOptions,
   visit: (message: StoredMessage) => void,
 ): Promise<number> => {
-  const seen = new Set<string>();
+  const seenSubjects = new Set<string>();
   const fetchEnd = async (): Promise<number> => (await stream.readIndex()) || (await stream.state()).lastSeq;
-  let lastSeq = known ?? (await fetchEnd());
+  let lastSeq = knownLastSeq ?? (await fetchEnd());
   let last: StoredMessage | undefined;
   const track = (message: StoredMessage): void => {
     last = message;
-    seen.add(message.subject);
+    seenSubjects.add(message.subject);
     visit(message);
   };
   const position = (): number => last?.seq ?? options.from - 1;
-  const lagging = new BrokerError('unavailable', 'the replica that serves this read lags behind its leader');
+  const lagError = new BrokerError('unavailable', 'the replica that serves this read lags behind its leader');
   const attempt = async (): Promise<void> => {
     if (position() < lastSeq) await stream.scan({ ...options, from: position() + 1 }, track);
     // Only the leader can tell whether the messages after the last visited one are missing or were deleted.
-    for (let fetched = 0; position() < lastSeq; fetched++) {
-      if (fetched === leaderReadsMax) throw lagging;
+    for (let fetchCount = 0; position() < lastSeq; fetchCount++) {
+      if (fetchCount === leaderReadsMax) throw lagError;
       const next = await stream.next(position(), options.filter ?? '>');
       if (next === undefined) return;
       track(next);
@@ -54,12 +54,12 @@ export const readAll = async (
   const visitRemaining = async (): Promise<void> => {
     const view = await currentView(stream, clock);
     const current = await view.state(options.filter ?? '>');
-    if (current.lastSeq < position()) throw lagging;
-    const unseen = Object.keys(current.subjects).filter((subject) => !seen.has(subject));
-    await visitLastOfEach(view, unseen, position(), visit);
+    if (current.lastSeq < position()) throw lagError;
+    const unseenSubjects = Object.keys(current.subjects).filter((subject) => !seenSubjects.has(subject));
+    await visitLastOfEach(view, unseenSubjects, position(), visit);
   };
   for (let pass = 1; position() < lastSeq; pass++) {
-    await retry(attempt, { clock, withinMs: catchUpTimeoutMs, isTransient: (error) => error === lagging });
+    await retry(attempt, { clock, withinMs: catchUpTimeoutMs, isTransient: (error) => error === lagError });
     // The position falls short only if the leader has said that no later message exists. A deposed leader says so too.
     const isShort = position() < lastSeq;
     if (isShort && options.filter === undefined && (await stream.state()).lastSeq < lastSeq)
@@ -97,16 +97,18 @@ export const readMessages = async (
   const list = () => currentState(stream, options.clock, options.filter ?? '>');
   const read = async () => {
     const { firstSeq, lastSeq, subjects } = await list();
-    const unread = new Map(Object.entries(subjects));
+    const unreadCounts = new Map(Object.entries(subjects));
     const messages = new Map<number, StoredMessage>();
-    const keep = (message: StoredMessage) => messages.set(message.seq, message);
+    const collect = (message: StoredMessage) => messages.set(message.seq, message);
     const reachedSeq =
-      unread.size === 0 ? lastSeq : await readAll(stream, { ...options, from: firstSeq, lastSeq }, keep);
-    for (const { subject } of messages.values()) unread.set(subject, (unread.get(subject) ?? 0) - 1);
-    const short = reachedSeq >= lastSeq ? [] : [...unread].filter(([, count]) => count > 0);
+      unreadCounts.size === 0 ? lastSeq : await readAll(stream, { ...options, from: firstSeq, lastSeq }, collect);
+    for (const { subject } of messages.values()) unreadCounts.set(subject, (unreadCounts.get(subject) ?? 0) - 1);
+    const incompleteSubjects = reachedSeq >= lastSeq ? [] : [...unreadCounts].filter(([, count]) => count > 0);
     // Messages may have been deleted during the read.
-    const remaining = short.length === 0 ? {} : (await list()).subjects;
-    const isComplete = short.every(([subject, count]) => (remaining[subject] ?? 0) <= (subjects[subject] ?? 0) - count);
+    const remaining = incompleteSubjects.length === 0 ? {} : (await list()).subjects;
+    const isComplete = incompleteSubjects.every(
+      ([subject, count]) => (remaining[subject] ?? 0) <= (subjects[subject] ?? 0) - count,
+    );
     return { messages, isComplete };
   };
   return [...(await readUntilCurrent(options.clock, read, ({ isComplete }) => isComplete)).messages.values()];
@@ -120,13 +122,15 @@ const pageMessages = 1_000;
  * leader, because a replica that lags may still hold removed messages.
  */
 export async function* pagesOf(stream: Stream): AsyncGenerator<readonly StoredMessage[]> {
-  let [page, bytes]: [StoredMessage[], number] = [[], 0];
+  let page: StoredMessage[] = [];
+  let bytes = 0;
   for (let next = await stream.next(0, '>'); next !== undefined; next = await stream.next(next.seq, '>')) {
     page.push(next);
     bytes += next.data.length;
     if (bytes < pageBytes && page.length < pageMessages) continue;
     yield page;
-    [page, bytes] = [[], 0];
+    page = [];
+    bytes = 0;
   }
   if (page.length > 0) yield page;
 }
@@ -135,10 +139,10 @@ export async function* pagesOf(stream: Stream): AsyncGenerator<readonly StoredMe
 export const inParallel = async <T>(items: readonly T[], limit: number, run: (item: T) => Promise<unknown>) => {
   const failures: unknown[] = [];
   const remaining = items.values();
-  const lane = async (): Promise<void> => {
+  const runWorker = async (): Promise<void> => {
     for (const item of remaining) if (failures.length === 0) await run(item).catch((error) => failures.push(error));
   };
-  await Promise.all(Array.from({ length: Math.min(limit, items.length) }, lane));
+  await Promise.all(Array.from({ length: Math.min(limit, items.length) }, runWorker));
   if (failures.length > 0) throw failures[0];
 };
 

@@ -48,7 +48,7 @@ export class RecordTime {
     return dueMs === undefined ? undefined : { [dueHeader]: String(Math.ceil(dueMs)), ...this.clockHeaders(aheadMs) };
   }
 
-  /** If a header is missing, as in records of the first releases, the writer's clock counts as correct. */
+  /** If a header is missing, as in records of release 0.3, the writer's clock counts as correct. */
   aheadMsOf(message: Timestamp): number {
     const [writer, writerOffsetMs] = message.header(ownClockHeader)?.split(' ') ?? [];
     if (writer === this.#claimId) return Number(writerOffsetMs) - (this.#clock.now() - this.#clock.elapsed());

@@ -13,6 +13,7 @@ import type { FailureReporter } from '../retry.ts';
 import { type BallastContext, ballastOf } from './ballast.ts';
 import { outdatedError } from './provenRead.ts';
 import { inParallel } from './readAll.ts';
+import { Timeout } from '../../timing/timeout.ts';
 
 export interface EraserOptions {
   readonly erase: () => Promise<void>;
@@ -32,7 +33,7 @@ const messageBytes = { min: 16_000, nearLimit: 64_000, max: 1_000_000 };
 /** One message of filler takes at most this share of a size limit, so that a nearly full store can be compacted. */
 const fillerShare = 1 / 50;
 const headerBytes = 1_000;
-/** This is shorter than the timeout of a forwarded request. */
+/** How long a deletion waits for its erasure. Its reply must arrive before a forwarded request times out. */
 const waitMs = 1_500;
 
 export const originalStoredMs = (message: Pick<StoredMessage, 'header' | 'storedMs'>): number =>
@@ -40,8 +41,8 @@ export const originalStoredMs = (message: Pick<StoredMessage, 'header' | 'stored
 
 export const copyOf = (message: StoredMessage): NewMessage => {
   const headers = Object.fromEntries(Object.entries(message.headers()).filter(([name]) => !name.startsWith('Nats-')));
-  const marks = { [originalTimeHeader]: String(originalStoredMs(message)), [copyHeader]: 'true' };
-  return { subject: message.subject, data: message.data, headers: { ...headers, ...marks } };
+  const copyHeaders = { [originalTimeHeader]: String(originalStoredMs(message)), [copyHeader]: 'true' };
+  return { subject: message.subject, data: message.data, headers: { ...headers, ...copyHeaders } };
 };
 
 /** A rejection handler for the marker of a pending erasure. The deletion frees space, and this process still erases it. */
@@ -72,9 +73,9 @@ export const writeFiller = async (
   const { broker } = context;
   // The server accepts one message beyond its own limit, and the ballast must be able to make up for that.
   const bytesMax = ballastOf(context).hasBeenSpent ? messageBytes.nearLimit : messageBytes.max;
-  const fitting = Math.ceil((await capacityOf(broker, stream)) * fillerShare);
+  const fittingBytes = Math.ceil((await capacityOf(broker, stream)) * fillerShare);
   let data = new Uint8Array(
-    Math.min(fitting, broker.fileBytes ?? fitting, Math.min(broker.maxPayload, bytesMax) - headerBytes),
+    Math.min(fittingBytes, broker.fileBytes ?? fittingBytes, Math.min(broker.maxPayload, bytesMax) - headerBytes),
   );
   let firstSeq = 0;
   for (let bytesLeft = broker.fileBytes ?? fillerBytes; ; ) {
@@ -86,8 +87,12 @@ export const writeFiller = async (
     } catch (error) {
       if (!isBrokerFailure(error, 'full')) throw error;
       // Filler must not keep a store full, even if a process that died has written it.
-      for (let left = await stream.next(0, subject); left !== undefined; left = await stream.next(left.seq, subject))
-        await stream.remove(left.seq);
+      for (
+        let leftover = await stream.next(0, subject);
+        leftover !== undefined;
+        leftover = await stream.next(leftover.seq, subject)
+      )
+        await stream.remove(leftover.seq);
       if (data.length <= messageBytes.min) throw error;
       data = data.subarray(0, data.length >> 2);
     }
@@ -121,12 +126,13 @@ export class Eraser {
   readonly #options: EraserOptions;
   #nextRunMs = Number.NEGATIVE_INFINITY;
   #running: Promise<void> | undefined;
-  #timer: object | undefined;
+  readonly #timeout: Timeout;
   #isRequested = false;
   #isClosed = false;
 
   constructor(options: EraserOptions) {
     this.#options = options;
+    this.#timeout = new Timeout(options.clock);
   }
 
   /** Waits briefly for the current run, which usually takes less than a second. */
@@ -137,7 +143,7 @@ export class Eraser {
 
   /** Waits for the current run. A run that is still scheduled is left to the next owner. */
   async close(): Promise<void> {
-    if (this.#timer !== undefined) this.#options.clock.cancel(this.#timer);
+    this.#timeout.cancel();
     this.#isClosed = true;
     await this.#running;
   }
@@ -145,9 +151,8 @@ export class Eraser {
   schedule(): void {
     const { clock, reporter, erase, intervalMs } = this.#options;
     this.#isRequested = true;
-    if (this.#isClosed || this.#running !== undefined || this.#timer !== undefined) return;
+    if (this.#isClosed || this.#running !== undefined || this.#timeout.isPending) return;
     const run = (): void => {
-      this.#timer = undefined;
       const startMs = clock.elapsed();
       this.#isRequested = false;
       this.#running = erase()
@@ -166,6 +171,6 @@ export class Eraser {
     };
     const delayMs = this.#nextRunMs - clock.elapsed();
     if (delayMs <= 0) run();
-    else this.#timer = clock.after(delayMs, run);
+    else this.#timeout.start(delayMs, run);
   }
 }

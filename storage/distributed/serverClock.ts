@@ -20,7 +20,8 @@ export class ServerClock implements Clock {
    * @param storedMs the timestamp of a message that was sent after `sentMs` and acknowledged before `ackedMs`
    */
   measure(storedMs: number, sentMs: number, ackedMs: number): void {
-    const [min, max] = [storedMs - ackedMs, storedMs - sentMs];
+    const min = storedMs - ackedMs;
+    const max = storedMs - sentMs;
     this.#offsetMs = Math.min(Math.max(this.#offsetMs ?? (min + max) / 2, min), max);
   }
 

@@ -104,8 +104,8 @@ export class Shard implements Partition {
       () => true,
       (error: unknown) => isBrokerFailure(error, 'timeout'),
     );
-    const verdict = Buffer.from((await this.#store.readHung()) ?? []).toString();
-    const [processId, token = '', eventId = ''] = verdict.split(' ');
+    const hangReport = Buffer.from((await this.#store.readHung()) ?? []).toString();
+    const [processId, token = '', eventId = ''] = hangReport.split(' ');
     if (processId === previousOwner) this.hungDispatch = { token, eventId };
     this.#isPreviousOwnerConnected = await isConnected;
     this.#crashSeenMs = this.clock.elapsed();

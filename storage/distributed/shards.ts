@@ -76,7 +76,7 @@ export class Shards implements Placement {
   readonly #lostShardSubscriptions = new Map<number, Subscription>();
   readonly #clock: ServerClock;
   readonly #claimSubscription: Subscription | undefined;
-  readonly #owned = new Map<number, OwnedShard>();
+  readonly #ownedShards = new Map<number, OwnedShard>();
   /** When each of the claims in progress began. */
   readonly #claimStartTimes = new Map<number, number>();
   #measureAtMs: number;
@@ -136,7 +136,7 @@ export class Shards implements Placement {
   }
 
   get retention(): AppliedRetention {
-    const shards = Array.from(this.#owned.values(), ({ shard }) => shard);
+    const shards = Array.from(this.#ownedShards.values(), ({ shard }) => shard);
     return {
       isApplied: shards.every(({ isRetentionApplied }) => isRetentionApplied),
       markApplied: () => {
@@ -150,7 +150,7 @@ export class Shards implements Placement {
   }
 
   owned(token: string): Shard | undefined {
-    const owned = this.#owned.get(shardOf(token, this.#options.address));
+    const owned = this.#ownedShards.get(shardOf(token, this.#options.address));
     return owned?.phase === 'active' && this.#heartbeats.isValid ? owned.shard : undefined;
   }
 
@@ -180,7 +180,7 @@ export class Shards implements Placement {
 
   async handOver(): Promise<void> {
     this.#heartbeats.retire();
-    await Promise.all([...this.#owned.values()].map((owned) => this.#drain(owned)));
+    await Promise.all([...this.#ownedShards.values()].map((owned) => this.#drain(owned)));
   }
 
   async close(): Promise<void> {
@@ -189,7 +189,7 @@ export class Shards implements Placement {
     this.#unsubscribeReconnect?.();
     this.#stopRejectingRequests(() => true);
     await this.#layout.close();
-    await Promise.all([...this.#owned.values()].map((owned) => this.#release(owned)));
+    await Promise.all([...this.#ownedShards.values()].map((owned) => this.#release(owned)));
     this.#heartbeats.leave(true);
     this.#claimSubscription?.unsubscribe();
     this.#acks.close();
@@ -205,7 +205,7 @@ export class Shards implements Placement {
     this.#watermarks.stop();
     this.#unsubscribeReconnect?.();
     this.#stopRejectingRequests(() => true);
-    for (const owned of this.#owned.values()) this.#dropLostShard(owned);
+    for (const owned of this.#ownedShards.values()) this.#dropLostShard(owned);
   }
 
   #rebalance(): void {
@@ -213,18 +213,18 @@ export class Shards implements Placement {
       this.#pauseAll();
       return;
     }
-    const assigned = this.#heartbeats.assignedShards();
-    this.#stopRejectingRequests((number) => !assigned.has(number));
-    for (const [number, owned] of this.#owned) {
+    const assignedShards = this.#heartbeats.assignedShards();
+    this.#stopRejectingRequests((number) => !assignedShards.has(number));
+    for (const [number, owned] of this.#ownedShards) {
       if (owned.phase === 'paused') void this.#confirm(owned);
-      else if (owned.phase === 'active' && !assigned.has(number)) void this.#drain(owned);
+      else if (owned.phase === 'active' && !assignedShards.has(number)) void this.#drain(owned);
     }
     if (this.#isClosed) return;
     void this.#probe();
     this.#checkProcessCount();
     if (this.#heartbeats.mayClaim)
-      for (const number of assigned)
-        if (!this.#owned.has(number) && !this.#heartbeats.isHeldByPeer(number)) void this.#claim(number);
+      for (const number of assignedShards)
+        if (!this.#ownedShards.has(number) && !this.#heartbeats.isHeldByPeer(number)) void this.#claim(number);
   }
 
   #checkProcessCount(): void {
@@ -243,7 +243,7 @@ export class Shards implements Placement {
    * whether or not the stream accepts it, so a write has to decide who owns the shard.
    */
   #onPeerClaim({ subject, data }: IncomingMessage): void {
-    const owned = this.#owned.get(Number(subject.split('.').at(-2)));
+    const owned = this.#ownedShards.get(Number(subject.split('.').at(-2)));
     if (owned?.phase !== 'active' || Buffer.from(data).toString() === this.processId) return;
     // A fenced write reports the loss of its shard.
     owned.shard.confirm().catch((error: unknown) => {
@@ -257,20 +257,22 @@ export class Shards implements Placement {
    */
   async #probe(): Promise<void> {
     const { clock, observer } = this.#options;
-    const shards = [...this.#owned.values()].filter(({ phase }) => phase === 'active').map(({ shard }) => shard);
+    const shards = [...this.#ownedShards.values()].filter(({ phase }) => phase === 'active').map(({ shard }) => shard);
     const nowMs = clock.elapsed();
-    const measures = nowMs >= this.#measureAtMs;
-    const [stalest] = shards.sort((a, b) => a.confirmedMs - b.confirmedMs);
-    if (this.#isProbing || stalest === undefined) return;
-    if (!measures && nowMs < Math.max(this.#probeAtMs, stalest.confirmedMs + probeIntervalMs)) return;
+    const isClockMeasurementDue = nowMs >= this.#measureAtMs;
+    const [stalestShard] = shards.sort((a, b) => a.confirmedMs - b.confirmedMs);
+    if (this.#isProbing || stalestShard === undefined) return;
+    if (!isClockMeasurementDue && nowMs < Math.max(this.#probeAtMs, stalestShard.confirmedMs + probeIntervalMs)) return;
     this.#isProbing = true;
     this.#probeAtMs = nowMs + probeIntervalMs;
-    if (measures) this.#measureAtMs = nowMs + clockMeasureIntervalMs;
+    if (isClockMeasurementDue) this.#measureAtMs = nowMs + clockMeasureIntervalMs;
     let isFenced = false;
-    const write = (measures ? stalest.measureClock() : stalest.probe()).catch((error: unknown) => {
-      isFenced = error instanceof LeaseLostError;
-      if (!isFenced) observer.failed('write', error);
-    });
+    const write = (isClockMeasurementDue ? stalestShard.measureClock() : stalestShard.probe()).catch(
+      (error: unknown) => {
+        isFenced = error instanceof LeaseLostError;
+        if (!isFenced) observer.failed('write', error);
+      },
+    );
     if (!(await settlesWithin(clock, probeTimeoutMs, write)) || isFenced) this.#pauseAll();
     this.#isProbing = false;
   }
@@ -278,7 +280,7 @@ export class Shards implements Placement {
   #pauseAll(): void {
     const { clock, listener } = this.#options;
     const { isCutOff, isValid } = this.#heartbeats;
-    for (const owned of this.#owned.values()) {
+    for (const owned of this.#ownedShards.values()) {
       if (isCutOff || (owned.phase === 'releasing' && !isValid)) this.#dropLostShard(owned);
       else if (owned.phase === 'active') {
         owned.phase = 'paused';
@@ -298,7 +300,7 @@ export class Shards implements Placement {
       if (!(error instanceof LeaseLostError)) this.#options.observer.failed('claim', error);
       this.#dropLostShard(owned);
     }
-    if (this.#owned.get(shard.number) !== owned) return;
+    if (this.#ownedShards.get(shard.number) !== owned) return;
     owned.phase = this.#heartbeats.isValid ? 'active' : 'paused';
     if (owned.phase !== 'active') return;
     // This may be another server, with another clock.
@@ -334,7 +336,7 @@ export class Shards implements Placement {
         onVersionRequired: (required) => this.#heartbeats.announceRequired(number, required),
       });
       observer.succeeded('claim');
-      this.#stopRejectingRequests((refused) => refused === number);
+      this.#stopRejectingRequests((refusedShard) => refusedShard === number);
       if (this.#isClosed || !this.#heartbeats.isValid) {
         shard.abandon();
         return;
@@ -350,7 +352,7 @@ export class Shards implements Placement {
         if (shard.isHeld) listener.requested(owner, request.data, (response) => request.respond(response));
       });
       owned = { shard, requests, phase: 'active', pausedMs: 0 };
-      this.#owned.set(number, owned);
+      this.#ownedShards.set(number, owned);
       this.#heartbeats.noteRequired(number, version);
       this.#reportOwnership('acquired', owned);
       listener.acquired(shard);
@@ -370,9 +372,9 @@ export class Shards implements Placement {
     this.#lostShardSubscriptions.set(number, broker.subscribe(requestSubject(address, number), refuse));
   }
 
-  #stopRejectingRequests(isOver: (number: number) => boolean): void {
+  #stopRejectingRequests(shouldStop: (number: number) => boolean): void {
     for (const [number, subscription] of this.#lostShardSubscriptions) {
-      if (!isOver(number)) continue;
+      if (!shouldStop(number)) continue;
       subscription.unsubscribe();
       this.#lostShardSubscriptions.delete(number);
     }
@@ -396,7 +398,7 @@ export class Shards implements Placement {
     const drain = async (): Promise<void> => {
       this.#heartbeats.hold(shard.number, true);
       await this.#options.listener.finishTasks?.(shard);
-      if (this.#owned.get(shard.number) === owned) await this.#release(owned);
+      if (this.#ownedShards.get(shard.number) === owned) await this.#release(owned);
     };
     owned.drained ??= drain();
     return owned.drained;
@@ -418,8 +420,8 @@ export class Shards implements Placement {
     await shard.release().catch((error: unknown) => {
       if (!(error instanceof LeaseLostError)) observer.failed('write', error);
     });
-    if (this.#owned.get(shard.number) !== owned) return;
-    this.#owned.delete(shard.number);
+    if (this.#ownedShards.get(shard.number) !== owned) return;
+    this.#ownedShards.delete(shard.number);
     this.#heartbeats.hold(shard.number, false);
     shard.abandon();
     this.#reportOwnership('released', owned);
@@ -427,8 +429,8 @@ export class Shards implements Placement {
 
   #dropLostShard(owned: OwnedShard): void {
     const { shard, requests, phase } = owned;
-    if (this.#owned.get(shard.number) !== owned) return;
-    this.#owned.delete(shard.number);
+    if (this.#ownedShards.get(shard.number) !== owned) return;
+    this.#ownedShards.delete(shard.number);
     this.#heartbeats.hold(shard.number, false);
     requests.unsubscribe();
     shard.abandon();

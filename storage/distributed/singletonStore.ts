@@ -195,8 +195,8 @@ export class SingletonStore {
       const withinMs = previousOutcome === 'unknown' ? queuedMs + enqueueTimeoutMs - clock.elapsed() : enqueueTimeoutMs;
       // An append that has timed out may still arrive after later ones. The actor then drops it because of its number.
       this.#senderId ??= randomId(random);
-      const numbered = `${this.#senderId}.${++this.#sendCount}`;
-      return withinMs > 0 ? await this.#append(message, numbered, false, withinMs) : 'unknown';
+      const eventId = `${this.#senderId}.${++this.#sendCount}`;
+      return withinMs > 0 ? await this.#append(message, eventId, false, withinMs) : 'unknown';
     });
     return this.#lastSend;
   }
@@ -307,7 +307,7 @@ export class SingletonStore {
     const commit = async (next: SingletonRecord): Promise<void> => {
       if (!mayWrite()) throw new LeaseLostError(address.name);
       const data = encodeCbor({ fence, handled: next.handled, entries: next.entries });
-      // Handling its events is what empties the inbox.
+      // The commit may use the ballast, because only handled events can be removed from a full inbox.
       const seq = await ballastOf(this.#options).spend(() => writer.write({ subject, data }));
       this.#watermarks.note(this.#watermarkSources.record, seq);
       this.#trimmer.noteCommitted(next.handled);

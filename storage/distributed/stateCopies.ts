@@ -47,9 +47,9 @@ export const keyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool
   let isChanged = true;
   let commitCount: number | undefined;
   const set = (token: string, data: Uint8Array, dueMs?: number): void => {
-    const known = records.get(token);
+    const previousCopy = records.get(token);
     // A checkpoint stores the same version again.
-    if (known !== undefined && compareBytes(known.read(), data) === 0) return;
+    if (previousCopy !== undefined && compareBytes(previousCopy.read(), data) === 0) return;
     records.set(token, { read: spool(data), dueMs });
     isChanged = true;
   };
@@ -73,7 +73,7 @@ export const keyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool
 };
 
 /** The bytes of a damaged record take the place of its state, so that only this singleton is unreadable in the copy. */
-const singletonRecordOf = ({ name }: ActorAddress, entry: BucketEntry | undefined): SingletonRecord => {
+const decodeOrWrapDamaged = ({ name }: ActorAddress, entry: BucketEntry | undefined): SingletonRecord => {
   try {
     return decodeSingleton(entry) ?? { handled: 0, entries: {} };
   } catch {
@@ -93,14 +93,14 @@ export const singletonCopy = ({ broker, address, clock }: CopyContext): StateCop
       return inbox === undefined || entry?.revision !== previous?.revision;
     },
     readInbox: async () => {
-      const { handled } = singletonRecordOf(address, entry);
-      const queued = (await readMessages(broker.stream(inboxStream(address)), { clock })).filter(
+      const { handled } = decodeOrWrapDamaged(address, entry);
+      const queuedEvents = (await readMessages(broker.stream(inboxStream(address)), { clock })).filter(
         ({ seq }) => seq > handled,
       );
-      inbox = queued.map((message) => ({ data: message.data, id: message.header(messageIdHeader) ?? '' }));
+      inbox = queuedEvents.map((message) => ({ data: message.data, id: message.header(messageIdHeader) ?? '' }));
     },
     *items() {
-      const item: SingletonItem = { entries: singletonRecordOf(address, entry).entries, inbox: inbox ?? [] };
+      const item: SingletonItem = { entries: decodeOrWrapDamaged(address, entry).entries, inbox: inbox ?? [] };
       yield { kind: 'singleton', actor: address.name, name: '', data: encodeCbor(item) };
     },
   };

@@ -60,39 +60,39 @@ const copyStates = async (
     for (const name of [...shardCounts.keys()].sort())
       add(`keyed ${name}`, () => keyedCopy(contextOf(name, shardCounts.get(name)), 'commit-log', spool));
     for (const stream of [...(await broker.streamNames())].sort()) {
-      const old = parseStreamName(cluster, stream);
-      if (old?.kind === 'record')
-        add(`keyed ${old.actor}`, () => keyedCopy(contextOf(old.actor), 'stream-per-shard', spool));
+      const oldStream = parseStreamName(cluster, stream);
+      if (oldStream?.kind === 'record')
+        add(`keyed ${oldStream.actor}`, () => keyedCopy(contextOf(oldStream.actor), 'stream-per-shard', spool));
       if (stream.startsWith(inboxPrefix)) add(stream, () => singletonCopy(contextOf(stream.slice(inboxPrefix.length))));
     }
     return [...copies.values()];
   };
   const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable');
-  const persistently = <T>(read: () => Promise<T>) => retry(read, { clock, withinMs: electionMs, isTransient });
-  let held: readonly StateCopy[] = [];
+  const readWithRetries = <T>(read: () => Promise<T>) => retry(read, { clock, withinMs: electionMs, isTransient });
+  let heldCopies: readonly StateCopy[] = [];
   let heldSinceMs: number | undefined;
   try {
     for (let pass = 1; ; pass++) {
-      const all = await persistently(findDefinitions);
+      const stateCopies = await readWithRetries(findDefinitions);
       let hasChanged = false;
-      await inParallel(all, concurrentCopies, async (copy) => {
-        if (await persistently(copy.update)) hasChanged = true;
+      await inParallel(stateCopies, concurrentCopies, async (copy) => {
+        if (await readWithRetries(copy.update)) hasChanged = true;
       });
-      if (!hasChanged) return all;
-      await inParallel(all, concurrentCopies, async ({ readInbox }) => readInbox && persistently(readInbox));
-      if (cut === undefined) return all;
+      if (!hasChanged) return stateCopies;
+      await inParallel(stateCopies, concurrentCopies, async ({ readInbox }) => readInbox && readWithRetries(readInbox));
+      if (cut === undefined) return stateCopies;
       if (pass < passesWithoutHold) continue;
       heldSinceMs ??= clock.elapsed();
       const heldMs = clock.elapsed() - heldSinceMs;
       if (heldMs >= holdsMaxMs || (pass >= passesWithoutHold + holdMin.passes && heldMs >= holdMin.ms)) {
         cut.onMissed();
-        return all;
+        return stateCopies;
       }
-      held = all;
-      for (const { address } of held) requestHold(broker, address, true);
+      heldCopies = stateCopies;
+      for (const { address } of heldCopies) requestHold(broker, address, true);
     }
   } finally {
-    for (const { address } of held) requestHold(broker, address, false);
+    for (const { address } of heldCopies) requestHold(broker, address, false);
   }
 };
 
@@ -121,13 +121,13 @@ export async function* readSharedItems(
     const messages = await readMessages(broker.stream(stream), { clock, filter }).catch(undefinedIfMissing);
     return (messages ?? []).map(({ subject, data }) => ({ kind, actor, name: commitLogNames.tokenIn(subject), data }));
   };
-  const moved = await commitLogDefinitions(broker, cluster, clock);
+  const migratedDefinitions = await commitLogDefinitions(broker, cluster, clock);
   for (const stream of [...(await broker.streamNames())].sort()) {
-    const old = parseStreamName(cluster, stream);
-    if (old !== undefined && old.kind !== 'record' && !moved.has(old.actor))
-      yield* await read(old.kind, old.actor, stream);
+    const oldStream = parseStreamName(cluster, stream);
+    if (oldStream !== undefined && oldStream.kind !== 'record' && !migratedDefinitions.has(oldStream.actor))
+      yield* await read(oldStream.kind, oldStream.actor, stream);
   }
-  for (const name of [...moved.keys()].sort()) {
+  for (const name of [...migratedDefinitions.keys()].sort()) {
     const letters = commitLogNames.lettersOf({ cluster, name });
     const history = commitLogNames.historyOf({ cluster, name });
     yield* await read('letter', name, letters.config.name, `${letters.prefix}>`);
@@ -135,7 +135,7 @@ export async function* readSharedItems(
   }
 }
 
-/** This is long enough for two heartbeats or lease renewals. */
+/** A running process sends two heartbeats or lease renewals within this time. */
 const listenMs = 1_300;
 
 /** Returns the names of the keyed actors and singletons that a process is running now. */
@@ -144,12 +144,12 @@ export const findRunningActors = async (
   addresses: readonly ActorAddress[],
   clock: Clock,
 ): Promise<readonly string[]> => {
-  const running = new Set<string>();
+  const runningNames = new Set<string>();
   const subscriptions = addresses.flatMap((address) => {
     const lease = new Bucket(broker, actorsBucket(address.cluster)).subjectOf(
       stateKey(address).replace(/state$/, 'lease'),
     );
-    const noteRunning = () => running.add(address.name);
+    const noteRunning = () => runningNames.add(address.name);
     return [
       broker.subscribe(lease, noteRunning),
       broker.subscribe(heartbeatSubject(address), noteRunning),
@@ -158,5 +158,5 @@ export const findRunningActors = async (
   });
   await delay(clock, listenMs);
   for (const subscription of subscriptions) subscription.unsubscribe();
-  return [...running];
+  return [...runningNames];
 };

@@ -79,7 +79,7 @@ export class TombstoneCounter {
 
   async #measure(): Promise<number> {
     const { messages } = await this.#stream.state();
-    const fitting = ((await capacityOf(this.#broker, this.#stream)) * limitShare) / tombstoneBytes;
-    return Math.min(Math.max(tombstonesMin, messages - this.#count), fitting);
+    const fittingCount = ((await capacityOf(this.#broker, this.#stream)) * limitShare) / tombstoneBytes;
+    return Math.min(Math.max(tombstonesMin, messages - this.#count), fittingCount);
   }
 }

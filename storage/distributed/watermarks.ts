@@ -20,23 +20,24 @@ import { Bucket, escapeKeyPart } from './bucket.ts';
 import { outwaitDeposedLeader, stepDownMs } from './deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { currentView } from './provenRead.ts';
+import { Timeout } from '../../timing/timeout.ts';
 
 export class StorageLostError extends IsochronError {
   readonly source: string;
   /** What happened, without the remedy. */
   readonly summary: string;
 
-  constructor(source: string, expected: number, found: number | undefined) {
+  constructor(source: string, expectedSeq: number, foundSeq: number | undefined) {
     const [stream = '', subject] = source.split(' ');
-    const what = subject === undefined ? `the stream ${stream}` : `the subject ${subject} of the stream ${stream}`;
-    const how = found === undefined ? 'was deleted' : `was rolled back to the sequence number ${found}`;
+    const location = subject === undefined ? `the stream ${stream}` : `the subject ${subject} of the stream ${stream}`;
+    const damage = foundSeq === undefined ? 'was deleted' : `was rolled back to the sequence number ${foundSeq}`;
     const remedy =
       'Restore the stream or a backup (isochron restore), or continue without the lost data (isochron accept-loss)';
-    super('STORAGE_LOST', 409, `${what} ${how}, and acknowledged data is missing. ${remedy}`, {
-      details: { stream, expected, found: found ?? 0 },
+    super('STORAGE_LOST', 409, `${location} ${damage}, and acknowledged data is missing. ${remedy}`, {
+      details: { stream, expected: expectedSeq, found: foundSeq ?? 0 },
     });
     this.source = source;
-    this.summary = `${what} ${how}`;
+    this.summary = `${location} ${damage}`;
   }
 }
 
@@ -50,8 +51,8 @@ export interface WatermarksOptions {
 export type Watermark = readonly [generation: number, seq: number];
 const watermarksSchema = z.record(z.string(), z.tuple([z.int(), z.int()]));
 const noWatermark: Watermark = [0, 0];
-const isAbove = ([generation, seq]: Watermark, other: Watermark = noWatermark): boolean =>
-  generation > other[0] || (generation === other[0] && seq > other[1]);
+const isAbove = ([generation, seq]: Watermark, [baseGeneration, baseSeq]: Watermark = noWatermark): boolean =>
+  generation > baseGeneration || (generation === baseGeneration && seq > baseSeq);
 
 const keyPrefix = 'watermarks.';
 const saveIntervalMs = 5_000;
@@ -85,12 +86,13 @@ export class Watermarks {
   readonly #nextPositions = new Map<string, Promise<number | undefined>>();
   #nextRefresh: Promise<void> | undefined;
   #saving: Promise<void> = Promise.resolve();
-  #timer: object | undefined;
+  readonly #timeout: Timeout;
   #saveAtMs = 0;
   #isStopped = false;
 
   constructor(options: WatermarksOptions) {
     this.#options = options;
+    this.#timeout = new Timeout(options.clock);
     this.#bucket = new Bucket(options.broker, actorsBucket(options.address.cluster));
     this.#key = keyPrefix + escapeKeyPart(options.address.name);
   }
@@ -153,21 +155,22 @@ export class Watermarks {
   async verifyKnown(source: string): Promise<number | undefined> {
     const { broker, reporter } = this.#options;
     // The mark is read first, because a write that is acknowledged later may be beyond the position.
-    const [generation, expected] = this.#marks.get(source) ?? noWatermark;
-    let found = await this.#fetchLastSeq(source);
-    if ((found ?? 0) < expected && !this.#losses.has(source)) {
+    const [generation, expectedSeq] = this.#marks.get(source) ?? noWatermark;
+    let foundSeq = await this.#fetchLastSeq(source);
+    if ((foundSeq ?? 0) < expectedSeq && !this.#losses.has(source)) {
       // This write shows the loss to other processes, and fails on the minority side of a network partition.
       await this.#save();
       await outwaitDeposedLeader(this.#options);
-      found = await this.#readPosition(source, true);
-      if ((found ?? 0) < expected && !broker.fencesSubjects) found = await this.#askOtherReplicas(source, expected);
+      foundSeq = await this.#readPosition(source, true);
+      if ((foundSeq ?? 0) < expectedSeq && !broker.fencesSubjects)
+        foundSeq = await this.#askOtherReplicas(source, expectedSeq);
     }
     if (generation !== this.generationOf(source)) return this.verifyKnown(source);
-    if ((found ?? 0) >= expected) {
+    if ((foundSeq ?? 0) >= expectedSeq) {
       if (this.#losses.delete(source) && this.#losses.size === 0) reporter?.succeeded('verify');
-      return found;
+      return foundSeq;
     }
-    const loss = new StorageLostError(source, expected, found);
+    const loss = new StorageLostError(source, expectedSeq, foundSeq);
     this.#losses.set(source, loss);
     reporter?.failed('verify', loss);
     throw loss;
@@ -195,26 +198,25 @@ export class Watermarks {
 
   /** Saves the newest marks, and stops. */
   async close(): Promise<void> {
-    const saving = this.#timer === undefined ? this.#saving : this.#saveInBackground();
+    const saving = this.#timeout.isPending ? this.#saveInBackground() : this.#saving;
     this.stop();
     await settlesWithin(this.#options.clock, closeTimeoutMs, saving);
   }
 
   stop(): void {
     this.#isStopped = true;
-    if (this.#timer !== undefined) this.#options.clock.cancel(this.#timer);
-    this.#timer = undefined;
+    this.#timeout.cancel();
   }
 
-  async #askOtherReplicas(source: string, expected: number): Promise<number | undefined> {
+  async #askOtherReplicas(source: string, expectedSeq: number): Promise<number | undefined> {
     const { broker, clock } = this.#options;
     const stream = broker.stream(source.split(' ')[0] ?? '');
     for (let changes = 1; ; changes++) {
       // If the account may not do this, the same leader answers again and the loss is reported.
       await stream.stepDown?.().catch(() => undefined);
       await delay(clock, stepDownMs);
-      const found = await this.#fetchLastSeq(source);
-      if ((found ?? 0) >= expected || changes === leaderChangesMax || this.#isStopped) return found;
+      const foundSeq = await this.#fetchLastSeq(source);
+      if ((foundSeq ?? 0) >= expectedSeq || changes === leaderChangesMax || this.#isStopped) return foundSeq;
     }
   }
 
@@ -240,16 +242,15 @@ export class Watermarks {
 
   /** Takes on the stored marks that are higher, and returns whether this process has any that are higher still. */
   #merge(data: Uint8Array | undefined): boolean {
-    const stored = data?.length ? watermarksSchema.parse(JSON.parse(fromUtf8(data))) : {};
-    for (const [source, mark] of Object.entries(stored)) this.adopt(source, mark);
-    return [...this.#marks].some(([source, mark]) => isAbove(mark, stored[source]));
+    const storedMarks = data?.length ? watermarksSchema.parse(JSON.parse(fromUtf8(data))) : {};
+    for (const [source, mark] of Object.entries(storedMarks)) this.adopt(source, mark);
+    return [...this.#marks].some(([source, mark]) => isAbove(mark, storedMarks[source]));
   }
 
   #scheduleSave(): void {
     const { clock } = this.#options;
-    if (this.#isStopped) return;
-    this.#timer ??= clock.after(Math.max(0, this.#saveAtMs - clock.elapsed()), () => {
-      this.#timer = undefined;
+    if (this.#isStopped || this.#timeout.isPending) return;
+    this.#timeout.start(Math.max(0, this.#saveAtMs - clock.elapsed()), () => {
       this.#saveAtMs = clock.elapsed() + saveIntervalMs;
       void this.#saveInBackground();
     });

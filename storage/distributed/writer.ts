@@ -110,9 +110,11 @@ export class FencedWriter {
       // Only the first attempt can be refused for certain. After that, an earlier attempt may have been stored.
       if (isBrokerFailure(error, 'full', 'overflow', 'rejected')) throw error;
       if (!isBrokerFailure(error, 'conflict')) reporter.failed('write', error);
-      const settle = async (): Promise<number> => (await this.#findUnackedWrite(id)) ?? this.#send(message);
+      const findOrResend = async (): Promise<number> => (await this.#findUnackedWrite(id)) ?? this.#send(message);
       const isTransient = (failure: unknown): boolean => !isBrokerFailure(failure, 'missing');
-      this.#lastSeq = await retry(settle, { clock, isWanted, isTransient }).catch((cause) => this.#throwFenced(cause));
+      this.#lastSeq = await retry(findOrResend, { clock, isWanted, isTransient }).catch((cause) =>
+        this.#throwFenced(cause),
+      );
     }
     return mayWrite() ? this.#lastSeq : this.#throwFenced();
   }

@@ -51,23 +51,27 @@ export interface ExceededLimit {
 /** Returns the limit that the wanted streams would exceed, if any. */
 export const findExceededLimit = (
   limits: AccountLimits,
-  all: readonly StreamSize[],
-  wanted: readonly StreamSize[],
+  accountStreams: readonly StreamSize[],
+  plannedStreams: readonly StreamSize[],
 ): ExceededLimit | undefined => {
   const { tier } = limits;
-  const existing = all.filter(({ num_replicas }) => tier === undefined || num_replicas === tier);
+  const streamsInTier = accountStreams.filter(({ num_replicas }) => tier === undefined || num_replicas === tier);
   // Another process may be creating the same streams.
-  const added = wanted.filter(({ name }) => !all.some((one) => one.name === name));
-  if (added.length === 0) return undefined;
-  if (existing.length + added.length > limits.streams) {
-    const counts = `the account allows ${limits.streams} streams and has ${existing.length}, but needs ${added.length} more`;
+  const newStreams = plannedStreams.filter(({ name }) => !accountStreams.some((stream) => stream.name === name));
+  if (newStreams.length === 0) return undefined;
+  if (streamsInTier.length + newStreams.length > limits.streams) {
+    const counts = `the account allows ${limits.streams} streams and has ${streamsInTier.length}, but needs ${newStreams.length} more`;
     return { of: 'streams', reason: `maximum number of streams reached: ${counts}` };
   }
-  const reservedBy = (streams: readonly StreamSize[]): number =>
-    streams.reduce((sum, one) => sum + Math.max(0, one.max_bytes) * (tier === undefined ? one.num_replicas : 1), 0);
-  const [reserved, needed] = [reservedBy(existing), reservedBy(added)];
-  if (needed === 0 || reserved + needed <= limits.bytes) return undefined;
-  const sizes = `the account allows ${limits.bytes} bytes and has reserved ${reserved}, but needs ${needed} more`;
+  const sumReservations = (streams: readonly StreamSize[]): number =>
+    streams.reduce(
+      (sum, stream) => sum + Math.max(0, stream.max_bytes) * (tier === undefined ? stream.num_replicas : 1),
+      0,
+    );
+  const reservedBytes = sumReservations(streamsInTier);
+  const neededBytes = sumReservations(newStreams);
+  if (neededBytes === 0 || reservedBytes + neededBytes <= limits.bytes) return undefined;
+  const sizes = `the account allows ${limits.bytes} bytes and has reserved ${reservedBytes}, but needs ${neededBytes} more`;
   return { of: 'bytes', reason: `insufficient storage resources available: ${sizes}` };
 };
 

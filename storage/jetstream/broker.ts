@@ -92,9 +92,9 @@ export class JetStreamBroker implements Broker, StreamHost {
 
   /** Concurrent reads of a stream share one confirmation of its leader. */
   readIndex(stream: string, fetch: () => Promise<number>): Promise<number> {
-    const shared = this.#readIndexes.get(stream) ?? coalesced(fetch);
-    this.#readIndexes.set(stream, shared);
-    return shared();
+    const sharedFetch = this.#readIndexes.get(stream) ?? coalesced(fetch);
+    this.#readIndexes.set(stream, sharedFetch);
+    return sharedFetch();
   }
 
   directReadsDenied(): void {
@@ -135,9 +135,9 @@ export class JetStreamBroker implements Broker, StreamHost {
   async createStream(config: StreamConfig, update = false): Promise<void> {
     const { name, subject, maxPerSubject, maxMessages, maxBytes, maxAgeMs, rejectsOverflow } = config;
     if (config.allowsProvenReads) this.#warnOfUnprovenReads();
-    const direct = config.allowsProvenReads && this.provesReads ? { allow_direct: true } : undefined;
+    const directReads = config.allowsProvenReads && this.provesReads ? { allow_direct: true } : undefined;
     const limits = {
-      ...direct,
+      ...directReads,
       subjects: [subject],
       ...(maxPerSubject !== undefined && { max_msgs_per_subject: maxPerSubject }),
       ...(maxMessages !== undefined && { max_msgs: maxMessages }),
@@ -145,7 +145,7 @@ export class JetStreamBroker implements Broker, StreamHost {
       ...ageLimits(maxAgeMs),
     };
     const plan = { config: { name, ...limits, ...(rejectsOverflow && { discard: DiscardPolicy.New }) } };
-    const updates = update ? limits : direct;
+    const updates = update ? limits : directReads;
     await this.#ensureStream({ ...plan, updates, share: config.share, maxBytes: this.#settings.maxBytes }).catch(
       throwBrokerError,
     );

@@ -55,7 +55,7 @@ interface SnapshotManifest extends LogLocation {
   /** The sequence number of the first piece. */
   readonly first: number;
   readonly pieces: number;
-  /** The sequence numbers of all pieces. Older versions omit them. */
+  /** The sequence numbers of all pieces. Releases up to 0.2 omit them. */
   readonly numbers?: readonly number[];
 }
 
@@ -85,17 +85,17 @@ export interface JetStreamLogOptions {
 export class JetStreamLog {
   readonly #connection: NatsConnection;
   readonly #js: JetStreamClient;
-  readonly #jsm: JetStreamManager;
+  readonly #manager: JetStreamManager;
   readonly #name: string;
   readonly #replicas: number;
   /** The stream's last sequence number, as far as this writer knows. It is undefined until `look` has run. */
   #lastSeq: number | undefined;
   #publishing: Promise<unknown> = Promise.resolve();
 
-  constructor({ connection, name, replicas }: JetStreamLogOptions, jsm: JetStreamManager) {
+  constructor({ connection, name, replicas }: JetStreamLogOptions, manager: JetStreamManager) {
     this.#connection = connection;
     this.#js = jetstream(connection, { timeout: timeoutMs });
-    this.#jsm = jsm;
+    this.#manager = manager;
     this.#name = name;
     this.#replicas = replicas;
   }
@@ -109,26 +109,26 @@ export class JetStreamLog {
 
   /** Creates the stream when it is missing. */
   async #ensureStreamState(): Promise<StreamState> {
-    const found = await fetchLeaderInfo(this.#connection, this.#jsm, this.#name).catch((error: unknown) => {
+    const info = await fetchLeaderInfo(this.#connection, this.#manager, this.#name).catch((error: unknown) => {
       if (!isStreamMissing(error)) throw error;
       return this.#createStream(this.#replicas);
     });
-    return found.state;
+    return info.state;
   }
 
   /** A server may fail just after `remove`. The log then continues on a majority until `isReplicated` adds the rest. */
   async #createStream(replicas: number): Promise<StreamInfo> {
     const config = { name: this.#name, subjects: [`${this.#name}.>`], num_replicas: replicas, allow_direct: false };
-    return this.#jsm.streams.add(config).catch((error: unknown) => {
+    return this.#manager.streams.add(config).catch((error: unknown) => {
       if (!isPlacementError(error) || 2 * (replicas - 1) <= this.#replicas) throw error;
       return this.#createStream(replicas - 1);
     });
   }
 
-  /** Whether the stream has all its replicas, and they are online. Adds replicas that `#create` had to leave out. */
+  /** Whether the stream has all its replicas, and they are online. Adds replicas that `#createStream` had to leave out. */
   async isReplicated(): Promise<boolean> {
-    await raiseReplicas(this.#jsm, this.#name, { replicas: this.#replicas });
-    const { cluster } = await fetchLeaderInfo(this.#connection, this.#jsm, this.#name);
+    await raiseReplicas(this.#manager, this.#name, { replicas: this.#replicas });
+    const { cluster } = await fetchLeaderInfo(this.#connection, this.#manager, this.#name);
     const followers = cluster?.replicas?.filter(({ current, offline }) => current && !offline) ?? [];
     return followers.length + 1 >= this.#replicas;
   }
@@ -136,10 +136,14 @@ export class JetStreamLog {
   /** Reads the state of the log. Afterwards, this node may write until another node does. */
   async look(): Promise<LogState> {
     const { last_seq } = await this.#ensureStreamState();
-    const [done, last] = [await this.#fetchLast('copied'), await this.#fetchLast('log')];
+    const manifest = await this.#fetchLast('copied');
+    const last = await this.#fetchLast('log');
     this.#lastSeq = last_seq;
-    const copied = done?.json<SnapshotManifest>();
-    const copy = copied && { ...copied, pieces: () => this.#readPieces(copied.first, copied.pieces) };
+    const storedManifest = manifest?.json<SnapshotManifest>();
+    const copy = storedManifest && {
+      ...storedManifest,
+      pieces: () => this.#readPieces(storedManifest.first, storedManifest.pieces),
+    };
     const isEntryNewer = last !== undefined && last.seq > (copy?.at ?? 0);
     const newest = isEntryNewer ? await this.#findLastCompleteEntry(last, copy?.at ?? 0) : copy;
     return { ...(copy && { copy }), ...(newest && { newest }) };
@@ -179,17 +183,17 @@ export class JetStreamLog {
    * @throws as `append` does
    */
   async putCopy({ at, position, pieces }: LogSnapshot): Promise<void> {
-    const old = await this.#fetchLast('copied');
+    const previousManifest = await this.#fetchLast('copied');
     const numbers: number[] = [];
     for await (const piece of pieces()) numbers.push(await this.#publish('copy', piece));
-    const done: SnapshotManifest = { at, position, first: numbers[0] ?? 0, pieces: numbers.length, numbers };
-    await this.#publish('copied', JSON.stringify(done));
-    // Writers of older versions make their appends conditional on the last entry, so that entry stays.
+    const manifest: SnapshotManifest = { at, position, first: numbers[0] ?? 0, pieces: numbers.length, numbers };
+    await this.#publish('copied', JSON.stringify(manifest));
+    // Writers of releases up to 0.2 make their appends conditional on the last entry, so that entry stays.
     const { first_seq } = await this.#ensureStreamState();
-    const older = rangeOf(first_seq, Math.floor(at) - first_seq);
-    await deleteMessages(this.#jsm, this.#name, [
-      ...older,
-      ...(old === undefined ? [] : [...pieceSequencesOf(old), old.seq]),
+    const replacedSeqs = rangeOf(first_seq, Math.floor(at) - first_seq);
+    await deleteMessages(this.#manager, this.#name, [
+      ...replacedSeqs,
+      ...(previousManifest === undefined ? [] : [...pieceSequencesOf(previousManifest), previousManifest.seq]),
     ]);
   }
 
@@ -199,7 +203,7 @@ export class JetStreamLog {
    */
   async remove(): Promise<void> {
     this.#lastSeq = undefined;
-    await this.#jsm.streams.delete(this.#name);
+    await this.#manager.streams.delete(this.#name);
   }
 
   /** Appends are serialised, because each one is conditional on the sequence number of the previous one. */
@@ -209,9 +213,12 @@ export class JetStreamLog {
       if (lastSequence === undefined)
         throw new Error('cannot append to the change log: another node may have written to it since it was read');
       this.#lastSeq = undefined;
-      const about = headers();
-      if (position !== undefined) about.set(positionHeader, position);
-      const { seq } = await this.#js.publish(this.#subject(kind), data, { headers: about, expect: { lastSequence } });
+      const entryHeaders = headers();
+      if (position !== undefined) entryHeaders.set(positionHeader, position);
+      const { seq } = await this.#js.publish(this.#subject(kind), data, {
+        headers: entryHeaders,
+        expect: { lastSequence },
+      });
       this.#lastSeq = seq;
       return seq;
     };
@@ -223,19 +230,19 @@ export class JetStreamLog {
   /** Returns the last complete entry. A writer may have died in the middle of the next one. */
   async #findLastCompleteEntry(last: StoredMsg, after: number): Promise<LogLocation | undefined> {
     if ((last.data[0] ?? 0) & lastPartFlag) return { at: last.seq, position: positionOf(last) };
-    let found: LogLocation | undefined;
-    for await (const entry of this.read(after)) found = entry;
-    return found;
+    let lastEntry: LogLocation | undefined;
+    for await (const entry of this.read(after)) lastEntry = entry;
+    return lastEntry;
   }
 
   async *#readPieces(first: number, count: number): AsyncIterable<Uint8Array> {
-    let left = count;
+    let piecesLeft = count;
     for await (const { data } of this.#readMessages('copy', first)) {
       yield data;
-      left -= 1;
-      if (left === 0) return;
+      piecesLeft -= 1;
+      if (piecesLeft === 0) return;
     }
-    throw new Error(`the change log's snapshot is incomplete: ${left} pieces are missing`);
+    throw new Error(`the change log's snapshot is incomplete: ${piecesLeft} pieces are missing`);
   }
 
   /**
@@ -246,7 +253,7 @@ export class JetStreamLog {
     let seq = from;
     for (let count = 0; count < directReadsMax; count++) {
       const next = { seq, next_by_subj: this.#subject(kind) };
-      const message = await this.#jsm.streams.getMessage(this.#name, next);
+      const message = await this.#manager.streams.getMessage(this.#name, next);
       if (message === null) return;
       yield message;
       seq = message.seq + 1;
@@ -281,7 +288,7 @@ export class JetStreamLog {
   }
 
   async #fetchLast(kind: string): Promise<StoredMsg | undefined> {
-    return (await this.#jsm.streams.getMessage(this.#name, { last_by_subj: this.#subject(kind) })) ?? undefined;
+    return (await this.#manager.streams.getMessage(this.#name, { last_by_subj: this.#subject(kind) })) ?? undefined;
   }
 
   #subject(kind: string): string {
@@ -297,8 +304,8 @@ const isPlacementError = (error: unknown): boolean =>
 const rangeOf = (first: number, count: number): readonly number[] =>
   Array.from({ length: Math.max(0, count) }, (_, at) => first + at);
 
-const pieceSequencesOf = (done: StoredMsg): readonly number[] => {
-  const { first, numbers, pieces } = done.json<SnapshotManifest>();
+const pieceSequencesOf = (manifest: StoredMsg): readonly number[] => {
+  const { first, numbers, pieces } = manifest.json<SnapshotManifest>();
   return numbers ?? rangeOf(first, pieces);
 };
 

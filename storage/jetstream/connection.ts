@@ -69,14 +69,14 @@ type WarningHandlers = Pick<JetStreamSettings, 'onUnderReplicated' | 'onServerRi
 export const createWarningHandlers = (
   warn: (event: string, fields: Record<string, string | number>) => void,
 ): WarningHandlers => {
-  const reported = new Set<string | number>();
-  const once = (key: string | number, event: string, fields: Record<string, string | number>): void => {
-    if (!reported.has(key)) warn(event, fields);
-    reported.add(key);
+  const reportedKeys = new Set<string | number>();
+  const warnOnce = (key: string | number, event: string, fields: Record<string, string | number>): void => {
+    if (!reportedKeys.has(key)) warn(event, fields);
+    reportedKeys.add(key);
   };
   return {
-    onUnderReplicated: (replicas, reason) => once(replicas, 'under_replicated', { replicas, reason }),
-    onServerRisk: (risk) => once(risk.needs, 'server_outdated', { ...risk }),
+    onUnderReplicated: (replicas, reason) => warnOnce(replicas, 'under_replicated', { replicas, reason }),
+    onServerRisk: (risk) => warnOnce(risk.needs, 'server_outdated', { ...risk }),
   };
 };
 
@@ -171,10 +171,10 @@ export class SharedJetStream implements JetStreamAccess {
 
   get credentials(): JetStreamOptions {
     const { servers, seed, creds, user, pass, token, tls, insecure, inboxPrefix, node } = this.#options;
-    const defined = Object.entries({ seed, creds, user, pass, token, tls, insecure, inboxPrefix }).filter(
+    const definedOptions = Object.entries({ seed, creds, user, pass, token, tls, insecure, inboxPrefix }).filter(
       ([, value]) => value !== undefined,
     );
-    return { ...Object.fromEntries(defined), servers, node };
+    return { ...Object.fromEntries(definedOptions), servers, node };
   }
 
   /** @throws TlsRequiredError, BusOptionError, BusUnavailableError once it is closed */

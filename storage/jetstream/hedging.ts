@@ -34,7 +34,7 @@ const hedgedRead = <T>(clock: Timers, intervalMs: number, read: () => Promise<T>
  */
 export class HedgedReads {
   readonly #clock: Timers;
-  readonly #failing = new Set<string>();
+  readonly #failingStreams = new Set<string>();
 
   constructor(clock: Timers) {
     this.#clock = clock;
@@ -45,13 +45,13 @@ export class HedgedReads {
    * @param isDirect whether each attempt goes to a random replica, which may be cut off while the stream is healthy
    */
   async run<T>(stream: string, timeoutMs: number, read: () => Promise<T>, isDirect = false): Promise<T> {
-    const intervalMs = isDirect || this.#failing.has(stream) ? electionHedgeMs : requestTimeoutMs;
+    const intervalMs = isDirect || this.#failingStreams.has(stream) ? electionHedgeMs : requestTimeoutMs;
     try {
       const reply = await (timeoutMs > intervalMs ? hedgedRead(this.#clock, intervalMs, read) : read());
-      this.#failing.delete(stream);
+      this.#failingStreams.delete(stream);
       return reply;
     } catch (error) {
-      if (isBrokerFailure(error, 'timeout', 'unavailable')) this.#failing.add(stream);
+      if (isBrokerFailure(error, 'timeout', 'unavailable')) this.#failingStreams.add(stream);
       throw error;
     }
   }
@@ -70,7 +70,7 @@ export const hedgedScan = async (
   { consume, fetch }: ScanSources,
   visit: (message: StoredMessage) => void,
 ): Promise<void> => {
-  const abandon = new AbortController();
+  const consumerAbort = new AbortController();
   let isNeeded = true;
   const fetchAll = async (): Promise<readonly StoredMessage[] | undefined> => {
     const messages: StoredMessage[] = [];
@@ -83,16 +83,16 @@ export const hedgedScan = async (
   };
   const receive = (message: StoredMessage): void => {
     isNeeded = false;
-    if (!abandon.signal.aborted) visit(message);
+    if (!consumerAbort.signal.aborted) visit(message);
   };
-  const consumed = consume(receive, abandon.signal).then(() => {
+  const consumed = consume(receive, consumerAbort.signal).then(() => {
     isNeeded = false;
   });
   const hedge = async (): Promise<void> => {
     // If the leader fails too, the consumer's outcome is the one that counts.
     const messages = isNeeded ? await fetchAll().catch(() => undefined) : undefined;
     if (messages === undefined || !isNeeded) return consumed;
-    abandon.abort();
+    consumerAbort.abort();
     for (const message of messages) visit(message);
   };
   await settlesWithin(clock, scanHedgeMs, consumed);
@@ -100,7 +100,7 @@ export const hedgedScan = async (
   await Promise.race([
     hedged,
     consumed.then(
-      () => (abandon.signal.aborted ? hedged : undefined),
+      () => (consumerAbort.signal.aborted ? hedged : undefined),
       () => hedged,
     ),
   ]);

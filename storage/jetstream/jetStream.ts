@@ -26,13 +26,13 @@ const createAttemptsMax = 5;
  * Creates a stream or bucket that other processes may be creating at the same moment. nats-server tells some of them
  * that the subjects overlap with an existing stream. That is the same stream, so a retry finds it.
  */
-export const createWithRetry = async <T>(make: () => Promise<T>): Promise<T> => {
-  for (let tries = 1; ; tries++)
+export const createWithRetry = async <T>(create: () => Promise<T>): Promise<T> => {
+  for (let attempt = 1; ; attempt++)
     try {
-      return await make();
+      return await create();
     } catch (error) {
       const isRace = error instanceof JetStreamApiError && error.code === extraErrorCodes.subjectsOverlap;
-      if (!isRace || tries === createAttemptsMax) throw error;
+      if (!isRace || attempt === createAttemptsMax) throw error;
     }
 };
 
@@ -66,21 +66,21 @@ export class LeaderlessStreamReaper {
   /** Deletes the streams that have been leaderless for too long, and returns their names. Call it every few seconds. */
   async look(connection: NatsConnection): Promise<readonly string[]> {
     const { streams } = await jetstreamManager(connection, { checkAPI: false });
-    const found = await Promise.all(this.#names.map((name) => streams.info(name).catch(() => undefined)));
-    const leaderless = found.flatMap((info) => (info?.cluster && !info.cluster.leader ? [info] : []));
+    const streamInfos = await Promise.all(this.#names.map((name) => streams.info(name).catch(() => undefined)));
+    const leaderless = streamInfos.flatMap((info) => (info?.cluster && !info.cluster.leader ? [info] : []));
     const nowMs = this.#clock.elapsed();
-    const before = new Map(this.#leaderlessSince);
+    const previousSince = new Map(this.#leaderlessSince);
     this.#leaderlessSince.clear();
-    const old = leaderless.flatMap((info) => {
+    const expiredNames = leaderless.flatMap((info) => {
       const { config, created } = info;
-      const life = `${config.name} ${created}`;
-      const sinceMs = before.get(life) ?? nowMs;
-      this.#leaderlessSince.set(life, sinceMs);
+      const streamId = `${config.name} ${created}`;
+      const sinceMs = previousSince.get(streamId) ?? nowMs;
+      this.#leaderlessSince.set(streamId, sinceMs);
       return nowMs - sinceMs < leaderlessTimeoutFor(info) ? [] : [config.name];
     });
     // Without a leader, no server replies to the request, but the stream is still deleted.
-    await Promise.all(old.map((name) => streams.delete(name).catch(() => undefined)));
-    return old;
+    await Promise.all(expiredNames.map((name) => streams.delete(name).catch(() => undefined)));
+    return expiredNames;
   }
 }
 
@@ -167,8 +167,8 @@ export const deleteMessages = async (
   stream: string,
   sequences: readonly number[],
 ): Promise<void> => {
-  for (let at = 0; at < sequences.length; at += removalBatchSize) {
-    const some = sequences.slice(at, at + removalBatchSize);
-    await Promise.all(some.map((seq) => streams.deleteMessage(stream, seq, false).catch(ignoreMissing)));
+  for (let offset = 0; offset < sequences.length; offset += removalBatchSize) {
+    const batch = sequences.slice(offset, offset + removalBatchSize);
+    await Promise.all(batch.map((seq) => streams.deleteMessage(stream, seq, false).catch(ignoreMissing)));
   }
 };

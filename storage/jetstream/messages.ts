@@ -5,9 +5,9 @@ import { mayHaveHeader } from '../../bus/nats/natsPrivate.ts';
 import type { IncomingMessage, MessageHeaders, StoredMessage } from '../broker.ts';
 import { sequenceOf, storedMsOf } from './streamReader.ts';
 
-export const toNatsHeaders = (given: MessageHeaders = {}): MsgHdrs => {
+export const toNatsHeaders = (fields: MessageHeaders = {}): MsgHdrs => {
   const headers = natsHeaders();
-  for (const name in given) headers.set(name, given[name] ?? '');
+  for (const name in fields) headers.set(name, fields[name] ?? '');
   return headers;
 };
 

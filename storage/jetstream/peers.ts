@@ -121,24 +121,29 @@ export const moveReplicas = async (
   attempt: number,
 ): Promise<ReadonlySet<string>> => {
   const manager = await jetstreamManager(store, { timeout: timeoutMs });
-  const online = new Map([...answering].map((name) => [peerIdOf(name), name]));
+  const onlineNames = new Map([...answering].map((name) => [peerIdOf(name), name]));
   const removeReplica = async (stream: string, peer: string | undefined): Promise<void> => {
     await store.request(`$JS.API.STREAM.PEER.REMOVE.${stream}`, JSON.stringify({ peer }), { timeout: timeoutMs });
   };
-  const needed = new Set<string>();
+  const neededPeers = new Set<string>();
   for (const [stream, { ids, last }] of streams) {
     const departing = [...ids].filter((id) => leaving.has(id));
-    const next = departing[attempt % departing.length];
-    if (next === undefined) continue;
-    for (const id of departing) needed.add(id);
-    const expected = Math.max(...(before.streams.get(stream)?.last.values() ?? [Number.POSITIVE_INFINITY]));
-    const others = [...ids].filter((id) => id !== next && online.has(id));
-    const isFull = (id: string): boolean => (last.get(id) ?? -1) >= expected;
-    const empty = others.find((id) => !isFull(id));
+    const nextToRemove = departing[attempt % departing.length];
+    if (nextToRemove === undefined) continue;
+    for (const id of departing) neededPeers.add(id);
+    const expectedSeq = Math.max(...(before.streams.get(stream)?.last.values() ?? [Number.POSITIVE_INFINITY]));
+    const otherReplicas = [...ids].filter((id) => id !== nextToRemove && onlineNames.has(id));
+    const isCaughtUp = (id: string): boolean => (last.get(id) ?? -1) >= expectedSeq;
+    const laggingReplica = otherReplicas.find((id) => !isCaughtUp(id));
     if (ids.size === 1) await manager.streams.update(stream, { num_replicas: replicas });
-    else if (others.length > 0 && empty === undefined) await removeReplica(stream, leaving.get(next)?.name);
-    else if (empty !== undefined && [...ids].some(isFull) && attempt % attemptsPerReplica === attemptsPerReplica - 1)
-      await removeReplica(stream, online.get(empty));
+    else if (otherReplicas.length > 0 && laggingReplica === undefined)
+      await removeReplica(stream, leaving.get(nextToRemove)?.name);
+    else if (
+      laggingReplica !== undefined &&
+      [...ids].some(isCaughtUp) &&
+      attempt % attemptsPerReplica === attemptsPerReplica - 1
+    )
+      await removeReplica(stream, onlineNames.get(laggingReplica));
   }
-  return needed;
+  return neededPeers;
 };

@@ -54,7 +54,7 @@ type LookupResult = StreamConfig | 'missing' | 'unknown';
 
 interface Batch {
   readonly plans: StreamPlan[];
-  readonly checked: Promise<{ readonly found: readonly LookupResult[]; readonly limits: AccountLimits | undefined }>;
+  readonly checked: Promise<{ readonly lookups: readonly LookupResult[]; readonly limits: AccountLimits | undefined }>;
 }
 
 const replicaRaiseIntervalMs = 15_000;
@@ -99,18 +99,18 @@ export class Provisioner {
     this.#batch ??= this.#newBatch();
     const { plans, checked } = this.#batch;
     const index = plans.push(plan) - 1;
-    const { found, limits } = await checked;
+    const { lookups, limits } = await checked;
     const manager = await this.#createManager(plan.timeoutMs ?? openTimeoutMs);
-    const known = found[index];
-    const current = typeof known === 'object' ? known : await this.#create(manager, plan, limits);
+    const lookupResult = lookups[index];
+    const current = typeof lookupResult === 'object' ? lookupResult : await this.#create(manager, plan, limits);
     const changes = requiredConfigChanges(current, plan);
     if (changes !== undefined) await manager.streams.update(current.name, changes);
     if (current.num_replicas >= this.#settings.replicas) this.#markReplicated(current.name);
-    else if (typeof known === 'object') await this.#raiseReplicas(manager, current.name);
+    else if (typeof lookupResult === 'object') await this.#raiseReplicas(manager, current.name);
     else this.track(current.name);
     this.#riskCheck ??= this.#reportRisks(current.max_bytes > 0);
     await this.#riskCheck;
-    return known === 'missing';
+    return lookupResult === 'missing';
   }
 
   #createManager(timeout: number): Promise<JetStreamManager> {
@@ -121,28 +121,30 @@ export class Provisioner {
     const plans: StreamPlan[] = [];
     const checked = this.#createManager(this.#lookupTimeoutMs).then(async (manager) => {
       this.#batch = undefined;
-      const found = await Promise.all(plans.map(({ config }) => lookUpStream(manager, config.name)));
-      const missing = plans.filter((_, index) => found[index] === 'missing');
-      return { found, limits: missing.length === 0 ? undefined : await this.#checkCapacity(missing) };
+      const lookups = await Promise.all(plans.map(({ config }) => lookUpStream(manager, config.name)));
+      const missingPlans = plans.filter((_, index) => lookups[index] === 'missing');
+      return { lookups, limits: missingPlans.length === 0 ? undefined : await this.#checkCapacity(missingPlans) };
     });
     return { plans, checked };
   }
 
-  async #checkCapacity(missing: readonly StreamPlan[]): Promise<AccountLimits> {
-    const manager = await this.#createManager(Math.max(...missing.map(({ timeoutMs = openTimeoutMs }) => timeoutMs)));
+  async #checkCapacity(missingPlans: readonly StreamPlan[]): Promise<AccountLimits> {
+    const manager = await this.#createManager(
+      Math.max(...missingPlans.map(({ timeoutMs = openTimeoutMs }) => timeoutMs)),
+    );
     const limits = limitsOf(await manager.getAccountInfo(), this.#settings.replicas);
-    const wanted = missing.map((plan) => ({
+    const plannedStreams = missingPlans.map((plan) => ({
       max_bytes: -1,
       ...this.#withSizeLimit(plan, limits),
       num_replicas: limits.tier ?? this.#settings.replicas,
     }));
-    const reserves = Number.isFinite(limits.bytes) && wanted.some(({ max_bytes }) => max_bytes > 0);
+    const reservesSpace = Number.isFinite(limits.bytes) && plannedStreams.some(({ max_bytes }) => max_bytes > 0);
     // The server itself refuses a single stream without leaving anything behind.
-    if (wanted.length === 1 || !(reserves || Number.isFinite(limits.streams))) return limits;
+    if (plannedStreams.length === 1 || !(reservesSpace || Number.isFinite(limits.streams))) return limits;
     const existing: StreamSize[] = [];
     for await (const { config } of manager.streams.list()) existing.push(config);
-    const shortage = findExceededLimit(limits, existing, wanted);
-    if (shortage !== undefined) throw limitExceededError(shortage);
+    const exceededLimit = findExceededLimit(limits, existing, plannedStreams);
+    if (exceededLimit !== undefined) throw limitExceededError(exceededLimit);
     return limits;
   }
 
@@ -166,8 +168,8 @@ export class Provisioner {
       if (error instanceof TimeoutError) throw error;
       if (isConfigMismatch(error)) return (await manager.streams.info(config.name)).config;
       // A server may check the account's limits before it notices that another process has created the stream.
-      const found = await lookUpStream(await this.#createManager(this.#lookupTimeoutMs), config.name);
-      if (typeof found === 'object') return found;
+      const existing = await lookUpStream(await this.#createManager(this.#lookupTimeoutMs), config.name);
+      if (typeof existing === 'object') return existing;
       throw error;
     }
   }
@@ -222,7 +224,9 @@ const requiredConfigChanges = (current: StreamConfig, plan: StreamPlan): Partial
   const { config, maxBytes = 0, updates } = plan;
   const size = Math.min(maxBytes, config.max_bytes ?? maxBytes);
   const changes = { ...updates, ...(current.max_bytes > 0 && size > current.max_bytes && { max_bytes: size }) };
-  const before = new Map(Object.entries(current));
-  const differs = Object.entries(changes).some(([key, value]) => String(value) !== String(before.get(key) ?? false));
+  const currentSettings = new Map(Object.entries(current));
+  const differs = Object.entries(changes).some(
+    ([key, value]) => String(value) !== String(currentSettings.get(key) ?? false),
+  );
   return differs ? changes : undefined;
 };

@@ -14,6 +14,7 @@ import { addServers, switchServer } from '../../bus/nats/natsPrivate.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { isStreamMissing } from './jetStream.ts';
 import { fetchLeaderInfo, quorumAgeMs } from './leaderInfo.ts';
+import { Timeout } from '../../timing/timeout.ts';
 
 export interface QuorumWatchOptions {
   readonly connection: NatsConnection;
@@ -51,12 +52,13 @@ export class QuorumWatch {
   #lastQuorumTick = 0;
   #switchServerTick = 0;
   #hasSwitchedServer = false;
-  #timer: object | undefined;
+  readonly #timeout: Timeout;
 
   constructor(options: QuorumWatchOptions) {
     this.#options = options;
+    this.#timeout = new Timeout(options.clock);
     this.#tickMs = options.tickMs ?? defaultTickMs;
-    void options.connection.closed().then(() => this.#timer && options.clock.cancel(this.#timer));
+    void options.connection.closed().then(() => this.#timeout.cancel());
   }
 
   /** Whether a read may have been answered by a deposed leader. */
@@ -69,7 +71,7 @@ export class QuorumWatch {
     const { connection } = this.#options;
     if (!connection.info?.cluster || connection.isClosed()) return;
     if (!this.#streams.has(stream)) this.#streams = new Set([stream, ...this.#streams]);
-    if (this.#timer === undefined) this.#schedule();
+    if (!this.#timeout.isPending) this.#schedule();
   }
 
   /** Reports an acknowledged write. */
@@ -84,9 +86,9 @@ export class QuorumWatch {
   }
 
   #schedule(): void {
-    const { clock, connection } = this.#options;
+    const { connection } = this.#options;
     for (const address of connection.info?.connect_urls ?? []) this.#addresses.set(address, this.#tick);
-    this.#timer = clock.after(this.#tickMs, () => {
+    this.#timeout.start(this.#tickMs, () => {
       this.#tick++;
       this.#check();
       this.#schedule();
@@ -95,9 +97,9 @@ export class QuorumWatch {
 
   #check(): void {
     if (this.#streams.size === 0) this.committed();
-    const silence = this.#tick - this.#lastQuorumTick;
-    if (silence >= probeTicks) this.#probe(silence >= suspectTicks ? probeSampleSize : 1);
-    if (silence >= switchServerTicks && this.#tick >= this.#switchServerTick) this.#switchServer();
+    const silentTicks = this.#tick - this.#lastQuorumTick;
+    if (silentTicks >= probeTicks) this.#probe(silentTicks >= suspectTicks ? probeSampleSize : 1);
+    if (silentTicks >= switchServerTicks && this.#tick >= this.#switchServerTick) this.#switchServer();
   }
 
   #probe(count: number): void {

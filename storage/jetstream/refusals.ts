@@ -42,7 +42,9 @@ export const isStreamFull = (error: unknown): boolean =>
   error instanceof JetStreamApiError && error.message.startsWith('maximum bytes');
 
 const findPermissionViolation = (error: unknown) =>
-  [error, (error as Error | undefined)?.cause].find((one) => one instanceof errors.PermissionViolationError);
+  [error, (error as Error | undefined)?.cause].find(
+    (candidate) => candidate instanceof errors.PermissionViolationError,
+  );
 
 /** Whether the user lacks a permission. */
 export const isDenied = (error: unknown): boolean => findPermissionViolation(error) !== undefined;

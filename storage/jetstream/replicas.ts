@@ -37,11 +37,11 @@ export const createReplicated = async <T>(
       if (refusal !== undefined) access.onUnderReplicated?.(replicas, errorText(refusal));
       return created;
     } catch (error) {
-      const fewer = access.isReplicasConfigured ? undefined : fallbackReplicaCount(error, replicas);
-      if (fewer === undefined) throw error;
+      const fallbackCount = access.isReplicasConfigured ? undefined : fallbackReplicaCount(error, replicas);
+      if (fallbackCount === undefined) throw error;
       // A single server behind a leaf node looks like a cluster, but one replica is the right count for it.
       if (!hasCode(error, notClusteredCode)) refusal = error;
-      replicas = fewer;
+      replicas = fallbackCount;
     }
 };
 
@@ -55,20 +55,20 @@ export const raiseReplicas = async (
   name: string,
   { replicas, isReplicasConfigured, onUnderReplicated }: JetStreamSettings,
 ): Promise<boolean> => {
-  let current: number | undefined;
+  let currentReplicas: number | undefined;
   try {
     const info = await streams.info(name);
-    current = info.config.num_replicas;
-    if (current >= replicas) return true;
+    currentReplicas = info.config.num_replicas;
+    if (currentReplicas >= replicas) return true;
     // A single nats-server 2.9 would accept the update, and then claim replicas that do not exist.
     if (isStandalone(info)) {
-      if (isReplicasConfigured) onUnderReplicated?.(current, 'the JetStream server is not part of a cluster');
+      if (isReplicasConfigured) onUnderReplicated?.(currentReplicas, 'the JetStream server is not part of a cluster');
       return false;
     }
     await streams.update(name, { num_replicas: replicas });
     return true;
   } catch (error) {
-    if (current !== undefined) onUnderReplicated?.(current, errorText(error));
+    if (currentReplicas !== undefined) onUnderReplicated?.(currentReplicas, errorText(error));
     return isStreamMissing(error);
   }
 };

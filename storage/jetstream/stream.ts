@@ -35,6 +35,7 @@ import type { QuorumWatch } from './quorumWatch.ts';
 import { fetchConfirmedInfo } from './readIndex.ts';
 import { isConsumerLimit, isDenied } from './refusals.ts';
 import { readStream } from './streamReader.ts';
+import type { Parameters } from '../../protocol/parameters.ts';
 
 /** The replies to a scan's requests may be queued behind many messages. */
 const scanTimeoutMs = 10_000;
@@ -94,8 +95,8 @@ export class JetStreamStream implements Stream {
       ...(lastSubjectSeq !== undefined && { lastSubjectSequence: lastSubjectSeq }),
     };
     const options = { headers: toNatsHeaders(headers), expect, ...(id !== undefined && { msgID: id }) };
-    const admitting = this.#broker.space.admit(data.length);
-    if (admitting !== undefined) await admitting;
+    const admission = this.#broker.space.admit(data.length);
+    if (admission !== undefined) await admission;
     const { seq } = await this.#clients.js.publish(this.#broker.routeOf(subject), data, options).catch(translateAppend);
     // While the first message with this id is in flight and may still be lost, nats-server 2.10.14 to 2.10.29
     // acknowledge the second one with the sequence number 0.
@@ -109,16 +110,17 @@ export class JetStreamStream implements Stream {
     { lastSeq, lastSubjectSeq }: AppendCondition,
     reply: string,
   ): void {
-    const all = toNatsHeaders(headers);
-    if (lastSeq !== undefined) all.set(PubHeaders.ExpectedLastSeqHdr, String(lastSeq));
-    if (lastSubjectSeq !== undefined) all.set(PubHeaders.ExpectedLastSubjectSequenceHdr, String(lastSubjectSeq));
+    const natsHeaders = toNatsHeaders(headers);
+    if (lastSeq !== undefined) natsHeaders.set(PubHeaders.ExpectedLastSeqHdr, String(lastSeq));
+    if (lastSubjectSeq !== undefined)
+      natsHeaders.set(PubHeaders.ExpectedLastSubjectSequenceHdr, String(lastSubjectSeq));
     const send = (): void =>
-      this.#broker.connection.publish(this.#broker.routeOf(subject), data, { headers: all, reply });
+      this.#broker.connection.publish(this.#broker.routeOf(subject), data, { headers: natsHeaders, reply });
     const refuse = (error: unknown): void => this.#broker.publish(reply, encodeRejectionAck(error));
     try {
-      const admitting = this.#broker.space.admit(data.length);
-      if (admitting === undefined) send();
-      else admitting.then(send).catch(refuse);
+      const admission = this.#broker.space.admit(data.length);
+      if (admission === undefined) send();
+      else admission.then(send).catch(refuse);
     } catch (error) {
       throwBrokerError(error);
     }
@@ -145,7 +147,7 @@ export class JetStreamStream implements Stream {
     try {
       return await this.#query(read, true);
     } catch (error) {
-      // Nothing responds if the stream is missing, or if only earlier releases have used it.
+      // Nothing responds if the stream is missing, or if only releases up to 0.5 have used it.
       if (!isBrokerFailure(error, 'unavailable', 'timeout')) throw error;
       const { config } = await this.#query(() => manager.streams.info(this.#name));
       if (config.allow_direct) throw error;
@@ -216,9 +218,9 @@ export class JetStreamStream implements Stream {
   async scan(options: ScanOptions, visit: (message: StoredMessage) => void): Promise<void> {
     const { connection, clock } = this.#broker;
     const manager = await this.#broker.clients(scanTimeoutMs).manager;
-    const reading = { ...options, connection, manager, clock, stream: this.#name };
+    const scanSettings = { ...options, connection, manager, clock, stream: this.#name };
     const consume = (receive: typeof visit, signal?: AbortSignal): Promise<void> =>
-      readStream({ ...reading, signal, visit: (message) => receive(new DeliveredMessage(message)) });
+      readStream({ ...scanSettings, signal, visit: (message) => receive(new DeliveredMessage(message)) });
     const fetch = () => this.#fetchEach(options, Number.POSITIVE_INFINITY);
     try {
       await (this.#isClustered ? hedgedScan(clock, { consume, fetch }, visit) : consume(visit));

@@ -27,15 +27,16 @@ const lagMax = 1_000;
 
 export const replicationProblemOf = (
   { cluster, config }: Pick<StreamInfo, 'cluster' | 'config'>,
-  wanted: number,
+  expectedReplicas: number,
 ): string | undefined => {
   const { num_replicas: configured } = config;
   if (cluster?.replicas !== undefined && !cluster.leader) return 'no leader; start the missing NATS servers';
-  if (configured < wanted && !isStandalone({ ...(cluster && { cluster }) }))
-    return `only ${configured} of ${wanted} replicas configured; a running process adds the rest once the servers and the account allow it, unless nats.replicas is set`;
+  if (configured < expectedReplicas && !isStandalone({ ...(cluster && { cluster }) }))
+    return `only ${configured} of ${expectedReplicas} replicas configured; a running process adds the rest once the servers and the account allow it, unless nats.replicas is set`;
   const followers = cluster?.replicas ?? [];
-  const late = followers.filter(({ offline, lag = 0 }) => offline || lag > lagMax).map(({ name }) => name);
-  if (late.length > 0) return `the replica on ${late.sort().join(' and ')} is offline or catching up`;
+  const laggingServers = followers.filter(({ offline, lag = 0 }) => offline || lag > lagMax).map(({ name }) => name);
+  if (laggingServers.length > 0)
+    return `the replica on ${laggingServers.sort().join(' and ')} is offline or catching up`;
   return followers.length + 1 < configured ? `${configured - followers.length - 1} replicas have no server` : undefined;
 };
 

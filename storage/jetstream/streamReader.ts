@@ -46,18 +46,18 @@ const scanQueuesByConnection = new WeakMap<NatsConnection, ScanQueues>();
  * Visits all messages that the stream holds now, and repeats the scan if some were lost in transit.
  * @throws TimeoutError
  */
-export const readStream = (reading: ReadStreamOptions): Promise<void> => {
-  const lanes = scanQueuesByConnection.get(reading.connection) ?? { count: 0, ends: [] };
-  scanQueuesByConnection.set(reading.connection, lanes);
-  const lane = lanes.count++ % concurrentScansMax;
-  const read = Promise.resolve(lanes.ends[lane]).then(() => scanUntilComplete(reading));
-  lanes.ends[lane] = read.catch(() => undefined);
+export const readStream = (options: ReadStreamOptions): Promise<void> => {
+  const queues = scanQueuesByConnection.get(options.connection) ?? { count: 0, ends: [] };
+  scanQueuesByConnection.set(options.connection, queues);
+  const queueIndex = queues.count++ % concurrentScansMax;
+  const read = Promise.resolve(queues.ends[queueIndex]).then(() => scanUntilComplete(options));
+  queues.ends[queueIndex] = read.catch(() => undefined);
   return read;
 };
 
-const scanUntilComplete = async (reading: ReadStreamOptions): Promise<void> => {
-  const waitsMs = reading.connection.info?.cluster ? [...placementWaitsMs] : [];
-  while (!reading.signal?.aborted && !(await new ScanAttempt(reading).run(waitsMs.shift())));
+const scanUntilComplete = async (options: ReadStreamOptions): Promise<void> => {
+  const waitsMs = options.connection.info?.cluster ? [...placementWaitsMs] : [];
+  while (!options.signal?.aborted && !(await new ScanAttempt(options).run(waitsMs.shift())));
 };
 
 /** One attempt with one consumer. The server pushes messages for as long as this process responds to flow control. */
@@ -69,11 +69,11 @@ class ScanAttempt {
   #expectedCount = Number.POSITIVE_INFINITY;
   #hasReceived = false;
   #failure: { readonly error: unknown } | undefined;
-  #finish: (isWhole: boolean) => void = () => {};
+  #finish: (isComplete: boolean) => void = () => {};
 
-  constructor(reading: ReadStreamOptions) {
-    this.#options = reading;
-    this.#inbox = createInbox(inboxPrefixOf(reading.connection));
+  constructor(options: ReadStreamOptions) {
+    this.#options = options;
+    this.#inbox = createInbox(inboxPrefixOf(options.connection));
   }
 
   /** Returns false if some messages were lost, or if the consumer showed no sign of life within `startMs`. */
@@ -96,23 +96,23 @@ class ScanAttempt {
       });
       // The server removes an abandoned consumer once it has been inactive.
       if (startMs !== undefined && !(await settlesWithin(clock, startMs, created)) && !this.#hasReceived) return false;
-      const { name, delivered, num_pending: left } = await created;
+      const { name, delivered, num_pending: pendingCount } = await created;
       this.#hasReceived = true;
       // Some messages may already be in flight.
-      const wanted = delivered.consumer_seq + left;
-      const isWhole = this.#receivedCount >= wanted || (await this.#awaitRemaining(wanted));
+      const expectedCount = delivered.consumer_seq + pendingCount;
+      const isComplete = this.#receivedCount >= expectedCount || (await this.#awaitRemaining(expectedCount));
       void manager.consumers.delete(stream, name).catch(() => undefined);
       if (this.#failure !== undefined) throw this.#failure.error;
-      return isWhole;
+      return isComplete;
     } finally {
       subscription.unsubscribe();
     }
   }
 
   /** Resolves when all expected messages have arrived, or the server has no more to send. */
-  #awaitRemaining(wanted: number): Promise<boolean> {
+  #awaitRemaining(expectedCount: number): Promise<boolean> {
     const { clock } = this.#options;
-    this.#expectedCount = wanted;
+    this.#expectedCount = expectedCount;
     return new Promise((resolve, reject) => {
       const watchSilence = (): object =>
         clock.after(silenceTimeoutMs, () => {
@@ -121,9 +121,9 @@ class ScanAttempt {
           timer = watchSilence();
         });
       let timer = watchSilence();
-      this.#finish = (isWhole) => {
+      this.#finish = (isComplete) => {
         clock.cancel(timer);
-        resolve(isWhole);
+        resolve(isComplete);
       };
     });
   }

@@ -107,8 +107,8 @@ export class RecordReader implements RecordSource {
     const read = async () =>
       readRecord(needsProof ? await currentView(stream, this.#clock) : stream, this.#address, token);
     if (this.#watermarks.lossOf(name) === undefined) {
-      const found = await read().then((message) => ({ message }), undefinedIfMissing);
-      if (found !== undefined && (found.message?.seq ?? seenSeq) >= seenSeq) return found.message;
+      const result = await read().then((message) => ({ message }), undefinedIfMissing);
+      if (result !== undefined && (result.message?.seq ?? seenSeq) >= seenSeq) return result.message;
     }
     return (await this.#watermarks.verify(name)) === undefined ? undefined : read();
   }
@@ -116,10 +116,11 @@ export class RecordReader implements RecordSource {
   async #scanShard(shard: ScannedShard, visitor: RecordVisitor): Promise<void> {
     const { number, stream, subjects } = shard;
     const name = shardStream(this.#address, number);
-    const [expected, generation] = [this.#watermarks.markOf(name), this.#watermarks.generationOf(name)];
+    const expectedSeq = this.#watermarks.markOf(name);
+    const generation = this.#watermarks.generationOf(name);
     const view = await currentView(stream, this.#clock).catch(undefinedIfMissing);
     const { lastSeq = 0, subjectCount = 0 } = (await view?.state().catch(undefinedIfMissing)) ?? {};
-    if (lastSeq < expected) {
+    if (lastSeq < expectedSeq) {
       await this.#watermarks.verify(name);
       throw new BrokerError('unavailable', `the stream ${name} changed while it was read`);
     }
@@ -135,13 +136,13 @@ export class RecordReader implements RecordSource {
       else visitor.set(subject.slice(prefix.length), data, dueMsOf(message));
     };
     const reachedSeq = await readAll(stream, { clock: this.#clock, from: shard.lastSeq + 1, lastSeq }, visit);
-    const list = () => currentState(stream, this.#clock, `${shardSubject(this.#address, number)}.>`);
+    const listSubjects = () => currentState(stream, this.#clock, `${shardSubject(this.#address, number)}.>`);
     // Either the last messages were removed, or a deposed leader has denied that they exist.
     if (view !== undefined && reachedSeq < view.readIndex)
-      await visitLastOfEach(view, Object.keys((await list()).subjects), reachedSeq, visit);
+      await visitLastOfEach(view, Object.keys((await listSubjects()).subjects), reachedSeq, visit);
     shard.lastSeq = lastSeq;
     if (subjects.size <= subjectCount) return;
-    const current = await list().catch(undefinedIfMissing);
+    const current = await listSubjects().catch(undefinedIfMissing);
     for (const subject of subjects) {
       if (Object.hasOwn(current?.subjects ?? {}, subject)) continue;
       subjects.delete(subject);

@@ -77,7 +77,7 @@ class StreamShard implements ShardStore {
   readonly #number: number;
   readonly #subject: string;
   /** A message on this subject means that an erasure is pending. */
-  readonly #marker: string;
+  readonly #erasureSubject: string;
   readonly #time: RecordTime;
   readonly #eraser: Eraser;
   readonly #tombstones: TombstoneCounter;
@@ -96,7 +96,7 @@ class StreamShard implements ShardStore {
     this.#context = context;
     this.#number = number;
     this.#subject = shardSubject(address, number);
-    this.#marker = `${this.#subject}.forgotten`;
+    this.#erasureSubject = `${this.#subject}.forgotten`;
     this.#unproven = new UnprovenStream(stream, () => this.#checkForRollback());
     this.#time = new RecordTime(clock, claimId);
     this.#eraser = new Eraser({ clock, reporter, erase: () => this.#erase(), intervalMs: () => erasureIntervalMs });
@@ -114,7 +114,7 @@ class StreamShard implements ShardStore {
   }
 
   async load(): Promise<void> {
-    this.stream.last(this.#marker).then(
+    this.stream.last(this.#erasureSubject).then(
       (marker) => marker && this.#eraser.schedule(),
       (error: unknown) => this.#context.reporter.failed('erase', error),
     );
@@ -128,13 +128,13 @@ class StreamShard implements ShardStore {
 
   async #readCurrent(subject: string): Promise<StoredMessage | undefined> {
     const { address, clock } = this.#context;
-    const expected = this.writer.lastSeq;
-    const proven = await readProven(this.stream, clock, {
+    const expectedSeq = this.writer.lastSeq;
+    const provenMessages = await readProven(this.stream, clock, {
       subjects: [...new Set([subject, claimSubject(address, this.#number)])],
-      isCurrent: ({ lastSeq }) => lastSeq >= expected,
+      isCurrent: ({ lastSeq }) => lastSeq >= expectedSeq,
       onOutdated: () => this.#checkForRollback(),
     });
-    return proven === undefined ? this.#unproven.read(subject, expected) : proven.get(subject);
+    return provenMessages === undefined ? this.#unproven.read(subject, expectedSeq) : provenMessages.get(subject);
   }
 
   /** If the stream was rolled back, this write is fenced, and the next claim reports the loss. */
@@ -147,7 +147,8 @@ class StreamShard implements ShardStore {
     const headers = data === undefined ? tombstoneHeaders : this.#time.recordHeaders(dueMs);
     if (erases) this.#erasureCount++;
     // The marker comes first, so that the next owner finishes the erasure if this process dies after the write.
-    if (erases) await this.writer.write({ subject: this.#marker, data: new Uint8Array() }).catch(skipMarkerIfFull);
+    if (erases)
+      await this.writer.write({ subject: this.#erasureSubject, data: new Uint8Array() }).catch(skipMarkerIfFull);
     const seq = await this.writer.write({ subject, data: data ?? new Uint8Array(), headers }, waiter);
     this.#noteStored(seq);
     this.#unproven.noteWritten(subject, data && seq);
@@ -163,7 +164,7 @@ class StreamShard implements ShardStore {
 
   async dueTimes(): Promise<ReadonlyMap<string, number>> {
     const { address, clock } = this.#context;
-    const due = new Map<string, number>();
+    const dueTimes = new Map<string, number>();
     const prefix = recordPrefix(address, this.#number);
     let lastRecordSeq = 0;
     const { lastSeq } = this.writer;
@@ -173,7 +174,7 @@ class StreamShard implements ShardStore {
       if (message.header(tombstoneHeader) !== undefined) this.#tombstones.add(1);
       const dueMs = message.header(dueHeader);
       if (dueMs !== undefined)
-        due.set(message.subject.slice(prefix.length), Number(dueMs) - this.#time.aheadMsOf(message));
+        dueTimes.set(message.subject.slice(prefix.length), Number(dueMs) - this.#time.aheadMsOf(message));
     });
     if (reachedSeq < lastSeq) {
       await this.#checkForRollback();
@@ -181,7 +182,7 @@ class StreamShard implements ShardStore {
     }
     // The previous owner may have died before it saved its mark, and releases up to 0.4 saved none.
     this.#noteStored(lastRecordSeq);
-    return due;
+    return dueTimes;
   }
 
   erased(): Promise<void> {
@@ -199,10 +200,10 @@ class StreamShard implements ShardStore {
 
   async #erase(): Promise<void> {
     const erasureCount = this.#erasureCount;
-    const copied = await this.#compact();
+    const copiedTombstoneCount = await this.#compact();
     // Copied tombstones have put the keys of erased actors into the new files.
-    if (copied > 0 && (await this.stream.last(this.#marker)) !== undefined) await this.#compact();
-    const marker = await this.stream.last(this.#marker);
+    if (copiedTombstoneCount > 0 && (await this.stream.last(this.#erasureSubject)) !== undefined) await this.#compact();
+    const marker = await this.stream.last(this.#erasureSubject);
     // A marker that was set during this run stays, because its record may be in one of the new files.
     if (marker !== undefined && erasureCount === this.#erasureCount) await this.stream.remove(marker.seq);
   }
@@ -215,13 +216,13 @@ class StreamShard implements ShardStore {
       writer.write(message),
     );
     const copies: number[] = [];
-    await visitBefore(stream, filler, async (old) => {
-      if (isRedundant(old, filler) && broker.fencesSubjects) return;
+    await visitBefore(stream, filler, async (oldMessage) => {
+      if (isRedundant(oldMessage, filler) && broker.fencesSubjects) return;
       const seq = await writer.writeComputed(async () => {
-        const current = await this.#readCurrent(old.subject);
-        return current?.seq === old.seq ? copyOf(old) : undefined;
+        const current = await this.#readCurrent(oldMessage.subject);
+        return current?.seq === oldMessage.seq ? copyOf(oldMessage) : undefined;
       });
-      if (seq !== undefined && isRedundant(old, filler)) copies.push(seq);
+      if (seq !== undefined && isRedundant(oldMessage, filler)) copies.push(seq);
     });
     await dropTombstones(broker, stream, filler, copies);
     this.#tombstones.remeasure();

@@ -49,26 +49,28 @@ export const writeActorBackup = async (
   items: AsyncIterable<StoredItem>,
   madeAtMs: number,
 ): Promise<number> => {
-  const draft = `${file}.new`;
-  const handle = await open(draft, 'w', 0o600);
-  let [text, lines, actors] = [`${JSON.stringify({ format, version, madeAtMs })}\n`, 0, 0];
+  const temporaryFile = `${file}.new`;
+  const handle = await open(temporaryFile, 'w', 0o600);
+  let text = `${JSON.stringify({ format, version, madeAtMs })}\n`;
+  let itemCount = 0;
+  let actorCount = 0;
   try {
     for await (const item of items) {
-      lines++;
-      if (isActor(item)) actors++;
+      itemCount++;
+      if (isActor(item)) actorCount++;
       text += `${JSON.stringify({ ...item, data: toBase64(item.data) })}\n`;
       if (text.length < writeBufferChars) continue;
       await handle.writeFile(text);
       text = '';
     }
-    await handle.writeFile(`${text}${JSON.stringify({ end: lines })}\n`);
+    await handle.writeFile(`${text}${JSON.stringify({ end: itemCount })}\n`);
     await handle.sync();
     await handle.close();
-    await rename(draft, file);
-    return actors;
+    await rename(temporaryFile, file);
+    return actorCount;
   } catch (error) {
     await handle.close().catch(() => undefined);
-    await rm(draft, { force: true });
+    await rm(temporaryFile, { force: true });
     throw error;
   }
 };
@@ -88,27 +90,29 @@ export const isBackup = async (file: string): Promise<boolean> => {
 
 /** @throws BackupInvalidError at the first damaged line, or at the end if the file is truncated */
 export async function* readBackup(file: string): AsyncGenerator<StoredItem> {
-  let [number, end] = [0, -1];
+  let lineNumber = 0;
+  let declaredItemCount = -1;
   for await (const line of createInterface({ input: createReadStream(file), crlfDelay: Number.POSITIVE_INFINITY })) {
     const value = tryParseJson(line);
-    number++;
-    if (number === 1) {
+    lineNumber++;
+    if (lineNumber === 1) {
       const { data } = headerSchema.safeParse(value);
-      if (data === undefined) throw new BackupInvalidError(file, number, 'this is not a backup of actors');
+      if (data === undefined) throw new BackupInvalidError(file, lineNumber, 'this is not a backup of actors');
       if (data.version > version)
-        throw new BackupInvalidError(file, number, 'this backup was written by a later version of Isochron');
+        throw new BackupInvalidError(file, lineNumber, 'this backup was written by a later version of Isochron');
       continue;
     }
-    const ending = trailerSchema.safeParse(value).data;
-    if (ending !== undefined) {
-      end = ending.end;
+    const trailer = trailerSchema.safeParse(value).data;
+    if (trailer !== undefined) {
+      declaredItemCount = trailer.end;
       break;
     }
     const { data } = itemSchema.safeParse(value);
-    if (data === undefined) throw new BackupInvalidError(file, number, 'this line is damaged');
+    if (data === undefined) throw new BackupInvalidError(file, lineNumber, 'this line is damaged');
     yield { ...data, data: fromBase64(data.data) };
   }
-  if (end !== number - 2) throw new BackupInvalidError(file, number, 'the rest of the file is missing');
+  if (declaredItemCount !== lineNumber - 2)
+    throw new BackupInvalidError(file, lineNumber, 'the rest of the file is missing');
 }
 
 const tryParseJson = (line: string): unknown => {

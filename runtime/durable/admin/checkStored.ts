@@ -36,7 +36,7 @@ export interface StoreCheck {
   readonly unknown: readonly string[];
 }
 
-const keysMax = 10;
+const sampleKeysMax = 10;
 
 type KeysByReason = Map<string, string[]>;
 
@@ -53,8 +53,9 @@ const singletonFindings = (definition: NamedDefinition, data: Uint8Array): reado
   const { name, durable } = definition;
   const { entries } = decodeCborExactly(data) as SingletonItem;
   const store = createMemoryStore({ image: new Map(Object.entries(entries)) });
-  const done = store.get(finishedKey(name));
-  if (done !== undefined) return matchFinalState(definition, decodeState(done) as unknown as StoredFinalState).findings;
+  const finalState = store.get(finishedKey(name));
+  if (finalState !== undefined)
+    return matchFinalState(definition, decodeState(finalState) as unknown as StoredFinalState).findings;
   const entry = store.get(`actor.${name}.v${durable?.version}`) ?? store.get(`actor.${name}`);
   return entry === undefined ? [] : matchStoredState(definition, entry as Partial<StateEntry>).findings;
 };
@@ -83,7 +84,7 @@ const addActor = (service: ServiceCheckResult, key: string, findings: readonly F
 };
 
 const summarize = (byReason: KeysByReason): readonly IncompatibleActors[] =>
-  [...byReason].map(([why, keys]) => ({ why, count: keys.length, keys: keys.slice(0, keysMax) }));
+  [...byReason].map(([why, keys]) => ({ why, count: keys.length, keys: keys.slice(0, sampleKeysMax) }));
 
 /** Checks all stored actors of these definitions. */
 export const checkStoredActors = async (
@@ -91,30 +92,30 @@ export const checkStoredActors = async (
   items: AsyncIterable<StoredItem>,
 ): Promise<StoreCheck> => {
   /** The results by definition, and then by qualified name. */
-  const found = new Map(definitions.map(({ name }) => [name, new Map<string, ServiceCheckResult>()]));
+  const resultsByName = new Map(definitions.map(({ name }) => [name, new Map<string, ServiceCheckResult>()]));
   const byName = new Map(definitions.map((definition) => [definition.name, definition]));
   const unknown = new Set<string>();
   for await (const item of items) {
     const { kind, actor, name } = item;
     if (kind !== 'record' && kind !== 'singleton') continue;
-    const own = withoutNamespace(actor);
-    const definition = byName.get(own);
-    const services = found.get(own);
+    const definitionName = withoutNamespace(actor);
+    const definition = byName.get(definitionName);
+    const services = resultsByName.get(definitionName);
     if (definition === undefined || services === undefined) {
-      unknown.add(own);
+      unknown.add(definitionName);
       continue;
     }
     const service = services.get(actor) ?? { total: 0, unreadable: 0, stuck: new Map(), warnings: new Map() };
     services.set(actor, service);
-    addActor(service, kind === 'record' ? keyOf(name) : own, findingsOf(definition, item));
+    addActor(service, kind === 'record' ? keyOf(name) : definitionName, findingsOf(definition, item));
   }
-  const checked = [...found].map(([actor, services]) => {
-    const own = withoutUnrelatedServices([...services.values()]);
-    const warnings = own.flatMap((service) => summarize(service.warnings));
+  const checked = [...resultsByName].map(([actor, services]) => {
+    const ownServices = withoutUnrelatedServices([...services.values()]);
+    const warnings = ownServices.flatMap((service) => summarize(service.warnings));
     return {
       actor,
-      total: own.reduce((sum, { total }) => sum + total, 0),
-      stuck: own.flatMap(({ stuck }) => summarize(stuck)),
+      total: ownServices.reduce((sum, { total }) => sum + total, 0),
+      stuck: ownServices.flatMap(({ stuck }) => summarize(stuck)),
       ...(warnings.length > 0 && { warnings }),
     };
   });
@@ -123,6 +124,6 @@ export const checkStoredActors = async (
 
 /** Leaves out other services that use the same actor name. They are recognised by having no readable state at all. */
 const withoutUnrelatedServices = (services: readonly ServiceCheckResult[]): readonly ServiceCheckResult[] => {
-  const related = services.filter(({ total, unreadable }) => unreadable < total);
-  return related.length === 0 ? services : related;
+  const relatedServices = services.filter(({ total, unreadable }) => unreadable < total);
+  return relatedServices.length === 0 ? services : relatedServices;
 };

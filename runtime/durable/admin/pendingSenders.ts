@@ -13,30 +13,30 @@ import { decodeRecord, type KeyedRecord } from '../record.ts';
 
 /** A local store is synchronous, so the event loop gets a turn after this many records. */
 const recordsPerTurn = 256;
-const nothing = new Uint8Array();
+const noData = new Uint8Array();
 
 const mayHaveOutbox = ({ buffer, byteOffset, length }: Uint8Array): boolean =>
   Buffer.from(buffer, byteOffset, length).includes(outboxSuffix);
 
 /** Few records have an outbox, so they fit into memory. */
 const spool: Spool = (data) => {
-  const kept = mayHaveOutbox(data) ? Uint8Array.from(data) : nothing;
-  return () => kept;
+  const copy = mayHaveOutbox(data) ? Uint8Array.from(data) : noData;
+  return () => copy;
 };
 
-const outboxSendersIn = (entries: KeyedRecord['entries']): readonly string[] =>
+const listOutboxSenders = (entries: KeyedRecord['entries']): readonly string[] =>
   Object.entries(entries).flatMap(([key, entry]) => {
     const outbox = key.endsWith(outboxSuffix) && decodeEntry(key, entry, () => {});
     return Array.isArray(outbox) ? outbox.map((event) => String(event?.[1])) : [];
   });
 
-const sendersIn = ({ kind, data }: StoredItem): readonly string[] => {
+const listSenders = ({ kind, data }: StoredItem): readonly string[] => {
   if (kind === 'singleton') {
     const { entries, inbox } = decodeCbor(data) as SingletonItem;
-    return [...outboxSendersIn(entries), ...inbox.map(({ id }) => id.split('.')[0] ?? '')];
+    return [...listOutboxSenders(entries), ...inbox.map(({ id }) => id.split('.')[0] ?? '')];
   }
   try {
-    return mayHaveOutbox(data) ? outboxSendersIn(decodeRecord(data).entries) : [];
+    return mayHaveOutbox(data) ? listOutboxSenders(decodeRecord(data).entries) : [];
   } catch {
     // A damaged record sends nothing, and its own actor reports the damage.
     return [];
@@ -51,7 +51,7 @@ export const findPendingSenders = async (world: World): Promise<ReadonlySet<stri
   const senders = new Set<string>();
   let count = 0;
   for await (const item of items) {
-    for (const sender of sendersIn(item)) senders.add(sender);
+    for (const sender of listSenders(item)) senders.add(sender);
     if (++count % recordsPerTurn === 0) await delay(clock, 0);
   }
   return senders;

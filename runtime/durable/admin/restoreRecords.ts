@@ -1,3 +1,4 @@
+/** Writes the items of a backup to a database or a NATS server. */
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
 import { randomId } from '../../../protocol/bytes.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
@@ -27,6 +28,7 @@ import { toSingletonRecord } from '../singleton/compat.ts';
 import { isActor } from './backup.ts';
 import { type RestoredSingleton, restoredSingleton } from './restoredInbox.ts';
 import { isServerUrl, openServer, type ServerOptions } from './stores.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
 
 export interface RestoreSettings {
   /** The server URL, or the path of a database. */
@@ -52,8 +54,8 @@ const historyMs = 365 * 86_400_000;
 
 class ActorsExistError extends IsochronError {
   constructor(place: string, keys: readonly string[]) {
-    const some = keys.slice(0, keysShownMax).join(', ');
-    super('STATES_THERE', 409, `${place} already has a state for ${keys.length} of these keys: ${some}`, {
+    const sampleKeys = keys.slice(0, keysShownMax).join(', ');
+    super('STATES_THERE', 409, `${place} already has a state for ${keys.length} of these keys: ${sampleKeys}`, {
       details: { place, count: keys.length },
     });
   }
@@ -91,18 +93,21 @@ const noopPlacementListener: PlacementListener = {
 };
 
 /** Returns the number of restored actors. @param items reads the backup from its beginning */
-export const restoreItems = async (items: () => AsyncIterable<StoredItem>, to: RestoreSettings): Promise<number> => {
+export const restoreItems = async (
+  items: () => AsyncIterable<StoredItem>,
+  settings: RestoreSettings,
+): Promise<number> => {
   const kinds = new Map<string, Set<StoredItem['kind']>>();
   // The whole file is validated before anything is written.
   for await (const { actor, kind } of items()) kinds.set(actor, (kinds.get(actor) ?? new Set()).add(kind));
-  const target = isServerUrl(to.place) ? await openServerTarget(to) : openDatabaseTarget(to);
-  const restore = new Restore(target, to);
+  const target = isServerUrl(settings.place) ? await openServerTarget(settings) : openDatabaseTarget(settings);
+  const restore = new Restore(target, settings);
   try {
     await target.checkStopped([...kinds.keys()]);
     const hadLosses = await target.acceptLosses?.([...kinds.keys()]);
-    await Promise.all([...kinds].map(([actor, own]) => restore.open(actor, own.has('record'))));
-    if (hadLosses && !to.replaces) return await restore.writeAll(restore.absent(items()));
-    if (!to.replaces) await restore.checkAbsent(items());
+    await Promise.all([...kinds].map(([actor, itemKinds]) => restore.open(actor, itemKinds.has('record'))));
+    if (hadLosses && !settings.replaces) return await restore.writeAll(restore.absent(items()));
+    if (!settings.replaces) await restore.checkAbsent(items());
     return await restore.writeAll(items());
   } finally {
     await restore.close();
@@ -116,9 +121,9 @@ class Restore {
   readonly #storages = new Map<string, ActorStorage>();
   readonly #placements = new Map<string, Placement>();
 
-  constructor(target: RestoreTarget, to: RestoreSettings) {
+  constructor(target: RestoreTarget, settings: RestoreSettings) {
     this.#target = target;
-    this.#settings = to;
+    this.#settings = settings;
   }
 
   async open(actor: string, hasRecords: boolean): Promise<void> {
@@ -187,11 +192,9 @@ class Restore {
 }
 
 const waitFor = async <T>({ clock, place }: RestoreSettings, actor: string, find: () => T | undefined): Promise<T> => {
-  for (const endMs = clock.elapsed() + claimTimeoutMs; clock.elapsed() < endMs; await delay(clock, pollMs)) {
-    const found = find();
-    if (found !== undefined) return found;
-  }
-  throw new ActorsRunningError(place, actor);
+  const result = await pollUntil<T>(clock, find, { intervalMs: pollMs, timeoutMs: claimTimeoutMs });
+  if (result === undefined) throw new ActorsRunningError(place, actor);
+  return result;
 };
 
 /** A database holds one service, so its names have no namespace. */
@@ -214,18 +217,18 @@ const openDatabaseTarget = ({ place, clock, random }: RestoreSettings): RestoreT
   };
 };
 
-const openServerTarget = async (to: RestoreSettings): Promise<RestoreTarget> => {
-  const { place, clock, random } = to;
-  const { broker, close } = to.broker
-    ? { broker: to.broker, close: ignore }
-    : await openServer(place, to.login, 'restore', clock);
+const openServerTarget = async (settings: RestoreSettings): Promise<RestoreTarget> => {
+  const { place, clock, random } = settings;
+  const { broker, close } = settings.broker
+    ? { broker: settings.broker, close: ignore }
+    : await openServer(place, settings.login, 'restore', clock);
   const bucket = actorsBucket(standaloneClusterName);
   const addressOf = (name: string) => ({ cluster: standaloneClusterName, name });
   const history = { maxAgeMs: historyMs, updates: false };
   return {
     checkStopped: async (actors) => {
-      const [running] = await findRunningActors(broker, actors.map(addressOf), clock);
-      if (running !== undefined) throw new ActorsRunningError(place, running);
+      const [runningActor] = await findRunningActors(broker, actors.map(addressOf), clock);
+      if (runningActor !== undefined) throw new ActorsRunningError(place, runningActor);
     },
     acceptLosses: async (actors) =>
       (await findDataLosses({ broker, cluster: standaloneClusterName, clock, actors, accepts: true })).length > 0,
@@ -243,18 +246,18 @@ const openServerTarget = async (to: RestoreSettings): Promise<RestoreTarget> => 
       return (await new Bucket(broker, bucket).get(stateKey(addressOf(actor))))?.value !== undefined;
     },
     writeSingleton: (item, restoreId) =>
-      writeSharedSingleton(broker, to, item.actor, restoredSingleton(item, restoreId, true)),
+      writeSharedSingleton(broker, settings, item.actor, restoredSingleton(item, restoreId, true)),
     close,
   };
 };
 
 const writeSharedSingleton = async (
   broker: Broker,
-  to: RestoreSettings,
+  settings: RestoreSettings,
   actor: string,
   { entries, inbox }: RestoredSingleton,
 ) => {
-  const { clock, random } = to;
+  const { clock, random } = settings;
   const store = await SingletonStore.open({
     broker,
     address: { cluster: standaloneClusterName, name: actor },
@@ -268,7 +271,7 @@ const writeSharedSingleton = async (
     onCommitted: ignore,
   });
   try {
-    await waitFor(to, actor, () => store.isHeld || undefined);
+    await waitFor(settings, actor, () => store.isHeld || undefined);
     const claim = await store.claim('replace');
     const name = withoutNamespace(actor);
     await claim.commit({

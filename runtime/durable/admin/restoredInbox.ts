@@ -32,20 +32,20 @@ export const restoredSingleton = (
   const originsKey = `actor.${name}${originsSuffix}`;
   const outbox = (read(outboxKey) ?? []) as unknown as readonly OutboxEntry[];
   const isRestored = ([, from]: OutboxEntry): boolean => from.startsWith(restoredSenderPrefix);
-  const queued = [
+  const queuedEvents = [
     ...outbox.filter(isRestored).map(([, from, number, event]) => ({ origins: [{ from, number }], event })),
     ...stored.inbox.map((event) => ({ origins: parseOrigins(event.id), event: event.data.subarray(checksumBytes) })),
   ];
-  if (queued.length === 0) return { entries, inbox: [] };
-  const known = new DeduplicationTable(read(originsKey), Number.POSITIVE_INFINITY);
+  if (queuedEvents.length === 0) return { entries, inbox: [] };
+  const deduplication = new DeduplicationTable(read(originsKey), Number.POSITIVE_INFINITY);
   const sender = restoredSenderPrefix + restoreId;
   const events: OutboxEntry[] = [];
   // The restored senders may resend these events, so the events count as received already.
-  for (const { origins, event } of queued) {
-    if (!known.areNew(origins).includes(false)) events.push([name, sender, events.length + 1, event]);
-    known.note(origins);
+  for (const { origins, event } of queuedEvents) {
+    if (!deduplication.areNew(origins).includes(false)) events.push([name, sender, events.length + 1, event]);
+    deduplication.note(origins);
   }
-  const unsent = [...(hasInbox ? [] : events), ...outbox.filter((entry) => !isRestored(entry))];
+  const unsentEvents = [...(hasInbox ? [] : events), ...outbox.filter((entry) => !isRestored(entry))];
   const toInboxEvent = ([, , number, event]: OutboxEntry) => ({
     id: `${sender}.${number}`,
     data: entryFromCbor(eventKey, event),
@@ -53,8 +53,8 @@ export const restoredSingleton = (
   return {
     entries: {
       ...entries,
-      [outboxKey]: encodeEntry(name, outboxKey, unsent),
-      [originsKey]: encodeEntry(name, originsKey, known.image() ?? {}),
+      [outboxKey]: encodeEntry(name, outboxKey, unsentEvents),
+      [originsKey]: encodeEntry(name, originsKey, deduplication.image() ?? {}),
     },
     inbox: hasInbox ? events.map(toInboxEvent) : [],
   };

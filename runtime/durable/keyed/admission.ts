@@ -31,11 +31,11 @@ export class Admission {
     this.#capacity = capacity;
   }
 
-  /** @param queued the number of events that are queued for the same actor */
-  admits(bytes: number, queued: number): boolean {
+  /** @param queuedCount the number of events that are queued for the same actor */
+  admits(bytes: number, queuedCount: number): boolean {
     if (this.pending >= this.#capacity) return false;
     const load = Math.max((this.pending + 1) / pendingMax, (this.#bytes + bytes) / pendingBytesMax);
-    return load <= 1 || (queued < shortQueueMax && (load <= sharedLoadMax || this.#isBurst));
+    return load <= 1 || (queuedCount < shortQueueMax && (load <= sharedLoadMax || this.#isBurst));
   }
 
   add(bytes: number): void {

@@ -40,7 +40,7 @@ export const bundledIn = (message: Uint8Array): readonly Uint8Array[] | undefine
   if (message[0] !== mapOfOneField) return undefined;
   try {
     const { bundle } = decodeCbor(message) as { readonly bundle?: unknown };
-    return Array.isArray(bundle) && bundle.every((one) => one instanceof Uint8Array) ? bundle : undefined;
+    return Array.isArray(bundle) && bundle.every((request) => request instanceof Uint8Array) ? bundle : undefined;
   } catch {
     // The caller rejects it like any other malformed request.
     return undefined;
@@ -56,15 +56,16 @@ export const serveBundle = (
 ): Promise<Uint8Array> =>
   new Promise((resolve) => {
     const replies = requests.map((): BundledReply => 'unfinished');
-    let [open, bytes] = [requests.length, 0];
+    let pendingCount = requests.length;
+    let replyBytes = 0;
     const finish = (): void => resolve(encodePlain({ owner, replies } satisfies BundleReply));
     const timer = clock.after(bundleWaitMs, finish);
     for (const [index, request] of requests.entries())
       serve(request, (reply = new Uint8Array()) => {
-        const fits = bytes + reply.length <= bundleReplyBytesMax;
+        const fits = replyBytes + reply.length <= bundleReplyBytesMax;
         replies[index] = fits ? reply : 'large';
-        if (fits) bytes += reply.length;
-        if (--open > 0) return;
+        if (fits) replyBytes += reply.length;
+        if (--pendingCount > 0) return;
         clock.cancel(timer);
         finish();
       });

@@ -49,25 +49,29 @@ export class TaskDrainer {
   /** Resolves when none of the actors runs a task, or the time is up. It stays closed afterwards. */
   async run(actors: () => readonly DrainableActor[]): Promise<void> {
     const clock = this.#clock;
-    const busy = () => actors().filter(({ isRunningTask }) => isRunningTask);
+    const listBusyActors = () => actors().filter(({ isRunningTask }) => isRunningTask);
     const lastOpenMs = this.#endMs - Math.min(closedPhaseMsMax, closedPhaseFraction * (this.#endMs - clock.elapsed()));
     do {
       this.isClosed = false;
-      const first = busy();
-      if (first.length > 0) await this.finished(first, lastOpenMs);
+      const initiallyBusy = listBusyActors();
+      if (initiallyBusy.length > 0) await this.finished(initiallyBusy, lastOpenMs);
       this.isClosed = true;
       const untilMs = clock.elapsed() + closedPhaseMsMax;
       await Promise.all(actors().flatMap((actor) => actor.dispatched() ?? []));
-      for (let left = busy(); left.length > 0 && this.#isBefore(untilMs); left = busy())
-        await this.finished(left, untilMs);
-    } while (busy().length > 0 && this.#isBefore(this.#endMs));
+      for (
+        let remainingActors = listBusyActors();
+        remainingActors.length > 0 && this.#isBefore(untilMs);
+        remainingActors = listBusyActors()
+      )
+        await this.finished(remainingActors, untilMs);
+    } while (listBusyActors().length > 0 && this.#isBefore(this.#endMs));
   }
 
   /** Resolves when each of these actors has been seen without a task, or the time is up. */
   async finished(actors: readonly DrainableActor[], untilMs = this.#endMs): Promise<void> {
-    for (let left = actors; this.#isBefore(untilMs); await delay(this.#clock, pollMs)) {
-      left = left.filter(({ isRunningTask }) => isRunningTask);
-      if (left.length === 0) return;
+    for (let remainingActors = actors; this.#isBefore(untilMs); await delay(this.#clock, pollMs)) {
+      remainingActors = remainingActors.filter(({ isRunningTask }) => isRunningTask);
+      if (remainingActors.length === 0) return;
     }
   }
 
@@ -87,22 +91,23 @@ export class TaskDrainer {
  */
 export const createTaskStartPredicate = (machine: AnyStateMachine): ((type: string) => boolean) => {
   const nodes = stateNodesOf(machine.root);
-  const invokes = (node: AnyStateNode): boolean => node.invoke.length > 0;
-  if (!nodes.some(invokes)) return () => false;
-  const enters = (target: AnyStateNode, source: AnyStateNode): boolean =>
+  const hasInvoke = (node: AnyStateNode): boolean => node.invoke.length > 0;
+  if (!nodes.some(hasInvoke)) return () => false;
+  const entersTask = (target: AnyStateNode, source: AnyStateNode): boolean =>
     target.type === 'final'
       ? target.parent !== machine.root
-      : target.type === 'history' || enteredStates(target, source).some(invokes);
+      : target.type === 'history' || enteredStates(target, source).some(hasInvoke);
   const isEventless = hasEventlessTransitions(machine);
   const types = new Set(
     nodes
       .flatMap(({ transitions }) => [...transitions.values()].flat())
-      .filter(({ source, target = [] }) => target.some((node) => isEventless || enters(node, source)))
+      .filter(({ source, target = [] }) => target.some((node) => isEventless || entersTask(node, source)))
       .map(({ eventType }) => String(eventType)),
   );
   // Any event may create an actor, which then enters its initial states.
-  const isAny = initialNodesOf(machine.root).some(invokes) || [...types].some((type) => type.endsWith('*'));
-  return (type) => isAny || types.has(type);
+  const mayAnyEventStart =
+    initialNodesOf(machine.root).some(hasInvoke) || [...types].some((type) => type.endsWith('*'));
+  return (type) => mayAnyEventStart || types.has(type);
 };
 
 const initialNodesOf = (node: AnyStateNode): readonly AnyStateNode[] => {

@@ -25,7 +25,8 @@ const unbundledMs = 10_000;
 /** The congestion window, in requests. */
 const windowLimits = { min: 4, first: 32, max: 2_048 };
 /** The window doubles with each round trip below the first time, and halves above the second. */
-const [fastMs, slowMs] = [200, 500];
+const fastMs = 200;
+const slowMs = 500;
 /** This many blocked actors bypass the windows and the bundles. */
 const blockedMax = 64;
 const noReply = new Uint8Array();
@@ -42,7 +43,7 @@ interface Route {
   shared?: { readonly owner: string; readonly destination: Destination } | undefined;
 }
 
-interface Forwarded {
+interface ForwardedRequest {
   readonly route: Route;
   readonly sinceMs: number;
   readonly queueing: Queueing | undefined;
@@ -63,7 +64,7 @@ export class Forwarder {
   readonly #options: ForwarderOptions;
   readonly #routes = new Map<string, Route>();
   /** The tokens of actors that did not reply in time. Their retries must not hold up other actors. */
-  readonly #blocked = new Set<string>();
+  readonly #blockedTokens = new Set<string>();
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
@@ -81,20 +82,20 @@ export class Forwarder {
   }
 
   #createDestination(): Destination {
-    return new Destination(this.#options, this.#blocked, (route, owner) => this.#noteOwner(route, owner));
+    return new Destination(this.#options, this.#blockedTokens, (route, owner) => this.#noteOwner(route, owner));
   }
 
   #noteOwner(route: Route, owner: string): void {
     if (route.shared?.owner === owner) return;
-    const known = [...this.#routes.values()].find(({ shared }) => shared?.owner === owner);
-    route.shared = known?.shared ?? { owner, destination: this.#createDestination() };
+    const routeToOwner = [...this.#routes.values()].find(({ shared }) => shared?.owner === owner);
+    route.shared = routeToOwner?.shared ?? { owner, destination: this.#createDestination() };
   }
 }
 
 class Destination {
   readonly #options: ForwarderOptions;
-  readonly #queue = new Fifo<Forwarded>();
-  readonly #blocked: Set<string>;
+  readonly #queue = new Fifo<ForwardedRequest>();
+  readonly #blockedTokens: Set<string>;
   readonly #onServed: (route: Route, owner: string) => void;
   #window = windowLimits.first;
   #inFlight = 0;
@@ -104,14 +105,14 @@ class Destination {
   #unbundledUntilMs = Number.NEGATIVE_INFINITY;
   #isScheduled = false;
 
-  constructor(options: ForwarderOptions, blocked: Set<string>, onServed: (route: Route, owner: string) => void) {
+  constructor(options: ForwarderOptions, blockedTokens: Set<string>, onServed: (route: Route, owner: string) => void) {
     this.#options = options;
-    this.#blocked = blocked;
+    this.#blockedTokens = blockedTokens;
     this.#onServed = onServed;
   }
 
-  add(request: Forwarded): void {
-    if (this.#blocked.has(request.token)) void this.#sendAlone(request);
+  add(request: ForwardedRequest): void {
+    if (this.#blockedTokens.has(request.token)) void this.#sendAlone(request);
     else {
       this.#queue.put(request);
       this.#schedule();
@@ -127,20 +128,20 @@ class Destination {
     });
   }
 
-  #take(): readonly [Forwarded, ...Forwarded[]] {
+  #take(): readonly [ForwardedRequest, ...ForwardedRequest[]] {
     const mayBundle = this.#options.clock.elapsed() >= this.#unbundledUntilMs;
     const limit = mayBundle ? Math.min(bundleMax, this.#window - this.#inFlight) : 1;
-    const requests: [Forwarded, ...Forwarded[]] = [this.#queue.take() as Forwarded];
+    const requests: [ForwardedRequest, ...ForwardedRequest[]] = [this.#queue.take() as ForwardedRequest];
     let bytes = requests[0].data.length;
     while (requests.length < limit && this.#queue.first !== undefined) {
       bytes += this.#queue.first.data.length;
       if (bytes > bundleBytesMax) break;
-      requests.push(this.#queue.take() as Forwarded);
+      requests.push(this.#queue.take() as ForwardedRequest);
     }
     return requests;
   }
 
-  async #send(requests: readonly [Forwarded, ...Forwarded[]]): Promise<void> {
+  async #send(requests: readonly [ForwardedRequest, ...ForwardedRequest[]]): Promise<void> {
     const { clock, id } = this.#options;
     const sentMs = clock.elapsed();
     this.#inFlight += requests.length;
@@ -155,20 +156,20 @@ class Destination {
       this.#window = Math.min(windowLimits.max, this.#window + (tookMs < fastMs ? requests.length : 1));
     // The waiting requests return to their senders, who retry them for as long as their own timeouts allow.
     if (error instanceof AskTimeoutError && this.#repliedMs <= sentMs) {
-      const silent = new UnitStateError(id, 'runs in a process that is not responding');
-      for (const request of this.#queue.takeAll()) this.#fail(request, silent);
+      const silenceError = new UnitStateError(id, 'runs in a process that is not responding');
+      for (const request of this.#queue.takeAll()) this.#fail(request, silenceError);
     }
     this.#schedule();
   }
 
   /** Settles the request, and resolves with its error, if any. */
-  async #sendAlone(request: Forwarded): Promise<unknown> {
+  async #sendAlone(request: ForwardedRequest): Promise<unknown> {
     const { token, data, resolve } = request;
     const repliedMs = this.#repliedMs;
     try {
       resolve(await this.#options.placement.forward(token, data));
       this.#repliedMs = this.#options.clock.elapsed();
-      this.#blocked.delete(token);
+      this.#blockedTokens.delete(token);
       return undefined;
     } catch (error) {
       if (error instanceof AskTimeoutError) this.#noteBlocked(token);
@@ -178,7 +179,7 @@ class Destination {
   }
 
   /** Settles or requeues the requests, and resolves with the error of the whole bundle, if any. */
-  async #sendBundle(requests: readonly [Forwarded, ...Forwarded[]]): Promise<unknown> {
+  async #sendBundle(requests: readonly [ForwardedRequest, ...ForwardedRequest[]]): Promise<unknown> {
     const { placement, clock, id } = this.#options;
     const repliedMs = this.#repliedMs;
     try {
@@ -213,14 +214,15 @@ class Destination {
   }
 
   /** @param repliedMs when the destination last replied before the request left the queue */
-  #fail({ route, sinceMs, queueing, reject }: Forwarded, error: unknown, repliedMs = this.#repliedMs): void {
+  #fail({ route, sinceMs, queueing, reject }: ForwardedRequest, error: unknown, repliedMs = this.#repliedMs): void {
     route.shared = undefined;
     if (queueing !== undefined) queueing.queuedMs += Math.max(0, repliedMs - sinceMs);
     reject(error);
   }
 
   #noteBlocked(token: string): void {
-    this.#blocked.add(token);
-    if (this.#blocked.size > blockedMax) this.#blocked.delete(this.#blocked.values().next().value ?? '');
+    this.#blockedTokens.add(token);
+    if (this.#blockedTokens.size > blockedMax)
+      this.#blockedTokens.delete(this.#blockedTokens.values().next().value ?? '');
   }
 }

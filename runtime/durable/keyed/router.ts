@@ -72,6 +72,7 @@ export const eventTimeoutMs = 20_000;
 const unreadableTimeoutMs = 5_000;
 /** The retry interval for outbox events once the usual timeout has passed. */
 const slowRetryMs = 5_000;
+/** Up to `quickActorsMax` waiting actors retry this many times without a growing backoff. */
 const quickAttempts = 30;
 const quickActorsMax = 32;
 /**
@@ -115,12 +116,12 @@ export class KeyedRouter {
   readonly #clock: Clock;
   readonly #deliver: DeliverBatch;
   /** Called for an event that got no outcome, or that did not fit into the queue. */
-  readonly #undelivered: (event: AnyEventObject, reason: DeadReason) => void;
+  readonly #onUndelivered: (event: AnyEventObject, reason: DeadReason) => void;
   /** The queued events, by the token of their receiver. */
   readonly #queues = new Map<string, Fifo<QueuedEvent>>();
   /** The tokens of the actors that count towards `startingMax`. */
-  readonly #starting = new Set<string>();
-  readonly #waiting = new Fifo<readonly [token: string, key: string, queue: Fifo<QueuedEvent>]>();
+  readonly #startingTokens = new Set<string>();
+  readonly #waitingActors = new Fifo<{ token: string; key: string; queue: Fifo<QueuedEvent> }>();
   /** For each receiver, the last acknowledged origin of each outbox, until the receiver learns that it is settled. */
   readonly #acknowledged = new Map<string, Map<string, StoredEvent['origin']>>();
   /** Functions that cut short the current backoff delays. */
@@ -143,7 +144,7 @@ export class KeyedRouter {
     this.#id = id;
     this.#clock = clock;
     this.#deliver = deliver;
-    this.#undelivered = undelivered;
+    this.#onUndelivered = undelivered;
   }
 
   /** The number of events that have been accepted and have no outcome yet. */
@@ -161,20 +162,21 @@ export class KeyedRouter {
     event: AnyEventObject,
     { stored, request, call, traceparent }: Pick<QueuedEvent, 'stored' | 'request' | 'call' | 'traceparent'> = {},
   ): Promise<EventOutcome> {
-    const known = this.#queues.get(token);
-    const [bytes, sinceMs] = [estimatedBytesOf(event), this.#clock.elapsed()];
-    if (stored === undefined && !this.#admission.admits(bytes, known?.size ?? 0)) {
-      this.#undelivered(event, 'overflow');
+    const existingQueue = this.#queues.get(token);
+    const bytes = estimatedBytesOf(event);
+    const sinceMs = this.#clock.elapsed();
+    if (stored === undefined && !this.#admission.admits(bytes, existingQueue?.size ?? 0)) {
+      this.#onUndelivered(event, 'overflow');
       return Promise.resolve('overflow');
     }
     this.#admission.add(bytes);
     return new Promise((resolve) => {
-      const queue = known ?? new Fifo();
+      const queue = existingQueue ?? new Fifo();
       queue.put({ event, resolve, bytes, sinceMs, earlierDrain: this.#drained, stored, request, call, traceparent });
-      if (known !== undefined) return;
+      if (existingQueue !== undefined) return;
       this.#queues.set(token, queue);
-      if (this.#starting.size < startingMax || this.#isClosed) void this.#sendAll(token, key, queue);
-      else this.#waiting.put([token, key, queue]);
+      if (this.#startingTokens.size < startingMax || this.#isClosed) void this.#sendAll(token, key, queue);
+      else this.#waitingActors.put({ token, key, queue });
     });
   }
 
@@ -189,17 +191,18 @@ export class KeyedRouter {
   close(): void {
     this.#isClosed = true;
     for (const resume of this.#backoffCancellers) resume();
-    for (const waiting of this.#waiting.takeAll()) void this.#sendAll(...waiting);
+    for (const { token, key, queue } of this.#waitingActors.takeAll()) void this.#sendAll(token, key, queue);
   }
 
   async #sendAll(token: string, key: string, queue: Fifo<QueuedEvent>): Promise<void> {
-    if (!this.#isClosed) this.#starting.add(token);
+    if (!this.#isClosed) this.#startingTokens.add(token);
     while (queue.first !== undefined) {
       const beganMs = this.#clock.elapsed();
       const queued = takeBatch(queue);
       if (queued[0].request !== undefined) {
         // Each request is a batch of its own, and all of them share the actor's next commit.
-        for (const sent of queued.map((one) => this.#sendBatch(token, key, [one], 1, beganMs))) await sent;
+        for (const sent of queued.map((queuedEvent) => this.#sendBatch(token, key, [queuedEvent], 1, beganMs)))
+          await sent;
         continue;
       }
       this.#eventNumber += queued.length;
@@ -214,8 +217,8 @@ export class KeyedRouter {
 
   /** Lets the next waiting actor start, if this one was starting. */
   #endTurn(token: string): void {
-    const next = this.#starting.delete(token) ? this.#waiting.take() : undefined;
-    if (next !== undefined) void this.#sendAll(...next);
+    const next = this.#startingTokens.delete(token) ? this.#waitingActors.take() : undefined;
+    if (next !== undefined) void this.#sendAll(next.token, next.key, next.queue);
   }
 
   #settle({ resolve, bytes, earlierDrain }: QueuedEvent, outcome: EventOutcome): void {
@@ -226,7 +229,7 @@ export class KeyedRouter {
   }
 
   #fail(queued: QueuedEvent, reason: DeliveryFailure): void {
-    if (queued.stored === undefined || reason === 'unsendable') this.#undelivered(queued.event, reason);
+    if (queued.stored === undefined || reason === 'unsendable') this.#onUndelivered(queued.event, reason);
     this.#settle(queued, reason);
   }
 
@@ -238,32 +241,34 @@ export class KeyedRouter {
     first: number,
     beganMs = this.#clock.elapsed(),
   ): Promise<DeliveryFailure | undefined> {
-    const batch = this.#batchOf(token, key, queued, first);
-    const stored = queued[0]?.stored === undefined ? noStoredEvents : queued.flatMap((one) => one.stored ?? []);
-    const answer = await this.#sendWithRetries(batch, stored, beganMs);
+    const batch = this.#createBatch(token, key, queued, first);
+    const stored =
+      queued[0]?.stored === undefined ? noStoredEvents : queued.flatMap((queuedEvent) => queuedEvent.stored ?? []);
+    const result = await this.#sendWithRetries(batch, stored, beganMs);
     this.#endTurn(token);
-    if (typeof answer !== 'string') {
+    if (typeof result !== 'string') {
       if (stored.length > 0) this.#recordAcknowledged(token, stored, batch.settled ?? []);
-      queued.forEach((one, index) => {
-        one.call?.onResult(answer, index);
-        this.#settle(one, answer.answers[index] ?? false);
+      queued.forEach((queuedEvent, index) => {
+        queuedEvent.call?.onResult(result, index);
+        this.#settle(queuedEvent, result.answers[index] ?? false);
       });
       return undefined;
     }
-    if (answer === 'unsendable' && queued.length > 1) {
+    if (result === 'unsendable' && queued.length > 1) {
       const half = queued.length >> 1;
       await this.#sendBatch(token, key, queued.slice(0, half), first);
       await this.#sendBatch(token, key, queued.slice(half), first + half);
       return undefined;
     }
     // Some senders have moved to another process. The events of the others are resent first, to keep their order.
-    const remaining = answer === 'away' && !this.#isClosed ? queued.filter((one) => one.stored?.mayLeave) : [];
-    for (const one of queued) if (!remaining.includes(one)) this.#fail(one, answer);
-    return remaining.length > 0 ? this.#sendBatch(token, key, remaining, first) : answer;
+    const remaining =
+      result === 'away' && !this.#isClosed ? queued.filter((queuedEvent) => queuedEvent.stored?.mayLeave) : [];
+    for (const queuedEvent of queued) if (!remaining.includes(queuedEvent)) this.#fail(queuedEvent, result);
+    return remaining.length > 0 ? this.#sendBatch(token, key, remaining, first) : result;
   }
 
   /** Optional fields are assigned instead of spread, which is several times faster, and this runs for every event. */
-  #batchOf(token: string, key: string, queued: readonly QueuedEvent[], first: number): BatchRequest {
+  #createBatch(token: string, key: string, queued: readonly QueuedEvent[], first: number): BatchRequest {
     const { request, call, stored } = queued[0] as QueuedEvent;
     const batch: { -readonly [Field in keyof BatchRequest]: BatchRequest[Field] } = {
       do: 'handle',
@@ -281,7 +286,9 @@ export class KeyedRouter {
     if (call?.input !== undefined) batch.input = call.input;
     if (queued.some(isTraced)) batch.traces = queued.map(({ traceparent = '' }) => traceparent);
     if (stored === undefined) return batch;
-    batch.origins = queued.flatMap((one) => (one.stored === undefined ? [] : [copyOrigin(one.stored.origin)]));
+    batch.origins = queued.flatMap((queuedEvent) =>
+      queuedEvent.stored === undefined ? [] : [copyOrigin(queuedEvent.stored.origin)],
+    );
     batch.settled = [...(this.#acknowledged.get(token)?.values() ?? [])]
       .filter(({ isSettled }) => isSettled)
       .map(copyOrigin);
@@ -289,12 +296,16 @@ export class KeyedRouter {
   }
 
   /** Records the newly acknowledged events, and drops the origins that the receiver now knows to be settled. */
-  #recordAcknowledged(token: string, arrived: readonly StoredEvent[], settled: readonly EventOrigin[]): void {
-    const last = this.#acknowledged.get(token) ?? new Map();
-    for (const { from } of settled) last.delete(from);
-    for (const { origin } of arrived) last.set(origin.from, origin);
+  #recordAcknowledged(
+    token: string,
+    acknowledgedEvents: readonly StoredEvent[],
+    settled: readonly EventOrigin[],
+  ): void {
+    const lastOrigins = this.#acknowledged.get(token) ?? new Map();
+    for (const { from } of settled) lastOrigins.delete(from);
+    for (const { origin } of acknowledgedEvents) lastOrigins.set(origin.from, origin);
     this.#acknowledged.delete(token);
-    this.#acknowledged.set(token, last);
+    this.#acknowledged.set(token, lastOrigins);
     if (this.#acknowledged.size > acknowledgedMax)
       this.#acknowledged.delete(this.#acknowledged.keys().next().value ?? '');
   }
@@ -359,7 +370,8 @@ const noStoredEvents: readonly StoredEvent[] = [];
 const takeBatch = (queue: Fifo<QueuedEvent>): readonly [QueuedEvent, ...QueuedEvent[]] => {
   const first = queue.take() as QueuedEvent;
   const queued: [QueuedEvent, ...QueuedEvent[]] = [first];
-  const limit = first.request !== undefined ? requestsInFlightMax : first.call ? callsPerBatchMax : batchMax;
+  const eventsMax = first.call === undefined ? batchMax : callsPerBatchMax;
+  const limit = first.request === undefined ? eventsMax : requestsInFlightMax;
   while (queued.length < limit && queue.first !== undefined && mayFollow(first, queue.first))
     queued.push(queue.take() as QueuedEvent);
   return queued;
@@ -388,9 +400,9 @@ const fencesOf = (stored: readonly StoredEvent[]): Fences =>
   Object.fromEntries(stored.flatMap(({ fence }) => (fence === undefined ? [] : [[fence.of, fence.number]])));
 
 const renewFences = async (stored: readonly StoredEvent[], fences: Fences): Promise<void> => {
-  for (const fence of new Set(stored.map((one) => one.fence))) {
-    const above = fence && fences[fence.of];
-    if (above !== undefined) await fence?.renew(above);
+  for (const fence of new Set(stored.map((queuedEvent) => queuedEvent.fence))) {
+    const highestFence = fence && fences[fence.of];
+    if (highestFence !== undefined) await fence?.renew(highestFence);
   }
 };
 

@@ -57,8 +57,9 @@ const requestSchema = z.discriminatedUnion('do', [
   z.object({ do: z.enum(['look', 'forget']), ...address }),
 ]);
 
-/** The capabilities of the caller. The first releases omit these fields. */
+/** The capabilities of the caller. Release 0.3 omits these fields. */
 interface CallerCapabilities {
+  /** Whether it understands the replies `waits` and `startFailure`. */
   readonly takesReasons?: boolean;
   /** The caller's process id, to which the server sends the acknowledgement of the commit. */
   readonly hearer?: string;
@@ -67,7 +68,7 @@ interface CallerCapabilities {
 type Reply =
   | {
       readonly result: unknown;
-      /** The reasons for events that became dead letters. The first releases omit it. */
+      /** The reasons for events that became dead letters. Release 0.3 omits it. */
       readonly why?: EncodedOutcomes['why'];
       readonly results?: BatchResult['results'];
       readonly isReused?: BatchResult['isReused'];
@@ -98,8 +99,8 @@ export const forwardRequest = async (
   request: Request,
   queueing?: Queueing,
 ): Promise<unknown> => {
-  const received = encodePlain({ takesReasons: true, hearer: placement.processId, ...request });
-  const reply = decodeCborExactly(await forwarder.forward(request.token, received, queueing)) as Reply;
+  const data = encodePlain({ takesReasons: true, hearer: placement.processId, ...request });
+  const reply = decodeCborExactly(await forwarder.forward(request.token, data, queueing)) as Reply;
   if ('waits' in reply) throw new UnreadableRecordError(id, reply.waits, true);
   if ('startFailure' in reply) throw new MachineStartError(id, reply.startFailure);
   if ('bytes' in reply) throw new RecordTooLargeError(request.key, reply.bytes);
@@ -115,7 +116,7 @@ export const forwardRequest = async (
   } satisfies BatchResult;
 };
 
-export const encodeRefusal = (reason: string): Uint8Array => encodePlain({ waits: reason } satisfies Reply);
+export const encodeRefusal = (errorReply: string): Uint8Array => encodePlain({ waits: errorReply } satisfies Reply);
 
 /** Serves a forwarded request. An empty reply makes the caller retry. */
 export const serveForwarded = async (
@@ -131,29 +132,32 @@ export const serveForwarded = async (
   try {
     received = decodeCborExactly(data) as Request & CallerCapabilities;
     const { hearer: processId } = received;
-    const waiter: WaiterFactory = (handled) => ({
+    const waiter: WaiterFactory = (batchResult) => ({
       processId: processId ?? '',
       onSent: (storedAs) => {
         hasReplied = true;
-        reply({ ...replyOf(handled), storedAs });
+        reply({ ...toReply(batchResult), storedAs });
       },
     });
     const result = await run(requestSchema.parse(received) as Request, processId === undefined ? undefined : waiter);
-    if (!hasReplied) reply(received.do === 'handle' ? replyOf(result as BatchResult) : { result });
+    if (!hasReplied) reply(received.do === 'handle' ? toReply(result as BatchResult) : { result });
   } catch (error) {
     if (hasReplied) return;
-    const reason = received && errorReplyOf(received, error);
-    if (reason === undefined) respond();
-    else reply(reason);
+    const errorReply = received && toErrorReply(received, error);
+    if (errorReply === undefined) respond();
+    else reply(errorReply);
   }
 };
 
 /** Views travel as embedded CBOR, because many callers never read them and then need not decode them. */
-const replyOf = ({ answers, results, isReused, handlers }: BatchResult): Reply => {
+const toReply = ({ answers, results, isReused, handlers }: BatchResult): Reply => {
   const { answer: result, why } = encodeOutcomes(answers);
   if ((why ?? results ?? isReused ?? handlers) === undefined) return { result };
-  const packed = results?.map(({ reply, view }) => ({ reply, view: view === undefined ? view : encodePlain(view) }));
-  return { result, why, results: packed, isReused, ...(handlers && { handlers }) };
+  const encodedResults = results?.map(({ reply, view }) => ({
+    reply,
+    view: view === undefined ? view : encodePlain(view),
+  }));
+  return { result, why, results: encodedResults, isReused, ...(handlers && { handlers }) };
 };
 
 /** The replies of a batch always fit into a message. Views that do not fit are left out, and their callers read the state. */
@@ -161,12 +165,15 @@ const encodeWithinLimit = (reply: Reply): Uint8Array => {
   const data = encodePlain(reply);
   if (data.length <= recordBytesMax || !('results' in reply)) return data;
   const results = reply.results ?? [];
-  const first = results.findIndex(({ view }) => view !== undefined);
-  if (first < 0) return data;
-  return encodeWithinLimit({ ...reply, results: results.with(first, { reply: results[first]?.reply }) });
+  const firstViewIndex = results.findIndex(({ view }) => view !== undefined);
+  if (firstViewIndex < 0) return data;
+  return encodeWithinLimit({
+    ...reply,
+    results: results.with(firstViewIndex, { reply: results[firstViewIndex]?.reply }),
+  });
 };
 
-const errorReplyOf = (received: Request & CallerCapabilities, error: unknown): Reply | undefined => {
+const toErrorReply = (received: Request & CallerCapabilities, error: unknown): Reply | undefined => {
   // A caller without `takesReasons` would mistake this reply for a result.
   if (error instanceof UnreadableRecordError && received.takesReasons === true)
     return { waits: String(error.details.why) };

@@ -22,7 +22,7 @@ export interface InboxResult {
   readonly failure: string | undefined;
 }
 
-const failuresOf = ({ entries }: SingletonRecord): readonly Failure[] => {
+const decodeFailures = ({ entries }: SingletonRecord): readonly Failure[] => {
   const entry = entries[failuresKey];
   return ((entry && decodeEntry(failuresKey, entry, () => {})) ?? []) as readonly Failure[];
 };
@@ -31,7 +31,7 @@ const failuresOf = ({ entries }: SingletonRecord): readonly Failure[] => {
 export const withFailures = (next: SingletonRecord, previous: SingletonRecord, reason?: string): SingletonRecord => {
   let entry = previous.entries[failuresKey];
   if (reason !== undefined && next.handled > previous.handled) {
-    const failures = [...failuresOf(previous), { seq: next.handled, reason }];
+    const failures = [...decodeFailures(previous), { seq: next.handled, reason }];
     entry = encodeEntry(failuresKey, failuresKey, failures.slice(-failuresMax));
   }
   return entry === undefined ? next : { ...next, entries: { ...next.entries, [failuresKey]: entry } };
@@ -62,10 +62,10 @@ export class InboxResults {
    * @param appending resolves with the event's sequence number
    */
   async resultOf(appending: Promise<number>, signal: AbortSignal): Promise<InboxResult> {
-    const recent: { record: SingletonRecord; view: MachineView }[] = [];
+    const recentCommits: { record: SingletonRecord; view: MachineView }[] = [];
     let wake = (): void => {};
     const listener = (record: SingletonRecord, view: MachineView): void => {
-      if (recent.push({ record, view }) > recentMax) recent.shift();
+      if (recentCommits.push({ record, view }) > recentMax) recentCommits.shift();
       wake();
     };
     this.#listeners.add(listener);
@@ -73,8 +73,8 @@ export class InboxResults {
     try {
       const seq = await appending;
       for (;;) {
-        const found = recent.find(({ record }) => record.handled >= seq);
-        if (found !== undefined) return { view: found.view, failure: failureOf(found.record, seq) };
+        const commit = recentCommits.find(({ record }) => record.handled >= seq);
+        if (commit !== undefined) return { view: commit.view, failure: findFailure(commit.record, seq) };
         signal.throwIfAborted();
         await new Promise<void>((resolve) => {
           wake = resolve;
@@ -86,8 +86,8 @@ export class InboxResults {
   }
 }
 
-const failureOf = (record: SingletonRecord, seq: number): string | undefined => {
-  const failures = failuresOf(record);
+const findFailure = (record: SingletonRecord, seq: number): string | undefined => {
+  const failures = decodeFailures(record);
   const mayBeEvicted = failures.length === failuresMax && failures.every((failure) => failure.seq > seq);
   return mayBeEvicted ? 'its outcome is no longer known' : failures.find((failure) => failure.seq === seq)?.reason;
 };

@@ -59,7 +59,7 @@ export class LocalSingleton implements Unit {
     const ownership: Ownership = {
       clock,
       processId,
-      hasDied: (other) => other !== processId,
+      hasDied: (otherId) => otherId !== processId,
       isHeld: true,
       followsCrash: false,
     };
@@ -129,7 +129,7 @@ export class LocalSingleton implements Unit {
   /** An inline machine has handled and committed the event when this returns, unless the store is failing. */
   deliver(event: AnyEventObject): boolean {
     const actor = this.#actor;
-    const taken = { event };
+    const pendingEvent = { event };
     actor.lastOutcome = undefined;
     const handled = actor.handle(this.#batchOf(event));
     if (actor.lastOutcome !== undefined && !this.#store.isFailing) {
@@ -137,10 +137,10 @@ export class LocalSingleton implements Unit {
       handled.catch(() => undefined);
       return actor.lastOutcome === true;
     }
-    this.#uncommittedEvents.push(taken);
+    this.#uncommittedEvents.push(pendingEvent);
     handled.then(
       () => {
-        this.#uncommittedEvents.splice(this.#uncommittedEvents.indexOf(taken), 1);
+        this.#uncommittedEvents.splice(this.#uncommittedEvents.indexOf(pendingEvent), 1);
         this.#settings.hooks.handled?.();
       },
       // The event stays in the list, and goes back to the mailbox with the exit.
@@ -223,13 +223,13 @@ const routedStore = (id: string, record: Store, process: Store): Store => {
     delete: (key) => storeOf(key).delete(key),
     putAll: (entries) => {
       for (const store of [process, record]) {
-        const part = Object.entries(entries).filter(([key]) => storeOf(key) === store);
-        if (part.length > 0) store.putAll(Object.fromEntries(part));
+        const ownEntries = Object.entries(entries).filter(([key]) => storeOf(key) === store);
+        if (ownEntries.length > 0) store.putAll(Object.fromEntries(ownEntries));
       }
     },
     keys: (prefix) => {
-      const own = record.keys('').filter((key) => key.startsWith(prefix));
-      return [...process.keys(prefix).filter((key) => !isOwnKey(id, key)), ...own].sort();
+      const recordKeys = record.keys('').filter((key) => key.startsWith(prefix));
+      return [...process.keys(prefix).filter((key) => !isOwnKey(id, key)), ...recordKeys].sort();
     },
     get failure() {
       return process.failure;

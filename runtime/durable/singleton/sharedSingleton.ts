@@ -77,7 +77,7 @@ export class SharedSingleton implements Unit {
   /** The last origin of each outbox that has reached the inbox, until the actor is told that it is settled. */
   readonly #receivedOrigins = new Map<string, StoredEvent['origin']>();
   readonly #results: InboxResults;
-  #site: ProgramContext;
+  #context: ProgramContext;
   #storage: OpenedStorage | undefined;
   #actor: SingletonActor | undefined;
   #hangWatch: HangWatchdog | undefined;
@@ -94,19 +94,19 @@ export class SharedSingleton implements Unit {
     this.#capacity = capacity;
     this.#results = InboxResults.of(site);
     this.#emittedCursor = new EmittedCursor(site.world.clock.now());
-    this.#site = site;
+    this.#context = site;
     this.#monitor = new StorageMonitor(site.world, site.id, definition.name);
     this.#observer = site.world.observerOf(site.id);
   }
 
   start(): void {
     const { hooks, definition } = this.#settings;
-    withBroker(this.#site.world, (broker) => this.#open(broker)).then(
-      (opened) => {
-        this.#storage = opened;
-        this.#storageOpened.resolve(opened);
+    withBroker(this.#context.world, (broker) => this.#open(broker)).then(
+      (storage) => {
+        this.#storage = storage;
+        this.#storageOpened.resolve(storage);
         const request: DeadLetterSource['request'] = (_token, _key, event, id) => this.#enqueue(event, id && `${id}.1`);
-        this.deadLetters = { letters: opened.letters, definition, request };
+        this.deadLetters = { letters: storage.letters, definition, request };
         if (this.#exitReason === undefined) hooks.started();
         else void this.#releaseAndExit(this.#exitReason);
       },
@@ -118,7 +118,7 @@ export class SharedSingleton implements Unit {
   }
 
   async #open(broker: Broker): Promise<OpenedStorage> {
-    const { world } = this.#site;
+    const { world } = this.#context;
     const { clock, random, identity, bus, service } = world;
     const [{ SingletonStore }, { resolveSingletonName }, { singletonDeadLetters }] = await Promise.all([
       import('../../../storage/distributed/singletonStore.ts'),
@@ -156,27 +156,27 @@ export class SharedSingleton implements Unit {
     const { isolation, hungAfterMs = hungAfterMsDefault } = this.#settings.limits;
     if (isolation !== 'inline' || standIn.settings === undefined) return;
     this.#hangWatch = new HangWatchdog(this.id);
-    this.#hangWatch.start(hungAfterMs, standIn.settings, this.#site.world.log);
+    this.#hangWatch.start(hungAfterMs, standIn.settings, this.#context.world.log);
   }
 
   view(): UnitView {
-    const elsewhere = `runs in ${this.#storage?.store.holder ?? 'no process'}`;
-    const state = this.#isRunning ? (this.#actor?.unit?.view().state ?? 'starting') : elsewhere;
+    const holderText = `runs in ${this.#storage?.store.holder ?? 'no process'}`;
+    const state = this.#isRunning ? (this.#actor?.unit?.view().state ?? 'starting') : holderText;
     return { state, mailbox: 0, isolation: this.#settings.limits.isolation, pid: null };
   }
 
   /** Activates the actor whenever this process holds the lease, until the actor exits. */
   async #run(): Promise<void> {
-    const opened = this.#storage;
-    if (opened === undefined || this.#exitReason !== undefined || this.#isRunning) return;
+    const storage = this.#storage;
+    if (storage === undefined || this.#exitReason !== undefined || this.#isRunning) return;
     this.#isRunning = true;
     let reason: ExitReason | undefined;
-    while (reason === undefined && this.#exitReason === undefined && opened.store.isHeld) {
-      this.#site.world.log.info('singleton_taken', { unit: this.id });
+    while (reason === undefined && this.#exitReason === undefined && storage.store.isHeld) {
+      this.#context.world.log.info('singleton_taken', { unit: this.id });
       this.#monitor.ownershipChanged('acquired', 'lease');
       // The store has reported why the claim failed.
-      const claim = await opened.store.claim().catch(() => undefined);
-      if (claim !== undefined && this.#exitReason === undefined) reason = await this.#activate(opened, claim);
+      const claim = await storage.store.claim().catch(() => undefined);
+      if (claim !== undefined && this.#exitReason === undefined) reason = await this.#activate(storage, claim);
     }
     this.#isRunning = false;
     const exit = this.#exitReason ?? reason;
@@ -184,9 +184,9 @@ export class SharedSingleton implements Unit {
   }
 
   async #activate({ store, letters }: OpenedStorage, claim: SingletonClaim): Promise<ExitReason | undefined> {
-    const site = this.#site;
+    const site = this.#context;
     const name = this.#name;
-    const ending = new AbortController();
+    const consumerAbort = new AbortController();
     let committed = claim.record;
     const commit = (next: SingletonRecord, failure: string | undefined): Promise<void> => {
       const record = withFailures(next, committed, failure);
@@ -210,13 +210,13 @@ export class SharedSingleton implements Unit {
       write: ({ record }) =>
         commit(toSingletonRecord(name, record as KeyedRecord, limit), record?.senders[inboxSender]?.why?.[0]),
       worldFor: (recordStore) => ({ store: recordStore, observerOf: () => observer }),
-      onEnding: () => ending.abort(),
+      onEnding: () => consumerAbort.abort(),
     });
     this.#actor = actor;
     // Only the first activation after a command may run a finished workflow again.
-    if (site.completion === 'reset') this.#site = { ...site, completion: 'keep' };
+    if (site.completion === 'reset') this.#context = { ...site, completion: 'keep' };
     actor.start();
-    await store.consume(claim.record.handled, ending.signal, async (event) => {
+    await store.consume(claim.record.handled, consumerAbort.signal, async (event) => {
       await this.#handle(actor, event);
       // An event that made the record too large has become a dead letter, and must not be delivered again.
       if (committed.handled < event.seq) await commit({ ...committed, handled: event.seq }, 'crashed');
@@ -244,7 +244,7 @@ export class SharedSingleton implements Unit {
 
   #onLeaseLost(): void {
     this.#monitor.ownershipChanged(this.#exitReason === undefined ? 'lost' : 'released', 'lease');
-    if (this.#exitReason === undefined) this.#site.world.log.warn('singleton_lost', { unit: this.id });
+    if (this.#exitReason === undefined) this.#context.world.log.warn('singleton_lost', { unit: this.id });
     this.#actor?.abort();
   }
 
@@ -293,8 +293,8 @@ export class SharedSingleton implements Unit {
     const outcome = await this.#enqueue(event, id, traceparent ?? '', settled.map(formatOrigin));
     if (outcome === true) this.#receivedOrigins.set(origin.from, origin);
     else
-      for (const unsent of settled)
-        if (!this.#receivedOrigins.has(unsent.from)) this.#receivedOrigins.set(unsent.from, unsent);
+      for (const unsentOrigin of settled)
+        if (!this.#receivedOrigins.has(unsentOrigin.from)) this.#receivedOrigins.set(unsentOrigin.from, unsentOrigin);
     // The sender's outbox retries for as long as the inbox is full, unreachable or lost.
     if (outcome === 'away' || outcome === 'overflow' || outcome === 'unreadable') return undefined;
     return this.#report(event, outcome);
@@ -341,17 +341,17 @@ export class SharedSingleton implements Unit {
   async #append(
     event: AnyEventObject,
     id?: string,
-    traceparent = currentCarrier(this.#site.world.tracing),
+    traceparent = currentCarrier(this.#context.world.tracing),
     settled?: readonly string[],
   ): Promise<number | DeadReason> {
     // This process notices that the actor has finished elsewhere only when it gets the lease.
     if (this.#committedView?.status === 'done' && this.#settings.site.completion === 'keep') return 'stopped';
     // An event may be sent while the supervisor is restarting this child.
-    const opened = this.#storage ?? (await this.#storageOpened.promise);
-    if (opened === undefined) return 'away';
-    const data = this.#encode(event, opened.eventBytesMax);
+    const storage = this.#storage ?? (await this.#storageOpened.promise);
+    if (storage === undefined) return 'away';
+    const data = this.#encode(event, storage.eventBytesMax);
     if (data === undefined) return 'unsendable';
-    const append = opened.store.enqueue(data, id, traceparent, settled);
+    const append = storage.store.enqueue(data, id, traceparent, settled);
     this.#pendingAppends.add(append);
     const outcome = await append;
     this.#pendingAppends.delete(append);
@@ -363,7 +363,7 @@ export class SharedSingleton implements Unit {
     try {
       return entryFromCbor(eventKey, valueToBytes(event, 'event', bytesMax - checksumBytes));
     } catch (error) {
-      this.#site.world.log.warn('event_unsendable', { unit: this.id, error: errorText(error) });
+      this.#context.world.log.warn('event_unsendable', { unit: this.id, error: errorText(error) });
       return undefined;
     }
   }
@@ -373,7 +373,7 @@ export class SharedSingleton implements Unit {
     // The consumer that watches the record may be on a replica that lags.
     if (this.#exitReason === undefined) await this.#storage?.store.refresh();
     if (this.#committedView !== undefined) return this.#committedView;
-    return deadline(this.#site.world.clock, firstStateTimeoutMs, () => this.#firstView.promise).catch(() => {
+    return deadline(this.#context.world.clock, firstStateTimeoutMs, () => this.#firstView.promise).catch(() => {
       throw new UnitStateError(this.id, 'has not run yet');
     });
   }
@@ -399,7 +399,8 @@ export class SharedSingleton implements Unit {
     this.#observer?.({ type: 'stored' }, view, []);
     const { events, missed } = this.#emittedCursor.advance(store.get(`actor.${name}${emittedSuffix}`));
     if (this.#observer === undefined) return;
-    if (missed > 0) this.#site.world.log.warn('events_missed', { unit: this.id, count: missed, reason: missedReason });
+    if (missed > 0)
+      this.#context.world.log.warn('events_missed', { unit: this.id, count: missed, reason: missedReason });
     for (const event of events) this.#observer?.(event, view, [], true);
   }
 }

@@ -43,20 +43,27 @@ export const singleton = <M extends AnyStateMachine>(
   options: SingletonOptions<NoInfer<M>> = {},
 ): ChildDefinition => {
   checkOptions(definition.name, options, optionTable.singleton);
-  const { isolation = 'inline', heapMb, hungAfterMs, input, capacity = defaultMailbox.capacity, ...rest } = options;
+  const {
+    isolation = 'inline',
+    heapMb,
+    hungAfterMs,
+    input,
+    capacity = defaultMailbox.capacity,
+    ...childOptions
+  } = options;
   const { durable, module, name } = definition;
   if (durable === undefined)
     throw new DefinitionError(name, 'durable', 'is missing: the next process resumes from the stored state');
   if (isolation !== 'inline' && module === undefined)
     throw new DefinitionError(name, 'module', 'is missing: a thread or process needs it to load the actor');
   const actor = anyDefinition(definition);
-  const start = (hooks: UnitHooks, incarnation: number, given?: ProgramContext): Unit => {
-    const site = given as ProgramContext;
+  const start = (hooks: UnitHooks, incarnation: number, context?: ProgramContext): Unit => {
+    const site = context as ProgramContext;
     const limits = { isolation, heapMb, hungAfterMs, input };
     const tasksMs = tasksMsOf(rulesOf(child).shutdown);
     const settings = { definition: actor, limits, incarnation, site, hooks, tasksMs };
     return hasBroker(site.world) ? new SharedSingleton(settings, capacity) : new LocalSingleton(settings);
   };
-  const child = program({ name, start, isSingleton: true, actor }, rest);
+  const child = program({ name, start, isSingleton: true, actor }, childOptions);
   return child;
 };

@@ -31,6 +31,8 @@ import { SenderSweep } from '../activation/senderSweep.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
 import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
+import { Timeout } from '../../../timing/timeout.ts';
+import type { Parameters } from '../../../protocol/parameters.ts';
 
 export interface SingletonSettings {
   readonly definition: AnyDefinition;
@@ -140,8 +142,8 @@ export class SingletonActor implements Runner, UnitHooks {
   start(): void {
     const { definition, limits, incarnation, site, worldFor, hangWatch } = this.#options;
     const bus = withRepliesAfterCommit(site.world.bus, () => this.#waitForCommit());
-    const { holders: inner } = site.world;
-    const holders = hangWatch?.around(inner, singletonNameOf(site.id), () => this.#currentDispatch) ?? inner;
+    const { holders: outerHooks } = site.world;
+    const holders = hangWatch?.around(outerHooks, singletonNameOf(site.id), () => this.#currentDispatch) ?? outerHooks;
     const world = { ...site.world, bus, holders, ...worldFor(this.record.store) };
     const reach = this.record.outbox.reach(() => this.#runningEffect);
     const create = (): void => {
@@ -205,10 +207,11 @@ export class SingletonActor implements Runner, UnitHooks {
     const { clock, log } = site.world;
     this.#tasksFinished ??= deferred();
     const { promise, resolve } = this.#tasksFinished;
-    const timer = Number.isFinite(tasksMs) ? clock.after(tasksMs, resolve) : undefined;
+    const timeout = new Timeout(clock);
+    if (Number.isFinite(tasksMs)) timeout.start(tasksMs, resolve);
     const stopWatching = whenStalled(clock, stalledStopMs, resolve);
     await Promise.race([promise, this.ended]);
-    if (timer !== undefined) clock.cancel(timer);
+    timeout.cancel();
     stopWatching();
     if (this.#isRunningTask) log.warn('task_interrupted', { unit: site.id, reason: interruptedReason });
     if (this.#exitReason === undefined) this.unit?.stop();
@@ -232,25 +235,25 @@ export class SingletonActor implements Runner, UnitHooks {
       throw this.#eventNotStartedError;
     const current: CurrentDispatch = { id, event };
     this.#currentDispatch = current;
-    const outcomeOf = (isTaken: boolean): DispatchResult => {
+    const finishDispatch = (isAccepted: boolean): DispatchResult => {
       const exit = this.#exitReason;
       this.#currentDispatch = undefined;
       if (current.isReturned) throw this.#eventNotStartedError;
       const hasCrashed = exit !== undefined && isAbnormal(exit) && !current.isApplied;
-      this.lastOutcome = hasCrashed ? 'crashed' : (current.refusal ?? isTaken);
+      this.lastOutcome = hasCrashed ? 'crashed' : (current.refusal ?? isAccepted);
       return { outcome: this.lastOutcome, error: exit?.type === 'error' ? exit.message : undefined };
     };
     try {
-      const isTaken = (isResentInternalEvent(id) ? unit.redeliver?.(event) : unit.deliver(event)) !== false;
-      if (unit.inFlight === undefined || current.refusal !== undefined) return outcomeOf(isTaken);
+      const isAccepted = (isResentInternalEvent(id) ? unit.redeliver?.(event) : unit.deliver(event)) !== false;
+      if (unit.inFlight === undefined || current.refusal !== undefined) return finishDispatch(isAccepted);
     } catch {
       // The event cannot be copied to another thread or process, which the dead letter's reason reports.
       current.refusal = 'unsendable';
-      return outcomeOf(false);
+      return finishDispatch(false);
     }
     return new Promise<void>((resolve) => {
       current.finish = resolve;
-    }).then(() => outcomeOf(current.isUnhandled !== true));
+    }).then(() => finishDispatch(current.isUnhandled !== true));
   }
 
   get #eventNotStartedError(): Error {

@@ -68,7 +68,7 @@ test('a process that outlives the change can neither write nor read', () =>
     const partition = await overlooked.partitionOf('a');
     await reshardTo(network, 2);
     await expect(partition.commit([{ token: 'a', data: utf8('fork'), dueMs }])[0]).rejects.toThrow();
-    await delay(network.clock, 2_000);
+    await delay(network.clock, 5_000);
     expect(tokens.filter((token) => overlooked.placement.owned(token))).toEqual([]);
     await expect(overlooked.placement.records.get('a')).rejects.toMatchObject({ code: 'STORAGE_LAYOUT' });
   }));

@@ -6,6 +6,7 @@ import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment, takeoverMs } from '../../support/durable/deployment.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
+import { checkpointedMs } from '../../support/durable/brokerScenario.ts';
 
 const note = { type: 'note', note: 'x'.repeat(40_000) } as const;
 const add = { type: 'add', by: 1 } as const;
@@ -18,7 +19,7 @@ test.each(layouts)('forget works in the %s layout without any free byte or balla
   await settle(selectLayout(layout, connect(), { cluster: 'local', name: 'counter' }));
   const first = await start([keyed(counter)]);
   for (const key of [...keys, 'kept']) await settle(first.system.actor(counter, key).send(note));
-  await clock.advance(6_000);
+  await clock.advance(checkpointedMs);
   first.kill();
   server.log('KV_isochron-local-actors').purge('$KV.*.=ballast.*', Number.POSITIVE_INFINITY);
   server.faults.accountBytesMax = server.usedBytes - 5_000;

@@ -10,6 +10,7 @@ import { delay } from '../../../timing/waiting.ts';
 import type { MemoryBrokerServer } from '../../support/broker/brokerServer.ts';
 import { memoryNetwork, unobserved } from '../../support/durable/memoryBroker.ts';
 import { joinStorage, textOf } from '../../support/durable/storageOwner.ts';
+import { checkpointedMs } from '../../support/durable/brokerScenario.ts';
 
 const address = { cluster: 'local', name: 'order' };
 const records = shardNames(address, shardOf('a')).records.name;
@@ -79,7 +80,7 @@ it('the log is trimmed even if a replica never returns', async (network) => {
     const { savedIndex, changedIndex } = await readHead(network.connect().stream(logs.name), log);
     return savedIndex < changedIndex;
   };
-  expect([await isLogged(deposedMaxMs), await isLogged(checkpointMs)]).toEqual([true, false]);
+  expect([await isLogged(deposedMaxMs), await isLogged(checkpointedMs)]).toEqual([true, false]);
 });
 
 it('a subscription does not go back to an earlier state', async (network) => {

@@ -10,6 +10,8 @@ const address = { cluster: 'local', name: 'order' };
 const join = async () => {
   const { clock, server, connect } = memoryNetwork();
   server.faults.latencyMs = 0;
+  // This peer says only what a test makes it say.
+  connect().subscribe(heartbeatSubject(address), () => {});
   const ownClock = clock.clockOf();
   const broker = connect(ownClock);
   const heartbeats = new Heartbeats({
@@ -72,11 +74,11 @@ test.each([
 });
 
 test.each([
-  ['alone', 150],
+  ['beside a silent peer', 150],
   ['beside a peer', 500],
 ])('a process that starts %s may claim shards after %i ms', async (situation, waitMs) => {
   const { heartbeats, receive, around } = await join();
-  if (situation !== 'alone') await receive(peerHeartbeat);
+  if (situation !== 'beside a silent peer') await receive(peerHeartbeat);
   expect(await around(waitMs, () => heartbeats.mayClaim)).toEqual([false, true]);
 });
 

@@ -124,11 +124,15 @@ test('after a short outage, a process resumes the shards that no peer has claime
   broker.link = 'majority';
   await clock.runUntil(() => counts().join() === '32,31,1', 5_000);
   await clock.runUntil(() => shards.owned('a') !== undefined, 2_000);
+  // A probe from before the outage may time out only now, which pauses the shards once more.
+  await clock.advance(2_000);
+  listener.paused.mockClear();
+  listener.resumed.mockClear();
   broker.link = 'down';
   await clock.advance(16_000);
-  expect(counts()).toEqual([64, 31, 1]);
+  expect(counts()).toEqual([32, 0, 1]);
   await clock.advance(2_000);
-  expect(counts()).toEqual([64, 31, 33]);
+  expect(counts()).toEqual([32, 0, 33]);
 });
 
 test('a process on the minority side pauses its shards although its heartbeats are echoed', async () => {

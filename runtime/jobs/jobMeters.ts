@@ -1,0 +1,64 @@
+/** The counters of a pool, for its status and its metrics. */
+import type { RuntimeWorld } from '../world/runtimeWorld.ts';
+import type { Counter } from '../world/world.ts';
+import type { Histogram } from '../world/world.ts';
+import type { TaskOutcome } from './task.ts';
+import type { ExitReason } from '../supervisor/model.ts';
+import { describeExit } from '../supervisor/model.ts';
+
+const secondsPerMs = 1e-3;
+
+export class JobMeters {
+  readonly #world: RuntimeWorld;
+  readonly #pool: string;
+  readonly #unregister: () => void;
+  readonly #doneCounter: Counter;
+  readonly #durationHistogram: Histogram;
+  readonly counts = { done: 0, failed: 0, retried: 0 };
+
+  constructor(
+    world: RuntimeWorld,
+    pool: string,
+    readCounts: () => { readonly waiting: number; readonly running: number },
+  ) {
+    const { metrics } = world;
+    this.#world = world;
+    this.#pool = pool;
+    this.#doneCounter = metrics.counter('jobs_total', { pool, outcome: 'done' });
+    this.#durationHistogram = metrics.histogram('job_seconds', { pool });
+    this.#unregister = metrics.beforeRead(() => this.#updateGauges(readCounts()));
+  }
+
+  settled(outcome: TaskOutcome, tookMs: number): void {
+    this.#durationHistogram.observe(tookMs * secondsPerMs);
+    if (outcome === 'done') {
+      this.counts.done++;
+      this.#doneCounter.add();
+    } else {
+      this.counts.failed++;
+      this.#world.metrics.count('jobs_total', { pool: this.#pool, outcome });
+    }
+  }
+
+  retried(): void {
+    this.counts.retried++;
+    this.#world.metrics.count('job_retries_total', { pool: this.#pool });
+  }
+
+  /** Counts an unexpected worker exit. */
+  lost(worker: string, reason: ExitReason): void {
+    this.#world.metrics.count('job_workers_lost_total', { pool: this.#pool, reason: reason.type });
+    this.#world.log.warn('worker_replaced', { unit: worker, reason: describeExit(reason) });
+  }
+
+  close(): void {
+    this.#unregister();
+    this.#updateGauges({ waiting: 0, running: 0 });
+  }
+
+  #updateGauges({ waiting, running }: { readonly waiting: number; readonly running: number }): void {
+    const { metrics } = this.#world;
+    metrics.gauge('jobs_waiting', waiting, { pool: this.#pool });
+    metrics.gauge('jobs_running', running, { pool: this.#pool });
+  }
+}
